@@ -171,7 +171,7 @@ deny:        ## check the licenses and sources of all dependencies against deny.
 	"$$(dirname "$$(tools/python.sh tools/cargo-deny.txt)")/cargo-deny" check bans licenses sources
 
 areas:       ## check the area code and time zone tables against their sources. ARGS=--write regenerates them
-	"$$(tools/python.sh tools/areas.txt)" tools/areas.py core/src/place/areas.txt $(ARGS)
+	"$$(tools/python.sh tools/areas.txt)" tools/areas.py core/src/jurisdiction/areas.txt $(ARGS)
 	"$$(tools/python.sh tools/areas.txt)" tools/zones.py core/src/policy/zones.txt $(ARGS)
 
 bench: build ## run the microbenchmarks, then load-test a single-process cluster

@@ -1,4 +1,5 @@
-//! Compiles the current .proto files and those of every release, for the compatibility check in `src/released/grpc.rs`.
+//! Compiles the current .proto files (as `today`) and those of every release, for the compatibility check in
+//! `src/released/grpc.rs`.
 
 use std::error::Error;
 use std::fs;

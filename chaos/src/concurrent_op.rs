@@ -49,8 +49,8 @@ impl ConcurrentOp {
     }
 
     fn conflicts_with(self, action: &Action) -> bool {
-        // An import must reach all replicas, and the opt-out workloads would fill the moving ones, so they run without
-        // moves.
+        // These actions are not combined with replica moves: an import must reach all replicas, and the opt-out
+        // workloads would fill the moving ones.
         let conflicts_with_moves =
             matches!(action, Action::AddNode | Action::StartImport | Action::StartWriteBurst | Action::GrowFilter);
         match self {

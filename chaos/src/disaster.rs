@@ -42,17 +42,17 @@ impl ClusterEnv for ZonedVoters<'_> {
     }
 }
 
-/// Loads the usual lists, as a nightly job would. The cluster may reject them.
+/// Imports the standard test lists, as a nightly job would. The cluster may reject them.
 pub async fn run_list_job(cluster: &mut Cluster) -> Result<()> {
     cluster.wait_ready(READY_TIMEOUT).await?;
-    let loaded =
+    let result =
         cluster.import(&TestNumbers::for_clients(WorkloadConfig::default().clients as usize).list_files()).await;
-    print_line(if loaded.is_ok() { "    the lists were loaded" } else { "    the lists were rejected" });
+    print_line(if result.is_ok() { "    the lists were loaded" } else { "    the lists were rejected" });
     Ok(())
 }
 
-/// Restores the cluster that was lost at `lost_at`, resends the writes that the restore reports as possibly missing,
-/// and confirms the restore.
+/// Restores the cluster that was lost at `lost_at` from its backup location (`place`), resends the writes that the
+/// restore reports as possibly missing, and confirms the restore.
 pub async fn restore(cluster: &Cluster, workload: &Workload, lost_at: Moment) -> Result<()> {
     let client = RouterEndpoint::client(&cluster.router_endpoints())?;
     let request = RestoreBackupRequest { place: cluster.backup_url(), latest: true, ..Default::default() };
@@ -74,8 +74,8 @@ pub async fn restore(cluster: &Cluster, workload: &Workload, lost_at: Moment) ->
 /// Waits until a lost zone's replicas are rebuilt in another. The status must report that placement as unhealthy.
 pub async fn wait_zone_rebuilt(cluster: &Cluster) -> Result<()> {
     wait_for(cluster, "the zone's replicas to be rebuilt in another", |status| {
-        let is_crowded = status.problems.iter().any(|problem| problem.what.contains("has too many replicas"));
-        is_crowded && !status.healthy && status.shards_under_replicated == 0
+        let has_overfull_zone = status.problems.iter().any(|problem| problem.what.contains("has too many replicas"));
+        has_overfull_zone && !status.healthy && status.shards_under_replicated == 0
     })
     .await
 }

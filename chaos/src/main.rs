@@ -33,7 +33,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use self::concurrent_op::ConcurrentOp;
 use self::scenarios::Scenario;
-use self::verdict::Outcome;
+use self::verdict::RunOutcome;
 
 /// Injects faults into a cluster and verifies that its guarantees hold.
 #[derive(Parser)]
@@ -133,9 +133,9 @@ async fn main() -> ExitCode {
         }
     };
     match result {
-        Ok(Outcome::Held) => ExitCode::SUCCESS,
-        Ok(Outcome::Broken) => ExitCode::from(1),
-        Ok(Outcome::NotTried) => ExitCode::from(2),
+        Ok(RunOutcome::Held) => ExitCode::SUCCESS,
+        Ok(RunOutcome::Broken) => ExitCode::from(1),
+        Ok(RunOutcome::NotTried) => ExitCode::from(2),
         Err(error) => {
             print_line(&format!("{error:#}"));
             ExitCode::from(2)
@@ -155,7 +155,7 @@ struct CommonOptions {
 }
 
 /// Runs each selected scenario on a new cluster, and returns the worst outcome.
-async fn run_all(name: &str, options: &CommonOptions) -> Result<Outcome> {
+async fn run_all(name: &str, options: &CommonOptions) -> Result<RunOutcome> {
     let CommonOptions { seed, concurrent_op, keep, secured, audited, .. } = *options;
     let duration = Duration::try_from_secs_f64(options.minutes * 60.0).context("--minutes")?;
     let is_compatible = |scenario: &&Scenario| {
@@ -188,7 +188,7 @@ async fn run_all(name: &str, options: &CommonOptions) -> Result<Outcome> {
             Ok(results) => results.verdict.outcome,
             Err(error) => {
                 print_line(&format!("  {error:#}"));
-                Outcome::NotTried
+                RunOutcome::NotTried
             }
         };
         outcomes.push((name, outcome));
@@ -198,8 +198,8 @@ async fn run_all(name: &str, options: &CommonOptions) -> Result<Outcome> {
         outcomes.iter().for_each(|(name, outcome)| print_line(&format!("{name:<28}{outcome:?}")));
     }
     let any = |wanted| outcomes.iter().any(|(_, outcome)| *outcome == wanted);
-    let worst = [Outcome::Broken, Outcome::NotTried].into_iter().find(|outcome| any(*outcome));
-    Ok(worst.unwrap_or(Outcome::Held))
+    let worst = [RunOutcome::Broken, RunOutcome::NotTried].into_iter().find(|outcome| any(*outcome));
+    Ok(worst.unwrap_or(RunOutcome::Held))
 }
 
 async fn interrupted() -> anyhow::Error {

@@ -48,7 +48,7 @@ impl Rebalance {
         let request_id = Uuid::now_v7().to_string();
         until(MOVE_TIMEOUT, "a lost node to be replaced", || async {
             let catalog = cluster.catalog().await?;
-            let mut lost = catalog.nodes.values().filter(|member| !member.is_reachable());
+            let mut lost = catalog.nodes.values().filter(|member| !member.has_addresses());
             let lost = lost.next().context("no new node has taken over the lost node's address yet")?.id;
             ensure!(cluster.node_id(node).await? != lost, "the node has not rejoined yet");
             let request = ReplaceNodeRequest { node: lost, request_id: request_id.clone(), ..Default::default() };

@@ -19,7 +19,7 @@ use serde::Serialize;
 use crate::concurrent_op::ConcurrentOp;
 use crate::run::{self, run};
 use crate::scenarios::{self, Scenario};
-use crate::verdict::{Outcome, Verdict};
+use crate::verdict::{RunOutcome, Verdict};
 use crate::{print_line, results};
 
 /// The fault-free time before and after the rounds. Short, because these runs do not compare latencies.
@@ -51,21 +51,24 @@ pub struct BugResult {
     /// The scenario that found the bug, if any.
     pub scenario: Option<&'static str>,
     /// The guarantees that were violated.
-    pub broken: Vec<&'static str>,
+    #[serde(rename = "broken")]
+    pub violated: Vec<&'static str>,
     /// How many seeds it took to find the bug.
     pub seeds: u64,
     /// The duration of the run that found the bug.
     pub seconds: f64,
 }
 
-/// The contents of `mutants.json`. `found` has each bug's result. `held` and `not_held` list the scenarios that passed
-/// and failed without a bug.
+/// The contents of `mutants.json`: each bug's result, and the scenarios that passed and failed without a bug.
 #[derive(Clone, Debug, Serialize)]
 struct MutantReport {
     commit: String,
-    found: Vec<BugResult>,
-    held: Vec<&'static str>,
-    not_held: Vec<&'static str>,
+    #[serde(rename = "found")]
+    bug_results: Vec<BugResult>,
+    #[serde(rename = "held")]
+    passed_controls: Vec<&'static str>,
+    #[serde(rename = "not_held")]
+    failed_controls: Vec<&'static str>,
 }
 
 /// Returns a bug's description and the scenarios that should find it.
@@ -74,10 +77,8 @@ fn bug_info(bug: Bug) -> (&'static str, &'static [&'static str]) {
         Bug::AcknowledgeBeforeSync => ("a log entry is acknowledged before fsync", &["power-cut-in-burst"]),
         Bug::IgnoreLogTail => ("readers see only what is applied, not the log's tail", &["power-cut-in-burst"]),
         Bug::TailNotRebuilt => ("after a restart readers do not see the log's tail", &["power-cut-in-burst"]),
-        Bug::AnswerFromOne => ("a read accepts one replica's response", &["split"]),
-        Bug::OldestLogCounts => {
-            ("a quorum read uses the replica with the oldest log", &["kill-follower-without-leases"])
-        }
+        Bug::ReadFromOneReplica => ("a read accepts one replica's response", &["split"]),
+        Bug::OldestLogWins => ("a quorum read uses the replica with the oldest log", &["kill-follower-without-leases"]),
         Bug::StaleMembership => ("a quorum read uses the oldest reported membership", &["moved-away"]),
         Bug::EvaluateWithOldCatalog => {
             ("a check uses an older catalog than a replica reports", &["rule-while-router-cut-off"])
@@ -87,7 +88,7 @@ fn bug_info(bug: Bug) -> (&'static str, &'static [&'static str]) {
         }
         Bug::RuleBeforeBarrier => ("a rule is acknowledged before its barrier", &["rule-while-shards-cut-off"]),
         Bug::ActivateUnsealed => ("a version is activated before all shards have sealed it", &["kill-follower"]),
-        Bug::AnswerWithoutVersion => {
+        Bug::ServeMissingVersion => {
             ("a replica serves a version that it does not have", &["back-with-old-list-without-leases"])
         }
         Bug::ForgetRequests => ("a retried request is applied again", &["late-repeats"]),
@@ -95,13 +96,13 @@ fn bug_info(bug: Bug) -> (&'static str, &'static [&'static str]) {
         Bug::FilterMissesAdds => ("a growing Bloom filter misses concurrent additions", &["crowd"]),
         Bug::FilterNotFilled => ("the Bloom filter is empty after a restart", &["power-cut"]),
         Bug::ReuseNodeId => ("a node that lost its data keeps its id", &["lost-volume-while-another-is-behind"]),
-        Bug::LeaseNeverEnds => ("a leader uses an expired lease", &["leader-cut-off-from-nodes"]),
-        Bug::LeaseAcrossHandover => ("a leader uses its lease during a transfer", &["handover-unheard"]),
+        Bug::LeaseNeverExpires => ("a leader uses an expired lease", &["leader-cut-off-from-nodes"]),
+        Bug::LeaseDuringTransfer => ("a leader uses its lease during a transfer", &["handover-unheard"]),
         Bug::VotesTooSoon => {
             ("a restarted replica votes during an earlier lease", &["leader-half-cut-off-while-follower-restarts"])
         }
         Bug::RemovedReplicaStays => ("a moved replica keeps running", &["drain-while-another-is-killed"]),
-        Bug::AnswerBeforeRecord => ("a strict check returns before its record is replicated", &["kill-router"]),
+        Bug::RespondBeforeRecord => ("a strict check returns before its record is replicated", &["kill-router"]),
         Bug::GapNotReported => ("no audit gap is reported for a silent router", &["kill-router"]),
         Bug::TrimBeforeArchive => {
             ("journals are trimmed before their records are archived", &["power-cut-while-archiving"])
@@ -118,7 +119,7 @@ fn bug_info(bug: Bug) -> (&'static str, &'static [&'static str]) {
 fn needs_audit(bug: Bug) -> bool {
     matches!(
         bug,
-        Bug::AnswerBeforeRecord
+        Bug::RespondBeforeRecord
             | Bug::GapNotReported
             | Bug::TrimBeforeArchive
             | Bug::ArchiveTwice
@@ -128,32 +129,37 @@ fn needs_audit(bug: Bug) -> bool {
 }
 
 /// Tests the selected bugs, and writes `mutants.json` and `mutants.md`.
-pub async fn test_bugs(options: &MutantOptions) -> Result<Outcome> {
+pub async fn test_bugs(options: &MutantOptions) -> Result<RunOutcome> {
     ensure_planted()?;
     let bugs = match &options.bug {
         None => Bug::ALL.to_vec(),
         Some(name) => vec![Bug::from_name(name).with_context(|| format!("there is no bug {name}"))?],
     };
-    let mut report =
-        MutantReport { commit: results::git_commit(), found: Vec::new(), held: Vec::new(), not_held: Vec::new() };
+    let mut report = MutantReport {
+        commit: results::git_commit(),
+        bug_results: Vec::new(),
+        passed_controls: Vec::new(),
+        failed_controls: Vec::new(),
+    };
     let mut used = BTreeSet::new();
     for bug in bugs {
         let result = test_bug(options, bug).await?;
         used.extend(result.scenario.map(|name| (name, needs_audit(bug))));
-        report.found.push(result);
+        report.bug_results.push(result);
         report.write(options)?;
     }
     if options.control {
         for (name, audited) in used {
             let scenario = scenarios::by_name(name).expect("the scenario has already run");
-            let passed = run_scenario(options, scenario, None, audited, 1).await?.outcome == Outcome::Held;
-            (if passed { &mut report.held } else { &mut report.not_held }).push(scenario.name);
+            let passed = run_scenario(options, scenario, None, audited, 1).await?.outcome == RunOutcome::Held;
+            (if passed { &mut report.passed_controls } else { &mut report.failed_controls }).push(scenario.name);
             report.write(options)?;
         }
     }
     print_line(&report.table());
-    let all_passed = report.not_held.is_empty() && report.found.iter().all(|result| result.scenario.is_some());
-    Ok(if all_passed { Outcome::Held } else { Outcome::Broken })
+    let all_passed =
+        report.failed_controls.is_empty() && report.bug_results.iter().all(|result| result.scenario.is_some());
+    Ok(if all_passed { RunOutcome::Held } else { RunOutcome::Broken })
 }
 
 /// Verifies that the binary contains planted bugs. Such a binary rejects an unknown bug name, while a normal one
@@ -171,15 +177,15 @@ fn ensure_planted() -> Result<()> {
 async fn test_bug(options: &MutantOptions, bug: Bug) -> Result<BugResult> {
     let (description, scenarios) = bug_info(bug);
     let mut result =
-        BugResult { bug: bug.name(), description, scenario: None, broken: Vec::new(), seeds: 0, seconds: 0.0 };
+        BugResult { bug: bug.name(), description, scenario: None, violated: Vec::new(), seeds: 0, seconds: 0.0 };
     for name in scenarios {
         let scenario = scenarios::by_name(name).with_context(|| format!("there is no scenario {name}"))?;
         for seed in 1..=options.seeds {
             let started = Instant::now();
             let verdict = run_scenario(options, scenario, Some(bug), needs_audit(bug), seed).await?;
-            if verdict.outcome == Outcome::Broken {
-                let broken = verdict.promises.iter().filter(|guarantee| guarantee.broken > 0);
-                result.broken = broken.map(|guarantee| guarantee.promise).collect();
+            if verdict.outcome == RunOutcome::Broken {
+                let violated = verdict.promises.iter().filter(|guarantee| guarantee.broken > 0);
+                result.violated = violated.map(|guarantee| guarantee.promise).collect();
                 (result.scenario, result.seeds, result.seconds) =
                     (Some(scenario.name), seed, started.elapsed().as_secs_f64());
                 return Ok(result);
@@ -228,20 +234,20 @@ impl MutantReport {
         let mut text = String::from(
             "| bug | what it does | found by | broken guarantees | seeds | seconds |\n| --- | --- | --- | --- | --- | --- |\n",
         );
-        for result in &self.found {
+        for result in &self.bug_results {
             let (scenario, seeds, seconds) = match result.scenario {
                 Some(scenario) => (format!("`{scenario}`"), result.seeds.to_string(), format!("{:.0}", result.seconds)),
                 None => ("**not found**".to_owned(), String::new(), String::new()),
             };
-            let broken = result.broken.join("; ");
+            let violated = result.violated.join("; ");
             // Writing into a string never fails.
             let _ = writeln!(
                 text,
-                "| `{}` | {} | {scenario} | {broken} | {seeds} | {seconds} |",
+                "| `{}` | {} | {scenario} | {violated} | {seeds} | {seconds} |",
                 result.bug, result.description
             );
         }
-        for (label, names) in [("holds", &self.held), ("**does not hold**", &self.not_held)] {
+        for (label, names) in [("holds", &self.passed_controls), ("**does not hold**", &self.failed_controls)] {
             if !names.is_empty() {
                 let _ = writeln!(text, "\nWithout a bug {label}: {}.", names.join(", "));
             }
@@ -265,10 +271,15 @@ mod tests {
     #[test]
     fn table_lists_found_and_missed_bugs() {
         let missed =
-            BugResult { bug: "b", description: "d", scenario: None, broken: Vec::new(), seeds: 0, seconds: 0.0 };
-        let found = BugResult { scenario: Some("split"), broken: vec!["p"], seeds: 2, seconds: 9.6, ..missed.clone() };
-        let report =
-            MutantReport { commit: "c".into(), found: vec![found, missed], held: vec!["split"], not_held: Vec::new() };
+            BugResult { bug: "b", description: "d", scenario: None, violated: Vec::new(), seeds: 0, seconds: 0.0 };
+        let found =
+            BugResult { scenario: Some("split"), violated: vec!["p"], seeds: 2, seconds: 9.6, ..missed.clone() };
+        let report = MutantReport {
+            commit: "c".into(),
+            bug_results: vec![found, missed],
+            passed_controls: vec!["split"],
+            failed_controls: Vec::new(),
+        };
         let table = report.table();
         assert!(table.contains("| `b` | d | `split` | p | 2 | 10 |"), "{table}");
         assert!(table.contains("**not found**") && table.ends_with("Without a bug holds: split.\n"), "{table}");

@@ -73,7 +73,7 @@ pub enum RoundError {
 // === impl Nemesis ===
 
 impl Nemesis {
-    /// Starts a cluster on its own isolated network, configured for the run.
+    /// Starts a cluster on its own isolated network, configured for the run. An audit log is archived every second.
     pub async fn build(size: ClusterSize, options: &RunOptions) -> Result<Nemesis> {
         let RunOptions { scenario, bug, secured, audited, .. } = *options;
         ensure!(audited || !scenario.needs_audit, "this scenario needs an audit log");
@@ -85,8 +85,8 @@ impl Nemesis {
             true => Cluster::start_in(size, &mut WithAuditLog(env, 1)).await?,
             false => Cluster::start_in(size, &mut env).await?,
         };
-        // If the cluster will be lost, keep the bootstrap key. It outlives the catalog, so clients can also query the
-        // empty cluster.
+        // If the cluster will be lost, keep the initial admin key. It is in a file, not in the catalog, so clients can
+        // also query the empty cluster.
         if secured && !scenario.loses_cluster {
             cluster.use_catalog_key().await?;
         }
@@ -157,17 +157,17 @@ impl Nemesis {
                 disaster::restore(&self.cluster, workload, self.wiped_at).await.map_err(RoundError::NotRecovered)
             }
             Action::WaitHealthy { replicas } => self.wait_healthy(*replicas).await.map_err(RoundError::NotRecovered),
-            Action::RollingRestart(group) => {
-                self.rolling_restart(&targets.resolve_all(group)).await.map_err(RoundError::NotRecovered)
+            Action::RollingRestart(target_set) => {
+                self.rolling_restart(&targets.resolve_all(target_set)).await.map_err(RoundError::NotRecovered)
             }
-            Action::WaitExited(group) => {
-                self.wait_exited(&targets.resolve_all(group)).await.map_err(RoundError::NotRecovered)
+            Action::WaitExited(target_set) => {
+                self.wait_exited(&targets.resolve_all(target_set)).await.map_err(RoundError::NotRecovered)
             }
-            Action::WaitRepaired(group) => {
-                self.wait_repaired(&targets.resolve_all(group)).await.map_err(RoundError::NotRecovered)
+            Action::WaitRepaired(target_set) => {
+                self.wait_repaired(&targets.resolve_all(target_set)).await.map_err(RoundError::NotRecovered)
             }
-            Action::WaitSteppedDown(group) => {
-                self.wait_stepped_down(&targets.resolve_all(group)).await.map_err(RoundError::NotRecovered)
+            Action::WaitSteppedDown(target_set) => {
+                self.wait_stepped_down(&targets.resolve_all(target_set)).await.map_err(RoundError::NotRecovered)
             }
             Action::StartImport => self.workloads.start_import(&routers).await.map_err(RoundError::InjectionFailed),
             Action::WaitImported => self.workloads.wait_imported().await.map_err(RoundError::NotRecovered),
@@ -243,11 +243,13 @@ impl Nemesis {
 
     fn perform_immediate(&mut self, action: &Action, targets: &TargetResolver) -> Result<()> {
         match action {
-            Action::Kill(group) => self.for_each_process(targets, group, Process::kill9),
-            Action::Start(group) => self.for_each_process(targets, group, Process::spawn),
-            Action::Terminate(group) => self.for_each_process(targets, group, |process| process.send_sigterm()),
-            Action::Pause(group) => self.for_each_process(targets, group, |process| process.pause()),
-            Action::Resume(group) => self.for_each_process(targets, group, |process| process.resume()),
+            Action::Kill(target_set) => self.for_each_process(targets, target_set, Process::kill9),
+            Action::Start(target_set) => self.for_each_process(targets, target_set, Process::spawn),
+            Action::Terminate(target_set) => {
+                self.for_each_process(targets, target_set, |process| process.send_sigterm())
+            }
+            Action::Pause(target_set) => self.for_each_process(targets, target_set, |process| process.pause()),
+            Action::Resume(target_set) => self.for_each_process(targets, target_set, |process| process.resume()),
             Action::DropPackets { from, to, fault, both_ways } => {
                 let (from, to) = (targets.resolve_all(from), targets.resolve_all(to));
                 let mut links = self.network.link_faults().clone();
@@ -257,8 +259,8 @@ impl Nemesis {
                 }
                 self.network.set_link_faults(links)
             }
-            Action::Delay(group, delay, jitter) => targets
-                .resolve_all(group)
+            Action::Delay(target_set, delay, jitter) => targets
+                .resolve_all(target_set)
                 .into_iter()
                 .try_for_each(|victim| self.network.delay(victim, *delay, *jitter)),
             Action::HealNetwork => {
@@ -266,27 +268,31 @@ impl Nemesis {
                 ensure!(affected > 0, "the network fault affected no packets");
                 Ok(())
             }
-            Action::PowerCut(group) => self.power_cut(&targets.resolve_all(group)),
+            Action::PowerCut(target_set) => self.power_cut(&targets.resolve_all(target_set)),
             Action::FillDisk => self.disks.fill(),
             Action::FreeDisk => self.free_disk(),
-            Action::FlipBits(group, kind, permille) => self.for_each_process(targets, group, |process| {
+            Action::FlipBits(target_set, kind, permille) => self.for_each_process(targets, target_set, |process| {
                 ensure!(!process.is_running(), "{} is still running", process.name());
                 corrupt::flip_bits(&process.data_dir, *kind, *permille)
             }),
-            Action::TearLog(group, bytes) => self.for_each_process(targets, group, |process| {
+            Action::TearLog(target_set, bytes) => self.for_each_process(targets, target_set, |process| {
                 ensure!(!process.is_running(), "{} is still running", process.name());
                 corrupt::append_torn_record(&process.data_dir, *bytes)
             }),
-            Action::StallSync(group) => self.set_shim_fault(&targets.resolve_all(group), ControlField::Stall, 1),
-            Action::StallSyncAfter(group, syncs) => {
-                self.set_shim_fault(&targets.resolve_all(group), ControlField::Stall, 1 + syncs)
+            Action::StallSync(target_set) => {
+                self.set_shim_fault(&targets.resolve_all(target_set), ControlField::Stall, 1)
             }
-            Action::FailSync(group) => self.set_shim_fault(&targets.resolve_all(group), ControlField::Fail, EIO),
-            Action::SkewClock(group, ahead_s) => {
-                self.set_shim_fault(&targets.resolve_all(group), ControlField::ClockOffset, *ahead_s)
+            Action::StallSyncAfter(target_set, syncs) => {
+                self.set_shim_fault(&targets.resolve_all(target_set), ControlField::Stall, 1 + syncs)
             }
-            Action::HealDiskAndClock(group) => self.clear_shim_faults(&targets.resolve_all(group)),
-            Action::Wipe(group) => self.for_each_process(targets, group, wipe),
+            Action::FailSync(target_set) => {
+                self.set_shim_fault(&targets.resolve_all(target_set), ControlField::Fail, EIO)
+            }
+            Action::SkewClock(target_set, ahead_s) => {
+                self.set_shim_fault(&targets.resolve_all(target_set), ControlField::ClockOffset, *ahead_s)
+            }
+            Action::HealDiskAndClock(target_set) => self.clear_shim_faults(&targets.resolve_all(target_set)),
+            Action::Wipe(target_set) => self.for_each_process(targets, target_set, wipe),
             Action::HideArchive => self.rename(ARCHIVE_DIR, HIDDEN_ARCHIVE_DIR),
             Action::UnhideArchive => self.unhide_archive(),
             Action::Sleep(_)
@@ -323,10 +329,10 @@ impl Nemesis {
     fn for_each_process(
         &mut self,
         targets: &TargetResolver,
-        group: &TargetSet,
+        target_set: &TargetSet,
         mut action: impl FnMut(&mut Process) -> Result<()>,
     ) -> Result<()> {
-        targets.resolve_all(group).into_iter().try_for_each(|victim| action(self.cluster.process(victim)))
+        targets.resolve_all(target_set).into_iter().try_for_each(|victim| action(self.cluster.process(victim)))
     }
 
     /// Pauses all victims before killing any, so that none can react to another's death.
@@ -419,7 +425,7 @@ impl Nemesis {
                     String::from_utf8_lossy(&log).contains(DATA_DISCARDED_LOG),
                     "the node has not discarded its data"
                 );
-                let repairs = cluster.catalog().await?.moves.repairs;
+                let repairs = cluster.catalog().await?.rebalance.repairs;
                 ensure!(repairs.is_empty(), "repairs are still in progress: {repairs:?}");
                 Ok(Some(()))
             })

@@ -5,7 +5,7 @@ use askama::Template;
 
 use crate::results::RunResults;
 use crate::stats::{Latency, SecondStats};
-use crate::verdict::Outcome;
+use crate::verdict::RunOutcome;
 
 /// Width and height of a chart.
 const WIDTH: f64 = 960.0;
@@ -33,9 +33,9 @@ struct Chart {
 /// Renders `report.html`.
 pub fn render_report(results: &RunResults) -> String {
     let (class, outcome) = match results.verdict.outcome {
-        Outcome::Held => ("held", "held"),
-        Outcome::Broken => ("broken", "broken"),
-        Outcome::NotTried => ("not-tried", "not tried"),
+        RunOutcome::Held => ("held", "held"),
+        RunOutcome::Broken => ("broken", "broken"),
+        RunOutcome::NotTried => ("not-tried", "not tried"),
     };
     let scale = WIDTH / to_f64(results.seconds.len().max(1));
     let chart = |caption, value: fn(&SecondStats) -> f64, color| {
@@ -51,7 +51,7 @@ pub fn render_report(results: &RunResults) -> String {
         chart("acknowledged writes per second", |s| to_f64(s.writes), "#17692b"),
         chart("unconfirmed writes per second", |s| to_f64(s.unconfirmed), "#8a5a00"),
     ];
-    let latencies = [("during the fault", results.figures.during), ("undisturbed", results.figures.undisturbed)];
+    let latencies = [("during the fault", results.figures.during), ("undisturbed", results.figures.baseline)];
     RunPage { results, latencies, class, outcome, scale, charts }.to_string()
 }
 

@@ -227,21 +227,21 @@ impl TargetSet {
 impl Action {
     /// Returns whether the action can make a storage node unresponsive to any peer.
     pub fn disrupts_nodes(&self) -> bool {
-        let includes_node = |group: &TargetSet| match group {
+        let includes_node = |set: &TargetSet| match set {
             TargetSet::Only(listed) => listed.iter().any(|target| target.role() == Role::Node),
             TargetSet::AllBut(_) => true,
             TargetSet::All(role) => *role == Role::Node,
         };
         match self {
-            Action::Kill(group)
-            | Action::Pause(group)
-            | Action::RollingRestart(group)
-            | Action::Terminate(group)
-            | Action::PowerCut(group)
-            | Action::StallSync(group)
-            | Action::StallSyncAfter(group, _)
-            | Action::FailSync(group)
-            | Action::Delay(group, ..) => includes_node(group),
+            Action::Kill(set)
+            | Action::Pause(set)
+            | Action::RollingRestart(set)
+            | Action::Terminate(set)
+            | Action::PowerCut(set)
+            | Action::StallSync(set)
+            | Action::StallSyncAfter(set, _)
+            | Action::FailSync(set)
+            | Action::Delay(set, ..) => includes_node(set),
             Action::DropPackets { from, to, .. } => includes_node(from) || includes_node(to),
             _ => false,
         }
@@ -277,11 +277,11 @@ impl TargetResolver {
         ProcessRef { role, index }
     }
 
-    /// Returns the processes in `group`.
-    pub fn resolve_all(&self, group: &TargetSet) -> Vec<ProcessRef> {
+    /// Returns the processes in `set`.
+    pub fn resolve_all(&self, set: &TargetSet) -> Vec<ProcessRef> {
         let resolve_each =
             |targets: &[Target]| -> Vec<ProcessRef> { targets.iter().map(|target| self.resolve(*target)).collect() };
-        match group {
+        match set {
             TargetSet::Only(listed) => resolve_each(listed),
             TargetSet::AllBut(listed) => {
                 let listed = resolve_each(listed);
@@ -294,7 +294,7 @@ impl TargetResolver {
     }
 }
 
-// === impl Display ===
+// === impl Target ===
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -325,13 +325,13 @@ impl fmt::Display for TargetSet {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Action::Kill(group) => write!(f, "kill {group}"),
-            Action::Start(group) => write!(f, "start {group}"),
-            Action::Pause(group) => write!(f, "pause {group}"),
-            Action::Resume(group) => write!(f, "resume {group}"),
-            Action::RollingRestart(group) => write!(f, "restart {group} one after the other"),
-            Action::Terminate(group) => write!(f, "send SIGTERM to {group}"),
-            Action::WaitExited(group) => write!(f, "wait until {group} has exited"),
+            Action::Kill(set) => write!(f, "kill {set}"),
+            Action::Start(set) => write!(f, "start {set}"),
+            Action::Pause(set) => write!(f, "pause {set}"),
+            Action::Resume(set) => write!(f, "resume {set}"),
+            Action::RollingRestart(set) => write!(f, "restart {set} one after the other"),
+            Action::Terminate(set) => write!(f, "send SIGTERM to {set}"),
+            Action::WaitExited(set) => write!(f, "wait until {set} has exited"),
             Action::DropPackets { from, to, fault, both_ways } => {
                 let verb = match fault {
                     LinkFault::Cut => "cut".into(),
@@ -339,27 +339,27 @@ impl fmt::Display for Action {
                 };
                 write!(f, "{verb} {from} {} {to}", if *both_ways { "to and from" } else { "to" })
             }
-            Action::Delay(group, delay, jitter) => {
-                write!(f, "delay packets of {group} by {} to {} ms", delay.as_millis(), (*delay + *jitter).as_millis())
+            Action::Delay(set, delay, jitter) => {
+                write!(f, "delay packets of {set} by {} to {} ms", delay.as_millis(), (*delay + *jitter).as_millis())
             }
             Action::HealNetwork => f.write_str("heal the network"),
-            Action::PowerCut(group) => write!(f, "cut the power of {group}"),
-            Action::StallSync(group) => write!(f, "stall every sync of {group}"),
-            Action::StallSyncAfter(group, syncs) => write!(f, "stall every sync of {group} after {syncs} more"),
-            Action::FailSync(group) => write!(f, "fail every sync of {group}"),
-            Action::SkewClock(group, ahead_s) => write!(f, "shift the clock of {group} by {ahead_s:+} s"),
-            Action::HealDiskAndClock(group) => write!(f, "clear the disk and clock faults of {group}"),
-            Action::Wipe(group) => write!(f, "delete the data of {group}"),
+            Action::PowerCut(set) => write!(f, "cut the power of {set}"),
+            Action::StallSync(set) => write!(f, "stall every sync of {set}"),
+            Action::StallSyncAfter(set, syncs) => write!(f, "stall every sync of {set} after {syncs} more"),
+            Action::FailSync(set) => write!(f, "fail every sync of {set}"),
+            Action::SkewClock(set, ahead_s) => write!(f, "shift the clock of {set} by {ahead_s:+} s"),
+            Action::HealDiskAndClock(set) => write!(f, "clear the disk and clock faults of {set}"),
+            Action::Wipe(set) => write!(f, "delete the data of {set}"),
             Action::FillDisk => f.write_str("fill the small disk"),
             Action::FreeDisk => f.write_str("free space on the small disk"),
-            Action::FlipBits(group, kind, permille) => {
-                write!(f, "flip a bit in each .{} of {group}, at {permille} of 1000", kind.extension())
+            Action::FlipBits(set, kind, permille) => {
+                write!(f, "flip a bit in each .{} of {set}, at {permille} of 1000", kind.extension())
             }
-            Action::TearLog(group, bytes) => {
-                write!(f, "leave {bytes} bytes of a record at the end of the log of {group}")
+            Action::TearLog(set, bytes) => {
+                write!(f, "leave {bytes} bytes of a record at the end of the log of {set}")
             }
-            Action::WaitRepaired(group) => write!(f, "wait until {group} has detected the corruption and is repaired"),
-            Action::WaitSteppedDown(group) => write!(f, "wait until {group} leads nothing"),
+            Action::WaitRepaired(set) => write!(f, "wait until {set} has detected the corruption and is repaired"),
+            Action::WaitSteppedDown(set) => write!(f, "wait until {set} leads nothing"),
             Action::HideArchive => f.write_str("take the archive away"),
             Action::UnhideArchive => f.write_str("put the archive back"),
             Action::StartImport => f.write_str("start importing the next version of a list"),
@@ -391,7 +391,7 @@ impl fmt::Display for Action {
             Action::WaitZoneTolerant => f.write_str("wait until any zone may be lost"),
             Action::WaitBackedUp => f.write_str("wait until the change log has caught up"),
             Action::RunListJob => f.write_str("run the usual list job"),
-            Action::Restore => f.write_str("restore, resend the printed window and confirm"),
+            Action::Restore => f.write_str("restore, resend the writes that may be missing, and confirm"),
             Action::Sleep(time) => write!(f, "hold for {:.1} s", time.as_secs_f64()),
             Action::WaitHealthy { replicas } => write!(f, "wait until healthy, with {replicas} replicas per shard"),
         }

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::page;
 use crate::plan::{Action, TargetResolver};
 use crate::stats::SecondStats;
-use crate::verdict::{Outcome, RunStats, Verdict};
+use crate::verdict::{RunOutcome, RunStats, Verdict};
 
 /// The complete results of a run, serialized as `verdict.json`.
 #[derive(Debug, Serialize)]
@@ -35,7 +35,7 @@ pub struct RunResults {
     pub audited: bool,
     /// The Git commit of the source tree.
     pub commit: String,
-    /// Whether the guarantees held.
+    /// Whether the guarantees (`promises` in the JSON) held.
     pub verdict: Verdict,
     /// Operation counts and latencies.
     pub figures: RunStats,
@@ -91,7 +91,8 @@ impl RunResults {
         fs::write(dir.join("report.html"), page::render_report(self)).context("write the report")
     }
 
-    /// Writes one operation per line. The phone numbers are synthetic, so they need no redaction.
+    /// Writes one operation per line; `release` is the removal of an opt-out. The phone numbers are synthetic, so they
+    /// need no redaction.
     fn write_history(&self, path: &Path) -> Result<()> {
         let mut file = BufWriter::new(File::create(path)?);
         for event in &self.events {
@@ -130,7 +131,7 @@ impl fmt::Display for RunResults {
             "  {} suppressions, {} removals, {} writes of unknown outcome; {} checks failed by design",
             stats.suppressed, stats.released, stats.unknown, verdict.failed_by_design
         )?;
-        let (during, baseline) = (&stats.during, &stats.undisturbed);
+        let (during, baseline) = (&stats.during, &stats.baseline);
         writeln!(
             f,
             "  p99.9 {} ms during the fault ({} calls, slowest {} ms), {} ms undisturbed ({} calls); longest time without a write {:.1} s",
@@ -148,9 +149,9 @@ impl fmt::Display for RunResults {
         }
         let reason = verdict.why.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         let label = match verdict.outcome {
-            Outcome::Held => "HELD",
-            Outcome::Broken => "BROKEN",
-            Outcome::NotTried => "NOT TRIED",
+            RunOutcome::Held => "HELD",
+            RunOutcome::Broken => "BROKEN",
+            RunOutcome::NotTried => "NOT TRIED",
         };
         write!(f, "  {label} {} (seed {}, commit {}){reason}", self.scenario, self.seed, self.commit)
     }

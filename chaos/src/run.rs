@@ -20,7 +20,7 @@ use crate::print_line;
 use crate::results::{RunResults, Step, git_commit};
 use crate::scenarios::Scenario;
 use crate::stats::{self, FaultWindow};
-use crate::verdict::{Evidence, Outcome, RunStats, Verdict};
+use crate::verdict::{Evidence, RunOutcome, RunStats, Verdict};
 use crate::workloads::Findings;
 
 /// The fault-free time before and after the rounds, which provides the baseline latency.
@@ -91,7 +91,7 @@ struct Observations {
     sweep: Vec<Event>,
     numbers: Option<TestNumbers>,
     replicas_equal: Option<bool>,
-    live_entries: Option<u64>,
+    active_entries: Option<u64>,
     workloads: Option<Findings>,
     audit_findings: Option<AuditFindings>,
 }
@@ -116,7 +116,7 @@ async fn run_on_cluster(options: &RunOptions, mut nemesis: Nemesis, progress: &m
     let mut observed = Observations { events: history.events(), numbers: Some(numbers), ..Observations::default() };
     if progress.recovery_error.is_none() && progress.injection_error.is_none() {
         match nemesis.compare_replicas(final_replica_count(&options.scenario.first_round(options.seed))).await {
-            Ok(entries) => (observed.replicas_equal, observed.live_entries) = (Some(true), Some(entries)),
+            Ok(entries) => (observed.replicas_equal, observed.active_entries) = (Some(true), Some(entries)),
             Err(error) => {
                 print_line(&format!("  {error:#}"));
                 observed.replicas_equal = Some(false);
@@ -138,8 +138,8 @@ async fn run_on_cluster(options: &RunOptions, mut nemesis: Nemesis, progress: &m
         }
     }
     let results = evaluate(options, std::mem::take(progress), &observed);
-    // The data and logs of a failure caused by a planted bug are not worth keeping.
-    if (results.verdict.outcome == Outcome::Held || options.bug.is_some()) && !options.keep {
+    // The data and logs of a failure caused by a deliberate bug are not worth keeping.
+    if (results.verdict.outcome == RunOutcome::Held || options.bug.is_some()) && !options.keep {
         nemesis.clean_up()?;
     }
     Ok(results)
@@ -220,7 +220,7 @@ fn evaluate(options: &RunOptions, progress: Progress, observed: &Observations) -
         injection_error: progress.injection_error.as_deref(),
         recovery_error: progress.recovery_error.as_deref(),
     });
-    let (during, undisturbed) = stats::latencies(&observed.events, &progress.windows);
+    let (during, baseline) = stats::latencies(&observed.events, &progress.windows);
     let counts = report.counts;
     let run_stats = RunStats {
         checks: counts.checks,
@@ -229,10 +229,10 @@ fn evaluate(options: &RunOptions, progress: Progress, observed: &Observations) -
         refused: counts.rejected,
         unknown: counts.unknown,
         during,
-        undisturbed,
+        baseline,
         healed_s: progress.recovery_times.iter().map(Duration::as_secs_f64).collect(),
         longest_without_writes_s: stats::longest_without_writes(&observed.events).as_secs_f64(),
-        live_entries: observed.live_entries,
+        active_entries: observed.active_entries,
     };
     RunResults {
         scenario: options.concurrent_op.run_name(options.scenario.name),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dnc_core::verdict::{Cause, Verdict};
-use dnc_tests::history::{Event, Moment, Operation, Outcome};
+use dnc_tests::history::{Event, Moment, Operation, WriteOutcome};
 use serde::Serialize;
 
 /// The period from the start of a round's faults until the cluster has recovered.
@@ -119,7 +119,7 @@ pub fn longest_without_writes(events: &[Event]) -> Duration {
 fn write_acknowledged(event: &Event) -> Option<bool> {
     match event.operation {
         Operation::Check(_) => None,
-        Operation::Suppress(outcome) | Operation::Remove(outcome) => Some(outcome == Outcome::Acknowledged),
+        Operation::Suppress(outcome) | Operation::Remove(outcome) => Some(outcome == WriteOutcome::Acknowledged),
     }
 }
 
@@ -198,9 +198,9 @@ mod tests {
         let events = [
             check(1, 900, 1_100),
             error,
-            write(100, Outcome::Acknowledged),
-            write(1_900, Outcome::Unknown),
-            write(1_950, Outcome::Acknowledged),
+            write(100, WriteOutcome::Acknowledged),
+            write(1_900, WriteOutcome::Unknown),
+            write(1_950, WriteOutcome::Acknowledged),
         ];
         let seconds = per_second(&events);
         assert_eq!((seconds[0].checks, seconds[0].writes), (0, 1));

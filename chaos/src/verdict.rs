@@ -1,6 +1,7 @@
 //! The verdict of a chaos run: how often each guarantee was checked, and how often it was violated.
 //!
-//! A guarantee that was never checked does not count as held. Only [`Outcome::Held`] exits with status 0.
+//! A guarantee that was never checked does not count as held. Only [`RunOutcome::Held`] exits with status 0. In the
+//! JSON and HTML reports, a guarantee is a `promise`, and `broken` means violated.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ const MAX_REPORTED_VIOLATIONS: usize = 50;
 /// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Outcome {
+pub enum RunOutcome {
     /// Every guarantee was checked and held.
     Held,
     /// At least one guarantee was violated.
@@ -73,7 +74,7 @@ pub struct Evidence<'a> {
 #[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
     /// The overall result.
-    pub outcome: Outcome,
+    pub outcome: RunOutcome,
     /// The reason for the outcome, if the totals alone do not explain it.
     pub why: Option<String>,
     /// The totals for each guarantee.
@@ -100,13 +101,15 @@ pub struct RunStats {
     /// Check latency during faults.
     pub during: Latency,
     /// Check latency without faults.
-    pub undisturbed: Latency,
+    #[serde(rename = "undisturbed")]
+    pub baseline: Latency,
     /// The recovery time of each round after its fault was removed, in seconds.
     pub healed_s: Vec<f64>,
     /// The longest time without an acknowledged write, in seconds.
     pub longest_without_writes_s: f64,
     /// The number of active entries in the shards at the end.
-    pub live_entries: Option<u64>,
+    #[serde(rename = "live_entries")]
+    pub active_entries: Option<u64>,
 }
 
 // === impl Verdict ===
@@ -152,11 +155,11 @@ impl Verdict {
         );
         let unchecked = guarantees.iter().find(|guarantee| guarantee.checked == 0).map(|guarantee| guarantee.promise);
         let outcome = if guarantees.iter().any(|guarantee| guarantee.broken > 0) {
-            Outcome::Broken
+            RunOutcome::Broken
         } else if evidence.injection_error.is_some() || unchecked.is_some() {
-            Outcome::NotTried
+            RunOutcome::NotTried
         } else {
-            Outcome::Held
+            RunOutcome::Held
         };
         let reason = evidence.injection_error.or(evidence.recovery_error).map(String::from);
         let reason = reason.or_else(|| unchecked.map(|guarantee| format!("never checked: {guarantee}")));
@@ -228,14 +231,14 @@ mod tests {
 
     #[test]
     fn run_without_violations_passes() {
-        assert_eq!(Verdict::from_evidence(&evidence(&report(vec![]))).outcome, Outcome::Held);
+        assert_eq!(Verdict::from_evidence(&evidence(&report(vec![]))).outcome, RunOutcome::Held);
     }
 
     #[test]
     fn failed_injection_is_inconclusive() {
         let report = report(vec![]);
         let verdict = Verdict::from_evidence(&Evidence { injection_error: Some("no namespaces"), ..evidence(&report) });
-        assert_eq!(verdict.outcome, Outcome::NotTried);
+        assert_eq!(verdict.outcome, RunOutcome::NotTried);
         assert_eq!(verdict.why.as_deref(), Some("no namespaces"));
     }
 
@@ -248,32 +251,35 @@ mod tests {
             Evidence { replicas_equal: None, ..evidence(&report) },
             Evidence { recovery_times: &[], ..evidence(&report) },
         ] {
-            assert_eq!(Verdict::from_evidence(&evidence).outcome, Outcome::NotTried);
+            assert_eq!(Verdict::from_evidence(&evidence).outcome, RunOutcome::NotTried);
         }
     }
 
     #[test]
     fn workload_findings_affect_outcome() {
         let report = report(vec![]);
-        let outcome = |checked, broken| {
-            let findings = Findings { checked, violations: broken, messages: Vec::new() };
+        let outcome = |checked, violations| {
+            let findings = Findings { checked, violations, messages: Vec::new() };
             Verdict::from_evidence(&Evidence { workloads: Some(&findings), ..evidence(&report) }).outcome
         };
-        assert_eq!(outcome(5, 0), Outcome::Held);
-        assert_eq!(outcome(5, 1), Outcome::Broken);
-        assert_eq!(outcome(0, 0), Outcome::NotTried);
+        assert_eq!(outcome(5, 0), RunOutcome::Held);
+        assert_eq!(outcome(5, 1), RunOutcome::Broken);
+        assert_eq!(outcome(0, 0), RunOutcome::NotTried);
     }
 
     #[test]
     fn audit_findings_affect_outcome() {
         let report = report(vec![]);
-        let outcome = |checked, broken| {
+        let outcome = |checked, violations| {
             let passing = || Findings { checked: 5, ..Findings::default() };
-            let strict = Findings { checked, violations: broken, messages: Vec::new() };
+            let strict = Findings { checked, violations, messages: Vec::new() };
             let findings = AuditFindings { strict, best_effort: passing(), changes: passing(), archive: passing() };
             Verdict::from_evidence(&Evidence { audit_findings: Some(&findings), ..evidence(&report) }).outcome
         };
-        assert_eq!([outcome(5, 0), outcome(5, 1), outcome(0, 0)], [Outcome::Held, Outcome::Broken, Outcome::NotTried]);
+        assert_eq!(
+            [outcome(5, 0), outcome(5, 1), outcome(0, 0)],
+            [RunOutcome::Held, RunOutcome::Broken, RunOutcome::NotTried]
+        );
     }
 
     #[test]
@@ -282,17 +288,17 @@ mod tests {
             let report = report(vec![violation(kind, at_s)]);
             Verdict::from_evidence(&Evidence { may_fail, ..evidence(&report) }).outcome
         };
-        assert_eq!(outcome(ViolationKind::FailedCheck, 15, true), Outcome::Held);
-        assert_eq!(outcome(ViolationKind::FailedCheck, 15, false), Outcome::Broken);
-        assert_eq!(outcome(ViolationKind::FailedCheck, 5, true), Outcome::Broken);
-        assert_eq!(outcome(ViolationKind::FailedCheck, 25, true), Outcome::Broken);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 15, true), RunOutcome::Held);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 15, false), RunOutcome::Broken);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 5, true), RunOutcome::Broken);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 25, true), RunOutcome::Broken);
         for kind in [
             ViolationKind::FalseClear,
             ViolationKind::LostSuppression,
             ViolationKind::FalseListed,
             ViolationKind::MixedRevisions,
         ] {
-            assert_eq!(outcome(kind, 15, true), Outcome::Broken, "{kind:?}");
+            assert_eq!(outcome(kind, 15, true), RunOutcome::Broken, "{kind:?}");
         }
     }
 
@@ -300,10 +306,10 @@ mod tests {
     fn failed_recovery_or_diverged_replicas_fail_the_run() {
         let report = report(vec![]);
         let unrecovered = Evidence { recovery_error: Some("node 1 is not ready"), ..evidence(&report) };
-        assert_eq!(Verdict::from_evidence(&unrecovered).outcome, Outcome::Broken);
+        assert_eq!(Verdict::from_evidence(&unrecovered).outcome, RunOutcome::Broken);
         assert_eq!(
             Verdict::from_evidence(&Evidence { replicas_equal: Some(false), ..evidence(&report) }).outcome,
-            Outcome::Broken
+            RunOutcome::Broken
         );
     }
 }

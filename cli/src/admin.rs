@@ -10,13 +10,13 @@ use axum::routing::get;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::recorder::Metrics;
+use crate::recorder::MetricsRenderer;
 
 /// Serves `/metrics`, `/healthz` (liveness) and `/readyz` (readiness) until `stop` is canceled. If `limitation` returns
 /// a message, such as that the disk is full, `/readyz` includes it.
 pub async fn serve(
     listener: TcpListener,
-    metrics: Metrics,
+    metrics: MetricsRenderer,
     ready: watch::Receiver<bool>,
     limitation: impl Fn() -> Option<String> + Clone + Send + Sync + 'static,
     stop: CancellationToken,

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
-use dnc_commands::args::Output;
+use dnc_commands::args::OutputFormat;
 use dnc_commands::output;
 use dnc_core::generate::{NationalList, ftc_line};
 use dnc_core::number::PhoneNumber;
@@ -18,7 +18,7 @@ const WRITE_BUFFER_BYTES: usize = 1 << 20;
 
 /// Arguments of `dnc generate`.
 #[derive(clap::Args)]
-pub struct Generate {
+pub struct GenerateArgs {
     /// Count of distinct phone numbers, from 1 to 1,000,000,000. The National DNC Registry has 258,500,000.
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     numbers: u64,
@@ -35,8 +35,8 @@ pub struct Generate {
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Format of the summary, which goes to standard output with --out, and otherwise to standard error.
-    #[arg(short, long, value_enum, default_value_t = Output::Text)]
-    output: Output,
+    #[arg(short, long, value_enum, default_value_t = OutputFormat::Text)]
+    output: OutputFormat,
 }
 
 /// The order of the generated numbers.
@@ -65,8 +65,8 @@ struct Summary {
     seconds: f64,
 }
 
-/// Writes the list.
-pub fn run(args: &Generate) -> Result<ExitCode> {
+/// Writes the list and prints a summary.
+pub fn run(args: &GenerateArgs) -> Result<ExitCode> {
     let started = Instant::now();
     let list = NationalList::new(args.seed, args.numbers).context("invalid --numbers")?;
     let out = args.out.as_ref().filter(|path| !output::claim_if_stdout(path));
@@ -82,8 +82,8 @@ pub fn run(args: &Generate) -> Result<ExitCode> {
     };
     let summary = Summary { numbers: list.numbers(), bytes, seconds: started.elapsed().as_secs_f64() };
     let message = match args.output {
-        Output::Json | Output::Jsonl => serde_json::to_string(&summary)?,
-        Output::Text => format!(
+        OutputFormat::Json | OutputFormat::Jsonl => serde_json::to_string(&summary)?,
+        OutputFormat::Text => format!(
             "{} numbers, {} bytes, in {:.1} s",
             output::thousands(summary.numbers),
             output::thousands(summary.bytes),
@@ -98,7 +98,7 @@ pub fn run(args: &Generate) -> Result<ExitCode> {
 }
 
 /// Writes all numbers. Returns the flushed writer and the number of bytes written.
-fn write_list<W: Write>(list: &NationalList, args: &Generate, writer: W) -> Result<(W, u64)> {
+fn write_list<W: Write>(list: &NationalList, args: &GenerateArgs, writer: W) -> Result<(W, u64)> {
     let mut writer = BufWriter::with_capacity(WRITE_BUFFER_BYTES, writer);
     let bytes = match args.order {
         Order::Ascending => write_numbers(list.ascending(), args.format, &mut writer)?,
@@ -131,11 +131,11 @@ fn write_numbers(
 mod tests {
     use super::*;
 
-    fn test_args(order: Order, format: Format) -> Generate {
-        Generate { numbers: 3_000, seed: 1, order, format, out: None, output: Output::Text }
+    fn test_args(order: Order, format: Format) -> GenerateArgs {
+        GenerateArgs { numbers: 3_000, seed: 1, order, format, out: None, output: OutputFormat::Text }
     }
 
-    fn lines(args: &Generate) -> Vec<String> {
+    fn lines(args: &GenerateArgs) -> Vec<String> {
         let list = NationalList::new(args.seed, args.numbers).unwrap();
         let (text, bytes) = write_list(&list, args, Vec::new()).unwrap();
         assert_eq!(text.len() as u64, bytes);

@@ -10,7 +10,7 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder};
 use crate::process_metrics::ProcessMetrics;
 
 /// Renders all metrics of the process as Prometheus text.
-pub type Metrics = Arc<dyn Fn() -> String + Send + Sync>;
+pub type MetricsRenderer = Arc<dyn Fn() -> String + Send + Sync>;
 
 /// From an in-memory lookup (20 µs) to the longest timeout (30 s).
 const SECONDS_BUCKETS: [f64; 20] = [
@@ -30,7 +30,7 @@ const COUNT_BUCKETS: [f64; 14] =
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Installs the global recorder and starts its upkeep task. Disk metrics refer to the file system of `data_dir`.
-pub fn install(role: &'static str, data_dir: &Path) -> Result<Metrics> {
+pub fn install(role: &'static str, data_dir: &Path) -> Result<MetricsRenderer> {
     let recorder = PrometheusBuilder::new()
         .set_buckets(&COUNT_BUCKETS)?
         .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), &SECONDS_BUCKETS)?

@@ -16,7 +16,7 @@ use dnc_commands::audit::verify::parse_public_key;
 use dnc_commands::{output, shutdown};
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::merkle::{self, Tree};
-use dnc_proof::note::{PublicKey, Role, SigningKey};
+use dnc_proof::note::{KeyRole, PublicKey, SigningKey};
 use dnc_proof::witness::{self, WitnessRejection};
 
 use crate::config::Setting;
@@ -28,10 +28,10 @@ const CHECKPOINT_FILE: &str = "checkpoint";
 const MAX_REQUEST_BYTES: usize = 64 << 10;
 
 #[derive(clap::Args)]
-pub struct Witness {
+pub struct WitnessArgs {
     /// The log's public key, or a file that contains it.
-    #[arg(long = "public-key", visible_alias = "log", value_name = "KEY", value_parser = |text: &str| parse_public_key(text, Role::Log))]
-    log: PublicKey,
+    #[arg(long = "public-key", visible_alias = "log", value_name = "KEY", value_parser = |text: &str| parse_public_key(text, KeyRole::Log))]
+    log_key: PublicKey,
     /// The witness's name, such as auditor.example/dnc.
     #[arg(long)]
     name: String,
@@ -44,22 +44,22 @@ pub struct Witness {
 }
 
 struct Cosigner {
-    log: PublicKey,
+    log_key: PublicKey,
     key: SigningKey,
     data_dir: PathBuf,
     /// The lock is held from verifying a request until its checkpoint is on disk.
     last_signed: Mutex<Tree>,
 }
 
-// === impl Witness ===
+// === impl WitnessArgs ===
 
-impl Witness {
+impl WitnessArgs {
     pub async fn run(self) -> Result<()> {
         let _dir_lock = DataDirLock::acquire(&self.data_dir)?;
         let secret = std::fs::read_to_string(secret_key::ensure_file(&self.data_dir, "witness.key")?)
             .context("failed to read the witness's key")?;
-        let key = SigningKey::new(&self.name, Role::Witness, &merkle::sha256(secret.trim().as_bytes()))?;
-        let last_signed = Mutex::new(load_last_signed(&self.data_dir.join(CHECKPOINT_FILE), &self.log)?);
+        let key = SigningKey::new(&self.name, KeyRole::Witness, &merkle::sha256(secret.trim().as_bytes()))?;
+        let last_signed = Mutex::new(load_last_signed(&self.data_dir.join(CHECKPOINT_FILE), &self.log_key)?);
         let bound = listen::bind(Setting("listen"), &self.listen)?;
         let stop = shutdown::on_signals()?;
         output::line(format_args!(
@@ -67,7 +67,7 @@ impl Witness {
             key.public(),
             bound.address
         ))?;
-        let cosigner = Arc::new(Cosigner { log: self.log, key, data_dir: self.data_dir, last_signed });
+        let cosigner = Arc::new(Cosigner { log_key: self.log_key, key, data_dir: self.data_dir, last_signed });
         let handler = async move |request: String| {
             let result = tokio::task::spawn_blocking(move || cosigner.add_checkpoint(&request)).await;
             result.unwrap_or_else(|error| Err(error.into())).unwrap_or_else(|error| {
@@ -84,11 +84,11 @@ impl Witness {
 }
 
 /// Returns the tree of the last signed checkpoint, or an empty tree if there is none.
-fn load_last_signed(file: &Path, log: &PublicKey) -> Result<Tree> {
+fn load_last_signed(file: &Path, log_key: &PublicKey) -> Result<Tree> {
     let tree = match std::fs::read_to_string(file) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Tree::default()),
         Err(error) => Err(anyhow!(error)),
-        Ok(note) => Checkpoint::open(&note, log).map(|checkpoint| checkpoint.tree()).map_err(Into::into),
+        Ok(note) => Checkpoint::open(&note, log_key).map(|checkpoint| checkpoint.tree()).map_err(Into::into),
     };
     tree.with_context(|| format!("failed to read {}", file.display()))
 }
@@ -99,7 +99,7 @@ impl Cosigner {
     fn add_checkpoint(&self, request: &str) -> Result<Response> {
         let mut last_signed =
             self.last_signed.lock().map_err(|_| anyhow!("an earlier request panicked; restart the witness"))?;
-        let mut checkpoint = match witness::verify_request(request, &self.log, &last_signed) {
+        let mut checkpoint = match witness::verify_request(request, &self.log_key, &last_signed) {
             Ok(checkpoint) => checkpoint,
             Err(WitnessRejection::SizeMismatch(size)) => {
                 return Ok((StatusCode::CONFLICT, [(header::CONTENT_TYPE, "text/x.tlog.size")], format!("{size}\n"))

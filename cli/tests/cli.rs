@@ -56,14 +56,15 @@ fn uncommented_example(name: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// `make chaos-mutants` builds a separate binary with the `planted-bugs` feature.
+/// Planted bugs are deliberate bugs that the chaos tests must find. `make chaos-mutants` builds a separate binary with
+/// them.
 #[cfg(not(feature = "planted-bugs"))]
 #[test]
 fn default_build_has_no_planted_bugs() {
     let binary = std::fs::read(env!("CARGO_BIN_EXE_dnc")).unwrap();
-    let named = |name: &str| memchr::memmem::find(&binary, name.as_bytes()).is_some();
-    assert!(named("DNC_CONFIG"), "the search should find a known variable name");
-    assert!(!named(dnc_planted::ENV_VAR));
+    let contains = |name: &str| memchr::memmem::find(&binary, name.as_bytes()).is_some();
+    assert!(contains("DNC_CONFIG"), "the search should find a known variable name");
+    assert!(!contains(dnc_planted::ENV_VAR));
     let plain = dnc(&["--version"], &[]);
     assert_eq!(dnc(&["--version"], &[(dnc_planted::ENV_VAR, "no-such-bug")]), plain);
 }
@@ -171,7 +172,7 @@ fn foreign_or_newer_data_dir_is_rejected_untouched() {
 }
 
 /// The `dnc.owner` of a node that has joined a cluster.
-const JOINED: &str =
+const JOINED_NODE_OWNER_FILE: &str =
     r#"{"format":1,"release":"0.2.0","role":"node","id":6,"cluster":"00000000000000000000000000000007"}"#;
 
 #[test]
@@ -205,7 +206,7 @@ fn exposed_server_requires_tls_or_insecure_flag() {
     assert!(wait_for_log(&[&router[..], &["--insecure"]].concat(), &[], "anyone who can reach").contains("WARN"));
 
     // Simulate a node whose cluster already ran without TLS.
-    std::fs::write(Path::new(data).join("dnc.owner"), JOINED).unwrap();
+    std::fs::write(Path::new(data).join("dnc.owner"), JOINED_NODE_OWNER_FILE).unwrap();
     let upgrade_warning = wait_for_log(&node, &[], "anyone who can reach 0.0.0.0:");
     assert!(upgrade_warning.contains("WARN") && upgrade_warning.contains("already ran this way"), "{upgrade_warning}");
 }
@@ -219,7 +220,7 @@ fn moving_node_off_loopback_requires_insecure_flag() {
         [["node", "--meta", "127.0.0.1:1", "--data-dir", dir.path().to_str().unwrap()], ports].concat()
     };
     wait_for_log(&node("127.0.0.1:0"), &[], "starting node");
-    std::fs::write(dir.path().join("dnc.owner"), JOINED).unwrap();
+    std::fs::write(dir.path().join("dnc.owner"), JOINED_NODE_OWNER_FILE).unwrap();
     assert!(run_failing(&node("0.0.0.0:0"), &[]).contains("--insecure"));
     assert!(
         wait_for_log(&node("0.0.0.0:0"), &[("DNC_INSECURE", "true")], "anyone who can reach")

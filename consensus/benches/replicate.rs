@@ -36,13 +36,13 @@ async fn main() {
             command
         };
         let (started, cpu_before) = (Instant::now(), cpu_time());
-        let written = futures::stream::iter(0..writes).map(|number| group.write(command(number), TIMEOUT));
-        let last = written.buffer_unordered(concurrency).map(|written| written.expect("written").0);
-        let last = last.fold(None, |last, at| async move { last.max(Some(at)) }).await;
+        let pending_writes = futures::stream::iter(0..writes).map(|number| group.write(command(number), TIMEOUT));
+        let positions = pending_writes.buffer_unordered(concurrency).map(|result| result.expect("written").0);
+        let last = positions.fold(None, |last, position| async move { last.max(Some(position)) }).await;
         cluster.wait_applied(last.expect("at least one write")).await;
         let (elapsed, cpu_used) = (started.elapsed(), cpu_time() - cpu_before);
         println!(
-            "{bytes:>8} bytes: {:>7.0} writes/s, {:>7.1} us of processor time each",
+            "{bytes:>8} bytes: {:>7.0} writes/s, {:>7.1} us of CPU time per write",
             writes as f64 / elapsed.as_secs_f64(),
             cpu_used.as_secs_f64() * 1e6 / writes as f64
         );

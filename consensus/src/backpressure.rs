@@ -24,7 +24,7 @@ const MAX_CHUNK_DELAY: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Blocks while RocksDB has a flush or compaction backlog, for at most [`MAX_CHUNK_DELAY`].
-pub(crate) fn wait_blocking(db: &Db) {
+pub(crate) fn wait_for_backlog_blocking(db: &Db) {
     let started = Instant::now();
     while has_backlog(db) && started.elapsed() < MAX_CHUNK_DELAY {
         std::thread::sleep(POLL_INTERVAL);
@@ -32,7 +32,7 @@ pub(crate) fn wait_blocking(db: &Db) {
 }
 
 /// Waits asynchronously while RocksDB has a backlog, until `deadline` at most. Used for bulk commands.
-pub(crate) async fn wait_until(db: &Db, deadline: tokio::time::Instant) {
+pub(crate) async fn wait_for_backlog(db: &Db, deadline: tokio::time::Instant) {
     while has_backlog(db) && tokio::time::Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
     use crate::config::StoreOptions;
     use crate::keyspace::Epochs;
-    use crate::snapshot::Spool;
+    use crate::snapshot::SnapshotWriter;
     use crate::testing::random_bytes;
     use crate::types::GroupId;
 
@@ -63,10 +63,11 @@ mod tests {
     fn snapshot_faster_than_the_disk_causes_no_write_stall() {
         let dir = tempfile::tempdir().expect("temp dir");
         let options = StoreOptions { write_buffer_mib: 1, ..StoreOptions::default() };
-        // Limit flushes and compactions to 8 MiB/s.
+        // Limit flushes and compactions to 8 MiB/s. The other arguments are the refill period in microseconds, and
+        // fairness.
         let db = Db::open_tuned(dir.path(), &options, |db| db.set_ratelimiter(8 << 20, 10_000, 10)).expect("open");
         let db = Arc::new(db);
-        let mut spool = Spool::new(Epochs::new(db.clone()).create_temporary(GroupId(1)));
+        let mut writer = SnapshotWriter::new(Epochs::new(db.clone()).create_temporary(GroupId(1)));
         for number in 0..40 {
             let mut chunk = Vec::new();
             for key in 0..25u64 {
@@ -76,8 +77,8 @@ mod tests {
                 chunk.extend((number * 100 + key).to_be_bytes());
                 chunk.extend(value);
             }
-            spool.wait_for_backlog();
-            spool.write_chunk(number, &chunk).expect("added");
+            writer.wait_for_backlog();
+            writer.write_chunk(number, &chunk).expect("added");
         }
         let stalls = db.raw().property_value_cf(db.family(Family::Data), "rocksdb.cf-write-stall-stats");
         let stalls = stalls.expect("read").expect("should be set");

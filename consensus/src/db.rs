@@ -57,7 +57,7 @@ pub(crate) struct Db {
     failure: Mutex<Option<String>>,
     reclaim_queue: ReclaimQueue,
     /// Dropped last, so once it is gone, the directory can be reopened.
-    open_token: Arc<()>,
+    liveness_token: Arc<()>,
 }
 
 /// The number of level-0 files that triggers a compaction of the `data` family. Keys arrive in random order, so every
@@ -149,7 +149,7 @@ impl Db {
             corruption: CorruptionTracker::default(),
             failure: Mutex::default(),
             reclaim_queue: ReclaimQueue::default(),
-            open_token: Arc::default(),
+            liveness_token: Arc::default(),
         };
         format::upgrade(&db, path)?;
         Ok(db)
@@ -160,8 +160,8 @@ impl Db {
     }
 
     /// Returns a weak reference that expires once the database is closed.
-    pub(crate) fn open_token(&self) -> Weak<()> {
-        Arc::downgrade(&self.open_token)
+    pub(crate) fn liveness_token(&self) -> Weak<()> {
+        Arc::downgrade(&self.liveness_token)
     }
 
     pub(crate) fn corruption(&self) -> &CorruptionTracker {
@@ -213,7 +213,7 @@ impl Db {
         self.failure.lock().clone()
     }
 
-    pub(crate) fn record<T: StoredValue>(&self, group: GroupId, record: Record) -> Result<Option<T>, StoreError> {
+    pub(crate) fn get_record<T: StoredValue>(&self, group: GroupId, record: Record) -> Result<Option<T>, StoreError> {
         let bytes = self.get(Family::State, &record.key(group))?;
         bytes.map(|bytes| record.decode(&bytes)).transpose()
     }
@@ -248,7 +248,8 @@ pub(crate) fn range_options(from: &[u8], to: &[u8]) -> ReadOptions {
     options
 }
 
-/// Returns the exclusive upper bound of the keys with `prefix`, which must start with a group ID.
+/// Returns the exclusive upper bound of the keys with `prefix`. Panics unless some byte is below 255, which holds for
+/// every prefix that starts with a group ID.
 pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     loop {
@@ -301,7 +302,8 @@ fn family_options(options: &StoreOptions, cache: &Cache, family: Family) -> Opti
     }
     let mut result = Options::default();
     result.set_block_based_table_factory(&table);
-    // Level 0 is rewritten soon, so it is not compressed. The other entries apply from the first level that has files.
+    // Level 0 is rewritten soon, so it is not compressed. RocksDB applies the rest of this array from the first deeper
+    // level that has files.
     let (level0, deeper) = (DBCompressionType::None, DBCompressionType::Lz4);
     result.set_compression_per_level(&[level0, deeper, deeper, deeper, deeper, deeper, deeper]);
     result.set_write_buffer_size(options.write_buffer_mib << 20);

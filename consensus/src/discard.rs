@@ -21,8 +21,8 @@ impl Store {
     /// The state also disappears for threads that are still reading it.
     pub(crate) fn discard(&self, group: GroupId) -> Result<(), StoreError> {
         let db = self.db();
-        let purged: Option<LogId> = db.record(group, Record::Purged)?;
-        let applied: AppliedState = db.record(group, Record::Applied)?.unwrap_or_default();
+        let purged: Option<LogId> = db.get_record(group, Record::Purged)?;
+        let applied: AppliedState = db.get_record(group, Record::Applied)?.unwrap_or_default();
         let last = log::last(db, group)?.map(|entry| position(&entry.log_id));
         let floor = self.floor(group)?.max(last).max(applied.at).max(purged.as_ref().map(position));
         let mut batch = WriteBatch::default();
@@ -45,7 +45,7 @@ impl Store {
 
     /// The highest log position that the replica had before it was discarded, if it ever was.
     pub(crate) fn floor(&self, group: GroupId) -> Result<Option<LogPosition>, StoreError> {
-        Ok(self.db().record::<Option<LogPosition>>(group, Record::Floor)?.flatten())
+        Ok(self.db().get_record::<Option<LogPosition>>(group, Record::Floor)?.flatten())
     }
 }
 

@@ -146,7 +146,7 @@ pub enum HostError {
     /// The store failed while the group was being started or discarded.
     #[error("failed to start or discard group {group}")]
     Store {
-        /// The group.
+        /// The group that was being started or discarded.
         group: GroupId,
         /// The cause.
         #[source]
@@ -158,7 +158,7 @@ pub enum HostError {
     /// The state machine failed while the group was starting.
     #[error("failed to start group {group}")]
     Machine {
-        /// The group.
+        /// The group that failed to start.
         group: GroupId,
         /// The cause.
         #[source]
@@ -167,9 +167,9 @@ pub enum HostError {
     /// openraft rejected the stored state.
     #[error("failed to start group {group}: {reason}")]
     Raft {
-        /// The group.
+        /// The group that failed to start.
         group: GroupId,
-        /// The error message.
+        /// openraft's error message.
         reason: String,
     },
     /// The host was shut down.

@@ -17,7 +17,8 @@ const MAX_BYTES: usize = 64 << 20;
 
 const CONFIG: Configuration<LittleEndian, Varint, Limit<MAX_BYTES>> = standard().with_limit::<MAX_BYTES>();
 
-/// A log ID. It is also the `purged` record and, wrapped in an `Option`, the `committed` and `floor` records.
+/// A log ID. It is also the `purged` record and, wrapped in an `Option`, the `committed` record and the `floor` record
+/// (the last log position of a discarded replica).
 #[derive(Deserialize)]
 pub(crate) struct LogId {
     pub(crate) term: u64,
@@ -33,7 +34,7 @@ pub(crate) struct Vote {
     pub(crate) committed: bool,
 }
 
-/// The `applied` record.
+/// The `applied` record: the number of the active copy of the state (`epoch`), and the last applied entry (`at`).
 #[derive(Deserialize)]
 pub(crate) struct Applied {
     pub(crate) epoch: u64,

@@ -54,8 +54,8 @@ pub(crate) fn upgrade(db: &Db, path: &Path) -> Result<(), StoreError> {
 }
 
 /// Parses a format marker. Fails if this release cannot read that format.
-fn parse_version(path: &Path, found: &[u8]) -> Result<u32, StoreError> {
-    let text = String::from_utf8_lossy(found);
+fn parse_version(path: &Path, marker: &[u8]) -> Result<u32, StoreError> {
+    let text = String::from_utf8_lossy(marker);
     match text.strip_prefix(MARKER_PREFIX).and_then(|number| number.parse().ok()) {
         Some(number @ 1..=CURRENT_VERSION) => Ok(number),
         Some(found) if found > CURRENT_VERSION => {

@@ -1,7 +1,10 @@
-//! Compares the exact bytes of every stored value and wire message with the files in `tests/golden`.
+//! Compares the exact bytes of stored values and wire messages with the files in `tests/golden`.
 //!
 //! Those files are append-only. Every line must still decode, and the last line for each name must match the current
 //! encoding. Never change the samples here either: add a new sample for a new field.
+//!
+//! The sample names are fixed too. In them, `floor` is a discarded replica's last log position, `generation` counts
+//! recoveries from quorum loss, and `agreed` and `standing` mean success.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -15,7 +18,7 @@ use prost::Message;
 use crate::codec::{self, StoredValue};
 use crate::messages::MissingField;
 use crate::raft_types::{
-    Command, Entry, LogId, Payload, RaftMembership, SnapshotMeta, StoredMembership, Types, Vote, log_id,
+    Command, Entry, LogId, Payload, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, Vote, log_id,
 };
 use crate::replica::AppliedState;
 use crate::types::LogPosition;
@@ -86,12 +89,12 @@ fn entry(index: u64, payload: Payload) -> Entry {
 }
 
 /// A joint membership with 2 voter sets and a learner.
-fn joint() -> RaftMembership {
+fn joint_membership() -> RaftMembership {
     RaftMembership::new_with_defaults(vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([2, 3, 70_000])], [9])
 }
 
 fn stored_membership() -> StoredMembership {
-    StoredMembership::new(Some(id(2, 40)), joint())
+    StoredMembership::new(Some(id(2, 40)), joint_membership())
 }
 
 #[test]
@@ -108,7 +111,7 @@ fn stored_values_match_golden_bytes() {
     check(g, "entry_command", entry(300, Payload::Normal(Command(vec![0, 255, 7].into()))));
     check(g, "entry_command_long", entry(u64::MAX - 1, Payload::Normal(Command(vec![7; 300].into()))));
     check(g, "entry_command_empty", entry(1, Payload::Normal(Command(vec![].into()))));
-    check(g, "entry_membership", entry(70_000, Payload::Membership(joint())));
+    check(g, "entry_membership", entry(70_000, Payload::Membership(joint_membership())));
     check(g, "vote", Vote::new(7, 70_000));
     check(g, "vote_committed", Vote::new_committed(300, 1));
     check::<Option<LogId>>(g, "committed", Some(id(3, 41)));
@@ -146,14 +149,15 @@ fn wire_messages_match_golden_bytes() {
     let entries = vec![
         entry(42, Payload::Blank),
         entry(43, Payload::Normal(Command(vec![0, 255, 7].into()))),
-        entry(44, Payload::Membership(joint())),
+        entry(44, Payload::Membership(joint_membership())),
     ];
     let (prev_log_id, leader_commit) = (Some(id(2, 41)), Some(id(2, 40)));
-    let append = AppendEntriesRequest::<Types> { vote: leader, prev_log_id, entries, leader_commit };
+    let append = AppendEntriesRequest::<TypeConfig> { vote: leader, prev_log_id, entries, leader_commit };
     check::<wire::AppendRequest, _>(g, "append", append);
-    let first = AppendEntriesRequest::<Types> { vote: leader, prev_log_id: None, entries: vec![], leader_commit: None };
+    let first =
+        AppendEntriesRequest::<TypeConfig> { vote: leader, prev_log_id: None, entries: vec![], leader_commit: None };
     check::<wire::AppendRequest, _>(g, "append_first", first);
-    let responses: [(_, StreamAppendResult<Types>); 4] = [
+    let responses: [(_, StreamAppendResult<TypeConfig>); 4] = [
         ("append_accepted", Ok(Some(id(3, 44)))),
         ("append_accepted_nothing", Ok(None)),
         ("append_conflict", Err(StreamAppendError::Conflict(id(2, 41)))),
@@ -163,10 +167,10 @@ fn wire_messages_match_golden_bytes() {
         check::<wire::AppendResponse, _>(g, name, response);
     }
 
-    let heartbeat = AppendEntriesRequest::<Types> { vote: leader, prev_log_id, entries: vec![], leader_commit };
+    let heartbeat = AppendEntriesRequest::<TypeConfig> { vote: leader, prev_log_id, entries: vec![], leader_commit };
     check::<wire::HeartbeatRequest, _>(g, "heartbeat", heartbeat);
     let responses = [
-        ("heartbeat_agreed", AppendEntriesResponse::<Types>::Success),
+        ("heartbeat_agreed", AppendEntriesResponse::<TypeConfig>::Success),
         ("heartbeat_conflict", AppendEntriesResponse::Conflict),
         ("heartbeat_higher_vote", AppendEntriesResponse::HigherVote(higher_vote)),
     ];
@@ -174,16 +178,20 @@ fn wire_messages_match_golden_bytes() {
         check::<wire::HeartbeatResponse, _>(g, name, response);
     }
 
-    let mut vote = VoteRequest::<Types>::new(higher_vote, Some(id(3, 44)));
+    let mut vote = VoteRequest::<TypeConfig>::new(higher_vote, Some(id(3, 44)));
     check::<wire::VoteRequest, _>(g, "vote", vote.clone());
     vote.leadership_transfer = true;
     check::<wire::VoteRequest, _>(g, "vote_after_transfer", vote);
-    check::<wire::VoteResponse, _>(g, "vote_granted", VoteResponse::<Types>::new(higher_vote, Some(id(3, 43)), true));
-    check::<wire::VoteResponse, _>(g, "vote_refused", VoteResponse::<Types>::new(leader, None, false));
+    check::<wire::VoteResponse, _>(
+        g,
+        "vote_granted",
+        VoteResponse::<TypeConfig>::new(higher_vote, Some(id(3, 43)), true),
+    );
+    check::<wire::VoteResponse, _>(g, "vote_refused", VoteResponse::<TypeConfig>::new(leader, None, false));
 
-    let transfer = TransferLeaderRequest::<Types>::new(leader, 2, Some(id(3, 44)));
+    let transfer = TransferLeaderRequest::<TypeConfig>::new(leader, 2, Some(id(3, 44)));
     check::<wire::TransferLeaderRequest, _>(g, "transfer_leader", transfer);
-    let responses: [(_, TransferLeaderResponse<Types>); 3] = [
+    let responses: [(_, TransferLeaderResponse<TypeConfig>); 3] = [
         ("transfer_leader_standing", Ok(())),
         (
             "transfer_leader_vote_changed",
@@ -200,6 +208,6 @@ fn wire_messages_match_golden_bytes() {
 
     let meta = SnapshotMeta { last_log_id: Some(id(3, 44)), last_membership: stored_membership() };
     check::<wire::SnapshotHeader, _>(g, "snapshot_header", (leader, meta));
-    check::<wire::InstallSnapshotResponse, _>(g, "snapshot_installed", SnapshotResponse::<Types>::new(leader));
+    check::<wire::InstallSnapshotResponse, _>(g, "snapshot_installed", SnapshotResponse::<TypeConfig>::new(leader));
     golden.finish();
 }

@@ -1,4 +1,7 @@
 //! The handle to the local replica of a Raft group, and the table of a process's groups.
+//!
+//! A replica is *discarded* when its log and state are deleted; its last log position is kept as its *floor*.
+//! `dnc_planted` injects deliberate bugs in chaos test builds only.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -21,9 +24,9 @@ use crate::config::COMMAND_BYTES_MAX;
 use crate::error::{GroupError, HostError, ReadError, WriteError};
 use crate::keyspace::Keyspace;
 use crate::lease::{ClockReading, LeadershipClaim, Lease};
-use crate::raft_types::{Command, Raft, Types, position};
+use crate::raft_types::{Command, Raft, TypeConfig, position};
 use crate::replica::Replica;
-use crate::types::{GroupId, LogPosition, NodeId, Role, Tail};
+use crate::types::{GroupId, LogPosition, LogTail, NodeId, Role};
 
 /// A handle to a replica that runs in this process. Cheap to clone; clones refer to the same replica.
 #[derive(Clone)]
@@ -34,11 +37,11 @@ pub struct Group {
 struct Inner {
     raft: Raft,
     /// Cached, because the read path uses the metrics too often to create a receiver each time.
-    metrics: WatchReceiverOf<Types, RaftMetrics<Types>>,
+    metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
     replica: Arc<Replica>,
     lease: Arc<Lease>,
     /// Until this time, a lease that the replica granted before it restarted may still be valid.
-    ready_at: Instant,
+    elections_start_at: Instant,
     runtime: Handle,
     /// Resolves when the apply task has exited.
     apply_done: tokio::sync::Mutex<oneshot::Receiver<()>>,
@@ -106,12 +109,12 @@ impl Group {
         raft: Raft,
         replica: Arc<Replica>,
         lease: Arc<Lease>,
-        ready_at: Instant,
+        elections_start_at: Instant,
         runtime: Handle,
         apply_done: oneshot::Receiver<()>,
     ) -> Self {
         let (metrics, apply_done) = (raft.metrics(), tokio::sync::Mutex::new(apply_done));
-        Self { inner: Arc::new(Inner { raft, metrics, replica, lease, ready_at, runtime, apply_done }) }
+        Self { inner: Arc::new(Inner { raft, metrics, replica, lease, elections_start_at, runtime, apply_done }) }
     }
 
     pub(crate) fn raft(&self) -> &Raft {
@@ -131,20 +134,22 @@ impl Group {
     }
 
     /// Whether any lease granted before the restart has expired.
-    fn is_ready(&self) -> bool {
-        Instant::now() >= self.inner.ready_at || dnc_planted::is(Bug::VotesTooSoon)
+    fn startup_delay_has_passed(&self) -> bool {
+        Instant::now() >= self.inner.elections_start_at || dnc_planted::is_bug_enabled(Bug::VotesTooSoon)
     }
 
     /// A replica may vote once any earlier lease has expired and its log is as recent as before any discard. No fsync
     /// may have failed, or the vote and log that it reads back might not be durable.
     pub(crate) fn may_vote(&self) -> bool {
         let replica = &self.inner.replica;
-        self.is_ready() && replica.has_reached_floor() && replica.store.wal().check().is_ok()
+        self.startup_delay_has_passed()
+            && replica.has_reached_floor()
+            && replica.store.wal().ensure_not_failed().is_ok()
     }
 
     /// Enables campaigning, unless the process is read-only or a lease granted before the restart may still be valid.
     pub(crate) fn update_campaigning(&self) {
-        let can_campaign = self.is_ready() && self.inner.replica.store.read_only().is_none();
+        let can_campaign = self.startup_delay_has_passed() && self.inner.replica.store.read_only().is_none();
         self.inner.raft.runtime_config().elect(can_campaign);
     }
 
@@ -170,12 +175,12 @@ impl Group {
     }
 
     /// The last position and latest membership in the log, including unapplied entries.
-    pub fn tail(&self) -> Tail {
+    pub fn tail(&self) -> LogTail {
         self.inner.replica.tail.read()
     }
 
     /// The position of the last log entry, which may not be applied yet.
-    pub fn last(&self) -> Option<LogPosition> {
+    pub fn last_position(&self) -> Option<LogPosition> {
         self.inner.replica.tail.last()
     }
 
@@ -247,11 +252,11 @@ impl Group {
     ///
     /// Waits until the startup election delay has passed.
     pub async fn initialize(&self, voters: BTreeSet<NodeId>) -> Result<(), GroupError> {
-        let (raft, ready_at) = (self.inner.raft.clone(), self.inner.ready_at);
+        let (raft, elections_start_at) = (self.inner.raft.clone(), self.inner.elections_start_at);
         let members: BTreeMap<NodeId, EmptyNode> = voters.into_iter().map(|node| (node, EmptyNode {})).collect();
         // Spawned on the Raft runtime, so that it completes even if the caller is canceled.
         let task = self.inner.runtime.spawn(async move {
-            tokio::time::sleep_until(ready_at).await;
+            tokio::time::sleep_until(elections_start_at).await;
             raft.initialize(members).await
         });
         match task.await {
@@ -275,19 +280,19 @@ impl Group {
         if self.inner.metrics.borrow_watched().running_state.is_err() {
             return Err(WriteError::Stopped);
         }
-        if let Some(hold) = self.inner.replica.store.read_only() {
-            return Err(WriteError::ReadOnly(hold.reason.clone()));
+        if let Some(read_only) = self.inner.replica.store.read_only() {
+            return Err(WriteError::ReadOnly(read_only.reason.clone()));
         }
         let deadline = Instant::now() + timeout;
         // Only the leader applies backpressure. A follower fails immediately.
         if command.len() >= backpressure::BULK_COMMAND_BYTES && self.is_leader() {
-            backpressure::wait_until(self.inner.replica.store.db(), Instant::now() + timeout / 4).await;
+            backpressure::wait_for_backlog(self.inner.replica.store.db(), Instant::now() + timeout / 4).await;
         }
         let write = self.inner.raft.client_write(Command(command.into()));
         match timeout_at(deadline, write).await {
             Ok(Ok(response)) => Ok((position(&response.log_id), response.data.0)),
-            Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => {
-                Err(WriteError::NotLeader { leader: to.leader_id })
+            Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))) => {
+                Err(WriteError::NotLeader { leader: forward.leader_id })
             }
             Ok(Err(error)) => Err(WriteError::Unknown(error.to_string())),
             Err(_) => Err(WriteError::Unknown(format!("no quorum within {timeout:?}"))),
@@ -301,8 +306,8 @@ impl Group {
         let raft = &self.inner.raft;
         let ready = async {
             let linearizer = raft.get_read_linearizer(ReadPolicy::ReadIndex).await.map_err(|error| match error {
-                RaftError::APIError(LinearizableReadError::ForwardToLeader(to)) => {
-                    ReadError::NotLeader { leader: to.leader_id }
+                RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
+                    ReadError::NotLeader { leader: forward.leader_id }
                 }
                 RaftError::APIError(LinearizableReadError::QuorumNotEnough(error)) => {
                     ReadError::NoMajority(error.to_string())
@@ -374,7 +379,7 @@ impl Group {
     pub(crate) async fn wait_for(
         &self,
         timeout: Duration,
-        condition: impl Fn(&RaftMetrics<Types>) -> bool,
+        condition: impl Fn(&RaftMetrics<TypeConfig>) -> bool,
     ) -> Result<(), GroupError> {
         let mut metrics = self.inner.metrics.clone();
         let satisfied = async {
@@ -407,7 +412,7 @@ impl Group {
     }
 }
 
-fn stopped_error(_: Fatal<Types>) -> GroupError {
+fn stopped_error(_: Fatal<TypeConfig>) -> GroupError {
     GroupError::Stopped
 }
 

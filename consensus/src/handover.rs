@@ -23,12 +23,12 @@ impl Host {
             return;
         }
         let (started, count) = (Instant::now(), leading.len());
-        let handed = join_all(leading.iter().map(|group| group.hand_over(GROUP_TRANSFER_TIMEOUT)));
-        match timeout(TOTAL_TRANSFER_TIMEOUT, handed).await {
+        let transfers = join_all(leading.iter().map(|group| group.hand_over(GROUP_TRANSFER_TIMEOUT)));
+        match timeout(TOTAL_TRANSFER_TIMEOUT, transfers).await {
             Ok(results) => {
-                let handed = results.into_iter().filter(|handed| *handed).count();
-                if handed > 0 {
-                    tracing::info!(handed, of = count, took = ?started.elapsed(), "leaderships transferred");
+                let transferred = results.into_iter().filter(|succeeded| *succeeded).count();
+                if transferred > 0 {
+                    tracing::info!(handed = transferred, of = count, took = ?started.elapsed(), "leaderships transferred");
                 } else {
                     // Debug level, because a process with an unhealthy disk retries on every poll.
                     tracing::debug!(of = count, "no other replica took over a leadership");
@@ -40,15 +40,15 @@ impl Host {
 }
 
 impl Group {
-    /// If this replica is the leader, transfers leadership to the most up-to-date voter. Returns `false` if no voter
-    /// took over within `limit`, in which case the others elect a leader later.
-    pub async fn hand_over(&self, limit: Duration) -> bool {
+    /// If this replica is the leader, transfers leadership to the most up-to-date voter. Returns `false` if it is not
+    /// the leader, or no voter took over in time. If the leader then stops, the others hold an election.
+    pub async fn hand_over(&self, transfer_timeout: Duration) -> bool {
         let Some(voters) = self.tail().membership.map(|membership| membership.voters()) else { return false };
         let status = self.status();
         // On a leader, this is its own ID.
         let local_id = status.leader;
         match pick_successor(voters.into_iter().filter(|node| Some(*node) != local_id), &status) {
-            Some(to) => self.transfer_leader(to, limit).await.is_ok(),
+            Some(to) => self.transfer_leader(to, transfer_timeout).await.is_ok(),
             None => false,
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_proto::ClusterId;
-use dnc_tls::Port;
+use dnc_tls::PortKind;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::runtime::{Handle, Runtime};
@@ -84,16 +84,16 @@ impl Host {
     }
 
     /// The node ID of this process.
-    pub fn node(&self) -> NodeId {
+    pub fn node_id(&self) -> NodeId {
         self.inner.pool.local_id
     }
 
     /// The cluster that this process belongs to.
-    pub fn cluster(&self) -> ClusterId {
+    pub fn cluster_id(&self) -> ClusterId {
         self.inner.pool.cluster
     }
 
-    /// The store of this process.
+    /// The RocksDB store that all of the host's groups share.
     pub fn store(&self) -> &Store {
         &self.inner.store
     }
@@ -134,7 +134,7 @@ impl Host {
                             .max_decoding_message_size(MESSAGE_BYTES_MAX)
                             .max_encoding_message_size(MESSAGE_BYTES_MAX),
                     )
-                    .serve_with_incoming(tls.incoming(listener, Port::Only(role)));
+                    .serve_with_incoming(tls.incoming(listener, PortKind::InternalSingleRole(role)));
                 // No graceful drain: append streams stay open as long as their leaders run, so they end with the
                 // runtime.
                 tokio::select! {
@@ -293,7 +293,7 @@ impl Host {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        // Dropping a runtime waits for its threads, which is not allowed everywhere.
+        // Dropping a runtime blocks on its threads, which panics in an async context.
         if let Some(runtime) = self.runtime.lock().take() {
             runtime.shutdown_background();
         }
@@ -324,7 +324,7 @@ async fn start_replica(
     machine: Arc<dyn StateMachine>,
 ) -> Result<Group, HostError> {
     // Computed before the replica can communicate with its peers.
-    let ready_at = Instant::now() + pool.options.startup_election_delay();
+    let elections_start_at = Instant::now() + pool.options.startup_election_delay();
     let name = format!("{}/{group}", pool.cluster);
     let config = Arc::new(pool.options.raft_config(name)?);
     let opened = tokio::task::spawn_blocking(move || {
@@ -355,10 +355,10 @@ async fn start_replica(
     let raft = Raft::new(local_id, config, clients, log_store, state_machine).await.map_err(raft_error)?;
     // Once the Raft task has responded, its metrics reflect the stored state.
     raft.with_raft_state(|_| ()).await.map_err(raft_error)?;
-    let group = Group::new(raft, replica, lease, ready_at, handle.clone(), apply_done);
+    let group = Group::new(raft, replica, lease, elections_start_at, handle.clone(), apply_done);
     let task_group = group.clone();
     handle.spawn(async move {
-        tokio::time::sleep_until(ready_at).await;
+        tokio::time::sleep_until(elections_start_at).await;
         task_group.update_campaigning();
     });
     Ok(group)

@@ -97,7 +97,7 @@ impl Keyspace {
         f: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         let Some((from, to)) = self.range(prefix, start) else { return Ok(()) };
-        for_each(&self.inner.db, self.inner.db.range(Family::Data, &from, &to), f)
+        for_each_pair(&self.inner.db, self.inner.db.range(Family::Data, &from, &to), f)
     }
 
     /// Like [`Self::scan`], but does not fill the block cache. Use it for one-time scans of a whole table.
@@ -110,7 +110,7 @@ impl Keyspace {
         let mut options = range_options(&from, &to);
         options.fill_cache(false);
         let db = &self.inner.db;
-        for_each(db, db.raw().raw_iterator_cf_opt(db.family(Family::Data), options), f)
+        for_each_pair(db, db.raw().raw_iterator_cf_opt(db.family(Family::Data), options), f)
     }
 
     /// Returns the database key range for keys with `prefix`, starting at `start`, or `None` if it is empty.
@@ -203,7 +203,7 @@ impl Drop for KeyspaceInner {
         if !self.delete_on_drop.load(Ordering::SeqCst) {
             return;
         }
-        if let Err(error) = delete(&self.db, &self.prefix) {
+        if let Err(error) = delete_epoch(&self.db, &self.prefix) {
             // Not leaked: the group's next start finds and deletes it.
             tracing::warn!(group = %self.group, epoch = self.epoch, %error, "failed to delete an unused state epoch");
         }
@@ -211,7 +211,7 @@ impl Drop for KeyspaceInner {
 }
 
 /// Calls `f` with each key (without the group and epoch prefix) and its value, until `f` breaks.
-pub(crate) fn for_each(
+pub(crate) fn for_each_pair(
     db: &Db,
     mut pairs: DBRawIterator<'_>,
     mut f: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
@@ -227,7 +227,7 @@ pub(crate) fn for_each(
 }
 
 /// Deletes an epoch and schedules its disk space to be reclaimed.
-fn delete(db: &Db, prefix: &[u8; PREFIX_LEN]) -> Result<(), StoreError> {
+fn delete_epoch(db: &Db, prefix: &[u8; PREFIX_LEN]) -> Result<(), StoreError> {
     let end = prefix_end(prefix);
     db.delete_range(Family::Data, prefix, &end)?;
     db.reclaim_queue().enqueue(db, Family::Data, prefix, &end);
@@ -262,7 +262,7 @@ pub(crate) fn delete_other_epochs(db: &Db, group: GroupId, in_use: u64) -> Resul
         let Some(epoch) = next_epoch else { return Ok(deleted) };
         let first = prefix(group, epoch);
         if epoch != in_use {
-            delete(db, &first)?;
+            delete_epoch(db, &first)?;
             deleted += 1;
         }
         from = prefix_end(&first);
@@ -282,7 +282,7 @@ mod tests {
         (dir, db)
     }
 
-    fn existing(db: Arc<Db>, group: GroupId, epoch: u64) -> Keyspace {
+    fn persistent_keyspace(db: Arc<Db>, group: GroupId, epoch: u64) -> Keyspace {
         Keyspace::new(db, group, epoch, false)
     }
 
@@ -308,10 +308,10 @@ mod tests {
     #[test]
     fn scan_stays_within_its_prefix_group_and_epoch() {
         let (_dir, db) = open();
-        let keyspace = existing(db.clone(), GroupId(1), 0);
+        let keyspace = persistent_keyspace(db.clone(), GroupId(1), 0);
         put(&keyspace, &[b"a", b"b", b"b\xff", b"b\xff\xff", b"c"]);
-        put(&existing(db.clone(), GroupId(1), 1), &[b"b1"]);
-        put(&existing(db, GroupId(2), 0), &[b"b2"]);
+        put(&persistent_keyspace(db.clone(), GroupId(1), 1), &[b"b1"]);
+        put(&persistent_keyspace(db, GroupId(2), 0), &[b"b2"]);
         assert_eq!(keys(&keyspace, b"b", b"b"), [b"b".to_vec(), b"b\xff".to_vec(), b"b\xff\xff".to_vec()]);
         assert_eq!(keys(&keyspace, b"b", b"b\xff"), [b"b\xff".to_vec(), b"b\xff\xff".to_vec()]);
         assert_eq!(keys(&keyspace, b"b", b"a").len(), 3);
@@ -339,7 +339,7 @@ mod tests {
         drop(old);
         assert!(reader.get(b"x").expect("get").is_some());
         drop(reader);
-        assert!(existing(db, GroupId(1), 0).get(b"x").expect("get").is_none());
+        assert!(persistent_keyspace(db, GroupId(1), 0).get(b"x").expect("get").is_none());
     }
 
     #[test]
@@ -353,21 +353,21 @@ mod tests {
         put(&activated, &[b"x"]);
         epochs.activate(&activated);
         drop(activated);
-        assert!(existing(db.clone(), GroupId(1), 1).get(b"x").expect("get").is_none());
-        assert!(existing(db, GroupId(1), 2).get(b"x").expect("get").is_some());
+        assert!(persistent_keyspace(db.clone(), GroupId(1), 1).get(b"x").expect("get").is_none());
+        assert!(persistent_keyspace(db, GroupId(1), 2).get(b"x").expect("get").is_some());
     }
 
     #[test]
     fn leftover_epochs_are_found_and_deleted() {
         let (_dir, db) = open();
         for epoch in [0, 3, 4, u64::MAX] {
-            put(&existing(db.clone(), GroupId(1), epoch), &[b"x", b"y"]);
+            put(&persistent_keyspace(db.clone(), GroupId(1), epoch), &[b"x", b"y"]);
         }
-        put(&existing(db.clone(), GroupId(2), 0), &[b"x"]);
+        put(&persistent_keyspace(db.clone(), GroupId(2), 0), &[b"x"]);
         assert_eq!(delete_other_epochs(&db, GroupId(1), 3).expect("delete"), 3);
         assert_eq!(delete_other_epochs(&db, GroupId(1), 3).expect("delete"), 0);
-        assert_eq!(keys(&existing(db.clone(), GroupId(1), 3), b"", b"").len(), 2);
-        assert_eq!(keys(&existing(db, GroupId(2), 0), b"", b"").len(), 1);
+        assert_eq!(keys(&persistent_keyspace(db.clone(), GroupId(1), 3), b"", b"").len(), 2);
+        assert_eq!(keys(&persistent_keyspace(db, GroupId(2), 0), b"", b"").len(), 1);
     }
 
     #[test]
@@ -387,7 +387,7 @@ mod tests {
         drop(unfinished);
         assert!(first_run.get(b"x").expect("get").is_some(), "the epoch still has a reader");
         drop(first_run);
-        assert!(existing(db, GroupId(1), 0).get(b"x").expect("get").is_none());
+        assert!(persistent_keyspace(db, GroupId(1), 0).get(b"x").expect("get").is_none());
         assert!(received.get(b"y").expect("get").is_some());
     }
 }

@@ -52,7 +52,7 @@ pub struct Lease {
     /// The monotonic origin for the next two fields.
     created_at: Instant,
     /// When a suspend was last detected. Heartbeats sent up to then do not count.
-    not_before_ns: AtomicU64,
+    last_resume_ns: AtomicU64,
     /// The boot clock's lead over the monotonic clock.
     clock_offset_ns: AtomicU64,
 }
@@ -98,7 +98,7 @@ impl Lease {
             revoked_through_term: AtomicU64::new(0),
             pending_transfers: AtomicUsize::new(0),
             created_at: now.monotonic,
-            not_before_ns: AtomicU64::new(0),
+            last_resume_ns: AtomicU64::new(0),
             clock_offset_ns: AtomicU64::new(now.boottime.map_or(0, nanoseconds)),
         }
     }
@@ -109,7 +109,7 @@ impl Lease {
         claim.applied_term == Some(term)
             && !claim.voters.is_empty()
             && self.is_enabled(term)
-            && self.has_majorities(claim, term, now.monotonic, self.last_resume_ns(now.monotonic, boottime))
+            && self.has_majorities(claim, term, now.monotonic, self.refresh_last_resume_ns(now.monotonic, boottime))
     }
 
     /// Records that `node` accepted a heartbeat that this leader sent at `sent` in `term`.
@@ -137,11 +137,12 @@ impl Lease {
         self.pending_transfers.fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// Whether every voter set contains this replica and has a majority with recent acknowledgments.
+    /// Whether every voter set contains this replica and has a majority with recent acknowledgments. `dnc_planted`
+    /// injects deliberate bugs in chaos test builds only.
     fn has_majorities(&self, claim: &LeadershipClaim<'_>, term: u64, now: Instant, last_resume_ns: u64) -> bool {
         let acked = self.acked.lock();
         let is_current = |heartbeat: &&Heartbeat| {
-            let is_fresh = now < heartbeat.sent + self.duration || dnc_planted::is(Bug::LeaseNeverEnds);
+            let is_fresh = now < heartbeat.sent + self.duration || dnc_planted::is_bug_enabled(Bug::LeaseNeverExpires);
             let sent = nanoseconds(heartbeat.sent.saturating_duration_since(self.created_at));
             heartbeat.term == term && is_fresh && sent > last_resume_ns
         };
@@ -156,20 +157,20 @@ impl Lease {
     fn is_enabled(&self, term: u64) -> bool {
         let enabled = self.pending_transfers.load(Ordering::SeqCst) == 0
             && term > self.revoked_through_term.load(Ordering::SeqCst);
-        enabled || dnc_planted::is(Bug::LeaseAcrossHandover)
+        enabled || dnc_planted::is_bug_enabled(Bug::LeaseDuringTransfer)
     }
 
     /// Checks for a suspend, and returns when one was last detected, in nanoseconds since `created_at`.
-    fn last_resume_ns(&self, monotonic: Instant, boottime: Duration) -> u64 {
+    fn refresh_last_resume_ns(&self, monotonic: Instant, boottime: Duration) -> u64 {
         let monotonic = nanoseconds(monotonic.saturating_duration_since(self.created_at));
         let clock_offset_ns = nanoseconds(boottime).saturating_sub(monotonic);
         if clock_offset_ns > self.clock_offset_ns.load(Ordering::SeqCst).saturating_add(nanoseconds(SUSPEND_THRESHOLD))
         {
             // Order matters: a thread that sees the new offset must also see the new cutoff.
-            self.not_before_ns.fetch_max(monotonic, Ordering::SeqCst);
+            self.last_resume_ns.fetch_max(monotonic, Ordering::SeqCst);
             self.clock_offset_ns.fetch_max(clock_offset_ns, Ordering::SeqCst);
         }
-        self.not_before_ns.load(Ordering::SeqCst)
+        self.last_resume_ns.load(Ordering::SeqCst)
     }
 }
 

@@ -24,7 +24,7 @@
 //! - Acknowledged writes are synced: `wal_sync` reports success only after an fsync, and never after an fsync has
 //!   failed.
 //! - Synced data is never lost silently (`wal_recovery`).
-//! - The state and the applied position are written atomically ([`Transition::commit`]).
+//! - The state and the applied position are written atomically ([`ApplyTransaction::commit`]).
 //! - Readers never see a partial snapshot (the epochs in `keyspace`).
 //! - A replica that has just started waits out any lease that it granted earlier: `network::service` rejects vote
 //!   requests, and `host` keeps it from campaigning.
@@ -68,6 +68,7 @@ mod reclaim;
 mod records;
 mod recover;
 mod replica;
+mod scratch_store;
 mod scrub;
 mod snapshot;
 mod store;
@@ -80,7 +81,6 @@ mod wal_mark;
 mod wal_recovery;
 mod wal_sync;
 mod wire;
-mod workbench;
 
 pub use codec::CodecError;
 pub use config::{COMMAND_BYTES_MAX, HostOptions, PAIR_BYTES_MAX, StoreOptions};
@@ -91,14 +91,14 @@ pub use group::{Group, GroupStatus, GroupSummary};
 pub use host::Host;
 pub use keyspace::Keyspace;
 pub use lease::{ClockReading, LeadershipClaim, Lease};
-pub use machine::{StateMachine, Transition};
+pub use machine::{ApplyTransaction, StateMachine};
 pub use membership::MembershipChange;
 pub use messages::MissingField;
 pub use network::pool::Peers;
 pub use read_view::ReadView;
 pub use recover::RecoverError;
+pub use scratch_store::ScratchStore;
 pub use store::{CloseWatcher, DiskState, ReadOnlyMode, Store, StoreStats};
-pub use tail::TailCell;
-pub use types::{GroupId, LogPosition, Membership, NodeId, Role, Tail};
+pub use tail::LogTailTracker;
+pub use types::{GroupId, LogPosition, LogTail, Membership, NodeId, Role};
 pub use wal_sync::SyncCounters;
-pub use workbench::Workbench;

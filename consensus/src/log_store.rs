@@ -2,6 +2,9 @@
 //!
 //! Writes go to RocksDB immediately, so they are readable and ordered. Those that must be durable before Raft proceeds
 //! then wait for the shared sync thread (see `wal_sync`).
+//!
+//! The *tail* is an in-memory copy of the last log position and latest membership. `dnc_planted` injects deliberate
+//! bugs in chaos test builds only.
 
 use std::fmt::Debug;
 use std::io;
@@ -21,7 +24,7 @@ use crate::config::READ_BYTES_SOFT_LIMIT;
 use crate::db::{Family, Record};
 use crate::error::StoreError;
 use crate::log;
-use crate::raft_types::{Entry, LogId, Types, Vote, membership, position};
+use crate::raft_types::{Entry, LogId, TypeConfig, Vote, membership, position};
 use crate::replica::Replica;
 
 /// The log and vote of one group. Clones refer to the same log.
@@ -45,7 +48,7 @@ impl LogStore {
     }
 
     fn read_record<T: StoredValue>(&self, record: Record) -> Result<Option<T>, StoreError> {
-        self.replica.store.db().record(self.replica.group, record)
+        self.replica.store.db().get_record(self.replica.group, record)
     }
 
     fn read(&self, from: u64, to: u64, soft_limit_bytes: usize) -> Result<Vec<Entry>, StoreError> {
@@ -54,7 +57,7 @@ impl LogStore {
 
     fn append_unsynced(&self, entries: impl IntoIterator<Item = Entry>) -> Result<(), StoreError> {
         let Replica { group, store, machine, tail, log_bytes, .. } = &*self.replica;
-        store.wal().check()?;
+        store.wal().ensure_not_failed()?;
         let mut batch = WriteBatch::default();
         let mut memberships = Vec::new();
         let mut last = None;
@@ -80,7 +83,7 @@ impl LogStore {
     }
 }
 
-impl RaftLogReader<Types> for LogStore {
+impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -126,10 +129,10 @@ impl RaftLogReader<Types> for LogStore {
     }
 }
 
-impl RaftLogStorage<Types> for LogStore {
+impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
+    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
         let last = log::last(self.replica.store.db(), self.replica.group)?;
         let last_purged_log_id: Option<LogId> = self.read_record(Record::Purged)?;
         let last_log_id = last.map(|entry| entry.log_id).or(last_purged_log_id);
@@ -155,13 +158,13 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(self.read_record::<Option<LogId>>(Record::Committed)?.flatten())
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> Result<(), io::Error>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         self.append_unsynced(entries)?;
-        if dnc_planted::is(Bug::AcknowledgeBeforeSync) {
+        if dnc_planted::is_bug_enabled(Bug::AcknowledgeBeforeSync) {
             callback.io_completed(Ok(()));
             return Ok(());
         }
@@ -223,12 +226,12 @@ mod tests {
         LogPosition { term, index }
     }
 
-    fn command(term: u64, index: u64, command: &str) -> Entry {
+    fn command_entry(term: u64, index: u64, command: &str) -> Entry {
         let payload = EntryPayload::Normal(Command(command.to_owned().into()));
         Entry { log_id: log_id(at(term, index)), payload }
     }
 
-    fn voters(term: u64, index: u64, voters: &[u64]) -> Entry {
+    fn membership_entry(term: u64, index: u64, voters: &[u64]) -> Entry {
         let voters: BTreeSet<u64> = voters.iter().copied().collect();
         let membership = openraft::Membership::new_with_defaults(vec![voters], []);
         Entry { log_id: log_id(at(term, index)), payload: EntryPayload::Membership(membership) }
@@ -247,12 +250,12 @@ mod tests {
     async fn state_machine_tracks_exactly_the_unapplied_commands() {
         let dir = tempfile::tempdir().expect("temp dir");
         let entries = vec![
-            voters(0, 0, &[1]),
-            command(1, 1, "a=1"),
-            command(1, 2, "b=2"),
-            voters(1, 3, &[1, 2]),
-            command(1, 4, "c=3"),
-            command(1, 5, "d=4"),
+            membership_entry(0, 0, &[1]),
+            command_entry(1, 1, "a=1"),
+            command_entry(1, 2, "b=2"),
+            membership_entry(1, 3, &[1, 2]),
+            command_entry(1, 4, "c=3"),
+            command_entry(1, 5, "d=4"),
         ];
         {
             let store = store(&dir);
@@ -286,7 +289,7 @@ mod tests {
         let store = store(&dir);
         let (_, mut log, _) = replica(&store, 1, Arc::new(RecordingMachine::default()));
         let large = "x".repeat(READ_BYTES_SOFT_LIMIT / 2);
-        let entries: Vec<_> = (0..9).map(|index| command(1, index, &large)).collect();
+        let entries: Vec<_> = (0..9).map(|index| command_entry(1, index, &large)).collect();
         log.blocking_append(entries).await.expect("append");
         assert_eq!(log.limited_get_log_entries(0, 9).await.expect("read").len(), 2);
         let all: Vec<_> = log.entries_stream(1..9).await.collect().await;
@@ -307,8 +310,8 @@ mod tests {
         let store = store(&dir);
         let (_, mut one, _) = replica(&store, 1, Arc::new(RecordingMachine::default()));
         let (_, mut two, _) = replica(&store, 2, Arc::new(RecordingMachine::default()));
-        one.blocking_append([command(1, 0, "a=1")]).await.expect("append");
-        two.blocking_append([command(1, 0, "b=1"), command(1, 1, "b=2")]).await.expect("append");
+        one.blocking_append([command_entry(1, 0, "a=1")]).await.expect("append");
+        two.blocking_append([command_entry(1, 0, "b=1"), command_entry(1, 1, "b=2")]).await.expect("append");
         one.save_vote(&Vote::new(3, 1)).await.expect("vote");
         two.truncate_after(None).await.expect("truncate");
         assert_eq!(one.get_log_state().await.expect("state").last_log_id, Some(log_id(at(1, 0))));

@@ -35,7 +35,7 @@ pub trait StateMachine: Send + Sync + 'static {
     /// Applies a committed command and returns the reply for its proposer. A typical implementation reads `tx.state()`,
     /// calls `tx.put(..)` and `tx.commit()?`, and then updates its in-memory data. If it does not commit `tx`, that
     /// happens on return.
-    fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError>;
+    fn apply(&self, command: &[u8], tx: &mut ApplyTransaction<'_>) -> Result<Vec<u8>, MachineError>;
 
     /// Called when a command is appended to the log, before the entry can be acknowledged or appear in the tail. The
     /// command may never be committed. Also called at startup for each unapplied entry, before the group serves
@@ -53,7 +53,7 @@ pub trait StateMachine: Send + Sync + 'static {
 
 /// The writes of one committed command. They are buffered and then committed atomically with the applied position, so a
 /// crash preserves either both or neither.
-pub struct Transition<'a> {
+pub struct ApplyTransaction<'a> {
     group: GroupId,
     at: LogPosition,
     state: &'a Keyspace,
@@ -64,9 +64,9 @@ pub struct Transition<'a> {
     error: Option<String>,
 }
 
-// === impl Transition ===
+// === impl ApplyTransaction ===
 
-impl<'a> Transition<'a> {
+impl<'a> ApplyTransaction<'a> {
     pub(crate) fn new(
         group: GroupId,
         at: LogPosition,
@@ -82,7 +82,7 @@ impl<'a> Transition<'a> {
     }
 
     /// The command's log position.
-    pub fn at(&self) -> LogPosition {
+    pub fn position(&self) -> LogPosition {
         self.at
     }
 
@@ -138,7 +138,7 @@ impl<'a> Transition<'a> {
     }
 
     /// Flags a write after the commit as an error, because a crash could lose it separately from the rest. Returns
-    /// `false` if the transition has an error.
+    /// `false` if the transaction has an error.
     fn check_writable(&mut self) -> bool {
         if self.committed && self.error.is_none() {
             self.error = Some("the state machine wrote after it had committed".to_owned());
@@ -169,19 +169,19 @@ mod tests {
         (dir, db, state)
     }
 
-    fn transition(state: &Keyspace) -> Transition<'_> {
+    fn transaction(state: &Keyspace) -> ApplyTransaction<'_> {
         let record = (Record::Applied.key(GroupId(1)), b"record".to_vec());
-        Transition::new(GroupId(1), LogPosition { term: 1, index: 4 }, state, record)
+        ApplyTransaction::new(GroupId(1), LogPosition { term: 1, index: 4 }, state, record)
     }
 
-    fn record(db: &Db) -> Option<Vec<u8>> {
+    fn applied_record(db: &Db) -> Option<Vec<u8>> {
         db.get(Family::State, &Record::Applied.key(GroupId(1))).expect("get")
     }
 
     #[test]
     fn writes_and_position_become_visible_together() {
         let (_dir, db, state) = open();
-        let mut tx = transition(&state);
+        let mut tx = transaction(&state);
         tx.put(b"a", b"1");
         tx.put(b"b", b"1");
         tx.put(b"c", b"1");
@@ -189,19 +189,19 @@ mod tests {
         tx.delete_range(b"b", b"c");
         tx.delete_range(b"c", b"a");
         assert_eq!(state.get(b"a").expect("get"), None);
-        assert_eq!(record(&db), None);
+        assert_eq!(applied_record(&db), None);
         tx.commit().expect("commit");
         tx.commit().expect("a second commit does nothing");
         assert_eq!(state.get(b"a").expect("get").as_deref(), Some(b"1".as_slice()));
         assert_eq!(state.get(b"b").expect("get"), None);
         assert_eq!(state.get(b"c").expect("get"), None);
-        assert_eq!(record(&db).as_deref(), Some(b"record".as_slice()));
+        assert_eq!(applied_record(&db).as_deref(), Some(b"record".as_slice()));
     }
 
     #[test]
     fn write_after_commit_is_an_error() {
         let (_dir, _db, state) = open();
-        let mut tx = transition(&state);
+        let mut tx = transaction(&state);
         tx.commit().expect("commit");
         tx.put(b"a", b"1");
         assert!(tx.commit().is_err());
@@ -211,9 +211,9 @@ mod tests {
     #[test]
     fn oversized_key_value_pair_is_an_error() {
         let (_dir, db, state) = open();
-        let mut tx = transition(&state);
+        let mut tx = transaction(&state);
         tx.put(b"a", &vec![0; PAIR_BYTES_MAX]);
         assert!(tx.commit().is_err());
-        assert_eq!(record(&db), None);
+        assert_eq!(applied_record(&db), None);
     }
 }

@@ -1,7 +1,7 @@
-//! Adapts the caller's [`StateMachineAdapter`] to openraft. Stores the applied position with the state, and creates and
+//! Adapts the caller's [`crate::StateMachine`] to openraft. Stores the applied position with the state, and creates and
 //! installs snapshots.
 //!
-//! [`StateMachineAdapter`]: crate::StateMachine
+//! A *keyspace* is one copy of a group's state, numbered by its *epoch*. Installing a snapshot switches to a new one.
 
 use std::io;
 use std::sync::Arc;
@@ -18,8 +18,10 @@ use crate::codec;
 use crate::db::Record;
 use crate::error::{MachineError, StoreError};
 use crate::keyspace::Keyspace;
-use crate::machine::Transition;
-use crate::raft_types::{Entry, LogId, Reply, Snapshot, SnapshotMeta, StoredMembership, Types, membership, position};
+use crate::machine::ApplyTransaction;
+use crate::raft_types::{
+    Entry, LogId, Reply, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, membership, position,
+};
 use crate::replica::{AppliedState, Replica};
 use crate::snapshot::{SnapshotData, open_snapshot};
 
@@ -52,7 +54,7 @@ const YIELD_INTERVAL: Duration = Duration::from_millis(5);
 impl StateMachineAdapter {
     /// Returns the adapter and a receiver that resolves when the adapter is dropped.
     pub(crate) fn open(replica: Arc<Replica>) -> Result<(Self, oneshot::Receiver<()>), StoreError> {
-        let applied: Option<AppliedState> = replica.store.db().record(replica.group, Record::Applied)?;
+        let applied: Option<AppliedState> = replica.store.db().get_record(replica.group, Record::Applied)?;
         let membership = replica.stored_membership()?.unwrap_or_default();
         let state = replica.state();
         let applied = applied.and_then(|applied| applied.at).map(crate::raft_types::log_id);
@@ -80,7 +82,7 @@ impl StateMachineAdapter {
         }
         let record = AppliedState { epoch: self.state.epoch(), at: Some(at) };
         let applied = (Record::Applied.key(*group), codec::encode(&record));
-        let mut tx = Transition::new(*group, at, &self.state, applied);
+        let mut tx = ApplyTransaction::new(*group, at, &self.state, applied);
         let mut reply = Vec::new();
         match entry.payload {
             EntryPayload::Blank => tx.commit()?,
@@ -139,7 +141,7 @@ impl StateMachineAdapter {
     }
 }
 
-impl RaftStateMachine<Types> for StateMachineAdapter {
+impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     type SnapshotData = SnapshotData;
     type SnapshotBuilder = MetadataSnapshotBuilder;
 
@@ -149,7 +151,7 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
 
     async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
     where
-        Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
+        Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
         let mut last_yield = Instant::now();
         while let Some(item) = entries.next().await {
@@ -179,7 +181,7 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
         let new = match snapshot {
             SnapshotData::Received(state) => state,
             SnapshotData::Outgoing(outgoing) => outgoing
-                .spool(self.replica.store.epochs().create_temporary(self.replica.group))
+                .copy_to(self.replica.store.epochs().create_temporary(self.replica.group))
                 .await
                 .map_err(io::Error::other)?,
             SnapshotData::MetadataOnly => {
@@ -197,7 +199,7 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
     }
 }
 
-impl RaftSnapshotBuilder<Types> for MetadataSnapshotBuilder {
+impl RaftSnapshotBuilder<TypeConfig> for MetadataSnapshotBuilder {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {

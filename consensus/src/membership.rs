@@ -26,13 +26,11 @@ pub enum MembershipChange {
 }
 
 impl Group {
-    /// Changes the membership if the latest one is still at `expected` (see [`Tail::membership_at`]). Returns the new
-    /// membership's log position once it is committed.
+    /// Changes the membership if the latest one is still at `expected` (see [`crate::LogTail::membership_at`]). Returns
+    /// the new membership's log position once it is committed.
     ///
     /// After `timeout` the outcome is unknown, and the change continues in the background. Check the log tail for the
-    /// result.
-    ///
-    /// [`Tail::membership_at`]: crate::Tail::membership_at
+    /// result. Adding a learner first compacts the log, which may take half of `timeout` in addition.
     pub async fn change_membership(
         &self,
         change: MembershipChange,
@@ -52,7 +50,7 @@ impl Group {
         let raft = self.raft().clone();
         let precondition = Precondition::LastMembershipLogId { last_membership_log_id: expected.map(log_id) };
         // openraft drives the second step of a joint change from this future, so spawn it to survive cancellation of
-        // the caller.
+        // the caller. `false` means that removed voters are not retained as learners.
         let changed = self
             .runtime()
             .spawn(async move { raft.change_membership_if(to_raft_change(change), false, [precondition]).await });
@@ -62,8 +60,8 @@ impl Group {
             .map_err(|_| GroupError::Stopped)?;
         match changed {
             Ok(response) => Ok(position(&response.log_id)),
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
-                Err(GroupError::NotLeader { leader: to.leader_id })
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
+                Err(GroupError::NotLeader { leader: forward.leader_id })
             }
             Err(RaftError::APIError(ClientWriteError::PreconditionFailed(
                 PreconditionFailed::LastMembershipLogIdMismatch { expected, actual },

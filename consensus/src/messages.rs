@@ -1,26 +1,31 @@
 //! Conversions between openraft's types and our protobuf messages.
 //!
-//! Only this module knows both, so the names and order of openraft's fields do not affect the wire format. If openraft
-//! gains a field that peers need, add a field to the message.
+//! Explicit conversions keep the names and order of openraft's fields out of the wire format. If openraft gains a field
+//! that peers need, add a field to the message.
+//!
+//! In the generated names, `Answer` is a response's result, `Agreed` and `Standing` mean success, `at` is a log
+//! position, and `PlacedMembership` is a membership with its log position.
 
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
     TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
-use crate::raft_types::{Command, Entry, LogId, Payload, RaftMembership, SnapshotMeta, StoredMembership, Types, Vote};
+use crate::raft_types::{
+    Command, Entry, LogId, Payload, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, Vote,
+};
 use crate::raft_types::{log_id, position};
 use crate::types::LogPosition;
 use crate::wire;
 
 /// A message lacks a required field, because its sender is faulty or runs a different release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{message} is missing {what}")]
+#[error("{message} is missing {field_name}")]
 pub struct MissingField {
     /// A description of the message.
     pub message: &'static str,
     /// A description of the missing field.
-    pub what: &'static str,
+    pub field_name: &'static str,
 }
 
 /// Converts a required field, or fails if it is absent.
@@ -29,7 +34,7 @@ pub(crate) fn required<M, T: From<M>>(
     message: &'static str,
     field_name: &'static str,
 ) -> Result<T, MissingField> {
-    field.map(T::from).ok_or(MissingField { message, what: field_name })
+    field.map(T::from).ok_or(MissingField { message, field_name })
 }
 
 /// Converts an optional field.
@@ -125,15 +130,15 @@ pub(crate) fn entry_from_proto(message: wire::Entry) -> Result<Entry, MissingFie
         Some(wire::entry::Payload::Blank(_)) => Payload::Blank,
         Some(wire::entry::Payload::Command(command)) => Payload::Normal(Command(command)),
         Some(wire::entry::Payload::Membership(membership)) => Payload::Membership(membership.into()),
-        None => return Err(MissingField { message: ENTRY, what: "a payload that this release supports" }),
+        None => return Err(MissingField { message: ENTRY, field_name: "a payload that this release supports" }),
     };
     Ok(Entry { log_id: required(message.at, ENTRY, "its position")?, payload })
 }
 
 // === appends and heartbeats ===
 
-impl From<AppendEntriesRequest<Types>> for wire::AppendRequest {
-    fn from(request: AppendEntriesRequest<Types>) -> Self {
+impl From<AppendEntriesRequest<TypeConfig>> for wire::AppendRequest {
+    fn from(request: AppendEntriesRequest<TypeConfig>) -> Self {
         Self {
             vote: Some(request.vote.into()),
             previous: optional(request.prev_log_id),
@@ -143,7 +148,7 @@ impl From<AppendEntriesRequest<Types>> for wire::AppendRequest {
     }
 }
 
-impl TryFrom<wire::AppendRequest> for AppendEntriesRequest<Types> {
+impl TryFrom<wire::AppendRequest> for AppendEntriesRequest<TypeConfig> {
     type Error = MissingField;
 
     fn try_from(request: wire::AppendRequest) -> Result<Self, MissingField> {
@@ -156,8 +161,8 @@ impl TryFrom<wire::AppendRequest> for AppendEntriesRequest<Types> {
     }
 }
 
-impl From<StreamAppendResult<Types>> for wire::AppendResponse {
-    fn from(result: StreamAppendResult<Types>) -> Self {
+impl From<StreamAppendResult<TypeConfig>> for wire::AppendResponse {
+    fn from(result: StreamAppendResult<TypeConfig>) -> Self {
         use wire::append_response::Answer;
         let outcome = match result {
             Ok(upto) => Answer::Accepted(wire::Accepted { upto: optional(upto) }),
@@ -168,7 +173,7 @@ impl From<StreamAppendResult<Types>> for wire::AppendResponse {
     }
 }
 
-impl TryFrom<wire::AppendResponse> for StreamAppendResult<Types> {
+impl TryFrom<wire::AppendResponse> for StreamAppendResult<TypeConfig> {
     type Error = MissingField;
 
     fn try_from(response: wire::AppendResponse) -> Result<Self, MissingField> {
@@ -177,14 +182,14 @@ impl TryFrom<wire::AppendResponse> for StreamAppendResult<Types> {
             Some(Answer::Accepted(accepted)) => Ok(Ok(optional(accepted.upto))),
             Some(Answer::Conflict(at)) => Ok(Err(StreamAppendError::Conflict(at.into()))),
             Some(Answer::HigherVote(vote)) => Ok(Err(StreamAppendError::HigherVote(vote.into()))),
-            None => Err(MissingField { message: "an append response", what: "its result" }),
+            None => Err(MissingField { message: "an append response", field_name: "its result" }),
         }
     }
 }
 
 /// Omits the entries, because a heartbeat has none.
-impl From<AppendEntriesRequest<Types>> for wire::HeartbeatRequest {
-    fn from(request: AppendEntriesRequest<Types>) -> Self {
+impl From<AppendEntriesRequest<TypeConfig>> for wire::HeartbeatRequest {
+    fn from(request: AppendEntriesRequest<TypeConfig>) -> Self {
         Self {
             vote: Some(request.vote.into()),
             previous: optional(request.prev_log_id),
@@ -193,7 +198,7 @@ impl From<AppendEntriesRequest<Types>> for wire::HeartbeatRequest {
     }
 }
 
-impl TryFrom<wire::HeartbeatRequest> for AppendEntriesRequest<Types> {
+impl TryFrom<wire::HeartbeatRequest> for AppendEntriesRequest<TypeConfig> {
     type Error = MissingField;
 
     fn try_from(request: wire::HeartbeatRequest) -> Result<Self, MissingField> {
@@ -206,8 +211,8 @@ impl TryFrom<wire::HeartbeatRequest> for AppendEntriesRequest<Types> {
     }
 }
 
-impl From<AppendEntriesResponse<Types>> for wire::HeartbeatResponse {
-    fn from(response: AppendEntriesResponse<Types>) -> Self {
+impl From<AppendEntriesResponse<TypeConfig>> for wire::HeartbeatResponse {
+    fn from(response: AppendEntriesResponse<TypeConfig>) -> Self {
         use wire::heartbeat_response::Answer;
         let outcome = match response {
             // A heartbeat has no entries, so partial success is the same as success.
@@ -221,7 +226,7 @@ impl From<AppendEntriesResponse<Types>> for wire::HeartbeatResponse {
     }
 }
 
-impl TryFrom<wire::HeartbeatResponse> for AppendEntriesResponse<Types> {
+impl TryFrom<wire::HeartbeatResponse> for AppendEntriesResponse<TypeConfig> {
     type Error = MissingField;
 
     fn try_from(response: wire::HeartbeatResponse) -> Result<Self, MissingField> {
@@ -230,15 +235,15 @@ impl TryFrom<wire::HeartbeatResponse> for AppendEntriesResponse<Types> {
             Some(Answer::Agreed(_)) => Ok(Self::Success),
             Some(Answer::Conflict(_)) => Ok(Self::Conflict),
             Some(Answer::HigherVote(vote)) => Ok(Self::HigherVote(vote.into())),
-            None => Err(MissingField { message: "a heartbeat response", what: "its result" }),
+            None => Err(MissingField { message: "a heartbeat response", field_name: "its result" }),
         }
     }
 }
 
 // === elections ===
 
-impl From<VoteRequest<Types>> for wire::VoteRequest {
-    fn from(request: VoteRequest<Types>) -> Self {
+impl From<VoteRequest<TypeConfig>> for wire::VoteRequest {
+    fn from(request: VoteRequest<TypeConfig>) -> Self {
         Self {
             vote: Some(request.vote.into()),
             last: optional(request.last_log_id),
@@ -247,7 +252,7 @@ impl From<VoteRequest<Types>> for wire::VoteRequest {
     }
 }
 
-impl TryFrom<wire::VoteRequest> for VoteRequest<Types> {
+impl TryFrom<wire::VoteRequest> for VoteRequest<TypeConfig> {
     type Error = MissingField;
 
     fn try_from(request: wire::VoteRequest) -> Result<Self, MissingField> {
@@ -259,13 +264,13 @@ impl TryFrom<wire::VoteRequest> for VoteRequest<Types> {
     }
 }
 
-impl From<VoteResponse<Types>> for wire::VoteResponse {
-    fn from(response: VoteResponse<Types>) -> Self {
+impl From<VoteResponse<TypeConfig>> for wire::VoteResponse {
+    fn from(response: VoteResponse<TypeConfig>) -> Self {
         Self { vote: Some(response.vote.into()), granted: response.vote_granted, last: optional(response.last_log_id) }
     }
 }
 
-impl TryFrom<wire::VoteResponse> for VoteResponse<Types> {
+impl TryFrom<wire::VoteResponse> for VoteResponse<TypeConfig> {
     type Error = MissingField;
 
     fn try_from(response: wire::VoteResponse) -> Result<Self, MissingField> {
@@ -277,8 +282,8 @@ impl TryFrom<wire::VoteResponse> for VoteResponse<Types> {
     }
 }
 
-impl From<TransferLeaderRequest<Types>> for wire::TransferLeaderRequest {
-    fn from(request: TransferLeaderRequest<Types>) -> Self {
+impl From<TransferLeaderRequest<TypeConfig>> for wire::TransferLeaderRequest {
+    fn from(request: TransferLeaderRequest<TypeConfig>) -> Self {
         Self {
             from_leader: Some((*request.from_leader()).into()),
             to_node: *request.to_node_id(),
@@ -287,7 +292,7 @@ impl From<TransferLeaderRequest<Types>> for wire::TransferLeaderRequest {
     }
 }
 
-impl TryFrom<wire::TransferLeaderRequest> for TransferLeaderRequest<Types> {
+impl TryFrom<wire::TransferLeaderRequest> for TransferLeaderRequest<TypeConfig> {
     type Error = MissingField;
 
     fn try_from(request: wire::TransferLeaderRequest) -> Result<Self, MissingField> {
@@ -296,8 +301,8 @@ impl TryFrom<wire::TransferLeaderRequest> for TransferLeaderRequest<Types> {
     }
 }
 
-impl From<TransferLeaderResponse<Types>> for wire::TransferLeaderResponse {
-    fn from(response: TransferLeaderResponse<Types>) -> Self {
+impl From<TransferLeaderResponse<TypeConfig>> for wire::TransferLeaderResponse {
+    fn from(response: TransferLeaderResponse<TypeConfig>) -> Self {
         use wire::transfer_leader_response::Answer;
         let outcome = match response {
             Ok(()) => Answer::Standing(wire::Standing {}),
@@ -312,7 +317,7 @@ impl From<TransferLeaderResponse<Types>> for wire::TransferLeaderResponse {
     }
 }
 
-impl TryFrom<wire::TransferLeaderResponse> for TransferLeaderResponse<Types> {
+impl TryFrom<wire::TransferLeaderResponse> for TransferLeaderResponse<TypeConfig> {
     type Error = MissingField;
 
     fn try_from(response: wire::TransferLeaderResponse) -> Result<Self, MissingField> {
@@ -328,7 +333,7 @@ impl TryFrom<wire::TransferLeaderResponse> for TransferLeaderResponse<Types> {
                 expected: optional(positions.expected),
                 actual: optional(positions.actual),
             })),
-            None => Err(MissingField { message: RESPONSE, what: "its result" }),
+            None => Err(MissingField { message: RESPONSE, field_name: "its result" }),
         }
     }
 }
@@ -356,13 +361,13 @@ impl TryFrom<wire::SnapshotHeader> for (Vote, SnapshotMeta) {
     }
 }
 
-impl From<SnapshotResponse<Types>> for wire::InstallSnapshotResponse {
-    fn from(response: SnapshotResponse<Types>) -> Self {
+impl From<SnapshotResponse<TypeConfig>> for wire::InstallSnapshotResponse {
+    fn from(response: SnapshotResponse<TypeConfig>) -> Self {
         Self { vote: Some(response.vote.into()) }
     }
 }
 
-impl TryFrom<wire::InstallSnapshotResponse> for SnapshotResponse<Types> {
+impl TryFrom<wire::InstallSnapshotResponse> for SnapshotResponse<TypeConfig> {
     type Error = MissingField;
 
     fn try_from(response: wire::InstallSnapshotResponse) -> Result<Self, MissingField> {

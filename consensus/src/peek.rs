@@ -1,5 +1,5 @@
-//! Reads a store's process-local values in read-only mode. This writes no files and does not disturb a process that has
-//! the store open.
+//! Reads a store's local (non-replicated) values in read-only mode. This writes no files and does not disturb a process
+//! that has the store open.
 
 use std::path::Path;
 

@@ -16,7 +16,7 @@ use crate::types::{LogPosition, Membership, NodeId};
 
 /// The openraft type configuration for all groups.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Types;
+pub struct TypeConfig;
 
 /// An opaque state machine command. Clones share the bytes.
 #[derive(Clone, PartialEq, Eq)]
@@ -26,17 +26,17 @@ pub struct Command(pub Bytes);
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Reply(pub Vec<u8>);
 
-pub(crate) type LogId = LogIdOf<Types>;
-pub(crate) type Entry = EntryOf<Types>;
+pub(crate) type LogId = LogIdOf<TypeConfig>;
+pub(crate) type Entry = EntryOf<TypeConfig>;
 pub(crate) type Payload = openraft::EntryPayload<Command, NodeId, EmptyNode>;
 pub(crate) type RaftMembership = openraft::Membership<NodeId, EmptyNode>;
-pub(crate) type Vote = VoteOf<Types>;
-pub(crate) type StoredMembership = StoredMembershipOf<Types>;
-pub(crate) type SnapshotMeta = SnapshotMetaOf<Types>;
-pub(crate) type Snapshot = SnapshotOf<Types, crate::snapshot::SnapshotData>;
-pub(crate) type Raft = openraft::Raft<Types, crate::machine_adapter::StateMachineAdapter>;
+pub(crate) type Vote = VoteOf<TypeConfig>;
+pub(crate) type StoredMembership = StoredMembershipOf<TypeConfig>;
+pub(crate) type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
+pub(crate) type Snapshot = SnapshotOf<TypeConfig, crate::snapshot::SnapshotData>;
+pub(crate) type Raft = openraft::Raft<TypeConfig, crate::machine_adapter::StateMachineAdapter>;
 
-impl RaftTypeConfig for Types {
+impl RaftTypeConfig for TypeConfig {
     type D = Command;
     type R = Reply;
     type NodeId = NodeId;
@@ -69,7 +69,7 @@ pub(crate) fn position(log_id: &LogId) -> LogPosition {
 
 /// Converts a [`LogPosition`] to an openraft log ID.
 pub(crate) fn log_id(at: LogPosition) -> LogId {
-    LogId::new(CommittedLeaderIdOf::<Types>::from(at.term), at.index)
+    LogId::new(CommittedLeaderIdOf::<TypeConfig>::from(at.term), at.index)
 }
 
 /// Converts an openraft membership to a [`Membership`].

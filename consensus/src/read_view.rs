@@ -6,7 +6,7 @@ use rocksdb::Snapshot;
 
 use crate::db::{Family, range_options};
 use crate::error::StoreError;
-use crate::keyspace::{Keyspace, for_each};
+use crate::keyspace::{Keyspace, for_each_pair};
 
 /// A snapshot of a [`Keyspace`] that does not see later writes.
 pub struct ReadView<'a> {
@@ -43,7 +43,7 @@ impl ReadView<'_> {
         let Some((from, to)) = self.state.range(prefix, start) else { return Ok(()) };
         let db = self.state.db();
         let pairs = self.snapshot.raw_iterator_cf_opt(db.family(Family::Data), range_options(&from, &to));
-        for_each(db, pairs, f)
+        for_each_pair(db, pairs, f)
     }
 }
 

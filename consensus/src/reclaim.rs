@@ -87,7 +87,7 @@ impl ReclaimThread {
 
 impl Drop for ReclaimThread {
     fn drop(&mut self) {
-        // Otherwise, joining the thread would wait for a running compaction.
+        // Cancel without waiting (`false`). Otherwise, joining the thread would wait for a running compaction.
         self.db.raw().cancel_all_background_work(false);
         drop(self.thread.take());
     }

@@ -4,28 +4,28 @@
 //! stored, which is still read.
 
 use crate::codec::StoredValue;
-use crate::first_format as first;
+use crate::first_format as v1;
 use crate::messages::{self, MissingField, required};
 use crate::raft_types::{Command, Entry, LogId, Payload, RaftMembership, StoredMembership, Vote, log_id};
 use crate::replica::AppliedState;
 use crate::types::LogPosition;
 use crate::wire;
 
-impl From<first::LogId> for LogPosition {
-    fn from(first::LogId { term, index }: first::LogId) -> Self {
+impl From<v1::LogId> for LogPosition {
+    fn from(v1::LogId { term, index }: v1::LogId) -> Self {
         Self { term, index }
     }
 }
 
-impl From<first::Membership> for RaftMembership {
-    fn from(membership: first::Membership) -> Self {
+impl From<v1::Membership> for RaftMembership {
+    fn from(membership: v1::Membership) -> Self {
         Self::new_with_defaults(membership.configs, membership.nodes.into_keys())
     }
 }
 
 impl StoredValue for Entry {
     type Message = wire::Entry;
-    type V1<'a> = first::Entry<'a>;
+    type V1<'a> = v1::Entry<'a>;
 
     fn to_message(&self) -> wire::Entry {
         self.clone().into()
@@ -35,20 +35,20 @@ impl StoredValue for Entry {
         messages::entry_from_proto(message)
     }
 
-    fn from_v1(entry: first::Entry<'_>) -> Result<Self, MissingField> {
+    fn from_v1(entry: v1::Entry<'_>) -> Result<Self, MissingField> {
         let payload = match entry.payload {
-            first::Payload::Blank => Payload::Blank,
-            first::Payload::Normal(command) => Payload::Normal(Command(command.to_vec().into())),
-            first::Payload::Membership(membership) => Payload::Membership(membership.into()),
+            v1::Payload::Blank => Payload::Blank,
+            v1::Payload::Normal(command) => Payload::Normal(Command(command.to_vec().into())),
+            v1::Payload::Membership(membership) => Payload::Membership(membership.into()),
         };
         Ok(Self { log_id: log_id(entry.log_id.into()), payload })
     }
 }
 
-/// `Record::Vote`.
+/// `Record::Vote`: the replica's current term and vote.
 impl StoredValue for Vote {
     type Message = wire::VoteRecord;
-    type V1<'a> = first::Vote;
+    type V1<'a> = v1::Vote;
 
     fn to_message(&self) -> wire::VoteRecord {
         wire::VoteRecord { vote: Some((*self).into()) }
@@ -58,15 +58,15 @@ impl StoredValue for Vote {
         required(message.vote, "a vote record", "the vote")
     }
 
-    fn from_v1(first::Vote { term, voted_for, committed }: first::Vote) -> Result<Self, MissingField> {
+    fn from_v1(v1::Vote { term, voted_for, committed }: v1::Vote) -> Result<Self, MissingField> {
         required(voted_for.map(|node| wire::Vote { term, node, committed }), "a vote record", "the node")
     }
 }
 
-/// `Record::Committed`.
+/// `Record::Committed`: the last entry known to be committed.
 impl StoredValue for Option<LogId> {
     type Message = wire::CommittedRecord;
-    type V1<'a> = Option<first::LogId>;
+    type V1<'a> = Option<v1::LogId>;
 
     fn to_message(&self) -> wire::CommittedRecord {
         wire::CommittedRecord { at: self.map(wire::LogPosition::from) }
@@ -76,15 +76,15 @@ impl StoredValue for Option<LogId> {
         Ok(message.at.map(LogId::from))
     }
 
-    fn from_v1(at: Option<first::LogId>) -> Result<Self, MissingField> {
+    fn from_v1(at: Option<v1::LogId>) -> Result<Self, MissingField> {
         Ok(at.map(|at| log_id(at.into())))
     }
 }
 
-/// `Record::Purged`.
+/// `Record::Purged`: the last entry purged from the log.
 impl StoredValue for LogId {
     type Message = wire::PurgedRecord;
-    type V1<'a> = first::LogId;
+    type V1<'a> = v1::LogId;
 
     fn to_message(&self) -> wire::PurgedRecord {
         wire::PurgedRecord { at: Some((*self).into()) }
@@ -94,15 +94,15 @@ impl StoredValue for LogId {
         required(message.at, "a log compaction record", "the position")
     }
 
-    fn from_v1(at: first::LogId) -> Result<Self, MissingField> {
+    fn from_v1(at: v1::LogId) -> Result<Self, MissingField> {
         Ok(log_id(at.into()))
     }
 }
 
-/// `Record::Applied`.
+/// `Record::Applied`: the last applied entry, and the number (`epoch`) of the active copy of the state.
 impl StoredValue for AppliedState {
     type Message = wire::AppliedRecord;
-    type V1<'a> = first::Applied;
+    type V1<'a> = v1::Applied;
 
     fn to_message(&self) -> wire::AppliedRecord {
         wire::AppliedRecord { epoch: self.epoch, at: self.at.map(wire::LogPosition::from) }
@@ -112,15 +112,15 @@ impl StoredValue for AppliedState {
         Ok(Self { epoch: message.epoch, at: message.at.map(LogPosition::from) })
     }
 
-    fn from_v1(applied: first::Applied) -> Result<Self, MissingField> {
+    fn from_v1(applied: v1::Applied) -> Result<Self, MissingField> {
         Ok(Self { epoch: applied.epoch, at: applied.at.map(LogPosition::from) })
     }
 }
 
-/// `Record::Membership`.
+/// `Record::Membership`: the last applied membership with its log position (a `PlacedMembership` in protobuf).
 impl StoredValue for StoredMembership {
     type Message = wire::MembershipRecord;
-    type V1<'a> = first::StoredMembership;
+    type V1<'a> = v1::StoredMembership;
 
     fn to_message(&self) -> wire::MembershipRecord {
         wire::MembershipRecord { membership: Some(self.into()) }
@@ -131,15 +131,15 @@ impl StoredValue for StoredMembership {
         membership.try_into()
     }
 
-    fn from_v1(stored: first::StoredMembership) -> Result<Self, MissingField> {
+    fn from_v1(stored: v1::StoredMembership) -> Result<Self, MissingField> {
         Ok(Self::new(stored.log_id.map(|at| log_id(at.into())), stored.membership.into()))
     }
 }
 
-/// `Record::Floor`.
+/// `Record::Floor`: the last log position before the replica's data was deleted. It must get there again to vote.
 impl StoredValue for Option<LogPosition> {
     type Message = wire::FloorRecord;
-    type V1<'a> = Option<first::LogId>;
+    type V1<'a> = Option<v1::LogId>;
 
     fn to_message(&self) -> wire::FloorRecord {
         wire::FloorRecord { at: self.map(wire::LogPosition::from) }
@@ -149,12 +149,12 @@ impl StoredValue for Option<LogPosition> {
         Ok(message.at.map(LogPosition::from))
     }
 
-    fn from_v1(at: Option<first::LogId>) -> Result<Self, MissingField> {
+    fn from_v1(at: Option<v1::LogId>) -> Result<Self, MissingField> {
         Ok(at.map(LogPosition::from))
     }
 }
 
-/// `Record::Generation`.
+/// `Record::Generation`: the number of times that the group has been recovered from quorum loss.
 impl StoredValue for u64 {
     type Message = wire::GenerationRecord;
     type V1<'a> = u64;

@@ -24,7 +24,7 @@ use crate::types::{GroupId, LogPosition, NodeId};
 impl Store {
     /// The local replica's generation, which is 0 unless the group has been recovered.
     pub(crate) fn generation(&self, group: GroupId) -> Result<u64, StoreError> {
-        Ok(self.db().record(group, Record::Generation)?.unwrap_or_default())
+        Ok(self.db().get_record(group, Record::Generation)?.unwrap_or_default())
     }
 
     /// Makes a stopped replica the only voter of its group's next generation. Blocks until that is durable, and returns
@@ -47,7 +47,7 @@ impl Store {
         }
         let last = last.ok_or(RecoverError::Empty(group))?;
         let db = self.db();
-        let vote: Option<Vote> = db.record(group, Record::Vote)?;
+        let vote: Option<Vote> = db.get_record(group, Record::Vote)?;
         // Higher than every term that this replica has seen, in its log or in a vote.
         let term = vote.map_or(0, |vote| vote.leader_id.term).max(last.term) + 1;
         let at = LogPosition { term, index: last.index + 1 };
@@ -84,13 +84,13 @@ impl Store {
     fn last_position(&self, group: GroupId) -> Result<Option<LogPosition>, StoreError> {
         let db = self.db();
         let last = log::last(db, group)?.map(|entry| position(&entry.log_id));
-        let purged: Option<LogId> = db.record(group, Record::Purged)?;
-        let applied: AppliedState = db.record(group, Record::Applied)?.unwrap_or_default();
+        let purged: Option<LogId> = db.get_record(group, Record::Purged)?;
+        let applied: AppliedState = db.get_record(group, Record::Applied)?.unwrap_or_default();
         Ok(last.max(applied.at).max(purged.as_ref().map(position)))
     }
 
-    /// Also deletes the floor (the log position that a discarded replica must reach before it votes), which only
-    /// applied to the previous generation.
+    /// Adds the generation to `batch`. Also deletes the floor (the log position that a discarded replica must reach
+    /// before it votes), which only applied to the previous generation.
     fn put_generation(&self, batch: &mut WriteBatch, group: GroupId, generation: u64) {
         batch.delete_cf(self.db().family(Family::State), Record::Floor.key(group));
         self.db().put_record(batch, group, Record::Generation, &generation);
@@ -106,7 +106,7 @@ pub enum RecoverError {
     /// The replica is not in the generation before the requested one.
     #[error("the replica of group {group} has generation {found} and cannot be recovered as generation {generation}")]
     WrongGeneration {
-        /// The group.
+        /// The group that was to be recovered.
         group: GroupId,
         /// The replica's generation.
         found: u64,
@@ -171,7 +171,7 @@ mod tests {
         }
         // Simulate a crash after a snapshot was installed but before the log was purged.
         let mut batch = WriteBatch::default();
-        let applied: AppliedState = store.db().record(GROUP, Record::Applied).expect("read").unwrap_or_default();
+        let applied: AppliedState = store.db().get_record(GROUP, Record::Applied).expect("read").unwrap_or_default();
         let applied = AppliedState { at: Some(LogPosition { term: 4, index: 9 }), ..applied };
         store.db().put_record(&mut batch, GROUP, Record::Applied, &applied);
         store.db().write(batch).expect("write");

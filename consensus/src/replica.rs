@@ -16,7 +16,7 @@ use crate::log;
 use crate::machine::StateMachine;
 use crate::raft_types::{LogId, StoredMembership, membership, position};
 use crate::store::Store;
-use crate::tail::TailCell;
+use crate::tail::LogTailTracker;
 use crate::types::{GroupId, LogPosition};
 
 /// The shared state of a group's local replica.
@@ -24,13 +24,13 @@ pub(crate) struct Replica {
     pub(crate) group: GroupId,
     pub(crate) store: Store,
     pub(crate) machine: Arc<dyn StateMachine>,
-    pub(crate) tail: TailCell,
+    pub(crate) tail: LogTailTracker,
     state: RwLock<Keyspace>,
     /// The bytes appended to the log since the last snapshot.
     pub(crate) log_bytes: AtomicU64,
     /// The bytes received of the incoming snapshot, or 0 if there is none.
     pub(crate) snapshot_bytes_received: AtomicU64,
-    /// The replica's last log position before it was discarded, if it ever was.
+    /// The replica's last log position before it was discarded (its log and state were deleted), if it ever was.
     floor: Option<LogPosition>,
     /// The number of times that the group has been recovered from quorum loss. Replicas of different generations reject
     /// each other's RPCs (see `recover`).
@@ -52,7 +52,8 @@ impl Replica {
     /// Loads the state and replays the unapplied log entries to the state machine. Blocks.
     pub(crate) fn open(store: Store, group: GroupId, machine: Arc<dyn StateMachine>) -> Result<Arc<Self>, HostError> {
         let store_error = |source| HostError::Store { group, source };
-        let applied: AppliedState = store.db().record(group, Record::Applied).map_err(store_error)?.unwrap_or_default();
+        let applied: AppliedState =
+            store.db().get_record(group, Record::Applied).map_err(store_error)?.unwrap_or_default();
         let state = store.epochs().open(group, applied.epoch).map_err(store_error)?;
         let floor = store.floor(group).map_err(store_error)?;
         let generation = store.generation(group).map_err(store_error)?;
@@ -64,7 +65,7 @@ impl Replica {
             group,
             store,
             machine,
-            tail: TailCell::default(),
+            tail: LogTailTracker::default(),
             state: RwLock::new(state),
             log_bytes: AtomicU64::new(0),
             snapshot_bytes_received: AtomicU64::new(0),
@@ -75,7 +76,8 @@ impl Replica {
         Ok(Arc::new(replica))
     }
 
-    /// Notifies the state machine of each unapplied command, and rebuilds the in-memory log tail.
+    /// Notifies the state machine of each unapplied command, and rebuilds the in-memory log tail. `dnc_planted` injects
+    /// a deliberate bug in chaos test builds only.
     fn replay_tail(&self, applied: AppliedState) -> Result<(), StoreError> {
         let db = self.store.db();
         let mut memberships = Vec::new();
@@ -84,7 +86,7 @@ impl Replica {
         {
             memberships.push((position(at), membership(stored.membership())));
         }
-        let purged: Option<LogId> = db.record(self.group, Record::Purged)?;
+        let purged: Option<LogId> = db.get_record(self.group, Record::Purged)?;
         if purged.as_ref().map(position) > applied.at {
             let group = self.group;
             return Err(db.corruption_error(format!("the log of group {group} was compacted beyond its applied state")));
@@ -100,7 +102,7 @@ impl Replica {
             for entry in &entries {
                 let at = position(&entry.log_id);
                 match &entry.payload {
-                    EntryPayload::Normal(_) if dnc_planted::is(Bug::TailNotRebuilt) => {}
+                    EntryPayload::Normal(_) if dnc_planted::is_bug_enabled(Bug::TailNotRebuilt) => {}
                     EntryPayload::Normal(command) => self.machine.appended(at, &command.0),
                     EntryPayload::Membership(new) => memberships.push((at, membership(new))),
                     EntryPayload::Blank => {}
@@ -113,7 +115,7 @@ impl Replica {
 
     /// The membership that was applied last.
     pub(crate) fn stored_membership(&self) -> Result<Option<StoredMembership>, StoreError> {
-        self.store.db().record(self.group, Record::Membership)
+        self.store.db().get_record(self.group, Record::Membership)
     }
 
     /// Whether the log has caught up to where it was before the replica was discarded. Until then, the replica must not

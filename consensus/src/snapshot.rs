@@ -47,14 +47,14 @@ pub(crate) struct Totals {
 }
 
 /// Stores an incoming snapshot. Dropping it deletes the data received so far.
-pub(crate) struct Spool {
+pub(crate) struct SnapshotWriter {
     state: Keyspace,
-    count: TotalsBuilder,
+    running_totals: TotalsBuilder,
 }
 
 /// An incoming snapshot is invalid or cannot be stored.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SpoolError {
+pub(crate) enum SnapshotWriteError {
     #[error("received snapshot chunk {got}, but expected chunk {expected}")]
     OutOfOrder { expected: u64, got: u64 },
     #[error("snapshot chunk {0} is truncated inside a key-value pair")]
@@ -125,7 +125,7 @@ pub(crate) async fn open_snapshot(replica: &Replica) -> Result<Option<(SnapshotM
 }
 
 fn send_parts(db: &Db, mut pairs: rocksdb::DBRawIterator<'_>, parts: &mpsc::Sender<Result<Part, StoreError>>) {
-    let mut count = TotalsBuilder::default();
+    let mut running_totals = TotalsBuilder::default();
     let mut chunk = Vec::new();
     let mut pairs_in_chunk = 0;
     pairs.seek_to_first();
@@ -138,7 +138,7 @@ fn send_parts(db: &Db, mut pairs: rocksdb::DBRawIterator<'_>, parts: &mpsc::Send
             pairs.next();
         }
         if chunk.len() >= CHUNK_BYTES_SOFT_LIMIT || (is_end && !chunk.is_empty()) {
-            let number = count.add(&chunk, pairs_in_chunk);
+            let number = running_totals.add(&chunk, pairs_in_chunk);
             let part = Part::Chunk { number, pairs: std::mem::take(&mut chunk) };
             pairs_in_chunk = 0;
             if parts.blocking_send(Ok(part)).is_err() {
@@ -150,7 +150,7 @@ fn send_parts(db: &Db, mut pairs: rocksdb::DBRawIterator<'_>, parts: &mpsc::Send
         }
     }
     let end = match pairs.status() {
-        Ok(()) => Ok(Part::End(count.totals())),
+        Ok(()) => Ok(Part::End(running_totals.totals())),
         Err(error) => Err(db.read_error(error)),
     };
     // The receiver may have been dropped.
@@ -184,56 +184,56 @@ impl SnapshotReader {
     }
 
     /// Copies the whole snapshot into a keyspace in the same process.
-    pub(crate) async fn spool(mut self, target: Keyspace) -> Result<Keyspace, SpoolError> {
-        let mut spool = Spool::new(target);
+    pub(crate) async fn copy_to(mut self, target: Keyspace) -> Result<Keyspace, SnapshotWriteError> {
+        let mut writer = SnapshotWriter::new(target);
         while let Some(part) = self.next().await {
             match part? {
-                Part::Chunk { number, pairs } => spool.write_chunk(number, &pairs)?,
-                Part::End(totals) => return spool.finish(totals),
+                Part::Chunk { number, pairs } => writer.write_chunk(number, &pairs)?,
+                Part::End(totals) => return writer.finish(totals),
             }
         }
-        Err(SpoolError::MissingEnd)
+        Err(SnapshotWriteError::MissingEnd)
     }
 }
 
-// === impl Spool ===
+// === impl SnapshotWriter ===
 
-impl Spool {
+impl SnapshotWriter {
     pub(crate) fn new(target: Keyspace) -> Self {
-        Self { state: target, count: TotalsBuilder::default() }
+        Self { state: target, running_totals: TotalsBuilder::default() }
     }
 
     /// Blocks briefly while RocksDB has a flush or compaction backlog.
     pub(crate) fn wait_for_backlog(&self) {
-        backpressure::wait_blocking(self.state.db());
+        backpressure::wait_for_backlog_blocking(self.state.db());
     }
 
     /// Stores the next chunk. Blocks on the RocksDB write.
-    pub(crate) fn write_chunk(&mut self, number: u64, chunk: &[u8]) -> Result<(), SpoolError> {
-        let expected = self.count.chunks;
+    pub(crate) fn write_chunk(&mut self, number: u64, chunk: &[u8]) -> Result<(), SnapshotWriteError> {
+        let expected = self.running_totals.chunks;
         if number != expected {
-            return Err(SpoolError::OutOfOrder { expected, got: number });
+            return Err(SnapshotWriteError::OutOfOrder { expected, got: number });
         }
         let db: &Db = self.state.db();
         let mut batch = WriteBatch::default();
         let mut rest = chunk;
         let mut pairs = 0;
         while !rest.is_empty() {
-            let (key, value, after) = take_pair(rest).ok_or(SpoolError::TruncatedChunk(number))?;
+            let (key, value, after) = take_pair(rest).ok_or(SnapshotWriteError::TruncatedChunk(number))?;
             batch.put_cf(db.family(Family::Data), self.state.full_key(key), value);
             pairs += 1;
             rest = after;
         }
         db.write(batch)?;
-        self.count.add(chunk, pairs);
+        self.running_totals.add(chunk, pairs);
         Ok(())
     }
 
     /// Returns the received state if its totals match the sender's.
-    pub(crate) fn finish(self, sent: Totals) -> Result<Keyspace, SpoolError> {
-        let received = self.count.totals();
+    pub(crate) fn finish(self, sent: Totals) -> Result<Keyspace, SnapshotWriteError> {
+        let received = self.running_totals.totals();
         if received != sent {
-            return Err(SpoolError::TotalsMismatch { sent, received });
+            return Err(SnapshotWriteError::TotalsMismatch { sent, received });
         }
         Ok(self.state)
     }
@@ -314,7 +314,7 @@ mod tests {
 
         receiver.install_snapshot(&snapshot.meta.clone(), snapshot.snapshot).await.expect("install");
         let recorded = other_machine.recorded.lock();
-        assert_eq!(recorded.loads, 2);
+        assert_eq!(recorded.load_count, 2);
         assert_eq!(recorded.applied.map(|at| at.index), Some(39));
         assert_eq!(contents(recorded.state.as_ref().expect("loaded")), before);
         assert_eq!(contents(&reader).len(), 1, "an existing reader still sees the old state");
@@ -354,13 +354,19 @@ mod tests {
         else {
             panic!("the test needs several chunks")
         };
-        let spool = || Spool::new(store.epochs().create_temporary(GROUP));
-        assert!(matches!(spool().write_chunk(1, second), Err(SpoolError::OutOfOrder { expected: 0, got: 1 })));
-        assert!(matches!(spool().write_chunk(0, &first[..first.len() - 1]), Err(SpoolError::TruncatedChunk(0))));
-        let mut short = spool();
+        let new_writer = || SnapshotWriter::new(store.epochs().create_temporary(GROUP));
+        assert!(matches!(
+            new_writer().write_chunk(1, second),
+            Err(SnapshotWriteError::OutOfOrder { expected: 0, got: 1 })
+        ));
+        assert!(matches!(
+            new_writer().write_chunk(0, &first[..first.len() - 1]),
+            Err(SnapshotWriteError::TruncatedChunk(0))
+        ));
+        let mut short = new_writer();
         short.write_chunk(0, first).expect("add");
-        assert!(matches!(short.finish(*totals), Err(SpoolError::TotalsMismatch { .. })));
-        let mut flipped = spool();
+        assert!(matches!(short.finish(*totals), Err(SnapshotWriteError::TotalsMismatch { .. })));
+        let mut flipped = new_writer();
         for part in &parts {
             if let Part::Chunk { number, pairs } = part {
                 let mut pairs = pairs.clone();
@@ -368,7 +374,7 @@ mod tests {
                 flipped.write_chunk(*number, &pairs).expect("add");
             }
         }
-        assert!(matches!(flipped.finish(*totals), Err(SpoolError::TotalsMismatch { .. })));
+        assert!(matches!(flipped.finish(*totals), Err(SnapshotWriteError::TotalsMismatch { .. })));
         assert_eq!(delete_other_epochs(store.db(), GROUP, replica.state().epoch()).expect("scan"), 0);
         assert_eq!(contents(&replica.state()).len(), 3);
     }

@@ -63,20 +63,20 @@ const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Waits for a store to close. See [`Store::close_watcher`].
 pub struct CloseWatcher {
-    open_token: Weak<()>,
+    liveness_token: Weak<()>,
 }
 
 /// Store statistics for metrics. Sizes are in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct StoreStats {
     /// The size of all memtables.
-    pub memtables: u64,
+    pub memtable_bytes: u64,
     /// The memory used by the block cache.
-    pub block_cache: u64,
+    pub block_cache_bytes: u64,
     /// The size of all SST files.
-    pub tables: u64,
+    pub sst_bytes: u64,
     /// The estimated bytes that pending compactions have to rewrite.
-    pub compaction_pending: u64,
+    pub pending_compaction_bytes: u64,
     /// Whether RocksDB is delaying or stopping writes.
     pub writes_stalled: bool,
     /// The counters of the write-ahead log sync thread.
@@ -116,7 +116,7 @@ impl Store {
         self.inner.db.get(Family::Local, key)
     }
 
-    /// Returns the local keys that start with `prefix`, with their values.
+    /// Returns the local keys that start with `prefix`, with their values. Panics if `prefix` is empty or all `0xff`.
     pub fn local_scan(&self, prefix: &[u8]) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, StoreError> {
         let mut iter = self.inner.db.range(Family::Local, prefix, &prefix_end(prefix));
         let mut pairs = BTreeMap::new();
@@ -157,7 +157,7 @@ impl Store {
 
     /// Returns a handle for waiting until the store is closed. It does not keep the store open.
     pub fn close_watcher(&self) -> CloseWatcher {
-        CloseWatcher { open_token: self.inner.db.open_token() }
+        CloseWatcher { liveness_token: self.inner.db.liveness_token() }
     }
 
     /// Returns the current statistics.
@@ -169,9 +169,9 @@ impl Store {
         let db_property =
             |property: &str| self.inner.db.raw().property_int_value(property).ok().flatten().unwrap_or_default();
         StoreStats {
-            memtables: sum("rocksdb.cur-size-all-mem-tables"),
+            memtable_bytes: sum("rocksdb.cur-size-all-mem-tables"),
             // All families share one cache.
-            block_cache: self
+            block_cache_bytes: self
                 .inner
                 .db
                 .raw()
@@ -179,8 +179,8 @@ impl Store {
                 .ok()
                 .flatten()
                 .unwrap_or_default(),
-            tables: sum("rocksdb.total-sst-files-size"),
-            compaction_pending: sum("rocksdb.estimate-pending-compaction-bytes"),
+            sst_bytes: sum("rocksdb.total-sst-files-size"),
+            pending_compaction_bytes: sum("rocksdb.estimate-pending-compaction-bytes"),
             writes_stalled: db_property("rocksdb.is-write-stopped") > 0
                 || db_property("rocksdb.actual-delayed-write-rate") > 0,
             sync: self.inner.wal.counters(),
@@ -196,8 +196,8 @@ impl Store {
         self.inner.db.failure().or_else(|| self.inner.wal.failure())
     }
 
-    /// Returns the read-only mode, if it is active. After a failed write or sync it is permanent: readable data may not
-    /// be durable, so not even an existing entry may be acknowledged.
+    /// Returns the read-only mode, if it is active. After a failed write or sync, it lasts until the store is reopened:
+    /// readable data may not be durable, so not even an existing entry may be acknowledged.
     pub(crate) fn read_only(&self) -> Option<Arc<ReadOnlyMode>> {
         if let Some(reason) = self.failure() {
             return Some(Arc::new(ReadOnlyMode {
@@ -240,7 +240,7 @@ impl CloseWatcher {
     /// Waits for the store to close. Returns `false` on timeout.
     pub async fn wait_closed(&self, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
-        while self.open_token.strong_count() > 0 {
+        while self.liveness_token.strong_count() > 0 {
             if Instant::now() >= deadline {
                 return false;
             }
@@ -262,7 +262,7 @@ mod tests {
             store.local_put_sync(b"id", b"7").expect("put");
             store.local_put_sync(b"old", b"1").expect("put");
             store.local_delete_sync(b"old").expect("delete");
-            assert!(store.stats().sync.served >= 3);
+            assert!(store.stats().sync.requests_served >= 3);
         }
         let store = Store::open(dir.path(), StoreOptions::default()).expect("open again");
         assert_eq!(store.local_get(b"id").expect("get").as_deref(), Some(b"7".as_slice()));

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-use crate::types::{LogPosition, Membership, Tail};
+use crate::types::{LogPosition, LogTail, Membership};
 
 /// A membership and its log position.
 type MembershipEntry = (LogPosition, Arc<Membership>);
 
-/// The shared, mutable state behind [`Tail`].
+/// The shared, mutable state behind [`LogTail`].
 #[derive(Default)]
-pub struct TailCell {
+pub struct LogTailTracker {
     state: RwLock<State>,
 }
 
@@ -22,15 +22,15 @@ struct State {
     memberships: Vec<MembershipEntry>,
 }
 
-impl TailCell {
+impl LogTailTracker {
     /// Returns the current tail.
-    pub fn read(&self) -> Tail {
+    pub fn read(&self) -> LogTail {
         let state = self.state.read();
         let (membership_at, membership) = match state.memberships.last() {
             Some((at, membership)) => (Some(*at), Some(membership.clone())),
             None => (None, None),
         };
-        Tail { last: state.last, membership, membership_at }
+        LogTail { last: state.last, membership, membership_at }
     }
 
     /// Returns only the last log position.
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn truncation_restores_the_previous_membership() {
-        let tail = TailCell::default();
+        let tail = LogTailTracker::default();
         tail.appended(at(1, 0), vec![(at(1, 0), single_voter(1))]);
         tail.membership_applied(at(1, 0));
         tail.appended(at(1, 5), vec![(at(1, 4), single_voter(2))]);
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn applied_membership_supersedes_earlier_ones() {
-        let tail = TailCell::default();
+        let tail = LogTailTracker::default();
         tail.appended(
             at(1, 9),
             vec![(at(1, 0), single_voter(1)), (at(1, 4), single_voter(2)), (at(1, 7), single_voter(3))],
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn snapshot_only_moves_the_tail_forward() {
-        let tail = TailCell::default();
+        let tail = LogTailTracker::default();
         tail.appended(at(1, 3), vec![(at(1, 0), single_voter(1))]);
         tail.snapshot_installed(at(2, 9), Some((at(2, 6), single_voter(2))));
         assert_eq!(tail.read().last, Some(at(2, 9)));

@@ -12,9 +12,9 @@ use crate::config::StoreOptions;
 use crate::error::MachineError;
 use crate::keyspace::Keyspace;
 use crate::log_store::LogStore;
-use crate::machine::{StateMachine, Transition};
+use crate::machine::{ApplyTransaction, StateMachine};
 use crate::machine_adapter::StateMachineAdapter;
-use crate::raft_types::Types;
+use crate::raft_types::TypeConfig;
 use crate::replica::Replica;
 use crate::store::Store;
 use crate::types::{GroupId, LogPosition};
@@ -31,19 +31,19 @@ pub(crate) struct Recording {
     /// The commands that are in the log but not yet applied, by index.
     pub(crate) overlay: BTreeMap<u64, Vec<u8>>,
     pub(crate) applied: Option<LogPosition>,
-    pub(crate) loads: usize,
+    pub(crate) load_count: usize,
     pub(crate) state: Option<Keyspace>,
 }
 
 impl StateMachine for RecordingMachine {
     fn load(&self, state: &Keyspace) -> Result<(), MachineError> {
         let mut recorded = self.recorded.lock();
-        recorded.loads += 1;
+        recorded.load_count += 1;
         recorded.state = Some(state.clone());
         Ok(())
     }
 
-    fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
+    fn apply(&self, command: &[u8], tx: &mut ApplyTransaction<'_>) -> Result<Vec<u8>, MachineError> {
         match command.split(|byte| *byte == b'=').collect::<Vec<_>>()[..] {
             [key, value] => tx.put(key, value),
             _ => tx.delete(command),
@@ -102,8 +102,10 @@ pub(crate) fn contents(state: &Keyspace) -> BTreeMap<Vec<u8>, Vec<u8>> {
 
 struct SuiteStoreBuilder;
 
-impl StoreBuilder<Types, LogStore, StateMachineAdapter, (TempDir, Store)> for SuiteStoreBuilder {
-    async fn build(&self) -> Result<((TempDir, Store), LogStore, StateMachineAdapter), openraft::StorageError<Types>> {
+impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter, (TempDir, Store)> for SuiteStoreBuilder {
+    async fn build(
+        &self,
+    ) -> Result<((TempDir, Store), LogStore, StateMachineAdapter), openraft::StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().expect("temp dir");
         let store = store(&dir);
         let (_, log, state_machine) = replica(&store, 7, Arc::new(RecordingMachine::default()));

@@ -31,9 +31,9 @@ pub struct Membership {
     pub learners: BTreeSet<NodeId>,
 }
 
-/// The end of a replica's log, including unapplied entries.
+/// The last position and latest membership in a replica's log, including unapplied entries.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Tail {
+pub struct LogTail {
     /// The position of the last entry.
     pub last: Option<LogPosition>,
     /// The newest membership.

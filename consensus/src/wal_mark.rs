@@ -1,5 +1,6 @@
-//! The *sync mark*: a file that records how far the write-ahead log (WAL) is known to be synced. Data lost before the
-//! mark may have been acknowledged. Data that a power failure loses after it was not (see `wal_recovery`).
+//! The *sync mark*: a file that records how far the write-ahead log (WAL) is known to be synced. Missing data before
+//! the mark may have been acknowledged. Data beyond the mark that a power failure loses was never acknowledged (see
+//! `wal_recovery`).
 //!
 //! The mark is one line within one sector, so a power failure leaves either the old or the new mark. A dedicated thread
 //! writes it after a sync, about once per second, so no write waits for it. It may lag behind the synced position, but
@@ -99,13 +100,13 @@ pub(crate) fn start_updater(db: Arc<Db>, wal: Arc<WalSync>) -> io::Result<Period
     if let Err(error) = File::open(db.raw().path()).and_then(|dir| dir.sync_all()) {
         tracing::warn!(%error, "failed to sync the store's directory");
     }
-    let mut served_at_mark = wal.counters().served;
+    let mut served_at_mark = wal.counters().requests_served;
     PeriodicThread::start("raft-wal-mark", UPDATE_INTERVAL, move |_| {
-        let served = wal.counters().served;
+        let served = wal.counters().requests_served;
         if served != served_at_mark && wal.failure().is_none() {
             update_mark(&db, &wal);
             // Count the update's own sync request, if it got far enough to make one.
-            served_at_mark = wal.counters().served.min(served + 1);
+            served_at_mark = wal.counters().requests_served.min(served + 1);
         }
     })
 }

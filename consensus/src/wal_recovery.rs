@@ -91,10 +91,11 @@ fn find_truncation_point(
     stored_mark: Option<SyncMark>,
 ) -> Result<Option<TruncationPoint>, StoreError> {
     let mark = stored_mark.unwrap_or(SyncMark { file_number: 0, length: 0 });
-    let corruption = |log: u64, detail: &str| {
+    let corruption = |file_number: u64, detail: &str| {
         let SyncMark { file_number: marked_file, length } = mark;
-        let detail =
-            format!("{log:06}.log {detail}, but the log was synced up to byte {length} of {marked_file:06}.log");
+        let detail = format!(
+            "{file_number:06}.log {detail}, but the log was synced up to byte {length} of {marked_file:06}.log"
+        );
         Err(StoreError::Corrupt(detail))
     };
     if files.last().is_none_or(|newest| newest.number < mark.file_number) {
@@ -177,7 +178,7 @@ mod tests {
             Self { dir, db, wal, keys: 0 }
         }
 
-        /// Writes the next key, as a WAL record of `bytes` bytes.
+        /// Writes the next key, as a WAL record of `bytes` bytes, of which 32 are the headers and the key.
         fn put(&mut self, bytes: usize) {
             let mut batch = WriteBatch::default();
             let value = random_bytes(self.keys, bytes - 32);
@@ -263,8 +264,8 @@ mod tests {
                 store.sync();
             }
             let image = store.crash_image();
-            for log in WalFile::list(image.0.path()).expect("list files") {
-                fs::remove_file(log.path).expect("removed");
+            for file in WalFile::list(image.0.path()).expect("list files") {
+                fs::remove_file(file.path).expect("removed");
             }
             assert!(image.open().expect_err("should be rejected").is_corruption());
         }
@@ -280,18 +281,18 @@ mod tests {
         store.sync();
         let synced = store.keys;
         store.align();
-        let (log, end) = store.wal_end();
+        let (file_number, end) = store.wal_end();
         for _ in 0..200 {
             store.put(512);
         }
         assert_eq!(store.crash_image().open().expect("opened"), store.keys);
         // Zero exactly one record, which RocksDB would skip silently.
         let image = store.crash_image();
-        image.zero_sectors(log, end + 5 * SECTOR_BYTES, 1);
+        image.zero_sectors(file_number, end + 5 * SECTOR_BYTES, 1);
         assert_eq!(image.open().expect("opened"), synced + 1 + 5);
         assert_eq!(image.open().expect("opened again"), synced + 1 + 5);
         let image = store.crash_image();
-        image.zero_sectors(log, 4 * SECTOR_BYTES, 1);
+        image.zero_sectors(file_number, 4 * SECTOR_BYTES, 1);
         assert!(image.open().expect_err("should be rejected").is_corruption());
         assert!(image.open().expect_err("should be rejected again").is_corruption());
     }
@@ -300,13 +301,13 @@ mod tests {
     fn zeroed_sectors_truncate_the_wal_without_a_mark() {
         let mut store = TestStore::new();
         store.align();
-        let (log, end) = store.wal_end();
+        let (file_number, end) = store.wal_end();
         for _ in 0..200 {
             store.put(512);
         }
         // The next WAL block starts with a complete record, so RocksDB would resume there.
         let image = store.crash_image();
-        image.zero_sectors(log, end + 5 * SECTOR_BYTES, 1);
+        image.zero_sectors(file_number, end + 5 * SECTOR_BYTES, 1);
         assert_eq!(image.open().expect("opened"), 1 + 5);
     }
 
@@ -322,11 +323,11 @@ mod tests {
     fn wal_truncated_before_the_mark_is_corruption() {
         let mut store = TestStore::new();
         store.put(100);
-        let (log, end) = store.wal_end();
+        let (file_number, end) = store.wal_end();
         store.put(100);
         store.sync();
         let image = store.crash_image();
-        image.wal_file(log).set_len(end).expect("truncate");
+        image.wal_file(file_number).set_len(end).expect("truncate");
         assert!(image.open().expect_err("should be rejected").is_corruption());
     }
 
@@ -334,12 +335,12 @@ mod tests {
     fn bit_flip_after_the_mark_is_corruption() {
         let mut store = TestStore::new();
         store.sync();
-        let (log, end) = store.wal_end();
+        let (file_number, end) = store.wal_end();
         for _ in 0..10 {
             store.put(2_000);
         }
         let image = store.crash_image();
-        image.wal_file(log).write_all_at(&[0x55], end + 3_000).expect("flipped");
+        image.wal_file(file_number).write_all_at(&[0x55], end + 3_000).expect("flipped");
         assert!(image.open().expect_err("should be rejected").is_corruption());
     }
 
@@ -348,7 +349,7 @@ mod tests {
         let mut store = TestStore::new();
         store.sync();
         store.put(100);
-        let (log, end) = store.wal_end();
+        let (file_number, end) = store.wal_end();
         store.put(100);
         // The flush starts a second WAL file, while the first is still needed.
         let mut other = WriteBatch::default();
@@ -356,14 +357,14 @@ mod tests {
         store.db.write(other).expect("write");
         store.db.raw().flush_cf(store.db.family(Family::Local)).expect("flushed");
         store.put(100);
-        assert!(store.wal_end().0 > log, "the test needs two files");
+        assert!(store.wal_end().0 > file_number, "the test needs two files");
         assert_eq!(store.crash_image().open().expect("opened"), 3);
         let image = store.crash_image();
-        image.wal_file(log).set_len(end).expect("truncate");
+        image.wal_file(file_number).set_len(end).expect("truncate");
         assert_eq!(image.open().expect("opened"), 1);
         store.sync();
         let image = store.crash_image();
-        image.wal_file(log).set_len(end).expect("truncate");
+        image.wal_file(file_number).set_len(end).expect("truncate");
         assert!(image.open().expect_err("should be rejected").is_corruption());
     }
 
@@ -371,8 +372,9 @@ mod tests {
     #[test]
     fn power_failure_leaves_a_prefix_with_all_synced_writes() {
         for seed in 0..40 {
-            let mut rng = (0..)
-                .map(|random| u64::from_le_bytes(random_bytes(seed * 1_000 + random, 8).try_into().expect("8 bytes")));
+            let mut rng = (0..).map(|counter| {
+                u64::from_le_bytes(random_bytes(seed * 1_000 + counter, 8).try_into().expect("8 bytes"))
+            });
             let mut random = |bound: u64| rng.next().expect("endless") % bound;
             let mut store = TestStore::new();
             let max_size = [60, 512, 5_000, 90_000][random(4) as usize];
@@ -380,7 +382,7 @@ mod tests {
                 store.put(40 + random(max_size) as usize);
             }
             store.sync();
-            let (synced, (log, from)) = (store.keys, store.wal_end());
+            let (synced, (file_number, from)) = (store.keys, store.wal_end());
             for _ in 0..random(60) {
                 store.put(40 + random(max_size) as usize);
             }
@@ -388,12 +390,15 @@ mod tests {
             let mut end = store.wal_end().1;
             if random(2) == 0 {
                 end = from + random(end - from + 1);
-                image.wal_file(log).set_len(end).expect("truncate");
+                image.wal_file(file_number).set_len(end).expect("truncate");
             }
             for page in from / 4_096..=end / 4_096 {
-                let (at, to) = ((page * 4_096).max(from), ((page + 1) * 4_096).min(end));
-                if at < to && random(3) == 0 {
-                    image.wal_file(log).write_all_at(&vec![0; (to - at) as usize], at).expect("write zeros");
+                let (page_start, page_end) = ((page * 4_096).max(from), ((page + 1) * 4_096).min(end));
+                if page_start < page_end && random(3) == 0 {
+                    image
+                        .wal_file(file_number)
+                        .write_all_at(&vec![0; (page_end - page_start) as usize], page_start)
+                        .expect("write zeros");
                 }
             }
             let count = image.open().unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));

@@ -34,7 +34,7 @@ struct Shared {
     /// When the running fsync started, if there is one.
     sync_started_at: Mutex<Option<Instant>>,
     syncs: AtomicU64,
-    served: AtomicU64,
+    requests_served: AtomicU64,
     micros: AtomicU64,
     failure: Mutex<Option<String>>,
 }
@@ -45,7 +45,7 @@ pub struct SyncCounters {
     /// The number of fsync calls.
     pub syncs: u64,
     /// The number of sync requests that those calls served.
-    pub served: u64,
+    pub requests_served: u64,
     /// The total time spent in fsync, in microseconds.
     pub micros: u64,
 }
@@ -91,7 +91,7 @@ impl WalSync {
     }
 
     /// Returns an error if any fsync has failed.
-    pub(crate) fn check(&self) -> Result<(), StoreError> {
+    pub(crate) fn ensure_not_failed(&self) -> Result<(), StoreError> {
         self.failure().map_or(Ok(()), |reason| Err(StoreError::SyncFailed(reason)))
     }
 
@@ -114,7 +114,7 @@ impl WalSync {
     pub(crate) fn counters(&self) -> SyncCounters {
         SyncCounters {
             syncs: self.shared.syncs.load(Ordering::Relaxed),
-            served: self.shared.served.load(Ordering::Relaxed),
+            requests_served: self.shared.requests_served.load(Ordering::Relaxed),
             micros: self.shared.micros.load(Ordering::Relaxed),
         }
     }
@@ -137,7 +137,7 @@ fn run(db: &Db, requests: &mpsc::Receiver<SyncCallback>, shared: &Shared) {
         callbacks.push(first);
         callbacks.extend(requests.try_iter());
         let result = sync(db, shared);
-        shared.served.fetch_add(callbacks.len() as u64, Ordering::Relaxed);
+        shared.requests_served.fetch_add(callbacks.len() as u64, Ordering::Relaxed);
         for callback in callbacks.drain(..) {
             callback(result.clone().map_err(|reason| io::Error::other(StoreError::SyncFailed(reason))));
         }
@@ -181,7 +181,7 @@ mod tests {
             });
         }
         wal.wait_blocking().expect("sync");
-        assert_eq!(wal.counters().served, 101);
+        assert_eq!(wal.counters().requests_served, 101);
         drop(wal);
         assert_eq!(called.load(Ordering::SeqCst), 100);
     }
@@ -193,6 +193,6 @@ mod tests {
         let wal = WalSync::start(db).expect("thread");
         wal.inject_failure("disk gone");
         assert!(wal.wait_blocking().is_err());
-        assert!(matches!(wal.check(), Err(StoreError::SyncFailed(reason)) if reason == "disk gone"));
+        assert!(matches!(wal.ensure_not_failed(), Err(StoreError::SyncFailed(reason)) if reason == "disk gone"));
     }
 }

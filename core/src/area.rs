@@ -1,6 +1,7 @@
 //! Areas, the unit of list coverage: an area code in North America, and a whole country elsewhere.
 //!
-//! A registry covers only some areas. A number outside them is *not covered*, never clear.
+//! A registry covers only some areas, and cannot show that a number outside them is unlisted. A *block* is the 10,000
+//! numbers that differ only in their last 4 digits.
 
 use std::fmt;
 use std::ops::RangeInclusive;

@@ -13,10 +13,11 @@ use crate::ids::TenantId;
 use crate::shared_map::SharedMap;
 
 /// The lowest cluster feature level that supports the audit log.
-pub const LEVEL: u32 = 4;
+pub const AUDIT_LEVEL: u32 = 4;
 /// 5 years including 2 leap days, per 16 CFR 310.5(a).
 pub const DEFAULT_RETENTION_DAYS: u16 = 5 * 365 + 2;
-/// The maximum number of unarchived catalog changes. At this limit, changes requested by clients are rejected.
+/// The size limit of the queue of unarchived catalog changes. If there are several tenants, each gets only a share.
+/// Beyond it, clients' changes are rejected, except for urgent ones such as revoking a key.
 pub const MAX_UNARCHIVED_CHANGES: usize = 20_000;
 
 /// The author of a change.
@@ -65,7 +66,8 @@ pub struct AuditState {
     /// The open log. Nothing is recorded while this is `None`.
     pub log: Option<OpenLog>,
     /// Unarchived changes, keyed by the catalog revision that each produced.
-    pub waiting: SharedMap<u64, Arc<UnarchivedChange>>,
+    #[serde(rename = "waiting")]
+    pub unarchived: SharedMap<u64, Arc<UnarchivedChange>>,
 }
 
 /// The audit log that currently receives records.
@@ -74,7 +76,8 @@ pub struct OpenLog {
     /// The public key that verifies the log's checkpoints, in the signed-note verifier key format.
     pub key: String,
     /// The catalog revision at which the log was opened.
-    pub since: u64,
+    #[serde(rename = "since")]
+    pub opened_revision: u64,
 }
 
 /// A catalog change that is queued for the audit archive.
@@ -83,10 +86,11 @@ pub struct UnarchivedChange {
     /// The catalog revision that the change produced.
     pub revision: u64,
     /// The author, or `None` if a meta voter or a node made the change.
-    pub by: Option<Actor>,
+    #[serde(rename = "by")]
+    pub actor: Option<Actor>,
     /// The affected tenant, or `None` for a cluster-wide change.
     pub tenant: Option<TenantId>,
-    /// The change.
+    /// The applied change, without its `Audited` wrapper.
     pub change: Change,
 }
 
@@ -133,6 +137,6 @@ impl TenantAuditPolicy {
 impl AuditState {
     /// Whether there is no state to serialize.
     pub fn is_empty(&self) -> bool {
-        self.log.is_none() && self.waiting.is_empty()
+        self.log.is_none() && self.unarchived.is_empty()
     }
 }

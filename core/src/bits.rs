@@ -9,7 +9,7 @@ pub const CHUNK_LEN: usize = 64;
 /// A fixed-length bit vector. Bit `i` is bit `i % 8` of byte `i / 8`, least significant first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bits {
-    /// One shard's part of a bulk request fits inline, which avoids an allocation.
+    /// Up to 128 bits are stored inline, so one shard's part of a bulk request usually needs no allocation.
     bytes: SmallVec<[u8; 16]>,
     len: usize,
 }

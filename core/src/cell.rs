@@ -14,7 +14,8 @@ pub enum CellName {
     AuditHead,
     /// The router that delivers webhooks, and each webhook's progress.
     Deliveries,
-    /// The events that one webhook's target has rejected. From feature level 5, like those below.
+    /// The dead-letter queue of the webhook with this ID: events that its target has rejected. This variant and those
+    /// below need feature level 5.
     Parked(RequestId),
     /// One webhook's last delivery attempts.
     DeliveryLog(RequestId),
@@ -26,7 +27,7 @@ pub enum CellName {
 
 /// A cell's versioned value, which is opaque to nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cell {
+pub struct CoordinationCell {
     /// Incremented by each write. 0 if the cell was never written.
     pub version: u64,
     /// The value that a router wrote.
@@ -34,11 +35,11 @@ pub struct Cell {
     pub bytes: Vec<u8>,
 }
 
-// === impl Cell ===
+// === impl CoordinationCell ===
 
-impl Cell {
+impl CoordinationCell {
     /// Whether this value is the next version of `stored`, or a retry of the write that stored it.
-    pub fn can_replace(&self, stored: &Cell) -> bool {
+    pub fn can_replace(&self, stored: &CoordinationCell) -> bool {
         self.version == stored.version + 1 || self == stored
     }
 }

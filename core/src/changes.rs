@@ -1,7 +1,7 @@
 //! A shard's recent changes of opt-outs and exemptions, from which routers write the change log of a continuous backup.
 //!
-//! The shard's feed ([`crate::feed::Topic::Changes`]) only names the entries that changed, so it has no personal details to erase. A
-//! query returns each of them with its current content.
+//! The shard's event feed ([`crate::feed::Topic::Changes`]) only identifies the entries that changed, so it has no
+//! personal details to erase. A query returns each entry with its current content.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,11 +11,11 @@ use crate::record::Record;
 /// The type of change to an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeKind {
-    /// It was added, granted or verified.
+    /// The entry was added, granted or verified.
     Active,
-    /// It was removed or revoked, or it expired.
+    /// The entry was removed or revoked, or it expired.
     Ended,
-    /// Its personal details were erased.
+    /// The entry's personal details were erased.
     Erased,
 }
 
@@ -24,7 +24,7 @@ pub enum ChangeKind {
 pub struct ChangeGroup {
     /// The type of change.
     pub kind: ChangeKind,
-    /// Their tenant.
+    /// The tenant that owns the entries.
     pub tenant: TenantId,
     /// The registry of opt-outs; `None` for exemptions.
     pub registry: Option<RegistryId>,
@@ -33,11 +33,11 @@ pub struct ChangeGroup {
 /// One change, with the entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryChange {
-    /// When it was made, in milliseconds since 1970.
+    /// The time of the change, in Unix milliseconds.
     pub at_ms: u64,
     /// The type of change.
     pub kind: ChangeKind,
-    /// The entry. After an [`ChangeKind::Active`] change it has no removal, even if it was removed since.
+    /// The entry's content. For [`ChangeKind::Active`], a later removal is omitted.
     pub record: Record,
 }
 

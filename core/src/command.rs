@@ -1,7 +1,9 @@
-//! The commands in a shard's Raft log, and their replies. A *suppression* is an opt-out.
+//! The commands in a shard's Raft log, and their replies. A *suppression* is an opt-out, whoever requested it. A
+//! *block* is the 10,000 phone numbers that differ only in their last 4 digits.
 //!
 //! Routers create commands and nodes apply them. Commands are safe to retry: a duplicate is detected by its request ID,
-//! its version's state or its revision, and changes nothing.
+//! its version's state or its revision, and changes nothing. The exceptions are `AppendAudit` and `Publish`, which
+//! append their data again.
 
 pub(crate) mod grouped_additions;
 mod reply;
@@ -12,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub use self::reply::{DiffCounts, SealSummary, ShardRejection, ShardReply};
 use crate::audit::Actor;
 use crate::block::{Block, BlockId};
-use crate::cell::{Cell, CellName};
+use crate::cell::{CellName, CoordinationCell};
 use crate::counts::Counts;
 use crate::exemption::Exemption;
 use crate::feed::FeedEntry;
@@ -48,7 +50,7 @@ pub enum ShardCommand {
     Unsuppress {
         /// The idempotency key.
         request: RequestId,
-        /// The number.
+        /// The phone number whose opt-outs are removed.
         number: PhoneNumber,
         /// The opt-out registry.
         registry: RegistryId,
@@ -63,7 +65,7 @@ pub enum ShardCommand {
     Verify {
         /// The idempotency key.
         request: RequestId,
-        /// The number.
+        /// The phone number whose opt-outs were confirmed.
         number: PhoneNumber,
         /// The opt-out registry.
         registry: RegistryId,
@@ -75,7 +77,7 @@ pub enum ShardCommand {
     /// Exempts a number from federal and state listings for one tenant. Rejected if the purchase, inquiry or consent is
     /// dated on or before the consumer's last opt-out.
     Grant {
-        /// The number.
+        /// The phone number to exempt.
         number: PhoneNumber,
         /// The exemption. Its ID is the request ID.
         exemption: Exemption,
@@ -88,7 +90,7 @@ pub enum ShardCommand {
     Revoke {
         /// The idempotency key.
         request: RequestId,
-        /// The number.
+        /// The phone number whose exemptions are revoked.
         number: PhoneNumber,
         /// The tenant that owns the exemptions.
         tenant: TenantId,
@@ -110,7 +112,7 @@ pub enum ShardCommand {
     RevokeMany {
         /// The tenant that owns the exemptions.
         tenant: TenantId,
-        /// At most [`MAX_BATCH`].
+        /// The phone number and ID of each exemption, at most [`MAX_BATCH`].
         exemptions: Vec<(PhoneNumber, RequestId)>,
         /// The author, time and reason. Without a request ID, the exemptions were withdrawn by their source file, and a
         /// later file can grant them again.
@@ -124,7 +126,8 @@ pub enum ShardCommand {
         limit: u32,
     },
     /// Adds to a tenant's daily counters.
-    Count {
+    #[serde(rename = "Count")]
+    AddCounts {
         /// The idempotency key.
         request: RequestId,
         /// The tenant that made the checks.
@@ -189,26 +192,28 @@ pub enum ShardCommand {
         revision: u64,
     },
     /// Binds a request ID to the request's content before any part of it is applied on any shard.
-    Claim {
+    #[serde(rename = "Claim")]
+    ClaimRequest {
         /// The ID to reserve.
         request: RequestId,
         /// A hash of the request's content.
         content: u128,
     },
     /// Releases the claim of a request that had no effect.
-    Unclaim {
+    #[serde(rename = "Unclaim")]
+    UnclaimRequest {
         /// The reserved ID.
         request: RequestId,
     },
     /// Restores up to [`MAX_BATCH`] entries from a backup, with their original IDs, times and removals. An existing
     /// entry is unchanged, except that it gains a missing removal or a later verification.
     Restore {
-        /// The entries.
+        /// The opt-outs, exemptions and daily counters to restore.
         records: Vec<Record>,
     },
     /// Erases the personal details stored for a number. A retry finds nothing to erase.
     Erase {
-        /// The number.
+        /// The phone number whose details are erased.
         number: PhoneNumber,
         /// The tenant that owns the entries.
         tenant: TenantId,
@@ -219,12 +224,14 @@ pub enum ShardCommand {
     /// the audit journal. Unwrap it with [`ShardCommand::into_parts`] before matching on a command.
     Attributed {
         /// The author.
-        by: Attribution,
+        #[serde(rename = "by")]
+        attribution: Attribution,
         /// The wrapped command.
         command: Box<ShardCommand>,
     },
     /// Appends a router's audit records to the journal, the shard's queue for the audit archive.
-    Record {
+    #[serde(rename = "Record")]
+    AppendAudit {
         /// The encoded records.
         #[serde(with = "serde_bytes")]
         batch: Vec<u8>,
@@ -233,12 +240,13 @@ pub enum ShardCommand {
         capacity: u64,
     },
     /// Deletes archived entries from the start of the journal.
-    Trim {
+    #[serde(rename = "Trim")]
+    TrimJournal {
         /// The last archived entry.
         through: Position,
     },
     /// Writes a coordination cell, unless it has changed since it was read (compare-and-set).
-    SetCell(CellName, Cell),
+    SetCell(CellName, CoordinationCell),
     /// Appends to the violations feed. A retry appends the events again, with the same IDs.
     Publish(FeedEntry),
     /// Wraps a command that is applied with the rules of feature level 5: request IDs are scoped to the tenant, and an
@@ -270,7 +278,7 @@ pub struct BlockRun {
 /// An opt-out to add.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Addition {
-    /// The number.
+    /// The phone number that must not be called.
     pub number: PhoneNumber,
     /// The opt-out registry.
     pub registry: RegistryId,
@@ -281,7 +289,7 @@ pub struct Addition {
 /// The changes to one block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockEdit {
-    /// The block.
+    /// The block to edit.
     pub block: BlockId,
     /// The numbers to add.
     pub add: Block,
@@ -295,7 +303,7 @@ impl ShardCommand {
     /// Removes any wrappers, returning the attribution (if any) and the inner command.
     pub fn into_parts(self) -> (Option<Attribution>, ShardCommand) {
         match self {
-            ShardCommand::Attributed { by, command } => (Some(by), command.into_parts().1),
+            ShardCommand::Attributed { attribution, command } => (Some(attribution), command.into_parts().1),
             ShardCommand::Level5(command) => command.into_parts(),
             command => (None, command),
         }
@@ -315,19 +323,19 @@ impl ShardCommand {
             | ShardCommand::Sweep { .. }
             | ShardCommand::Restore { .. }
             | ShardCommand::Erase { .. } => true,
-            ShardCommand::Count { .. }
+            ShardCommand::AddCounts { .. }
             | ShardCommand::Stage { .. }
             | ShardCommand::Amend { .. }
             | ShardCommand::Seal { .. }
             | ShardCommand::Drop { .. }
             | ShardCommand::Prune { .. }
             | ShardCommand::Barrier { .. }
-            | ShardCommand::Claim { .. }
-            | ShardCommand::Unclaim { .. }
+            | ShardCommand::ClaimRequest { .. }
+            | ShardCommand::UnclaimRequest { .. }
             | ShardCommand::Attributed { .. }
             | ShardCommand::Level5(_)
-            | ShardCommand::Record { .. }
-            | ShardCommand::Trim { .. }
+            | ShardCommand::AppendAudit { .. }
+            | ShardCommand::TrimJournal { .. }
             | ShardCommand::SetCell(..)
             | ShardCommand::Publish(_) => false,
         }

@@ -15,7 +15,7 @@ pub struct Counts {
     pub checks: u64,
     /// CLEAR verdicts.
     pub clear: u64,
-    /// LISTED verdicts: calls that would have been violations.
+    /// LISTED verdicts.
     pub listed: u64,
     /// UNKNOWN verdicts, by cause.
     pub unknown: BTreeMap<String, u64>,
@@ -33,7 +33,8 @@ pub struct Counts {
     pub suppressions_added: u64,
     /// Opt-outs removed.
     pub suppressions_removed: u64,
-    /// Calls allowed or denied by the gate, keyed by the names of [`crate::gate::GateOutcome`].
+    /// Decisions of the gate (the allow/deny endpoint), keyed by the name of the [`crate::gate::GateOutcome`]. Also has
+    /// a counter for each registry whose gradual rollout allowed a call.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub gate: BTreeMap<String, u64>,
     /// The [`HourlyCounter`]s by hour of the UTC day. Set from feature level 5.

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 /// The lowest cluster feature level that supports erasure.
-pub const LEVEL: u32 = 3;
+pub const ERASURE_LEVEL: u32 = 3;
 
 /// The effect of an erasure on a tenant's entries for one number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,9 +16,12 @@ pub struct ErasureCounts {
     /// Revoked or expired exemptions whose proofs and text were erased.
     pub ended_exemptions: u64,
     /// Opt-outs that remain active, whether or not they had text.
-    pub standing_opt_outs: u64,
+    #[serde(rename = "standing_opt_outs")]
+    pub active_opt_outs: u64,
     /// Exemptions that remain active. They keep their proofs.
-    pub standing_exemptions: u64,
+    #[serde(rename = "standing_exemptions")]
+    pub active_exemptions: u64,
     /// Inactive opt-outs and exemptions, whose timestamps remain.
-    pub past: u64,
+    #[serde(rename = "past")]
+    pub inactive_entries: u64,
 }

@@ -1,8 +1,10 @@
 //! Exemptions, which let a tenant call a number that a federal or state registry lists.
 //!
 //! An established business relationship (EBR) lasts 18 months after a purchase and 3 months after an inquiry (16 CFR
-//! 310.2(q)), or less in some states. Written consent lasts until it is revoked. An exemption never overrides an
-//! opt-out, a litigation list or a blocking rule.
+//! 310.2(q)), or less in some states. Written consent lasts until it is revoked or reaches an explicit expiration time.
+//! An exemption never overrides an opt-out, a litigation list or a blocking rule.
+//!
+//! An exemption's *source* names the client system, such as a CRM, whose files supply it.
 
 use jiff::Span;
 use jiff::civil::{Date, date};
@@ -14,8 +16,9 @@ use crate::policy::Consent;
 use crate::registry::RegistryKind;
 use crate::scope_name;
 
-/// The reason recorded when another date from the same source replaces an exemption. It is stored and compared: never change it.
-pub const SUPERSEDED: &str = "a later one of the same source took its place";
+/// The removal reason of an exemption that was replaced by one from the same source with a later or corrected date.
+/// This text is stored and compared, so it must never change.
+pub const SUPERSEDED_REASON: &str = "a later one of the same source took its place";
 
 /// The legal basis of an exemption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -25,8 +28,10 @@ pub enum Basis {
     /// An EBR from an inquiry.
     Inquiry,
     /// Written consent.
-    Consent,
-    /// Consent that is not in writing. It overrides no listing. Needs feature level 5.
+    #[serde(rename = "Consent")]
+    WrittenConsent,
+    /// Consent that is not in writing. It can satisfy a consent policy, but overrides no listing. Needs cluster feature
+    /// level 5.
     ExpressConsent,
 }
 
@@ -37,7 +42,7 @@ pub struct Exemption {
     pub id: RequestId,
     /// The tenant that may call the number.
     pub tenant: TenantId,
-    /// The legal basis.
+    /// Determines what the exemption overrides, and for how long.
     #[serde(rename = "ground")]
     pub basis: Basis,
     /// The date of the purchase, inquiry or consent.
@@ -73,22 +78,23 @@ struct CheckDetails {
 // === impl Basis ===
 
 impl Basis {
-    /// Whether a date cannot be real: the zero of a database or spreadsheet, or consent from before the TCPA of 1991.
+    /// Whether `since` is implausible: an epoch date that databases and spreadsheets use for a missing value, or
+    /// consent from before the TCPA of 1991.
     pub fn is_placeholder(self, since: Date) -> bool {
         let is_unix_epoch = (date(1969, 12, 31)..=date(1970, 1, 1)).contains(&since);
         since.year() <= 1904 || is_unix_epoch || (self.is_consent() && since.year() < 1991)
     }
 
-    /// The level of consent that it gives.
+    /// The level of consent that this basis provides.
     pub fn consent(self) -> Consent {
         match self {
             Basis::Purchase | Basis::Inquiry => Consent::None,
-            Basis::Consent => Consent::Written,
+            Basis::WrittenConsent => Consent::Written,
             Basis::ExpressConsent => Consent::Express,
         }
     }
 
-    /// Whether it is consent instead of a business relationship.
+    /// Whether this basis is consent instead of a business relationship.
     pub fn is_consent(self) -> bool {
         self.consent() != Consent::None
     }
@@ -98,7 +104,7 @@ impl Basis {
         match self {
             Basis::Purchase => "purchase",
             Basis::Inquiry => "inquiry",
-            Basis::Consent => "consent",
+            Basis::WrittenConsent => "consent",
             Basis::ExpressConsent => "express_consent",
         }
     }
@@ -108,7 +114,7 @@ impl std::str::FromStr for Basis {
     type Err = ParseBasisError;
 
     fn from_str(text: &str) -> Result<Self, ParseBasisError> {
-        [Basis::Purchase, Basis::Inquiry, Basis::Consent, Basis::ExpressConsent]
+        [Basis::Purchase, Basis::Inquiry, Basis::WrittenConsent, Basis::ExpressConsent]
             .into_iter()
             .find(|basis| basis.as_str() == text)
             .ok_or(ParseBasisError)
@@ -131,39 +137,40 @@ impl Default for RelationshipMonths {
 // === impl Exemption ===
 
 impl Exemption {
-    /// The name of its source; empty if it has none.
+    /// The name of the exemption's source, or empty if it has none.
     pub fn source(&self) -> String {
-        self.decoded().source
+        self.decode_details().source
     }
 
-    /// The brand that it is limited to; empty if it has none.
+    /// The brand that the exemption is limited to, or empty if it applies to all brands.
     pub fn brand(&self) -> String {
-        self.decoded().brand
+        self.decode_details().brand
     }
 
-    /// Its details with only the source and the brand. Checks get these instead of the stored ones.
-    pub fn check_details(&self) -> Vec<u8> {
-        self.decoded().encode_to_vec()
+    /// Encodes only the source and the brand. Checks receive this instead of the full `details`.
+    pub fn details_for_checks(&self) -> Vec<u8> {
+        self.decode_details().encode_to_vec()
     }
 
-    /// Its details with only the brand, for the audit log. Empty without a brand, as in earlier releases.
-    pub fn brand_details(&self) -> Vec<u8> {
+    /// Encodes only the brand, for the audit log. Empty without a brand, as in earlier releases.
+    pub fn details_for_audit(&self) -> Vec<u8> {
         CheckDetails { source: String::new(), brand: self.brand() }.encode_to_vec()
     }
 
-    /// Details that contain only a source.
-    pub fn details_of_source(source: &str) -> Vec<u8> {
+    /// Encodes details that contain only `source`.
+    pub fn details_with_source(source: &str) -> Vec<u8> {
         CheckDetails { source: source.into(), brand: String::new() }.encode_to_vec()
     }
 
-    /// Whether it applies to a call. One that is limited to a brand applies only if the call names that brand.
+    /// Whether the exemption applies to a call made for `brand`. If it is limited to a brand, the normalized names must
+    /// match.
     pub fn applies_to_brand(&self, brand: Option<&str>) -> bool {
         let own_brand = self.brand();
         own_brand.is_empty()
             || scope_name::key(&own_brand).is_some_and(|own_brand| brand.and_then(scope_name::key) == Some(own_brand))
     }
 
-    fn decoded(&self) -> CheckDetails {
+    fn decode_details(&self) -> CheckDetails {
         CheckDetails::decode(self.details.as_slice()).unwrap_or_default()
     }
 
@@ -179,16 +186,16 @@ impl Exemption {
             return false;
         }
         match self.basis {
-            Basis::Consent => !self.basis.is_placeholder(self.since),
+            Basis::WrittenConsent => !self.basis.is_placeholder(self.since),
             Basis::ExpressConsent => false,
-            Basis::Purchase | Basis::Inquiry => self.end(months).is_some_and(|end| today < end),
+            Basis::Purchase | Basis::Inquiry => self.ebr_end_date(months).is_some_and(|end| today < end),
         }
     }
 
     /// The first day on which a business relationship no longer counts. Consent has none.
-    pub fn end(&self, months: RelationshipMonths) -> Option<Date> {
+    pub fn ebr_end_date(&self, months: RelationshipMonths) -> Option<Date> {
         let months = match self.basis {
-            Basis::Consent | Basis::ExpressConsent => return None,
+            Basis::WrittenConsent | Basis::ExpressConsent => return None,
             Basis::Purchase => months.purchase,
             Basis::Inquiry => months.inquiry,
         };
@@ -222,7 +229,7 @@ mod tests {
         let inquiry = exemption(Basis::Inquiry);
         assert!(overrides_federal(&inquiry, date(2025, 8, 30)));
         assert!(!overrides_federal(&inquiry, date(2025, 8, 31)));
-        assert!(overrides_federal(&exemption(Basis::Consent), date(2040, 1, 1)));
+        assert!(overrides_federal(&exemption(Basis::WrittenConsent), date(2040, 1, 1)));
     }
 
     #[test]
@@ -235,7 +242,7 @@ mod tests {
 
     #[test]
     fn overrides_only_federal_and_state_from_start_date() {
-        let consent = exemption(Basis::Consent);
+        let consent = exemption(Basis::WrittenConsent);
         for kind in RegistryKind::ALL {
             let expected = matches!(kind, RegistryKind::Federal | RegistryKind::State);
             assert_eq!(consent.overrides(kind, RelationshipMonths::default(), date(2025, 6, 1)), expected, "{kind}");
@@ -245,7 +252,7 @@ mod tests {
 
     #[test]
     fn expires_exactly_at_expiration_time() {
-        let expiring = Exemption { expires_ms: Some(1_000), ..exemption(Basis::Consent) };
+        let expiring = Exemption { expires_ms: Some(1_000), ..exemption(Basis::WrittenConsent) };
         assert!(!expiring.has_expired(999));
         assert!(expiring.has_expired(1_000));
     }

@@ -11,7 +11,7 @@ use crate::number::PhoneNumber;
 use crate::suppression::{Origin, Scope};
 
 /// The lowest cluster feature level that supports feeds, webhooks and rollouts.
-pub const LEVEL: u32 = 4;
+pub const EVENTS_LEVEL: u32 = 4;
 /// How long an entry is retained, unless the feed fills up first.
 pub const RETENTION_MS: u64 = 7 * 86_400_000;
 /// The shard that stores the violations feed.
@@ -79,7 +79,7 @@ pub enum OptOutState {
     Removed,
     /// The opt-out reached its expiration time.
     Expired,
-    /// It was just added for a text reply that a person must review. From feature level 5.
+    /// The opt-out was added because of an SMS reply that a person must review. Needs feature level 5.
     NeedsReview,
 }
 
@@ -110,13 +110,15 @@ pub struct Violation {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedPage {
     /// The position before the oldest retained event.
-    pub begin: u64,
+    #[serde(rename = "begin")]
+    pub start: u64,
     /// The position after the newest event.
     pub end: u64,
     /// The entries, each with its end position. The first may start before the requested position.
     pub entries: Vec<(u64, FeedEntry)>,
     /// The newest catalog revision that the shard has been notified of.
-    pub barrier: u64,
+    #[serde(rename = "barrier")]
+    pub barrier_revision: u64,
 }
 
 // === impl Topic ===

@@ -13,7 +13,8 @@ use crate::registry::RegistryKind;
 use crate::verdict::{CallScope, CheckTime, Evaluation, Findings, Verdict, evaluate};
 use crate::view::View;
 
-/// The percentage of numbers for which the gate enforces a registry. A registry without a rollout is always enforced.
+/// The percentage of numbers for which the gate enforces a registry. 0 is called `shadow`. A registry without a rollout
+/// is always enforced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolloutStage(u8);
 
@@ -39,7 +40,8 @@ pub fn can_roll_out(kind: RegistryKind) -> bool {
     !matches!(kind, RegistryKind::Litigation | RegistryKind::Internal | RegistryKind::LineType(_))
 }
 
-/// Decides whether to allow a call. `view` must be the view that produced `evaluation`.
+/// Decides whether to allow a call. `view` must be the snapshot of registries, tenants and rules that produced
+/// `evaluation`.
 pub fn decide_call(
     number: PhoneNumber,
     evaluation: &Evaluation,

@@ -25,7 +25,8 @@ pub struct ShardId(pub u32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TenantId(pub u32);
 
-/// The idempotency key of a write, used to detect retries. Also the ID of the opt-out that the write created.
+/// The idempotency key of a write, used to detect retries. It also identifies what the write created, such as an
+/// opt-out, an exemption, a rule or a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId(pub u128);
 

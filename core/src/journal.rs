@@ -19,7 +19,8 @@ pub enum JournalEntry {
     /// The changes made by one command.
     Changes {
         /// The command's author.
-        by: Actor,
+        #[serde(rename = "by")]
+        actor: Actor,
         /// The changes, in order.
         changes: Vec<EventGroup>,
     },
@@ -62,12 +63,13 @@ pub enum JournalEvent {
         missing: Option<Vec<String>>,
     },
     /// An opt-out was removed.
-    Released(Removal),
+    #[serde(rename = "Released")]
+    Unsuppressed(Removal),
     /// An opt-out was confirmed to be still valid.
     Verified,
     /// An exemption was granted. Its ID is in [`EventGroup::entries`], and only the details below are recorded.
     Granted {
-        /// The exemption, without id and details.
+        /// The exemption, without its ID and with only the brand in its details.
         exemption: Exemption,
         /// Who granted it.
         granted_by: String,
@@ -78,7 +80,8 @@ pub enum JournalEvent {
         missing: Option<Vec<String>>,
     },
     /// An exemption is no longer active.
-    Ended(Removal),
+    #[serde(rename = "Ended")]
+    ExemptionEnded(Removal),
     /// The personal details were erased.
     Erased,
 }

@@ -275,7 +275,7 @@ impl PhoneNumber {
         BlockId(self.0 / 10_000)
     }
 
-    /// Returns the last 4 digits (0 to 9,999), which are the number's offset within its block.
+    /// Returns the line number: the last 4 digits (0 to 9,999), which are the number's offset within its block.
     #[inline]
     pub const fn line(self) -> u16 {
         (self.0 % 10_000) as u16

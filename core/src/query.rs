@@ -7,7 +7,7 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::block::{Block, BlockId};
-use crate::cell::{Cell, CellName};
+use crate::cell::{CellName, CoordinationCell};
 use crate::changes::ChangePage;
 use crate::counts::Counts;
 use crate::exemption::{Basis, Exemption};
@@ -15,7 +15,7 @@ use crate::feed::{FeedPage, Topic};
 use crate::ids::{RegistryId, TenantId, VersionId};
 use crate::journal::JournalPage;
 use crate::number::PhoneNumber;
-use crate::past::{PastPage, PastQuery};
+use crate::number_history::{HistoryPage, HistoryQuery};
 use crate::record::{Record, Table};
 use crate::suppression::{Removal, Suppression};
 
@@ -37,7 +37,8 @@ pub enum ShardQuery {
     /// A tenant's exemptions, ordered by phone number.
     SearchExemptions(ExemptionSearch),
     /// The number of active suppressions per registry and tenant.
-    Live,
+    #[serde(rename = "Live")]
+    ActiveCounts,
     /// Daily counters for a range of dates.
     Counts {
         /// The tenant, or `None` for all tenants.
@@ -55,7 +56,7 @@ pub enum ShardQuery {
         #[serde(with = "serde_bytes")]
         after: Option<Vec<u8>>,
     },
-    /// A page of the blocks of a sealed list version, in ascending order.
+    /// A page of a fully imported list version, as blocks of 10,000 consecutive numbers in ascending order.
     Blocks {
         /// The registry that the version belongs to.
         registry: RegistryId,
@@ -66,9 +67,9 @@ pub enum ShardQuery {
     },
     /// The oldest entries of the journal, the queue of unarchived audit records.
     Journal,
-    /// The value of a cell, which routers use to coordinate.
+    /// The value of a cell: a named compare-and-swap register that routers use to coordinate.
     Cell(CellName),
-    /// A page of an event feed.
+    /// A page of a feed: the shard's retained events on one topic.
     Feed {
         /// The feed to read.
         topic: Topic,
@@ -80,12 +81,13 @@ pub enum ShardQuery {
     /// The tenants that have an active exemption for a number. Needs feature level 5.
     ExemptTenants(PhoneNumber),
     /// The history of the given numbers. Needs feature level 5.
-    Past(PastQuery),
+    #[serde(rename = "Past")]
+    NumberHistory(HistoryQuery),
     /// A number's retained opt-out events, up to and including the event of a new opt-out. Needs feature level 5.
     NumberEvents {
-        /// The tenant.
+        /// The tenant that owns the opt-outs.
         tenant: TenantId,
-        /// The number.
+        /// The number whose events to return.
         number: PhoneNumber,
         /// The feed position just after the new opt-out's entry.
         through: u64,
@@ -109,9 +111,11 @@ pub struct ExemptionSearch {
     /// Only exemptions from this source.
     pub source: Option<String>,
     /// Only exemptions with this basis.
-    pub ground: Option<Basis>,
+    #[serde(rename = "ground")]
+    pub basis: Option<Basis>,
     /// Return revoked exemptions instead of active ones.
-    pub ended: bool,
+    #[serde(rename = "ended")]
+    pub revoked: bool,
     /// The pagination cursor: the sort key of the previous page's last exemption.
     #[serde(with = "serde_bytes")]
     pub after: Option<Vec<u8>>,
@@ -125,7 +129,8 @@ pub struct SuppressionSearch {
     /// The tenant that owns the suppressions.
     pub tenant: TenantId,
     /// The index and range to scan.
-    pub by: SearchIndex,
+    #[serde(rename = "by")]
+    pub index: SearchIndex,
     /// Only this registry.
     pub registry: Option<RegistryId>,
     /// The pagination cursor: the sort key of the previous page's last entry.
@@ -190,7 +195,7 @@ pub enum SearchIndex {
 pub enum QueryResponse {
     /// Suppressions, in the order of the index.
     Entries {
-        /// The entries.
+        /// At most the search's `limit`.
         entries: Vec<SuppressionEntry>,
         /// Whether there are more.
         more: bool,
@@ -199,20 +204,21 @@ pub enum QueryResponse {
     Exemptions(Vec<(Exemption, Option<Removal>)>),
     /// The results of an exemption search, ordered by phone number.
     FoundExemptions {
-        /// The exemptions.
+        /// At most the search's `limit`.
         found: Vec<ExemptionEntry>,
         /// Whether there may be more.
         more: bool,
     },
     /// The number of active suppressions per registry and tenant.
-    Live(Vec<(RegistryId, TenantId, u64)>),
+    #[serde(rename = "Live")]
+    ActiveCounts(Vec<(RegistryId, TenantId, u64)>),
     /// Tenants, in ascending order.
     Tenants(Vec<TenantId>),
     /// Daily counters.
     Counts(Vec<(TenantId, Date, Counts)>),
     /// A page of a table.
     Table {
-        /// The entries.
+        /// The rows, in key order.
         records: Vec<Record>,
         /// The cursor for the next page, or `None` on the last page.
         #[serde(with = "serde_bytes")]
@@ -228,11 +234,12 @@ pub enum QueryResponse {
     /// The oldest entries of the journal.
     Journal(JournalPage),
     /// The value of a cell.
-    Cell(Cell),
+    Cell(CoordinationCell),
     /// A page of an event feed.
     Feed(FeedPage),
     /// The history of the queried numbers.
-    Past(PastPage),
+    #[serde(rename = "Past")]
+    NumberHistory(HistoryPage),
     /// Changes of opt-outs and exemptions.
     Changes(ChangePage),
 }
@@ -244,9 +251,9 @@ pub struct SuppressionEntry {
     #[serde(with = "serde_bytes")]
     #[serde(rename = "place")]
     pub sort_key: Vec<u8>,
-    /// The number.
+    /// The suppressed number.
     pub number: PhoneNumber,
-    /// The registry.
+    /// The internal (opt-out) registry that contains the suppression.
     pub registry: RegistryId,
     /// The suppression.
     pub suppression: Suppression,
@@ -261,7 +268,7 @@ pub struct ExemptionEntry {
     #[serde(with = "serde_bytes")]
     #[serde(rename = "place")]
     pub sort_key: Vec<u8>,
-    /// The number.
+    /// The exempted number.
     pub number: PhoneNumber,
     /// The exemption.
     pub exemption: Exemption,

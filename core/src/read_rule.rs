@@ -30,8 +30,8 @@ pub struct ReplicaReadStatus {
     /// The latest membership in the log, applied or not: one set of voters, or two during joint consensus.
     pub membership: Arc<Vec<BTreeSet<NodeId>>>,
     /// The log position of that membership.
-    pub membership_at: Option<Position>,
-    /// The newest catalog revision announced by a barrier entry in the log.
+    pub membership_position: Option<Position>,
+    /// The newest catalog revision announced in the log (by a barrier entry). A check must not use an older one.
     pub barrier: u64,
     /// Whether the replica was the leader and had a valid lease when it was queried.
     pub leased: bool,
@@ -58,7 +58,9 @@ pub fn decide_read(responses: &[ReplicaReadStatus]) -> ReadDecision {
     if let Some((newest, _)) = leased.max_by_key(|(_, r)| (r.last, r.applied)) {
         return ReadDecision::Sufficient { newest, barrier };
     }
-    let Some(latest) = responses.iter().filter(|r| r.membership_at.is_some()).max_by_key(|r| r.membership_at) else {
+    let Some(latest) =
+        responses.iter().filter(|r| r.membership_position.is_some()).max_by_key(|r| r.membership_position)
+    else {
         return ReadDecision::NeedMore;
     };
     let responders: BTreeSet<NodeId> = responses.iter().map(|r| r.node).collect();
@@ -90,7 +92,7 @@ mod tests {
             last: Some(Position { term, index }),
             applied: None,
             membership: Arc::new(voters.iter().map(|v| v.iter().copied().collect()).collect()),
-            membership_at: Some(Position { term: 1, index: membership_index }),
+            membership_position: Some(Position { term: 1, index: membership_index }),
             barrier: 0,
             leased: false,
         }
@@ -157,7 +159,7 @@ mod tests {
             last: None,
             applied: None,
             membership: Arc::new(vec![]),
-            membership_at: None,
+            membership_position: None,
             barrier: 0,
             leased: false,
         };
@@ -236,7 +238,7 @@ mod tests {
             for (term, (preferred, appended, replicated)) in (1u64..).zip(&terms) {
                 let replicated = replicated.map(|r| usize::from(r) % 40);
                 if let Some(prefix) = simulate_term(&mut logs, term, *preferred, *appended, &replicated) {
-                    prop_assert!(prefix.starts_with(&committed), "the model breaks Raft");
+                    prop_assert!(prefix.starts_with(&committed), "the simulation lost a committed entry");
                     committed = prefix;
                 }
             }

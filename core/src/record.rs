@@ -13,7 +13,8 @@ use crate::suppression::{ENTRY_OVERHEAD_BYTES, Removal, Suppression};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Table {
     /// Active suppressions.
-    Standing,
+    #[serde(rename = "Standing")]
+    Active,
     /// Suppressions that were removed.
     Removed,
     /// Exemptions, including revoked ones.
@@ -27,7 +28,7 @@ pub enum Table {
 pub enum Record {
     /// A suppression.
     Suppression {
-        /// The number.
+        /// The suppressed number.
         number: PhoneNumber,
         /// The internal (opt-out) registry.
         registry: RegistryId,
@@ -38,7 +39,7 @@ pub enum Record {
     },
     /// An exemption.
     Exemption {
-        /// The number.
+        /// The exempted number.
         number: PhoneNumber,
         /// The exemption.
         exemption: Exemption,
@@ -47,7 +48,7 @@ pub enum Record {
     },
     /// A tenant's counters for one day.
     Counts {
-        /// The tenant.
+        /// The tenant whose activity is counted.
         tenant: TenantId,
         /// The day, UTC.
         day: Date,
@@ -61,7 +62,7 @@ pub enum Record {
 impl Table {
     /// All tables, in the order in which they must be scanned during concurrent writes. A removal moves a suppression
     /// from the first table to the second, so the scan sees it at least once.
-    pub const ALL: [Table; 4] = [Table::Standing, Table::Removed, Table::Exemptions, Table::Counts];
+    pub const ALL: [Table; 4] = [Table::Active, Table::Removed, Table::Exemptions, Table::Counts];
 }
 
 // === impl Record ===

@@ -32,14 +32,14 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// | 2 | API keys in the catalog ([`crate::access`]) |
 /// | 3 | erasure of personal data in shards ([`crate::erasure`]) |
 /// | 4 | the audit log ([`crate::audit`]); feeds, webhooks and rollouts ([`crate::feed`]) |
-/// | 5 | see [`TENANT_ISOLATION`] |
-pub const LEVEL: u32 = 5;
+/// | 5 | see [`LEVEL_5`] |
+pub const MAX_FEATURE_LEVEL: u32 = 5;
 
 /// The level that enables tenant settings ([`crate::tenant::TenantOptions`]), per-tenant shares of the catalog's
 /// limits, the shard rules of [`ShardCommand::Level5`](crate::command::ShardCommand), preserved additions to litigation
 /// lists, per-country defaults, opt-out request dates, verdicts for reported calls, clock jump detection, continuous
 /// backups, waiting for a restore, policy settings, line type registries, express consent, and per-brand exemptions.
-pub const TENANT_ISOLATION: u32 = 5;
+pub const LEVEL_5: u32 = 5;
 
 /// The release that a process runs. A process that reports none runs release 0.1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,12 +53,12 @@ pub struct Release {
 /// This release does not support the cluster's feature level. A process that gets this error must not modify any data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "dnc {VERSION} is too old: it supports feature level {LEVEL}, but the cluster is at level {cluster}; nothing \
+    "dnc {VERSION} is too old: it supports feature level {MAX_FEATURE_LEVEL}, but the cluster is at level {cluster_level}; nothing \
      was changed, start the release that the other members run"
 )]
 pub struct ReleaseTooOldError {
     /// The cluster's level. This is a lower bound if the catalog's encoding is unreadable.
-    pub cluster: u32,
+    pub cluster_level: u32,
 }
 
 /// An error decoding a catalog.
@@ -79,31 +79,31 @@ struct CatalogHeader {
     level: u32,
 }
 
-/// Returns the next level, if all `members` support it and it does not exceed the operator's cap `held_at`. Levels rise
-/// one at a time, because each level's migration assumes the previous one.
-pub fn next_level(current: u32, held_at: Option<u32>, members: impl IntoIterator<Item = u32>) -> Option<u32> {
+/// Returns the next level, if all `members` support it and it does not exceed the operator's `cap`. Levels rise one at
+/// a time, because each level's migration assumes the previous one.
+pub fn next_level(current: u32, cap: Option<u32>, members: impl IntoIterator<Item = u32>) -> Option<u32> {
     let next = current + 1;
-    let may_rise = held_at.is_none_or(|held| held >= next);
+    let may_rise = cap.is_none_or(|cap| cap >= next);
     (may_rise && members.into_iter().all(|supported| supported >= next)).then_some(next)
 }
 
 /// Fails if this release does not support the cluster's feature level.
-pub fn check(cluster: u32) -> Result<(), ReleaseTooOldError> {
-    if cluster <= LEVEL { Ok(()) } else { Err(ReleaseTooOldError { cluster }) }
+pub fn ensure_supported(cluster_level: u32) -> Result<(), ReleaseTooOldError> {
+    if cluster_level <= MAX_FEATURE_LEVEL { Ok(()) } else { Err(ReleaseTooOldError { cluster_level }) }
 }
 
 /// Decodes a stored or received catalog, distinguishing one from a newer release from a corrupt one.
 pub fn open_catalog(bytes: &[u8]) -> Result<Catalog, OpenCatalogError> {
     match codec::decode_stored::<Catalog>(bytes) {
         Ok(catalog) => {
-            check(catalog.level)?;
+            ensure_supported(catalog.level)?;
             Ok(catalog)
         }
         // A new encoding is itself gated by a feature level.
-        Err(CodecError::NewerVersion(_)) => Err(ReleaseTooOldError { cluster: LEVEL + 1 }.into()),
+        Err(CodecError::NewerVersion(_)) => Err(ReleaseTooOldError { cluster_level: MAX_FEATURE_LEVEL + 1 }.into()),
         Err(error) => {
             if let Ok(header) = codec::decode::<CatalogHeader>(bytes) {
-                check(header.level)?;
+                ensure_supported(header.level)?;
             }
             Err(error.into())
         }
@@ -115,7 +115,7 @@ pub fn open_catalog(bytes: &[u8]) -> Result<Catalog, OpenCatalogError> {
 impl Release {
     /// Returns the release that this process runs.
     pub fn current() -> Self {
-        Self { version: VERSION.into(), level: LEVEL }
+        Self { version: VERSION.into(), level: MAX_FEATURE_LEVEL }
     }
 }
 
@@ -139,22 +139,25 @@ mod tests {
     }
 
     #[test]
-    fn level_does_not_exceed_the_hold() {
+    fn level_does_not_exceed_the_cap() {
         assert_eq!(next_level(1, Some(1), [2, 2]), None);
         assert_eq!(next_level(1, Some(2), [2, 2]), Some(2));
     }
 
     #[test]
     fn higher_level_catalog_is_rejected_with_clear_message() {
-        let newer = Catalog { level: LEVEL + 1, ..Catalog::default() };
+        let newer = Catalog { level: MAX_FEATURE_LEVEL + 1, ..Catalog::default() };
         let error = open_catalog(&codec::encode(&newer)).expect_err("too old");
-        assert!(matches!(error, OpenCatalogError::TooOld(ReleaseTooOldError { cluster }) if cluster == LEVEL + 1));
+        assert!(
+            matches!(error, OpenCatalogError::TooOld(ReleaseTooOldError { cluster_level }) if cluster_level == MAX_FEATURE_LEVEL + 1)
+        );
         let message = error.to_string();
         assert!(
-            message.contains("is too old:") && message.contains(&format!("the cluster is at level {}", LEVEL + 1)),
+            message.contains("is too old:")
+                && message.contains(&format!("the cluster is at level {}", MAX_FEATURE_LEVEL + 1)),
             "{message}"
         );
-        assert!(open_catalog(&codec::encode(&Catalog { level: LEVEL, ..newer })).is_ok());
+        assert!(open_catalog(&codec::encode(&Catalog { level: MAX_FEATURE_LEVEL, ..newer })).is_ok());
     }
 
     #[test]
@@ -166,8 +169,11 @@ mod tests {
             level: u32,
         }
         let later = |level| codec::encode(&FutureCatalog { revision: "a1".into(), level });
-        assert!(matches!(open_catalog(&later(7)), Err(OpenCatalogError::TooOld(ReleaseTooOldError { cluster: 7 }))));
-        assert!(matches!(open_catalog(&later(LEVEL)), Err(OpenCatalogError::Unreadable(_))));
+        assert!(matches!(
+            open_catalog(&later(7)),
+            Err(OpenCatalogError::TooOld(ReleaseTooOldError { cluster_level: 7 }))
+        ));
+        assert!(matches!(open_catalog(&later(MAX_FEATURE_LEVEL)), Err(OpenCatalogError::Unreadable(_))));
         assert!(matches!(open_catalog(&[9, 1, 2]), Err(OpenCatalogError::TooOld(_))), "an encoding of a later release");
         let mut corrupt = codec::encode(&Catalog { level: 7, ..Catalog::default() });
         corrupt.truncate(corrupt.len() / 2);

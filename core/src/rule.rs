@@ -238,7 +238,7 @@ impl RuleSet {
 
     /// Whether the tenant has regular expressions of its own.
     pub fn has_regexes(&self, tenant: TenantId) -> bool {
-        self.regexes.has(tenant)
+        self.regexes.has_rules_for(tenant)
     }
 
     /// Returns the global and tenant rules that match `number`, ordered by ID.
@@ -339,31 +339,31 @@ mod tests {
 
     #[test]
     fn invalid_patterns_are_rejected() {
-        use PatternError as B;
+        use PatternError as Error;
         for (kind, text, error) in [
-            ("area", "201", B::Type),
-            ("area_code", "20", B::AreaCode),
-            ("exchange", "155", B::Exchange),
-            ("exchange", "5555", B::Exchange),
-            ("prefix", "20155", B::Prefix),
-            ("prefix", "20155x", B::Prefix),
-            ("regex", "", B::MatchesEverything),
-            ("regex", "a*", B::MatchesEverything),
-            ("regex", &"a".repeat(MAX_REGEX_BYTES + 1), B::TooLong),
-            ("regex", r"((\d{50}){50}){50}", B::TooLarge),
+            ("area", "201", Error::Type),
+            ("area_code", "20", Error::AreaCode),
+            ("exchange", "155", Error::Exchange),
+            ("exchange", "5555", Error::Exchange),
+            ("prefix", "20155", Error::Prefix),
+            ("prefix", "20155x", Error::Prefix),
+            ("regex", "", Error::MatchesEverything),
+            ("regex", "a*", Error::MatchesEverything),
+            ("regex", &"a".repeat(MAX_REGEX_BYTES + 1), Error::TooLong),
+            ("regex", r"((\d{50}){50}){50}", Error::TooLarge),
             // Patterns written for a display format instead of E.164, or for numbers that cannot exist.
-            ("regex", "^201555", B::MatchesNothing),
-            ("regex", "201-555-[0-9]{4}", B::MatchesNothing),
-            ("regex", r"\(201\) 555", B::MatchesNothing),
-            ("regex", r"^\+1201555\d{5}", B::MatchesNothing),
-            ("regex", r"^\+1201155", B::MatchesNothing),
-            ("prefix", "201155", B::MatchesNothing),
-            ("exchange", "911", B::MatchesNothing),
-            ("area_code", "123", B::MatchesNothing),
+            ("regex", "^201555", Error::MatchesNothing),
+            ("regex", "201-555-[0-9]{4}", Error::MatchesNothing),
+            ("regex", r"\(201\) 555", Error::MatchesNothing),
+            ("regex", r"^\+1201555\d{5}", Error::MatchesNothing),
+            ("regex", r"^\+1201155", Error::MatchesNothing),
+            ("prefix", "201155", Error::MatchesNothing),
+            ("exchange", "911", Error::MatchesNothing),
+            ("area_code", "123", Error::MatchesNothing),
         ] {
             assert_eq!(Pattern::parse(kind, text), Err(error), "{kind} {text}");
         }
-        assert!(matches!(Pattern::parse("regex", "("), Err(B::Regex(error)) if !error.contains('\n')));
+        assert!(matches!(Pattern::parse("regex", "("), Err(Error::Regex(error)) if !error.contains('\n')));
     }
 
     #[test]

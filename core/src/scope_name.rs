@@ -53,7 +53,8 @@ const TEMPLATES: [(&str, &str); 10] = [
     ("--A--", "--B--"),
 ];
 
-/// An article and legal forms at the end of a company's name. A longer one comes before any that it ends with.
+/// Ignored endings of a company's name: "the" and legal entity suffixes. A longer one comes before any that it ends
+/// with.
 const SUFFIXES: [&str; 15] = [
     "the",
     "incorporated",
@@ -78,8 +79,8 @@ pub struct DeclaredNames(BTreeMap<String, String>);
 
 /// Returns the normalized form of a name, or `None` for a placeholder or a name without a letter or digit.
 ///
-/// It ignores case, accents, Unicode forms, spaces, punctuation, "and", a leading "the" and legal forms. Word
-/// boundaries are ignored too, because `AcmeInc` is `Acme Inc`.
+/// It ignores case, accents, Unicode forms, spaces, punctuation, "and", a leading "the" and suffixes such as "Inc".
+/// Word boundaries are ignored too, because `AcmeInc` is `Acme Inc`.
 pub fn key(name: &str) -> Option<String> {
     let name = clean_up(name.trim());
     if TEMPLATES.iter().any(|(start, end)| name.starts_with(start) && name.ends_with(end)) {

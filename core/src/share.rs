@@ -6,7 +6,7 @@
 /// The current use of a limit.
 #[derive(Clone, Copy, Debug)]
 pub struct Usage {
-    /// The limit.
+    /// The total capacity, in the same unit as `total` and `own`.
     pub limit: usize,
     /// The amount in use by all claimants.
     pub total: usize,
@@ -21,7 +21,7 @@ pub enum Claimant {
     OnlyTenant,
     /// One of several tenants.
     Tenant,
-    /// A cluster-wide key. It may use the reserve.
+    /// A client with a cluster-wide API key. It may use the reserve.
     Cluster,
 }
 

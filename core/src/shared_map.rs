@@ -278,43 +278,43 @@ mod tests {
     use super::*;
 
     #[derive(Clone, Debug)]
-    enum Step {
+    enum Operation {
         Insert(u16, u8),
         Remove(u16),
         Change(u16, u8),
         /// Takes the snapshot that the final map is diffed against.
-        Copy,
+        Snapshot,
     }
 
-    fn steps() -> impl Strategy<Value = Vec<Step>> {
-        let step = prop_oneof![
-            6 => (0..900u16, any::<u8>()).prop_map(|(key, value)| Step::Insert(key, value)),
-            2 => (0..900u16).prop_map(Step::Remove),
-            2 => (0..900u16, any::<u8>()).prop_map(|(key, value)| Step::Change(key, value)),
-            1 => Just(Step::Copy),
+    fn operations() -> impl Strategy<Value = Vec<Operation>> {
+        let operation = prop_oneof![
+            6 => (0..900u16, any::<u8>()).prop_map(|(key, value)| Operation::Insert(key, value)),
+            2 => (0..900u16).prop_map(Operation::Remove),
+            2 => (0..900u16, any::<u8>()).prop_map(|(key, value)| Operation::Change(key, value)),
+            1 => Just(Operation::Snapshot),
         ];
-        proptest::collection::vec(step, 0..1_200)
+        proptest::collection::vec(operation, 0..1_200)
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn contents_and_differences_match_btree_map(steps in steps()) {
+        fn contents_and_differences_match_btree_map(operations in operations()) {
             let (mut map, mut tree) = (SharedMap::default(), BTreeMap::new());
             let (mut copy, mut tree_copy) = (map.clone(), tree.clone());
-            for step in steps {
-                match step {
-                    Step::Insert(key, value) => prop_assert_eq!(map.insert(key, value), tree.insert(key, value)),
-                    Step::Remove(key) => prop_assert_eq!(map.remove(&key), tree.remove(&key)),
-                    Step::Change(key, value) => {
+            for operation in operations {
+                match operation {
+                    Operation::Insert(key, value) => prop_assert_eq!(map.insert(key, value), tree.insert(key, value)),
+                    Operation::Remove(key) => prop_assert_eq!(map.remove(&key), tree.remove(&key)),
+                    Operation::Change(key, value) => {
                         let (one, other) = (map.get_mut(&key), tree.get_mut(&key));
                         prop_assert_eq!(&one, &other);
                         if let (Some(one), Some(other)) = (one, other) {
                             (*one, *other) = (value, value);
                         }
                     }
-                    Step::Copy => (copy, tree_copy) = (map.clone(), tree.clone()),
+                    Operation::Snapshot => (copy, tree_copy) = (map.clone(), tree.clone()),
                 }
             }
             prop_assert_eq!(map.len(), tree.len());

@@ -1,4 +1,7 @@
-//! Suppressions (opt-outs): the entries of a tenant's internal DNC list.
+//! Suppressions: the entries of a tenant's internal DNC list.
+//!
+//! "Opt-out" is a synonym for any suppression, whether the consumer or the company requested it. Where that matters,
+//! the text says "consumer opt-out" (see [`Origin`]).
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
@@ -10,7 +13,8 @@ use crate::tenant::TenantOptions;
 /// The maximum length of a brand name, a campaign name or a removal's text.
 pub const MAX_TEXT_BYTES: usize = 1_024;
 
-/// The reason of a company's opt-out that blocks a number until a person has reviewed its text reply. It is stored: never change it.
+/// The reason of a company's opt-out that blocks a number until a person has reviewed an SMS reply from it. This text
+/// is stored, so it must never change.
 pub const REVIEW_REASON: &str = "text reply needs review";
 
 /// The maximum size of an entry's encoded details.
@@ -19,7 +23,7 @@ pub const MAX_DETAILS_BYTES: usize = 32 << 10;
 /// The size budgeted for an entry in the Raft log, excluding its variable-length fields.
 pub const ENTRY_OVERHEAD_BYTES: usize = 256;
 
-/// One opt-out.
+/// An entry on a tenant's internal DNC list, of either [`Origin`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suppression {
     /// The opt-out's ID, which is the ID of the request that created it.
@@ -102,8 +106,8 @@ impl Suppression {
         latest_day(self.requested_ms.unwrap_or(self.added_ms))
     }
 
-    /// Returns whether this opt-out revokes an existing exemption dated `since`. A backdated request does not revoke a
-    /// later relationship.
+    /// Returns whether this opt-out revokes an existing exemption dated `since`. A consumer opt-out revokes all of
+    /// them, unless it is backdated (`requested_ms`), in which case exemptions dated after the request remain.
     pub fn revokes_exemption_dated(&self, since: Date) -> bool {
         self.origin.revokes_exemptions() && (self.requested_ms.is_none() || since <= self.day())
     }
@@ -152,9 +156,9 @@ impl Removal {
 // === impl Scope ===
 
 impl Scope {
-    /// Whether an opt-out of this scope applies to a call, for a tenant that has declared no names.
+    /// Returns whether an opt-out of this scope applies to a call, for a tenant with no declared brands or campaigns.
     pub fn applies_to(&self, brand: Option<&str>, campaign: Option<&str>) -> bool {
-        TenantOptions::default().applies(self, Origin::Company, brand, campaign)
+        TenantOptions::default().opt_out_applies(self, Origin::Company, brand, campaign)
     }
 
     /// Whether both are the same scope, in any spelling.

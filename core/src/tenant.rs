@@ -39,7 +39,8 @@ pub struct Tenant {
     /// How the tenant's audit records are written and retained.
     #[serde(default, skip_serializing_if = "TenantAuditPolicy::is_default")]
     pub audit: TenantAuditPolicy,
-    /// The rollout stage of each registry that the call gate does not fully enforce for this tenant.
+    /// The rollout stage (shadow mode or a percentage) of each registry that the call gate, the allow/deny endpoint,
+    /// does not fully enforce for this tenant.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub rollout: BTreeMap<RegistryId, RolloutStage>,
     /// The tenant's webhooks, by name.
@@ -66,7 +67,8 @@ pub enum Subscriptions {
     /// Every shared registry, for all areas.
     Everything,
     /// Specific registries, each for a set of areas, because the FTC sells its list by area code.
-    These(BTreeMap<RegistryId, AreaSet>),
+    #[serde(rename = "These")]
+    Only(BTreeMap<RegistryId, AreaSet>),
 }
 
 /// A set of area codes and country codes.
@@ -75,7 +77,8 @@ pub enum AreaSet {
     /// Every area.
     All,
     /// Only the listed areas.
-    These(BTreeSet<Area>),
+    #[serde(rename = "These")]
+    Only(BTreeSet<Area>),
 }
 
 /// The lists that must cover a number before it can be CLEAR.
@@ -101,13 +104,13 @@ impl Tenant {
         match (owner, &self.terms.subscriptions) {
             (Some(owner), _) => owner == self.id,
             (None, Subscriptions::Everything) => true,
-            (None, Subscriptions::These(registries)) => registries.contains_key(&registry),
+            (None, Subscriptions::Only(registries)) => registries.contains_key(&registry),
         }
     }
 
     /// Whether this is a shared state or litigation registry that the tenant has neither fully subscribed to nor declined.
     pub fn is_undecided(&self, registry: &Registry) -> bool {
-        registry.kind.needs_decision()
+        registry.kind.needs_subscription_decision()
             && registry.owner.is_none()
             && !registry.retired
             && !self.terms.is_fully_subscribed(registry.id)
@@ -127,7 +130,7 @@ impl ListTerms {
     pub fn is_fully_subscribed(&self, registry: RegistryId) -> bool {
         match &self.subscriptions {
             Subscriptions::Everything => true,
-            Subscriptions::These(registries) => registries.get(&registry) == Some(&AreaSet::All),
+            Subscriptions::Only(registries) => registries.get(&registry) == Some(&AreaSet::All),
         }
     }
 
@@ -135,7 +138,7 @@ impl ListTerms {
     pub fn is_subscribed(&self, registry: RegistryId, area: Area) -> bool {
         match &self.subscriptions {
             Subscriptions::Everything => true,
-            Subscriptions::These(registries) => registries.get(&registry).is_some_and(|areas| areas.contains(area)),
+            Subscriptions::Only(registries) => registries.get(&registry).is_some_and(|areas| areas.contains(area)),
         }
     }
 }
@@ -143,7 +146,7 @@ impl ListTerms {
 impl Default for ListTerms {
     /// No subscriptions: each one must be granted explicitly.
     fn default() -> Self {
-        ListTerms { subscriptions: Subscriptions::These(BTreeMap::new()), requires: RequiredCoverage::default() }
+        ListTerms { subscriptions: Subscriptions::Only(BTreeMap::new()), requires: RequiredCoverage::default() }
     }
 }
 
@@ -162,7 +165,7 @@ impl AreaSet {
     pub fn contains(&self, area: Area) -> bool {
         match self {
             AreaSet::All => true,
-            AreaSet::These(areas) => areas.contains(&area),
+            AreaSet::Only(areas) => areas.contains(&area),
         }
     }
 }
@@ -183,8 +186,8 @@ mod tests {
     #[test]
     fn subscription_is_limited_to_its_areas() {
         let (subscribed, other): (Area, Area) = ("201".parse().expect("an area"), "202".parse().expect("an area"));
-        let areas = AreaSet::These(BTreeSet::from([subscribed]));
-        let subscriptions = Subscriptions::These(BTreeMap::from([(RegistryId(1), areas)]));
+        let areas = AreaSet::Only(BTreeSet::from([subscribed]));
+        let subscriptions = Subscriptions::Only(BTreeMap::from([(RegistryId(1), areas)]));
         let terms = ListTerms { subscriptions, requires: RequiredCoverage::default() };
         assert!(terms.is_subscribed(RegistryId(1), subscribed));
         assert!(!terms.is_subscribed(RegistryId(1), other));

@@ -1,4 +1,5 @@
-//! Decides whether a tenant may call a number, from the replicas' lookup results and the catalog.
+//! Decides whether a tenant may call a number, from the replicas' lookup results and the [`View`]: the registries,
+//! tenants and rules at one catalog revision.
 //!
 //! A number is LISTED if it matches one of the tenant's suppressions (opt-outs), a rule, or a list that the tenant
 //! uses, unless an exemption overrides that listing. Otherwise it is CLEAR only if every list that must cover the
@@ -18,8 +19,8 @@ pub use self::missing::{ListFault, MissingList};
 use crate::exemption::{Basis, Exemption};
 use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
 use crate::number::PhoneNumber;
-use crate::policy::{Consent, LineType, Mode};
-use crate::registry::{RegistryKind, Source};
+use crate::policy::{Consent, LineType, PolicyMode};
+use crate::registry::{RegistryKind, SourceFile};
 use crate::suppression::{Origin, Scope, Suppression};
 use crate::tenant::Tenant;
 use crate::view::{View, ViewRegistry};
@@ -86,7 +87,7 @@ pub struct Evidence {
     /// The list version that was checked. `None` for an opt-out or a rule.
     pub version: Option<VersionId>,
     /// The file that the version's data for the number's area came from. `None` for an opt-out or a rule.
-    pub source: Option<Source>,
+    pub source: Option<SourceFile>,
     /// The ID of the matching opt-out.
     pub suppression: Option<RequestId>,
     /// The ID and description of the matching rule.
@@ -122,7 +123,7 @@ pub struct Evaluation {
 /// The tenant, brand and campaign that a check is made for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CallScope {
-    /// The tenant.
+    /// The tenant whose lists, opt-outs and rules apply.
     pub tenant: TenantId,
     /// The call's brand, if known.
     pub brand: Option<String>,
@@ -239,7 +240,7 @@ pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &Ca
     }
     let expiry_ms = |days_remaining: Option<i64>| days_remaining.map(|days| now.midnight_ms(days + 1));
     let mut valid_until_ms = earlier(expiry_ms(coverage.days_remaining), exempt_until_ms);
-    if tenant.options.policies.consent == Mode::Enforce {
+    if tenant.options.policies.consent == PolicyMode::Enforce {
         valid_until_ms = earlier(valid_until_ms, earlier(consent_until_ms, expiry_ms(landline_days)));
     }
     let (mut uncovered, waivers) = coverage.finish();
@@ -289,7 +290,7 @@ fn opt_out_listings(findings: &Findings, view: &View, tenant: &Tenant, call: &Ca
     let applicable = findings
         .opt_outs
         .iter()
-        .filter(|e| e.tenant == call.tenant && tenant.options.applies(&e.scope, e.origin, brand, campaign));
+        .filter(|e| e.tenant == call.tenant && tenant.options.opt_out_applies(&e.scope, e.origin, brand, campaign));
     applicable
         .map(|entry| {
             let reason = match entry.origin {
@@ -352,7 +353,8 @@ fn apply_exemptions(
 /// Returns when an exemption stops overriding a registry's listings: the earliest of its own expiry, the end of the
 /// registry's business relationship period, and its source's expiry.
 fn exempt_until_ms(exemption: &Exemption, registry: &ViewRegistry, tenant: &Tenant, now: CheckTime) -> Option<u64> {
-    let expiry_date = earlier(exemption.end(registry.exemption_months), tenant.options.source_expiry(exemption));
+    let expiry_date =
+        earlier(exemption.ebr_end_date(registry.exemption_months), tenant.options.source_expiry(exemption));
     earlier(exemption.expires_ms, expiry_date.map(|day| now.midnight_ms((day - now.today).get_days().into())))
 }
 

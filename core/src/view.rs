@@ -13,7 +13,7 @@ use crate::catalog::Catalog;
 use crate::exemption::RelationshipMonths;
 use crate::ids::{RegistryId, TenantId, VersionId};
 use crate::number::PhoneNumber;
-use crate::registry::{Coverage, Registry, RegistryKind, Settings, Source};
+use crate::registry::{Coverage, Registry, RegistryKind, Settings, SourceFile};
 use crate::rule::RuleSet;
 use crate::tenant::{Tenant, Tenants};
 
@@ -79,7 +79,7 @@ impl View {
             Arc::new(previous.rules.updated(&catalog.rules))
         };
         let registries = catalog.registries.values().map(ViewRegistry::from_registry).collect();
-        let restore_unconfirmed = catalog.is_unconfirmed();
+        let restore_unconfirmed = catalog.is_restore_unconfirmed();
         View {
             revision: catalog.view_revision,
             registries,
@@ -165,18 +165,19 @@ impl ViewRegistry {
         }
     }
 
-    /// Whether this is a shared state or litigation registry that the tenant has not declined.
+    /// Returns whether this is a shared state or litigation registry that the tenant has not declined. It does not
+    /// check the tenant's subscriptions.
     pub fn is_undecided_by(&self, tenant: &Tenant) -> bool {
-        self.kind.needs_decision() && self.owner.is_none() && !tenant.options.declines.contains(&self.id)
+        self.kind.needs_subscription_decision() && self.owner.is_none() && !tenant.options.declines.contains(&self.id)
     }
 
     /// Returns the active version's source file for the number's area, if the registry effectively covers that area.
-    pub fn source(&self, number: PhoneNumber) -> Option<&Source> {
+    pub fn source(&self, number: PhoneNumber) -> Option<&SourceFile> {
         self.declared_source(number).filter(|_| self.coverage.covers(number.area()))
     }
 
     /// Like [`Self::source`], but uses the coverage declared at import, even outside the registry's jurisdiction.
-    pub fn declared_source(&self, number: PhoneNumber) -> Option<&Source> {
+    pub fn declared_source(&self, number: PhoneNumber) -> Option<&SourceFile> {
         self.active.as_ref()?.coverage.source(number.area())
     }
 }

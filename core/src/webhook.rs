@@ -42,12 +42,14 @@ pub struct Outbound {
     /// The events to deliver.
     pub filter: EventFilter,
     /// The event cursor after which delivery starts.
-    pub from: String,
+    #[serde(rename = "from")]
+    pub start_cursor: String,
     /// The previous secret, and the time until which requests are also signed with it, in Unix milliseconds.
-    pub previous: Option<(SealedKey, u64)>,
+    #[serde(rename = "previous")]
+    pub previous_secret: Option<(SealedKey, u64)>,
     /// Why delivery is paused, if it is.
     pub paused: Option<String>,
-    /// Stored from feature level 5.
+    /// Optional settings, which need feature level 5.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: OutboundOptions,
 }
@@ -62,11 +64,12 @@ pub struct OutboundOptions {
     pub is_cloud_events: bool,
     /// The IDs of the last events that were skipped.
     pub skipped: Vec<String>,
-    /// Events that were parked before this time are skipped, in milliseconds since 1970.
+    /// Events that were parked (set aside after failed deliveries) at or before this time are skipped, in Unix
+    /// milliseconds.
     pub skip_parked_ms: u64,
-    /// The last replay, and the cursor that it starts at.
+    /// The latest request to redeliver events, and the cursor that it starts at.
     pub replay: Option<(RequestId, String)>,
-    /// The last resync.
+    /// The latest request to resend all active opt-outs.
     pub resync: Option<RequestId>,
     /// Set if the target is VICIdial's Non-Agent API. The webhook's secret is then `user:password`.
     pub vicidial: Option<Vicidial>,
@@ -88,7 +91,8 @@ pub struct Vicidial {
 #[serde(default)]
 pub struct InboundOptions {
     /// The previous secret, and until when it is accepted, in milliseconds since 1970.
-    pub previous: Option<(SealedKey, u64)>,
+    #[serde(rename = "previous")]
+    pub previous_secret: Option<(SealedKey, u64)>,
     /// The URL that every request is forwarded to. Empty disables forwarding.
     pub forward_url: String,
 }
@@ -129,7 +133,7 @@ pub struct Inbound {
     pub url: String,
     /// The scope of the resulting opt-outs, in the syntax of API requests.
     pub scope: String,
-    /// Stored from feature level 5.
+    /// Optional settings, which need feature level 5.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: InboundOptions,
 }

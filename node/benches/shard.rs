@@ -13,7 +13,7 @@ use dnc_core::command::{Addition, BlockRun, ShardCommand, ShardReply};
 use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{SearchIndex, ShardQuery, SuppressionSearch};
-use dnc_core::registry::{Coverage, RegistryKind, Settings, Source};
+use dnc_core::registry::{Coverage, RegistryKind, Settings, SourceFile};
 use dnc_core::suppression::{Origin, Suppression};
 use dnc_core::view::{ActiveVersion, View, ViewRegistry};
 use dnc_proto::internal::SuppressionDetails;
@@ -28,8 +28,8 @@ const VERSION: VersionId = VersionId(1);
 /// Blocks (ranges of 10,000 numbers) in memory. Every other number is listed, for a total of 50 million.
 const BLOCKS: u64 = 10_000;
 const FIRST_BLOCK: u64 = 1_201_000;
-/// Blocks per `Stage` command. Each is a dense bitmap of 1,250 bytes.
-const RUN_BLOCKS: u64 = 200;
+/// Each staged block is a dense bitmap of 1,250 bytes.
+const BLOCKS_PER_COMMAND: u64 = 200;
 /// The time of the checks.
 const NOW_MS: u64 = 1_800_000_000_000;
 /// How many numbers have an opt-out.
@@ -41,17 +41,17 @@ fn number(i: u64) -> PhoneNumber {
 }
 
 /// The `i`th number with an opt-out. These numbers are outside the list's blocks.
-fn suppressed(i: u64) -> PhoneNumber {
+fn suppressed_number(i: u64) -> PhoneNumber {
     PhoneNumber::from_u64(14_152_000_000 + i * 7).expect("a number")
 }
 
 fn view(with_list: bool) -> View {
-    let source = Source {
+    let source = SourceFile {
         list_date: jiff::civil::date(2026, 11, 9),
         file: "f".into(),
         sha256: [0; 32],
         numbers: 0,
-        changed: None,
+        last_change: None,
     };
     let active = ActiveVersion { id: VERSION, coverage: Coverage::Everywhere(source) };
     View {
@@ -72,11 +72,11 @@ fn view(with_list: bool) -> View {
 async fn populate(replica: &TestReplica) {
     let mut builder = BlockBuilder::new();
     for line in (0..10_000u16).step_by(2) {
-        builder.insert(line).expect("a line");
+        builder.insert(line).expect("the last four digits of a number");
     }
     let half_listed = builder.build();
-    for first in (FIRST_BLOCK..FIRST_BLOCK + BLOCKS).step_by(RUN_BLOCKS as usize) {
-        let last = first + RUN_BLOCKS - 1;
+    for first in (FIRST_BLOCK..FIRST_BLOCK + BLOCKS).step_by(BLOCKS_PER_COMMAND as usize) {
+        let last = first + BLOCKS_PER_COMMAND - 1;
         let run = BlockRun {
             first: BlockId(first),
             last: BlockId(last),
@@ -94,7 +94,11 @@ async fn populate(replica: &TestReplica) {
         let (reason, added_by) = ("asked on a call".into(), "bench".into());
         let details = SuppressionDetails { reason, added_by, ..SuppressionDetails::default() }.encode_to_vec();
         let suppression = Suppression { details, ..Suppression::new(id, TENANT, Origin::Consumer, 1) };
-        replica.write(ShardCommand::Suppress(Addition { number: suppressed(i), registry: INTERNAL, suppression }))
+        replica.write(ShardCommand::Suppress(Addition {
+            number: suppressed_number(i),
+            registry: INTERNAL,
+            suppression,
+        }))
     });
     // Write concurrently to share fsyncs.
     futures::future::join_all(writes).await;
@@ -122,7 +126,7 @@ fn bench(c: &mut Criterion) {
     });
     group.bench_function("record hit", |b| {
         b.iter_batched(
-            || suppressed(rng.random_range(0..OPT_OUTS)),
+            || suppressed_number(rng.random_range(0..OPT_OUTS)),
             |n| black_box(shard.lookup(&[n], Some(&without_list), NOW_MS).expect("lookup")),
             BatchSize::SmallInput,
         );
@@ -143,10 +147,10 @@ fn bench(c: &mut Criterion) {
     });
     group.bench_function("search, a page of 100 by number", |b| {
         b.iter_batched(
-            || suppressed(rng.random_range(0..OPT_OUTS - 100)).to_u64(),
+            || suppressed_number(rng.random_range(0..OPT_OUTS - 100)).to_u64(),
             |first| {
-                let by = SearchIndex::Number { first, last: u64::MAX };
-                let search = SuppressionSearch { tenant: TENANT, by, registry: None, after: None, limit: 100 };
+                let index = SearchIndex::Number { first, last: u64::MAX };
+                let search = SuppressionSearch { tenant: TENANT, index, registry: None, after: None, limit: 100 };
                 black_box(replica.query(&ShardQuery::Search(search)))
             },
             BatchSize::SmallInput,

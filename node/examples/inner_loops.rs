@@ -1,7 +1,8 @@
 //! Runs each inner loop of a check once over 1,000 numbers, so that `make instructions` can count its instructions.
 //!
 //! Nothing is timed. Only the functions in `measured` are counted, not the setup. Their names are the keys in
-//! docs/instructions.json.
+//! docs/instructions.json: `look_into_*` look up numbers in each in-memory list format, `settle_*` decide whether the
+//! replicas' responses suffice for a read, and `judge_numbers` computes verdicts.
 
 #![allow(missing_docs, clippy::expect_used, reason = "only run to count instructions")]
 
@@ -13,7 +14,7 @@ use dnc_core::block::{Block, BlockBuilder, BlockId};
 use dnc_core::ids::{Position, RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::read_rule::ReplicaReadStatus;
-use dnc_core::registry::{Coverage, RegistryKind, Settings, Source};
+use dnc_core::registry::{Coverage, RegistryKind, Settings, SourceFile};
 use dnc_core::rule::{Pattern, Rule, RuleSet};
 use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms, Tenant};
 use dnc_core::verdict::{CallScope, CheckTime, Findings};
@@ -90,11 +91,11 @@ mod measured {
     }
 }
 
-/// Builds a list that contains every `step`th number of each block.
+/// Builds a list that contains every `step`th number of each block (a range of 10,000 numbers).
 fn list(step: usize) -> ResidentVersion {
     let block = || -> Block {
         let mut builder = BlockBuilder::new();
-        (0..10_000_u16).step_by(step).for_each(|line| builder.insert(line).expect("a line"));
+        (0..10_000_u16).step_by(step).for_each(|line| builder.insert(line).expect("the last four digits of a number"));
         builder.build()
     };
     ResidentVersion::new((FIRST_BLOCK..FIRST_BLOCK + BLOCKS).map(|id| (BlockId(id), block())))
@@ -107,14 +108,15 @@ fn replica_status(node: u64, leased: bool) -> ReplicaReadStatus {
         last: position(90 + node),
         applied: position(90),
         membership: Arc::new(vec![BTreeSet::from([1, 2, 3])]),
-        membership_at: position(1),
+        membership_position: position(1),
         barrier: 4,
         leased,
     }
 }
 
 fn view() -> View {
-    let source = Source { list_date: date(2026, 11, 9), file: "f".into(), sha256: [0; 32], numbers: 0, changed: None };
+    let source =
+        SourceFile { list_date: date(2026, 11, 9), file: "f".into(), sha256: [0; 32], numbers: 0, last_change: None };
     View {
         revision: 5,
         registries: vec![ViewRegistry::with_first_list(

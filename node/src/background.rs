@@ -20,7 +20,7 @@ static POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
 
 /// Runs `work` on the pool and waits for it. It should take only a few milliseconds, or it delays the commands of other
 /// shards.
-pub fn in_background<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+pub fn run_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     run_blocking(|| match &*POOL {
         Some(pool) => pool.install(work),
         None => work(),
@@ -46,13 +46,13 @@ mod tests {
     #[test]
     fn only_pool_threads_have_low_priority() {
         let original = niceness();
-        assert_eq!(in_background(niceness), (original + NICENESS).min(19));
+        assert_eq!(run_low_priority(niceness), (original + NICENESS).min(19));
         assert_eq!(niceness(), original);
     }
 
     #[test]
     fn panic_propagates_to_caller_and_pool_survives() {
-        assert!(catch_unwind(|| in_background(|| panic!("broken"))).is_err());
-        assert_eq!(in_background(|| 7), 7);
+        assert!(catch_unwind(|| run_low_priority(|| panic!("broken"))).is_err());
+        assert_eq!(run_low_priority(|| 7), 7);
     }
 }

@@ -8,13 +8,13 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
 use dnc_core::codec::{self, StoredType};
-use dnc_data_dir::{NODE_CARD as CARD, PROTECTED_MARKER};
+use dnc_data_dir::{NODE_CARD as CARD_FILE, PROTECTED_MARKER};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The file with the certificate that a meta voter issued to the node, and its private key. It belongs to the process,
 /// not to the data, so the node keeps it when it rejoins with a new store.
-pub const CERTIFICATE: &str = "certificate.pem";
+pub const CERTIFICATE_FILE: &str = "certificate.pem";
 /// The card's temporary file name while it is being written.
 const TEMP_FILE: &str = "node-card.new";
 /// Name prefix of the subdirectory that corrupt data is moved to.
@@ -25,7 +25,7 @@ const CHECKSUM_BYTES: usize = 8;
 /// Identifies the node that owns a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeCard {
-    /// The cluster ID.
+    /// The ID of the cluster that the node joined.
     pub cluster: u128,
     /// The random ID of the store that the node joined with.
     pub incarnation: u128,
@@ -56,7 +56,7 @@ pub enum DataState {
 impl NodeCard {
     /// Reads the card in `dir`. Returns `None` if it is missing or corrupt.
     pub fn read(dir: &Path) -> io::Result<Option<NodeCard>> {
-        let bytes = match fs::read(dir.join(CARD)) {
+        let bytes = match fs::read(dir.join(CARD_FILE)) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
@@ -75,7 +75,7 @@ impl NodeCard {
         file.write_all(&xxh3_64(&body).to_le_bytes())?;
         file.write_all(&body)?;
         file.sync_all()?;
-        fs::rename(dir.join(TEMP_FILE), dir.join(CARD))?;
+        fs::rename(dir.join(TEMP_FILE), dir.join(CARD_FILE))?;
         sync_dir(dir)
     }
 
@@ -115,7 +115,7 @@ impl NodeCard {
 /// Whether a file stays in place during a quarantine because it is not node data: the lock, the card, security files
 /// and the file system's own entries.
 fn stays_in_place(name: &str) -> bool {
-    matches!(name, CARD | TEMP_FILE | CERTIFICATE | PROTECTED_MARKER | "dnc.lock" | "lost+found")
+    matches!(name, CARD_FILE | TEMP_FILE | CERTIFICATE_FILE | PROTECTED_MARKER | "dnc.lock" | "lost+found")
 }
 
 fn parse(bytes: &[u8]) -> Option<NodeCard> {
@@ -149,7 +149,7 @@ mod tests {
         assert_eq!(NodeCard::read(dir.path()).expect("read"), None);
         card().write(dir.path()).expect("written");
         assert_eq!(NodeCard::read(dir.path()).expect("read"), Some(card()));
-        let path = dir.path().join(CARD);
+        let path = dir.path().join(CARD_FILE);
         let intact = fs::read(&path).expect("read");
         for offset in 0..intact.len() {
             let mut bytes = intact.clone();
@@ -166,12 +166,12 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         let path = |name: &str| dir.path().join(name);
         fs::write(path("dnc.lock"), "1").expect("written");
-        fs::write(path(CERTIFICATE), "its").expect("written");
+        fs::write(path(CERTIFICATE_FILE), "its").expect("written");
         for (content, timestamp) in [("first", "1"), ("second", "2")] {
             fs::write(path("CURRENT"), content).expect("written");
             card().quarantine(dir.path(), timestamp).expect("quarantine");
         }
-        assert_eq!(file_names(dir.path()), [CERTIFICATE, "damaged-2", "dnc.lock", CARD]);
+        assert_eq!(file_names(dir.path()), [CERTIFICATE_FILE, "damaged-2", "dnc.lock", CARD_FILE]);
         assert_eq!(fs::read_to_string(path("damaged-2/CURRENT")).expect("kept"), "second");
         let quarantined = NodeCard { state: DataState::Quarantined, ..card() };
         assert_eq!(NodeCard::read(dir.path()).expect("read"), Some(quarantined));

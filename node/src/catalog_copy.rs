@@ -18,9 +18,9 @@ const PAUSE_FACTOR: u32 = 4;
 pub fn load(store: &Store, cache: &CatalogCache) -> Result<(), Error> {
     if let Some(bytes) = store.local_get(CATALOG_KEY)? {
         cache.offer_encoded(&bytes).map_err(|error| match error {
-            OfferError::OtherCluster(error) => Error::OtherCluster(error.to_string()),
+            OfferError::WrongCluster(error) => Error::OtherCluster(error.to_string()),
             OfferError::TooOld(error) => error.into(),
-            OfferError::Unreadable(error) => error.into(),
+            OfferError::Decode(error) => error.into(),
         })?;
     }
     Ok(())
@@ -60,7 +60,7 @@ mod tests {
 
     use dnc_consensus::{DiskMonitor, StoreOptions};
     use dnc_core::catalog::Catalog;
-    use dnc_core::release::{LEVEL, ReleaseTooOldError};
+    use dnc_core::release::{MAX_FEATURE_LEVEL, ReleaseTooOldError};
     use dnc_tls::Tls;
     use tokio::sync::watch;
 
@@ -70,7 +70,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn data_dir_with_newer_feature_level_is_rejected_unchanged() {
         let dir = tempfile::tempdir().expect("temp dir");
-        let newer = Catalog { level: LEVEL + 1, revision: 7, ..Catalog::default() };
+        let newer = Catalog { level: MAX_FEATURE_LEVEL + 1, revision: 7, ..Catalog::default() };
         let open = || Store::open(dir.path(), StoreOptions::default()).expect("opens");
         let stored_catalog = || open().local_get(CATALOG_KEY).expect("read");
         open().local_put_sync(CATALOG_KEY, &codec::encode(&newer)).expect("put");
@@ -91,7 +91,7 @@ mod tests {
             let (ready, _) = watch::channel(false);
             let result = run(options.clone(), listeners, DiskMonitor::default(), ready, CancellationToken::new()).await;
             assert!(
-                matches!(result, Err(Error::TooOld(ReleaseTooOldError { cluster })) if cluster == LEVEL + 1),
+                matches!(result, Err(Error::ReleaseTooOld(ReleaseTooOldError { cluster_level: cluster })) if cluster == MAX_FEATURE_LEVEL + 1),
                 "{result:?}"
             );
             assert_eq!(stored_catalog(), before);

@@ -8,7 +8,7 @@ use dnc_core::release::ReleaseTooOldError;
 pub enum Error {
     /// A setting is missing or invalid.
     #[error("{0}")]
-    Options(String),
+    InvalidOptions(String),
     /// The store cannot be opened, read or written.
     #[error("failed to access the data directory")]
     Store(#[from] dnc_consensus::StoreError),
@@ -20,7 +20,7 @@ pub enum Error {
     Card(#[source] std::io::Error),
     /// The store is corrupt, but did not close in time to be moved aside.
     #[error("the corrupt store did not close; restart the node")]
-    NotClosed,
+    StoreNotClosed,
     /// Consensus cannot start.
     #[error("failed to start Raft")]
     Host(#[from] dnc_consensus::HostError),
@@ -44,7 +44,7 @@ pub enum Error {
     Removed(NodeId),
     /// This release does not support the cluster's feature level.
     #[error(transparent)]
-    TooOld(#[from] ReleaseTooOldError),
+    ReleaseTooOld(#[from] ReleaseTooOldError),
     /// A socket cannot be used.
     #[error("failed to use a listening socket")]
     Socket(#[from] std::io::Error),

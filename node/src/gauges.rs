@@ -46,7 +46,8 @@ fn set_gauge(node: NodeId, name: &'static str, value: f64) {
     metrics::gauge!(name, "node" => node.to_string()).set(value);
 }
 
-/// Returns the name and current value of each gauge.
+/// Returns the name and current value of each gauge. "Resident" refers to lists in memory, and "filter" to the Bloom
+/// filter of numbers with opt-outs or exemptions.
 fn collect(hosting: &Hosting, cache: &CatalogCache) -> [(&'static str, f64); 15] {
     let replicas = hosting.all();
     let all_stats: Vec<_> = replicas.iter().map(|replica| replica.shard.stats()).collect();
@@ -61,7 +62,7 @@ fn collect(hosting: &Hosting, cache: &CatalogCache) -> [(&'static str, f64); 15]
         ("dnc_node_replicas_leading", leading as f64),
         ("dnc_node_replicas_without_leader", leaderless as f64),
         ("dnc_node_replicas_resident", resident as f64),
-        ("dnc_node_replicas_failed", hosting.failed().len() as f64),
+        ("dnc_node_replicas_failed", hosting.failed_shards().len() as f64),
         ("dnc_node_suppressions", sum(|stats| stats.suppressions)),
         ("dnc_node_exemptions", sum(|stats| stats.exemptions)),
         ("dnc_node_resident_bytes", sum(|stats| stats.resident_bytes)),

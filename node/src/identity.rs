@@ -11,7 +11,7 @@ use dnc_core::catalog::{CatalogRejection, Change, Decision, NodeAddresses};
 use dnc_core::codec;
 use dnc_core::ids::NodeId;
 use dnc_core::release::{Release, ReleaseTooOldError};
-use dnc_data_dir::NODE_IDENTITY as IDENTITY;
+use dnc_data_dir::NODE_IDENTITY as IDENTITY_KEY;
 pub use dnc_data_dir::NodeIdentity as Identity;
 use dnc_meta_client::{CatalogCache, MetaClient, ProposeError};
 use dnc_planted::Bug;
@@ -38,7 +38,7 @@ enum JoinError {
 
 /// Loads the identity saved by an earlier run, if any.
 pub fn load(store: &Store) -> Result<Option<Identity>, Error> {
-    match store.local_get(IDENTITY)? {
+    match store.local_get(IDENTITY_KEY)? {
         Some(bytes) => Ok(Some(codec::decode_stored(&bytes)?)),
         None => Ok(None),
     }
@@ -58,16 +58,16 @@ pub async fn join(
     loop {
         let bootstrapped = cache.wait_for(ATTEMPT_TIMEOUT, |catalog| catalog.bootstrap.is_some()).await;
         if let Ok(snapshot) = bootstrapped {
-            let bootstrap = snapshot.catalog.bootstrap.as_ref().expect("waited for it");
+            let bootstrap = snapshot.catalog.bootstrap.as_ref().expect("the wait returns only a bootstrapped catalog");
             meta.set_cluster(bootstrap.cluster);
             match register(options, incarnation, meta).await {
                 Ok(node) => {
                     let identity = Identity { cluster: bootstrap.cluster, node };
-                    store.local_put_sync(IDENTITY, &codec::encode(&identity))?;
+                    store.local_put_sync(IDENTITY_KEY, &codec::encode(&identity))?;
                     return Ok(identity);
                 }
                 Err(JoinError::Rejected(CatalogRejection::OldRelease { cluster, .. })) => {
-                    return Err(ReleaseTooOldError { cluster }.into());
+                    return Err(ReleaseTooOldError { cluster_level: cluster }.into());
                 }
                 Err(error) => tracing::warn!(%error, "failed to join the cluster; retrying"),
             }
@@ -102,7 +102,7 @@ pub async fn announce(
             Ok(_) => return Ok(()),
             Err(JoinError::Rejected(CatalogRejection::UnknownNode(node))) => return Err(Error::Removed(node)),
             Err(JoinError::Rejected(CatalogRejection::OldRelease { cluster, .. })) => {
-                return Err(ReleaseTooOldError { cluster }.into());
+                return Err(ReleaseTooOldError { cluster_level: cluster }.into());
             }
             Err(JoinError::Propose(ProposeError::Rejected(reason))) => return Err(Error::RejectedByVoters(reason)),
             Err(error) => tracing::debug!(%error, "failed to announce this node's addresses; retrying"),
@@ -128,7 +128,7 @@ async fn register(options: &Options, incarnation: u128, meta: &MetaClient) -> Re
 async fn propose(change: &Change, meta: &MetaClient) -> Result<NodeId, JoinError> {
     match meta.propose(change, ATTEMPT_TIMEOUT).await? {
         Decision::Node { id, .. } => Ok(id),
-        Decision::Refused(rejection) => Err(JoinError::Rejected(rejection)),
+        Decision::Rejected(rejection) => Err(JoinError::Rejected(rejection)),
         _ => Err(JoinError::Unexpected),
     }
 }
@@ -137,12 +137,13 @@ fn addresses(options: &Options) -> NodeAddresses {
     NodeAddresses { service: options.advertise.clone(), raft: options.advertise_raft.clone() }
 }
 
-/// Returns the data directory's random ID, and creates it on first use.
+/// Returns the data directory's random ID, and creates it on first use. `dnc_planted` injects a bug in chaos test
+/// builds only.
 pub fn incarnation(store: &Store, options: &Options) -> Result<u128, Error> {
     if let Some(bytes) = store.local_get(INCARNATION_KEY)? {
         return Ok(codec::decode_stored(&bytes)?);
     }
-    let generated = match dnc_planted::is(Bug::ReuseNodeId) {
+    let generated = match dnc_planted::is_bug_enabled(Bug::ReuseNodeId) {
         true => u128::from(xxhash_rust::xxh3::xxh3_64(options.advertise.as_bytes())),
         false => uuid::Uuid::new_v4().as_u128(),
     };

@@ -25,7 +25,7 @@ pub mod shard;
 #[cfg(test)]
 mod testing;
 
-pub use self::card::CERTIFICATE;
+pub use self::card::CERTIFICATE_FILE;
 pub use self::error::Error;
 pub use self::hosting::{Hosting, wanted_versions};
 pub use self::options::{Listeners, Options, ScrubOptions};

@@ -38,7 +38,7 @@ pub async fn wait_until_discardable(
 ) {
     tokio::select! {
         details = wait_for_corruption(&mut corruption) => log_corruption(node, &details),
-        () = wait_for_catalog(&cache, |catalog| catalog.moves.repairs.contains_key(&node)) => {
+        () = wait_for_catalog(&cache, |catalog| catalog.rebalance.repairs.contains_key(&node)) => {
             tracing::warn!(node, "this node found corrupt data before it restarted");
         }
         () = wait_for_catalog(&cache, |catalog| catalog.recoveries.is_declared_lost(node)) => {
@@ -63,10 +63,10 @@ async fn wait_for_corruption(corruption: &mut watch::Receiver<Option<String>>) -
     }
 }
 
-/// Logs and counts the corruption that `what` describes.
-pub fn log_corruption(node: NodeId, what: &str) {
+/// Logs the corruption and counts it in a metric.
+pub fn log_corruption(node: NodeId, details: &str) {
     metrics::counter!("dnc_node_damage_total", "node" => node.to_string()).increment(1);
-    tracing::error!(node, what, "found corrupt data on this node; requesting automatic replacement");
+    tracing::error!(node, what = details, "found corrupt data on this node; requesting automatic replacement");
 }
 
 /// Requests approval to discard the data directory identified by `incarnation`. Returns when the meta group approves,
@@ -76,7 +76,7 @@ pub async fn request_discard(incarnation: u128, meta: &MetaClient, cache: &Catal
     tracing::warn!(node, "waiting for approval to discard this node's data");
     // Ignore catalogs that predate the report.
     let approval = wait_for_catalog(cache, |catalog| {
-        catalog.revision >= report_revision && catalog.moves.repairs.get(&node) != Some(&RepairState::Waiting)
+        catalog.revision >= report_revision && catalog.rebalance.repairs.get(&node) != Some(&RepairState::Waiting)
     });
     tokio::pin!(approval);
     while tokio::time::timeout(REMINDER_INTERVAL, &mut approval).await.is_err() {
@@ -99,14 +99,16 @@ pub fn quarantine(card: NodeCard, dir: &Path) -> Result<(), Error> {
 /// Notifies the meta group that this node replaces the one that discarded its data.
 pub async fn register_replacement(old_incarnation: u128, incarnation: u128, meta: &MetaClient) {
     loop {
-        match meta.propose(&Change::RecordSuccessor { damaged: old_incarnation, incarnation }, ATTEMPT_TIMEOUT).await {
+        match meta.propose(&Change::RecordSuccessor { old_incarnation, incarnation }, ATTEMPT_TIMEOUT).await {
             // The old node was already retired or replaced, so continue as an ordinary new node.
-            Ok(Decision::Refused(why @ (CatalogRejection::NoRepair(_) | CatalogRejection::UnknownDataDir))) => {
-                tracing::warn!(%why, "there is no corrupt node to replace; continuing as a new node");
+            Ok(Decision::Rejected(rejection @ (CatalogRejection::NoRepair(_) | CatalogRejection::UnknownDataDir))) => {
+                tracing::warn!(why = %rejection, "there is no corrupt node to replace; continuing as a new node");
                 return;
             }
             // A retry may succeed. Without one, the old node's replicas would never be rebuilt.
-            Ok(Decision::Refused(why)) => tracing::warn!(%why, "failed to replace the corrupt node; retrying"),
+            Ok(Decision::Rejected(rejection)) => {
+                tracing::warn!(why = %rejection, "failed to replace the corrupt node; retrying")
+            }
             Ok(_) => return,
             Err(error) => tracing::warn!(%error, "failed to replace the corrupt node; retrying"),
         }
@@ -118,11 +120,13 @@ pub async fn register_replacement(old_incarnation: u128, incarnation: u128, meta
 /// the report, or `None` if the node is no longer a member.
 async fn report_corruption(incarnation: u128, meta: &MetaClient) -> Option<(NodeId, u64)> {
     loop {
-        match meta.propose(&Change::ReportDamage { incarnation }, ATTEMPT_TIMEOUT).await {
+        match meta.propose(&Change::ReportCorruption { incarnation }, ATTEMPT_TIMEOUT).await {
             Ok(Decision::Node { id, revision }) => return Some((id, revision)),
-            Ok(Decision::Refused(CatalogRejection::UnknownDataDir)) => return None,
+            Ok(Decision::Rejected(CatalogRejection::UnknownDataDir)) => return None,
             Ok(other) => tracing::error!(?other, "unexpected response to the corruption report; retrying"),
-            Err(ProposeError::Rejected(why)) => tracing::error!(why, "corruption report rejected; retrying"),
+            Err(ProposeError::Rejected(reason)) => {
+                tracing::error!(why = reason, "corruption report rejected; retrying")
+            }
             Err(error) => tracing::warn!(%error, "failed to report the corruption; retrying"),
         }
         sleep(RETRY_DELAY).await;

@@ -1,10 +1,12 @@
 //! Conversions between replica state and protobuf messages. No I/O.
+//!
+//! In the generated types, `Standing` is a replica's Raft status, and `at` and `membership_at` are log positions.
 
 mod builder;
 
 use std::collections::BTreeMap;
 
-use dnc_consensus::{GroupSummary, LogPosition, Membership, MembershipChange, Tail};
+use dnc_consensus::{GroupSummary, LogPosition, LogTail, Membership, MembershipChange};
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::{NodeId, RegistryId, VersionId};
 use dnc_proto::internal as wire;
@@ -28,7 +30,7 @@ pub fn position_from_proto(position: wire::LogPosition) -> LogPosition {
 ///
 /// The status is read before the lookup, so the result may be newer than the status but never older. The membership is
 /// omitted if the replica holds a lease and the router accepts lease reads, because the router then needs no quorum.
-pub fn replica_status(tail: &Tail, raft: GroupSummary, barrier: u64, accepts_leases: bool) -> wire::Standing {
+pub fn replica_status(tail: &LogTail, raft: GroupSummary, barrier: u64, accepts_leases: bool) -> wire::Standing {
     let needs_quorum = !(accepts_leases && raft.has_lease);
     let membership = tail.membership.as_deref().filter(|_| needs_quorum);
     wire::Standing {
@@ -46,7 +48,7 @@ pub fn replica_status(tail: &Tail, raft: GroupSummary, barrier: u64, accepts_lea
 /// Describes a Raft group's membership as a replica sees it. Read `tail` before `committed`; an entry that was
 /// committed then is still committed.
 pub fn group_to_proto(
-    tail: Tail,
+    tail: LogTail,
     is_leader: bool,
     committed: Option<LogPosition>,
     matched: BTreeMap<NodeId, Option<LogPosition>>,
@@ -78,19 +80,19 @@ pub fn change_from_proto(change: Change) -> Result<MembershipChange, NodeId> {
 
 /// Reports whether a replica has a list version in memory, with its checksum and size.
 pub fn version_status(shard: &Shard, registry: RegistryId, version: VersionId) -> wire::ShardVersion {
-    let seal = shard.resident_seal(registry, version);
+    let summary = shard.resident_summary(registry, version);
     wire::ShardVersion {
         shard: shard.id().0,
-        ready: seal.is_some(),
-        checksum: seal.map_or(0, |seal| seal.checksum),
-        numbers: seal.map_or(0, |seal| seal.numbers),
+        ready: summary.is_some(),
+        checksum: summary.map_or(0, |summary| summary.checksum),
+        numbers: summary.map_or(0, |summary| summary.numbers),
     }
 }
 
 /// Whether the replica has every active list version in memory.
 pub fn has_active_versions(shard: &Shard, catalog: &Catalog) -> bool {
     let active = catalog.registries.values().filter_map(|registry| Some((registry.id, registry.active?)));
-    active.into_iter().all(|(registry, version)| shard.resident_seal(registry, version).is_some())
+    active.into_iter().all(|(registry, version)| shard.resident_summary(registry, version).is_some())
 }
 
 fn voter_sets(membership: &Membership) -> Vec<wire::VoterSet> {

@@ -69,9 +69,9 @@ async fn run_sessions(
 ) -> Result<(), Error> {
     validate_options(&options)?;
     loop {
-        let exit = run_session(&options, listeners.try_clone()?, &disk, &ready, &stop).await?;
+        let session_end = run_session(&options, listeners.try_clone()?, &disk, &ready, &stop).await?;
         ready.send_replace(false);
-        let (card, discard_approved) = match exit {
+        let (card, discard_approved) = match session_end {
             SessionEnd::Stopped => return Ok(()),
             SessionEnd::Reopen => continue,
             SessionEnd::Corrupt { card, discard_approved } => (card, discard_approved),
@@ -116,7 +116,7 @@ async fn run_session(
         Err(error) if error.is_corruption() => return handle_corruption(error.into(), card_in_use),
         Err(error) => return Err(error.into()),
     };
-    let (closing, corruption) = (store.close_watcher(), store.corruption());
+    let (close_watcher, corruption) = (store.close_watcher(), store.corruption());
     let result = match (identity::load(&store), &card_in_use) {
         // The card identifies a node, but the store was only just created.
         (Ok(None), Some(card)) => {
@@ -140,9 +140,9 @@ async fn run_session(
         result => result,
     };
     if matches!(result, Ok(SessionEnd::Corrupt { .. } | SessionEnd::Reopen))
-        && !closing.wait_closed(STOP_TIMEOUT * 2).await
+        && !close_watcher.wait_closed(STOP_TIMEOUT * 2).await
     {
-        return Err(Error::NotClosed);
+        return Err(Error::StoreNotClosed);
     }
     result
 }
@@ -197,8 +197,8 @@ impl Session<'_> {
         let mut tasks = Tasks::new(stop.clone());
         let catalog_watch = dnc_meta_client::follow(meta.clone(), cache.clone(), stop.clone());
         tasks.spawn("the catalog watch", async {
-            if let Err(why) = catalog_watch.await {
-                tracing::error!(%why, "this node cannot join the cluster");
+            if let Err(error) = catalog_watch.await {
+                tracing::error!(why = %error, "this node cannot join the cluster");
             }
         });
         let identity = match saved_identity {
@@ -253,7 +253,7 @@ impl Session<'_> {
                 should_reopen
             }
         };
-        let draining = shut_down_gracefully(&draining, &stop, ready, &host);
+        let graceful_shutdown = shut_down_gracefully(&draining, &stop, ready, &host);
         let serving = serve(
             options,
             listeners,
@@ -270,16 +270,16 @@ impl Session<'_> {
             tasks,
         );
         let serving = async { stop_all(&stop, serving.await) };
-        let (outcome, (), discard_approved, should_reopen) =
-            tokio::join!(serving, draining, repair_watch, reopen_watch);
+        let (result, (), discard_approved, should_reopen) =
+            tokio::join!(serving, graceful_shutdown, repair_watch, reopen_watch);
         stop.cancel();
         host.shutdown(STOP_TIMEOUT).await;
         hosting.clear();
         gauges::clear(node);
-        match outcome {
+        match result {
             _ if discard_approved => Ok(SessionEnd::Corrupt { card, discard_approved }),
             _ if should_reopen && !shutdown.is_cancelled() => Ok(SessionEnd::Reopen),
-            outcome => outcome.map(|()| SessionEnd::Stopped),
+            result => result.map(|()| SessionEnd::Stopped),
         }
     }
 
@@ -327,7 +327,7 @@ async fn serve(
         "the disk monitor",
         watch_disk(identity.node, host.clone(), disk.clone(), options.disk.clone(), reopen, stop.clone()),
     );
-    let level_watch = cache.clone();
+    let feature_level_watch = cache.clone();
     let announce_task = tokio::spawn(identity::announce(store, options.clone(), identity, meta, stop.clone()));
     let served = service::serve(
         listeners.service,
@@ -349,7 +349,7 @@ async fn serve(
         served = served => served,
         raft = raft => raft.map_err(Error::from),
         error = announce_failure => Err(error),
-        too_old = level_watch.wait_until_too_old() => Err(too_old.into()),
+        too_old = feature_level_watch.wait_until_too_old() => Err(too_old.into()),
         error = tasks.unexpected_exit() => Err(error),
     }
 }
@@ -373,10 +373,10 @@ async fn watch_disk(
     }
 }
 
-/// Stops all other components and passes `outcome` through.
-fn stop_all<T>(stop: &CancellationToken, outcome: T) -> T {
+/// Stops all other components and passes `result` through.
+fn stop_all<T>(stop: &CancellationToken, result: T) -> T {
     stop.cancel();
-    outcome
+    result
 }
 
 /// Waits for a shutdown request, then reports not ready, transfers leaderships and stops all components.
@@ -402,11 +402,11 @@ fn validate_options(options: &Options) -> Result<(), Error> {
         ("meta", options.meta.is_empty()),
     ];
     if let Some((name, _)) = missing.iter().find(|(_, missing)| *missing) {
-        return Err(Error::Options(format!("the node setting {name} is required")));
+        return Err(Error::InvalidOptions(format!("the node setting {name} is required")));
     }
     if options.scrub.mib_per_s == 0 {
         // The checksum scan would silently never finish.
-        return Err(Error::Options("scrub.mib_per_s must be at least 1".into()));
+        return Err(Error::InvalidOptions("scrub.mib_per_s must be at least 1".into()));
     }
     Ok(())
 }

@@ -43,8 +43,8 @@ fn method(code: &mut String, operation: &Operation) -> Result<()> {
         writeln!(body, "self.call_once(Duration::from_secs({timeout}), request, send).await")?;
     } else if operation.has_request_id() {
         doc += "\n\nGenerates `request_id` if it is empty, and sends the same one with every attempt.";
-        writeln!(body, "let mut request = request;\nlet id = name(&mut request.request_id);")?;
-        writeln!(body, "self.call(retry::{retry}, request, send).await.map_err(|failed| unconfirmed(failed, id))")?;
+        writeln!(body, "let mut request = request;\nlet id = ensure_request_id(&mut request.request_id);")?;
+        writeln!(body, "self.call(retry::{retry}, request, send).await.map_err(|failed| to_write_error(failed, id))")?;
     } else {
         writeln!(body, "Ok(self.call(retry::{retry}, request, send).await?)")?;
     }

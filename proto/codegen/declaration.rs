@@ -178,17 +178,17 @@ impl Route {
         for segment in template.split('/') {
             match segment.strip_prefix('{').and_then(|inner| inner.strip_suffix('}')).filter(|_| is_generated) {
                 Some(binding) => {
-                    let (name, bound) = binding.split_once(':').unwrap_or((binding, binding));
-                    parameters.push((name.to_owned(), field(&rpc.input(), bound)?));
+                    let (name, field_name) = binding.split_once(':').unwrap_or((binding, binding));
+                    parameters.push((name.to_owned(), field(&rpc.input(), field_name)?));
                     segments.push(format!("{{{name}}}"));
                 }
                 None => segments.push(segment.to_owned()),
             }
         }
-        let set = options.texts("set");
+        let assignments = options.texts("set");
         let is_bound = |field: &FieldDescriptor| {
             parameters.iter().any(|(_, bound)| bound == field)
-                || set.iter().any(|set| set.split('=').next() == Some(field.name()))
+                || assignments.iter().any(|assignment| assignment.split('=').next() == Some(field.name()))
         };
         let fields = rpc.input().fields().filter(|field| is_generated && !is_bound(field)).collect();
         Ok(Self { method: method.to_owned(), path: segments.join("/"), parameters, fields, options })

@@ -48,8 +48,12 @@ struct Usage {
 }
 
 /// Adds the serde and utoipa attributes.
-pub fn attributes(mut build: Builder, pool: &DescriptorPool, operations: &[Operation]) -> Result<Builder> {
-    let routes = || operations.iter().flat_map(|it| it.generated_routes().map(move |route| (&it.method, route)));
+pub fn attributes(mut builder: Builder, pool: &DescriptorPool, operations: &[Operation]) -> Result<Builder> {
+    let routes = || {
+        operations
+            .iter()
+            .flat_map(|operation| operation.generated_routes().map(move |route| (&operation.method, route)))
+    };
     let mut usages = BTreeMap::new();
     for (rpc, route) in routes() {
         if let Some(response) = route.response(rpc)? {
@@ -70,23 +74,23 @@ pub fn attributes(mut build: Builder, pool: &DescriptorPool, operations: &[Opera
     }
     for (name, usage) in usages {
         let message = message(pool, &name)?;
-        build = build.message_attribute(format!(".dnc.v1.{name}"), derives(&message, usage));
+        builder = builder.message_attribute(format!(".dnc.v1.{name}"), derives(&message, usage));
         let bodies: Vec<_> = routes().filter(|(rpc, route)| route.has_body() && rpc.input() == message).collect();
         for field in message.fields() {
             let is_in_body = bodies.iter().all(|(_, route)| route.fields.contains(&field));
             let attribute = if is_in_body { property(&field, usage) } else { "#[serde(skip)]".into() };
-            build = build.field_attribute(format!(".{}", field.full_name()), attribute);
+            builder = builder.field_attribute(format!(".{}", field.full_name()), attribute);
         }
     }
     for (path, attribute) in ADAPTERS {
-        build = match path.split_once('.') {
-            None => build.message_attribute(format!(".{}", message(pool, path)?.full_name()), attribute),
+        builder = match path.split_once('.') {
+            None => builder.message_attribute(format!(".{}", message(pool, path)?.full_name()), attribute),
             Some((parent, name)) => {
-                build.field_attribute(format!(".{}", field(&message(pool, parent)?, name)?.full_name()), attribute)
+                builder.field_attribute(format!(".{}", field(&message(pool, parent)?, name)?.full_name()), attribute)
             }
         };
     }
-    Ok(build)
+    Ok(builder)
 }
 
 fn message(pool: &DescriptorPool, name: &str) -> Result<MessageDescriptor> {
@@ -181,13 +185,17 @@ pub fn keywords(options: &Options) -> String {
 /// For each public enum, the names of its values in JSON: `not_covered` for `UNKNOWN_CAUSE_NOT_COVERED`.
 pub fn enum_names(pool: &DescriptorPool) -> Result<String> {
     let mut code = String::new();
-    for values in pool.all_enums().filter(|it| it.package_name() == "dnc.v1" && it.parent_message().is_none()) {
-        let prefix = values.name().to_shouty_snake_case() + "_";
-        let names: Vec<_> = values.values().map(|it| it.name().trim_start_matches(&prefix).to_lowercase()).collect();
-        writeln!(code, "impl {} {{\npub const WORDS: &[&str] = &{names:?};", values.name())?;
+    for descriptor in pool
+        .all_enums()
+        .filter(|descriptor| descriptor.package_name() == "dnc.v1" && descriptor.parent_message().is_none())
+    {
+        let prefix = descriptor.name().to_shouty_snake_case() + "_";
+        let names: Vec<_> =
+            descriptor.values().map(|value| value.name().trim_start_matches(&prefix).to_lowercase()).collect();
+        writeln!(code, "impl {} {{\npub const WORDS: &[&str] = &{names:?};", descriptor.name())?;
         writeln!(code, "pub const fn word(self) -> &'static str {{ match self {{")?;
-        for word in names {
-            writeln!(code, "Self::{} => {word:?},", word.to_upper_camel_case())?;
+        for name in names {
+            writeln!(code, "Self::{} => {name:?},", name.to_upper_camel_case())?;
         }
         writeln!(code, "}} }}\n}}")?;
     }

@@ -44,24 +44,24 @@ const HASHABLE: [&str; 16] = [
 #[allow(clippy::print_stdout)] // Cargo reads the instructions of a build script from stdout.
 fn main() -> Result<()> {
     println!("cargo:rerun-if-changed=proto");
-    let out = PathBuf::from(std::env::var("OUT_DIR")?);
+    let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);
     let mut compiler = Compiler::new(["proto"])?;
     compiler.include_source_info(true).include_imports(true).open_files(proto_files("proto/dnc/v1")?)?;
     // gRPC reflection serves the public files only. This encoding keeps custom options, which `prost_types` drops.
-    fs::write(out.join("dnc_v1.bin"), compiler.encode_file_descriptor_set())?;
+    fs::write(out_dir.join("dnc_v1.bin"), compiler.encode_file_descriptor_set())?;
     compiler.open_files(proto_files("proto/dnc/internal/v1")?)?;
     let pool = DescriptorPool::decode(compiler.encode_file_descriptor_set().as_slice())?;
     let operations = Operation::all(&pool)?;
-    fs::write(out.join("details.rs"), details::functions(&pool)?)?;
-    fs::write(out.join("endpoints.rs"), endpoints::table(&operations)?)?;
-    fs::write(out.join("shapes.rs"), shapes::statics(&operations)?)?;
-    fs::write(out.join("enum_names.rs"), json::enum_names(&pool)?)?;
+    fs::write(out_dir.join("details.rs"), details::functions(&pool)?)?;
+    fs::write(out_dir.join("endpoints.rs"), endpoints::table(&operations)?)?;
+    fs::write(out_dir.join("shapes.rs"), shapes::statics(&operations)?)?;
+    fs::write(out_dir.join("enum_names.rs"), json::enum_names(&pool)?)?;
     let macros = [handlers(&operations)?, exported_macro("client_methods", &client::methods(&operations)?)];
-    fs::write(out.join("macros.rs"), macros.concat())?;
+    fs::write(out_dir.join("macros.rs"), macros.concat())?;
     let mut descriptors = compiler.file_descriptor_set();
     // No Rust code needs types for the options.
     descriptors.file.retain(|file| file.name() != "dnc/v1/options.proto");
-    let build = tonic_prost_build::configure()
+    let builder = tonic_prost_build::configure()
         .bytes(".dnc.v1.ImportRequest.chunk")
         .btree_map(".dnc.v1.ComplianceReport")
         .btree_map(".dnc.v1.Stats")
@@ -75,7 +75,7 @@ fn main() -> Result<()> {
         .btree_map(".dnc.v1.AuditReport")
         .btree_map(".dnc.v1.AuditRecord")
         .btree_map(".dnc.internal.v1.SuppressionDetails")
-        // They hold secrets, which must not be printed: see `src/secret.rs`.
+        // These messages contain secrets, which must not be printed: see `src/secret.rs`.
         .skip_debug([
             ".dnc.v1.RegistrySettings",
             ".dnc.v1.CreatedKey",
@@ -84,11 +84,11 @@ fn main() -> Result<()> {
             ".dnc.v1.CreatedWebhook",
             ".dnc.internal.v1.JoinRequest",
         ]);
-    let build = HASHABLE
+    let builder = HASHABLE
         .iter()
-        .fold(build, |build, name| build.message_attribute(format!(".dnc.v1.{name}"), "#[derive(Eq, Hash)]"));
-    json::attributes(build, &pool, &operations)?.compile_fds(descriptors)?;
-    generate_check_server(out.join("served"))
+        .fold(builder, |builder, name| builder.message_attribute(format!(".dnc.v1.{name}"), "#[derive(Eq, Hash)]"));
+    json::attributes(builder, &pool, &operations)?.compile_fds(descriptors)?;
+    generate_check_server(out_dir.join("served"))
 }
 
 /// The .proto files of a directory, sorted.
@@ -126,15 +126,15 @@ fn exported_macro(name: &str, code: &str) -> String {
 /// Generates a second, server-only `CheckService` with pre-encoded responses (`src/prepared.rs`) and a faster decoder
 /// for packed requests (`src/packed_request.rs`). It reuses all other messages from `v1`. Streaming methods are
 /// omitted, because the router implements them by hand.
-fn generate_check_server(out: PathBuf) -> Result<()> {
-    fs::create_dir_all(&out)?;
+fn generate_check_server(out_dir: PathBuf) -> Result<()> {
+    fs::create_dir_all(&out_dir)?;
     let mut checks = protox::compile(["dnc/v1/check.proto"], ["proto"])?;
     for service in checks.file.iter_mut().flat_map(|file| &mut file.service) {
         service.method.retain(|method| !method.client_streaming());
     }
     tonic_prost_build::configure()
         .build_client(false)
-        .out_dir(out)
+        .out_dir(out_dir)
         .extern_path(".dnc.v1", "crate::v1")
         .extern_path(".dnc.v1.CheckResponse", "crate::PreparedResponse")
         .extern_path(".dnc.v1.PackedCheckRequest", "crate::PackedRequest")

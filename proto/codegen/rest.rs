@@ -23,7 +23,8 @@ struct Handler {
     statements: String,
 }
 
-/// The handlers, and the function `rest` that returns their routes.
+/// Generates the handlers, and the function `rest` that registers their routes in 3 groups: ordinary (`brief`), with an
+/// idempotency key (`keyed`), and long-running (`long`).
 pub fn handlers(operations: &[&Operation]) -> Result<String> {
     let mut code = String::new();
     let mut groups = ["brief", "keyed", "long"].map(|name| (name, String::new()));
@@ -49,24 +50,24 @@ pub fn handlers(operations: &[&Operation]) -> Result<String> {
 
 fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
     let mut handler = Handler::default();
-    let takes_key = route.options.flag("idempotency_key") && operation.has_request_id();
-    if takes_key {
+    let takes_idempotency_key = route.options.flag("idempotency_key") && operation.has_request_id();
+    if takes_idempotency_key {
         handler.arguments += "key: WriteId, ";
     }
-    handler.path(route)?;
+    handler.add_path_parameters(route)?;
     if route.has_body() {
-        handler.body(operation, route)?;
+        handler.add_body(operation, route)?;
     } else {
         handler.statements.insert_str(0, &format!("let mut request = {}::default();\n", operation.request()));
-        handler.query(id, route)?;
+        handler.add_query(id, route)?;
     }
-    for set in route.options.texts("set") {
-        writeln!(handler.statements, "request.{set};")?;
+    for assignment in route.options.texts("set") {
+        writeln!(handler.statements, "request.{assignment};")?;
     }
     if operation.takes_tenant() {
         handler.parameters += "TenantHeader, ";
     }
-    if takes_key {
+    if takes_idempotency_key {
         let source = if route.has_body() { "in_body" } else { "in_parameters" };
         handler.parameters += "KeyHeader, ";
         writeln!(
@@ -74,7 +75,7 @@ fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
             "request.request_id = key.named(&request.request_id).map_err(Problem::{source})?;"
         )?;
     }
-    handler.response(operation, route)?;
+    handler.add_response(operation, route)?;
 
     let Handler { items, parameters, annotation, arguments, statements } = handler;
     let (method, path) = (route.method.to_lowercase(), &route.path);
@@ -93,7 +94,7 @@ fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
 }
 
 impl Handler {
-    fn path(&mut self, route: &Route) -> Result<()> {
+    fn add_path_parameters(&mut self, route: &Route) -> Result<()> {
         for (index, (name, field)) in route.parameters.iter().enumerate() {
             let (options, kind) = (Options::for_field(field), scalar_type(field)?);
             let (schema_type, description) = (text_type(&options).unwrap_or(kind.into()), field_description(field));
@@ -118,7 +119,7 @@ impl Handler {
         Ok(())
     }
 
-    fn body(&mut self, operation: &Operation, route: &Route) -> Result<()> {
+    fn add_body(&mut self, operation: &Operation, route: &Route) -> Result<()> {
         let request = operation.request();
         let (extractor, schema_type) = match route.options.flag("optional_body") {
             true => ("OptionalBody", format!("Option<{request}>")),
@@ -129,7 +130,7 @@ impl Handler {
     }
 
     /// The fields of a nested message are parameters under their own names.
-    fn query(&mut self, id: &str, route: &Route) -> Result<()> {
+    fn add_query(&mut self, id: &str, route: &Route) -> Result<()> {
         if route.fields.is_empty() {
             return Ok(());
         }
@@ -138,10 +139,10 @@ impl Handler {
         writeln!(self.items, "#[serde(deny_unknown_fields)]\nstruct {name} {{")?;
         for field in &route.fields {
             match field.kind().as_message() {
-                None => self.query_parameter("request", field)?,
+                None => self.add_query_parameter("request", field)?,
                 Some(nested) => {
                     let target = format!("request.r#{}.get_or_insert_default()", field.name());
-                    nested.fields().try_for_each(|field| self.query_parameter(&target, &field))?;
+                    nested.fields().try_for_each(|field| self.add_query_parameter(&target, &field))?;
                 }
             }
         }
@@ -150,7 +151,7 @@ impl Handler {
         Ok(write!(self.arguments, "Params(query): Params<{name}>")?)
     }
 
-    fn query_parameter(&mut self, target: &str, field: &FieldDescriptor) -> Result<()> {
+    fn add_query_parameter(&mut self, target: &str, field: &FieldDescriptor) -> Result<()> {
         let (name, options) = (field.name(), Options::for_field(field));
         let (mut kind, mut value) = (scalar_type(field)?.to_owned(), format!("query.r#{name}"));
         let mut attributes = String::new();
@@ -180,7 +181,7 @@ impl Handler {
         Ok(writeln!(self.statements, "{target}.r#{name} = {value};")?)
     }
 
-    fn response(&mut self, operation: &Operation, route: &Route) -> Result<()> {
+    fn add_response(&mut self, operation: &Operation, route: &Route) -> Result<()> {
         let tenant = operation.tenant().map_or(String::new(), |tenant| tenant + ".map_err(parameter_problem)?, ");
         let in_path: Vec<_> = route.parameters.iter().map(|(_, field)| field.name()).collect();
         let problem = match route.has_body() {

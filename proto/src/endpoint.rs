@@ -1,7 +1,8 @@
-//! The access rule and the weight of every gRPC method and REST route that a router serves.
+//! The access rule and the weight (scheduling class) of every gRPC method and REST route that a router serves.
 //!
-//! The table is generated from `option (operation)` in the .proto files. When authentication is required, a router denies
-//! every request to an endpoint that is not in it.
+//! The table is generated from `option (operation)` in the .proto files. When authentication is required, a router
+//! denies every request to an endpoint that is not in it. An admission slot is one unit of the router's limit on
+//! concurrent requests.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -69,9 +70,10 @@ pub enum Reach {
 /// How requests are admitted and scheduled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Weight {
-    /// Served by the shards, which know every acknowledged catalog revision.
+    /// A phone number check. It is served by the shards, which know every acknowledged catalog revision.
     Check,
-    /// Counts as a check for rate limits, because it uses a provider's quota that all tenants share.
+    /// A number lookup at a list provider. It counts as a check for rate limits, because all tenants share the
+    /// provider's quota.
     Lookup,
     /// An ordinary request.
     Light,
@@ -89,38 +91,41 @@ include!(concat!(env!("OUT_DIR"), "/endpoints.rs"));
 
 /// Endpoints that belong to no RPC of `dnc.v1`.
 const OTHERS: &[Endpoint] = &[
-    open("POST", "/grpc.health.v1.Health/Check", Weight::Probe),
-    open("POST", "/grpc.health.v1.Health/Watch", Weight::Subscription),
+    unauthenticated("POST", "/grpc.health.v1.Health/Check", Weight::Probe),
+    unauthenticated("POST", "/grpc.health.v1.Health/Watch", Weight::Subscription),
     Endpoint {
         is_upload: true,
-        ..open("POST", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Weight::Light)
+        ..unauthenticated("POST", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Weight::Light)
     },
     Endpoint {
         is_upload: true,
-        ..open("POST", "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Weight::Light)
+        ..unauthenticated("POST", "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Weight::Light)
     },
-    open("GET", "/healthz", Weight::Probe),
-    open("GET", "/readyz", Weight::Probe),
-    open("GET", "/api/v1/openapi.json", Weight::Light),
-    open("GET", "/api/v1/docs", Weight::Light),
+    unauthenticated("GET", "/healthz", Weight::Probe),
+    unauthenticated("GET", "/readyz", Weight::Probe),
+    unauthenticated("GET", "/api/v1/openapi.json", Weight::Light),
+    unauthenticated("GET", "/api/v1/docs", Weight::Light),
     // These validate the key, or pass a code or a refresh token to the identity provider.
-    open("GET", "/api/v1/session", Weight::Light),
-    open("GET", "/api/v1/session/provider", Weight::Light),
-    open("POST", "/api/v1/session/token", Weight::Light),
-    open("POST", "/api/v1/session/refresh", Weight::Light),
-    open("POST", "/api/v1/session/revoke", Weight::Light),
+    unauthenticated("GET", "/api/v1/session", Weight::Light),
+    unauthenticated("GET", "/api/v1/session/provider", Weight::Light),
+    unauthenticated("POST", "/api/v1/session/token", Weight::Light),
+    unauthenticated("POST", "/api/v1/session/refresh", Weight::Light),
+    unauthenticated("POST", "/api/v1/session/revoke", Weight::Light),
     // Each request is signed with its webhook's secret.
-    open("POST", "/api/v1/dnc/inbound/{tenant}/{name}", Weight::Inbound),
-    Endpoint { access: Access::Guarded(Permission::Read, Reach::Cluster), ..open("GET", "/metrics", Weight::Probe) },
+    unauthenticated("POST", "/api/v1/dnc/inbound/{tenant}/{name}", Weight::Inbound),
+    Endpoint {
+        access: Access::Guarded(Permission::Read, Reach::Cluster),
+        ..unauthenticated("GET", "/metrics", Weight::Probe)
+    },
 ];
 
 /// Stands in for a path without a route, which has nothing to protect, and for `OPTIONS`, which browsers send without a key.
-pub const NO_HANDLER: Endpoint = open("", "", Weight::Probe);
+pub const NO_HANDLER: Endpoint = unauthenticated("", "", Weight::Probe);
 
 static BY_PATH: LazyLock<HashMap<(&str, &str), &Endpoint>> =
     LazyLock::new(|| all().map(|endpoint| ((endpoint.method, endpoint.path), endpoint)).collect());
 
-const fn open(method: &'static str, path: &'static str, weight: Weight) -> Endpoint {
+const fn unauthenticated(method: &'static str, path: &'static str, weight: Weight) -> Endpoint {
     Endpoint {
         method,
         path,
@@ -174,7 +179,10 @@ mod tests {
     #[test]
     fn only_declared_methods_of_a_route_are_found() {
         let route = "/api/v1/dnc/tenants/{name}";
-        assert_eq!(find("HEAD", route).map(|it| it.access), Some(Access::Guarded(Permission::Read, Reach::Cluster)));
+        assert_eq!(
+            find("HEAD", route).map(|endpoint| endpoint.access),
+            Some(Access::Guarded(Permission::Read, Reach::Cluster))
+        );
         assert_eq!(find("DELETE", route), None);
         assert_eq!(methods(route), "GET,PATCH");
     }

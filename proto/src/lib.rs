@@ -1,8 +1,8 @@
 //! The wire protocol: the .proto files in `proto/`, and the code generated from them.
 //!
 //! `v1` is the public API and stays backward compatible. `internal` is used between the cluster's own processes. The
-//! hand-written code covers only header names, decoding of packed and bulk messages, pre-encoded check responses, meta
-//! group membership, and the JSON form of messages.
+//! hand-written code covers header names, endpoint permissions, item limits, error details, version negotiation, fast
+//! encoding and decoding of checks, and the JSON form of messages.
 
 mod bulk;
 mod cluster_id;

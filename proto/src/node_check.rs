@@ -12,7 +12,7 @@ const BYTES_PER_NUMBER: usize = 8;
 pub struct ShardCheck {
     /// The shard's ID.
     pub shard: u32,
-    /// The generation of the shard's Raft group, as the router knows it.
+    /// The shard's generation (how often it was recovered without a quorum), as the router knows it.
     pub generation: u64,
     /// The indexes of this shard's numbers in the request.
     pub numbers: Range<usize>,
@@ -124,8 +124,8 @@ mod tests {
         let excess_count = NodeCheckRequest { counts: vec![u32::MAX], ..valid.clone() };
         let no_shard = NodeCheckRequest { shards: vec![], ..valid.clone() };
         let no_generation = NodeCheckRequest { generations: vec![], ..valid.clone() };
-        for bad in [partial_number, excess_count, no_shard, no_generation] {
-            assert!(bad.shard_checks().is_err(), "{bad:?}");
+        for malformed in [partial_number, excess_count, no_shard, no_generation] {
+            assert!(malformed.shard_checks().is_err(), "{malformed:?}");
         }
         assert!(valid.shard_checks().is_ok());
     }

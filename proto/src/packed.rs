@@ -1,16 +1,18 @@
-//! Extracts per-number results from a packed check response.
+//! Extracts per-number results from a packed (compact bulk) check response.
+//!
+//! `verdicts` has one byte per number, and `answers` has the distinct results. `answer` has each number's index in
+//! `answers`, or is empty if the verdict byte alone identifies the result.
 
 use crate::v1;
 
 impl v1::PackedCheckResponse {
     /// The index in `answers` of the result for the number at a position. `None` if the number is invalid or has no result.
     pub fn answer_index(&self, position: usize) -> Option<usize> {
-        let byte = i32::from(*self.verdicts.get(position)?);
+        let verdict_byte = i32::from(*self.verdicts.get(position)?);
         match self.answer.get(position) {
-            Some(index) => {
-                Some(*index as usize).filter(|index| self.answers.get(*index).is_some_and(|it| it.verdict == byte))
-            }
-            None if self.answer.is_empty() => self.answers.iter().position(|shared| shared.verdict == byte),
+            Some(index) => Some(*index as usize)
+                .filter(|index| self.answers.get(*index).is_some_and(|shared| shared.verdict == verdict_byte)),
+            None if self.answer.is_empty() => self.answers.iter().position(|shared| shared.verdict == verdict_byte),
             None => None,
         }
     }
@@ -18,8 +20,8 @@ impl v1::PackedCheckResponse {
     /// Returns the result that a bulk check would return for the number at `position`, without the number, correlation
     /// ID, revision and time. `None` if the position is out of range or the message is inconsistent.
     pub fn result(&self, position: usize) -> Option<v1::CheckResponse> {
-        let byte = i32::from(*self.verdicts.get(position)?);
-        let verdict = v1::PackedVerdict::try_from(byte).ok()?;
+        let verdict_byte = i32::from(*self.verdicts.get(position)?);
+        let verdict = v1::PackedVerdict::try_from(verdict_byte).ok()?;
         if verdict == v1::PackedVerdict::Invalid {
             let error_index = self.errors.binary_search_by_key(&position, |error| error.at as usize).ok()?;
             return Some(v1::CheckResponse {

@@ -59,7 +59,8 @@ impl Message for PackedRequest {
     }
 }
 
-/// Returns the generated decoder's error for a truncated `numbers` field.
+/// Returns the generated decoder's error for a truncated `numbers` field. `0x0a` is the key of field 1,
+/// length-delimited.
 fn malformed() -> DecodeError {
     let truncated: &[u8] = &[0x0a, 1, 0];
     v1::PackedCheckRequest::decode(truncated).expect_err("a number needs 8 bytes")
@@ -82,7 +83,8 @@ mod tests {
             call_id: "c".into(),
             ..v1::PackedCheckRequest::default()
         };
-        // A repeated field may also be split into several parts, or sent unpacked.
+        // A repeated field may also be split into several parts, or sent unpacked (`0x09` is field 1 as a single
+        // fixed64).
         let unpacked = [&[0x09], &7u64.to_le_bytes()[..]].concat();
         let parts = [numbers_field(&1u64.to_le_bytes()), unpacked, numbers_field(&[]), packed.encode_to_vec()].concat();
         for encoded in [packed.encode_to_vec(), parts, vec![]] {

@@ -1,4 +1,4 @@
-//! Pre-encoded check responses.
+//! Prepared check responses: messages that are encoded before they are passed to tonic.
 
 use prost::bytes::{Buf, BufMut};
 use prost::encoding::{self, DecodeContext, WireType};
@@ -11,8 +11,8 @@ use crate::v1;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PreparedResponse(Vec<u8>);
 
-/// Encodes the responses for numbers that were evaluated together. Their shared fields are encoded only once. Together
-/// with sending responses in batches, this raised stream throughput by 75%.
+/// Encodes the responses for numbers that were evaluated together. Their shared fields are encoded only once, which
+/// matters for stream throughput.
 ///
 /// A response is a concatenation of partial messages, which protobuf decodes as one ("Protocol Buffers Encoding", Last
 /// One Wins). The parts must have no field in common: repeated fields would accumulate, and a default value would not
@@ -37,10 +37,11 @@ impl CheckResponseEncoder {
     pub fn write(&self, evaluation: &[u8], phone_number: impl AsRef<[u8]>, correlation_id: &str, buffer: &mut Vec<u8>) {
         buffer.extend_from_slice(evaluation);
         buffer.extend_from_slice(&self.shared_fields);
-        // Encode the fields directly, because building a `CheckResponse` would allocate each string.
-        for (field, text) in [(1, phone_number.as_ref()), (9, correlation_id.as_bytes())] {
+        // Encode `phone_number` (field 1) and `correlation_id` (field 9) directly, because building a `CheckResponse`
+        // would allocate each string.
+        for (field_number, text) in [(1, phone_number.as_ref()), (9, correlation_id.as_bytes())] {
             if !text.is_empty() {
-                encoding::encode_key(field, WireType::LengthDelimited, buffer);
+                encoding::encode_key(field_number, WireType::LengthDelimited, buffer);
                 encoding::encode_varint(text.len() as u64, buffer);
                 buffer.extend_from_slice(text);
             }

@@ -31,7 +31,7 @@ macro_rules! debug_only_field {
 debug_only_field!(CreatedKey.key, CreatedWebhook.webhook, CreateWebhookRequest.name, UpdateWebhookRequest.name);
 
 impl fmt::Debug for RegistrySettings {
-    /// Redacts the provider's API key.
+    /// Shows only the main settings, and redacts the provider's API key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RegistrySettings")
             .field("jurisdiction", &self.jurisdiction)

@@ -47,7 +47,8 @@ pub enum BadMessage {
 }
 
 impl Shape {
-    /// Adds the items of an encoded message to `count`.
+    /// Adds the items of an encoded message to `count`. Only a shape's first 32 fields are counted; a test verifies
+    /// that none has more.
     pub fn count(&self, mut message: &[u8], count: &mut ItemCount) -> Result<(), BadMessage> {
         let mut items = [0_usize; 32];
         while !self.0.is_empty() && !message.is_empty() {

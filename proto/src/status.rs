@@ -9,7 +9,7 @@ use tonic::{ConnectError, Status};
 use crate::v1;
 
 /// Type URLs of the entries in `google.rpc.Status.details`.
-const FAILURE_TYPE: &str = "type.googleapis.com/dnc.v1.ImportFailure";
+const IMPORT_FAILURE_TYPE: &str = "type.googleapis.com/dnc.v1.ImportFailure";
 const DIAGNOSTIC_TYPE: &str = "type.googleapis.com/dnc.v1.Diagnostic";
 
 /// `google.rpc.Status`.
@@ -25,12 +25,12 @@ struct RpcStatus {
 
 /// Returns a copy of `status` with the details of a failed import.
 pub fn with_failure(status: &Status, failure: &v1::ImportFailure) -> Status {
-    with_detail(status, FAILURE_TYPE, failure.encode_to_vec())
+    with_detail(status, IMPORT_FAILURE_TYPE, failure.encode_to_vec())
 }
 
 /// The details of a failed import, if the status has any.
 pub fn failure_of(status: &Status) -> Option<v1::ImportFailure> {
-    detail(status, FAILURE_TYPE)
+    detail(status, IMPORT_FAILURE_TYPE)
 }
 
 /// Returns a copy of `status` with a diagnostic code and its parameters.
@@ -47,20 +47,20 @@ pub fn diagnostic_of(status: &Status) -> Option<v1::Diagnostic> {
 /// go last.
 fn with_detail(status: &Status, type_url: &str, value: Vec<u8>) -> Status {
     let mut details = RpcStatus::decode(status.details()).unwrap_or_default().details;
-    let index = if type_url == FAILURE_TYPE { 0 } else { details.len() };
+    let index = if type_url == IMPORT_FAILURE_TYPE { 0 } else { details.len() };
     details.insert(index, prost_types::Any { type_url: type_url.into(), value });
-    let rich = RpcStatus { code: status.code() as i32, message: status.message().into(), details };
+    let rpc_status = RpcStatus { code: status.code() as i32, message: status.message().into(), details };
     Status::with_details_and_metadata(
         status.code(),
         status.message(),
-        rich.encode_to_vec().into(),
+        rpc_status.encode_to_vec().into(),
         status.metadata().clone(),
     )
 }
 
 fn detail<T: Message + Default>(status: &Status, type_url: &str) -> Option<T> {
-    let rich = RpcStatus::decode(status.details()).ok()?;
-    T::decode(rich.details.into_iter().find(|any| any.type_url == type_url)?.value.as_slice()).ok()
+    let rpc_status = RpcStatus::decode(status.details()).ok()?;
+    T::decode(rpc_status.details.into_iter().find(|any| any.type_url == type_url)?.value.as_slice()).ok()
 }
 
 /// Whether the request was never sent, because the connection could not be established.

@@ -1,4 +1,5 @@
 //! Membership and quorum of the meta group (the Raft group that stores the catalog), derived from a [`VotersResponse`].
+//! A [`VoterSeen`] is one voter's status in that response.
 
 use crate::internal::{VoterSeen, VoterState, VotersResponse};
 
@@ -19,10 +20,11 @@ impl VotersResponse {
         self.voters.iter().filter(|voter| voter.is_member())
     }
 
-    /// Whether the group has a leader and a majority of its voters is participating.
+    /// Whether the group has a leader and a majority of its voters is participating. `leader` is 0 if there is none,
+    /// and `votes` is the number of voting members, or 0 if it was not reported.
     pub fn has_quorum(&self) -> bool {
         let voting = self.voters.iter().filter(|voter| voter.state() == VoterState::Votes).count();
-        let votes = if self.votes > 0 { self.votes as usize } else { self.voters.len() };
-        self.leader > 0 && voting > votes / 2
+        let group_size = if self.votes > 0 { self.votes as usize } else { self.voters.len() };
+        self.leader > 0 && voting > group_size / 2
     }
 }

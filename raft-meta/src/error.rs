@@ -1,4 +1,4 @@
-//! Fatal errors of a meta voter.
+//! Fatal errors of a meta voter, a server in the Raft group that stores the cluster metadata.
 
 use dnc_consensus::{GroupError, HostError, StoreError};
 use dnc_core::release::ReleaseTooOldError;

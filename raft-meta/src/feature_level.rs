@@ -1,13 +1,15 @@
-//! The meta leader's loop that raises the cluster's feature level once every process supports the next one.
+//! The meta leader's loop that raises the cluster's feature level, which enables new features, once every process
+//! supports the next one.
 //!
-//! The catalog records the nodes' releases, while those of voters and routers are queried. An unreachable voter may not
-//! have been upgraded yet, so it blocks the raise. A router also counts for some minutes after it disconnects.
+//! The catalog records the nodes' releases (software versions), while voters and routers report theirs in the `runs`
+//! field. An unreachable voter may not have been upgraded yet, so it blocks the raise. A router also counts for 5
+//! minutes after it disconnects.
 
 use std::time::Duration;
 
 use dnc_consensus::Group;
 use dnc_core::catalog::{Catalog, Change};
-use dnc_core::release::LEVEL;
+use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_proto::internal as wire;
 use tokio::time::{Instant, sleep};
 
@@ -46,7 +48,7 @@ pub(crate) async fn run(group: &Group, published: &PublishedCatalog, service: &S
 /// are placed, because more nodes are still to join.
 fn next_level(catalog: &Catalog) -> Option<u32> {
     let is_placed = !catalog.shard_map.replicas.is_empty();
-    catalog.next_level().filter(|next| is_placed && *next <= LEVEL)
+    catalog.next_level().filter(|next| is_placed && *next <= MAX_FEATURE_LEVEL)
 }
 
 /// The highest level that all voters and routers support, or `None` if a voter is unreachable. Voters outside the group

@@ -1,17 +1,19 @@
-//! The meta group: the Raft group of voters that stores the catalog (the cluster metadata) and distributes it to other
-//! processes.
+//! The meta group: the Raft group that stores the catalog (the cluster metadata) and distributes it to other processes.
+//! Its servers are called voters, as opposed to nodes, which store shards, and routers, which serve clients.
 //!
 //! The catalog and its changes are defined in `dnc_core::catalog`, and replication is in `dnc_consensus`. This crate
-//! combines them and serves them over the network. It never serves a check or handles a phone number, so checks
-//! continue while the meta group is down.
+//! combines them and serves them over the network. It never serves a phone number check, so checks continue while the
+//! meta group is down.
 //!
 //! Start at [`run`], which ties the modules together:
 //!
 //! - [`bootstrap`] agrees on the initial voters, once.
 //! - `machine` applies changes, and `published_catalog` and `watch_stream` send them to watchers.
 //! - `service` is the gRPC API.
-//! - `reconcile`, `rebalancer` and `feature_level` are the leader's loops for initial setup, moving replicas and
-//!   raising the feature level. `routers` tracks the routers' releases for the last of these.
+//! - `reconcile` proposes whatever a new catalog still lacks: its settings, first registries and shard placement.
+//! - `rebalancer` moves replicas and shard leaders.
+//! - `feature_level` enables new features once every process supports them. `routers` tracks the routers' software
+//!   versions for it.
 //! - `voters` adds, removes and replaces voters.
 //! - `issuer` issues certificates to processes.
 //! - [`owner`] determines which process, voter or node, owns a data directory.

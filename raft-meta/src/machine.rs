@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dnc_consensus::{Keyspace, LogPosition, MachineError, StateMachine, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace, LogPosition, MachineError, StateMachine};
 use dnc_core::catalog::{Catalog, CatalogRejection, Decision};
 use dnc_core::codec::{self, CodecError};
 use dnc_core::release::{self, OpenCatalogError};
@@ -49,13 +49,13 @@ impl StateMachine for CatalogMachine {
         Ok(())
     }
 
-    fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
+    fn apply(&self, command: &[u8], tx: &mut ApplyTransaction<'_>) -> Result<Vec<u8>, MachineError> {
         let mut layout = self.layout.lock();
         // A change that this release cannot decode must stop the replica, which would diverge if it skipped the change.
         let (decision, changed) =
             evaluate_change(&self.published.catalog(), *layout, command).map_err(MachineError::new)?;
         if let Some((catalog, writes)) = changed {
-            release::check(catalog.level).map_err(|error| self.catalog_error(error.into()))?;
+            release::ensure_supported(catalog.level).map_err(|error| self.catalog_error(error.into()))?;
             writes.apply_to(tx);
             tx.commit()?;
             *layout = writes.layout;
@@ -66,11 +66,11 @@ impl StateMachine for CatalogMachine {
 
     // The meta group never serves unapplied log entries, so these hooks do nothing.
 
-    fn appended(&self, _at: LogPosition, _command: &[u8]) {}
+    fn appended(&self, _position: LogPosition, _command: &[u8]) {}
 
     fn truncated(&self, _after_index: u64) {}
 
-    fn applied(&self, _at: LogPosition) {}
+    fn applied(&self, _position: LogPosition) {}
 }
 
 /// A decision, with the new catalog and its writes if the catalog changed.
@@ -86,7 +86,7 @@ fn evaluate_change(before: &Catalog, layout: Layout, command: &[u8]) -> Result<A
     let writes = layout.writes(before, &mut catalog);
     if writes.bytes > MAX_CATALOG_BYTES {
         let full = CatalogRejection::Full("bytes".into());
-        return Ok((Decision::Refused(full), None));
+        return Ok((Decision::Rejected(full), None));
     }
     Ok((decision, Some((catalog, writes))))
 }
@@ -110,7 +110,7 @@ mod tests {
         let catalog = Catalog::default();
         let (decision, changed) =
             evaluate_change(&catalog, Layout::default(), &register(1, "z".into())).expect("the change should decode");
-        assert_eq!(decision, Decision::Refused(CatalogRejection::NotBootstrapped));
+        assert_eq!(decision, Decision::Rejected(CatalogRejection::NotBootstrapped));
         assert!(changed.is_none());
     }
 
@@ -127,7 +127,7 @@ mod tests {
         let (decision, changed) =
             evaluate_change(&catalog, Layout::default(), &register(1, "z".repeat(MAX_CATALOG_BYTES)))
                 .expect("the change should decode");
-        assert_eq!(decision, Decision::Refused(CatalogRejection::Full("bytes".into())));
+        assert_eq!(decision, Decision::Rejected(CatalogRejection::Full("bytes".into())));
         assert!(changed.is_none());
         let (decision, changed) =
             evaluate_change(&catalog, Layout::default(), &register(1, "z".into())).expect("the change should decode");

@@ -159,7 +159,7 @@ impl Options {
     }
 
     /// Validates the options. Call it before writing any data or serving requests.
-    pub fn check(&self) -> Result<(), MetaOptionsError> {
+    pub fn validate(&self) -> Result<(), MetaOptionsError> {
         if !(1..=MAX_VOTERS).contains(&self.voters.len()) {
             return Err(MetaOptionsError::VoterCount(self.voters.len()));
         }
@@ -199,12 +199,12 @@ impl FromStr for Voter {
     type Err = ParseVoterError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bad = || ParseVoterError(text.to_owned());
-        let (id, addresses) = text.trim().split_once('=').ok_or_else(bad)?;
-        let (service, raft) = addresses.split_once('/').ok_or_else(bad)?;
-        let id: u64 = id.parse().map_err(|_| bad())?;
+        let invalid = || ParseVoterError(text.to_owned());
+        let (id, addresses) = text.trim().split_once('=').ok_or_else(invalid)?;
+        let (service, raft) = addresses.split_once('/').ok_or_else(invalid)?;
+        let id: u64 = id.parse().map_err(|_| invalid())?;
         if !(1..VOTER_ID_LIMIT).contains(&id) || !is_address(service) || !is_address(raft) {
-            return Err(bad());
+            return Err(invalid());
         }
         Ok(Self { id, service: service.to_owned(), raft: raft.to_owned() })
     }
@@ -271,8 +271,9 @@ mod tests {
         for voter in three_voters() {
             assert_eq!(voter.to_string().parse(), Ok(voter));
         }
-        for bad in ["", "1", "1=a:1", "0=a:1/a:2", "1000=a:1/a:2", "x=a:1/a:2", "1=a/a:2", "1=:1/a:2", "1=a:1/a:0"] {
-            assert_eq!(bad.parse::<Voter>(), Err(ParseVoterError(bad.to_owned())), "{bad}");
+        for invalid in ["", "1", "1=a:1", "0=a:1/a:2", "1000=a:1/a:2", "x=a:1/a:2", "1=a/a:2", "1=:1/a:2", "1=a:1/a:0"]
+        {
+            assert_eq!(invalid.parse::<Voter>(), Err(ParseVoterError(invalid.to_owned())), "{invalid}");
         }
     }
 
@@ -289,12 +290,12 @@ mod tests {
 
     #[test]
     fn invalid_options_are_rejected() {
-        let good = Options::new(1, "d".into(), three_voters());
-        assert_eq!(good.check(), Ok(()));
+        let valid = Options::new(1, "d".into(), three_voters());
+        assert_eq!(valid.validate(), Ok(()));
         let error_with = |change: fn(&mut Options)| {
-            let mut options = good.clone();
+            let mut options = valid.clone();
             change(&mut options);
-            options.check().expect_err("the options should be rejected")
+            options.validate().expect_err("the options should be rejected")
         };
         assert_eq!(error_with(|o| o.voters.clear()), MetaOptionsError::VoterCount(0));
         assert_eq!(error_with(|o| o.voters[1].id = 1), MetaOptionsError::DuplicateVoter(1));

@@ -95,7 +95,7 @@ impl PublishedCatalog {
     }
 
     /// Opens a stream of the updates after `revision`.
-    pub(crate) fn updates(self: &Arc<Self>, revision: u64) -> CatalogWatch {
+    pub(crate) fn watch_after(self: &Arc<Self>, revision: u64) -> CatalogWatch {
         CatalogWatch::new(Arc::clone(self), self.notifications.subscribe(), revision)
     }
 

@@ -1,4 +1,5 @@
-//! The meta leader's setup loop: it bootstraps the catalog, and places the shards once enough nodes have joined.
+//! The meta leader's setup loop: it bootstraps the catalog, creates the initial registries, and assigns the shards to
+//! nodes once enough have joined.
 //!
 //! [`next_step`] derives the next change from the catalog alone, and the loop proposes one change at a time. Changes
 //! are idempotent, so a leader that has not applied its whole log yet does no harm.
@@ -62,8 +63,8 @@ impl VoterContext for LocalVoter<'_> {
     }
 
     fn now_ms(&self) -> u64 {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
     }
 
     fn new_id(&self) -> RequestId {
@@ -93,9 +94,9 @@ pub fn next_step(catalog: &Catalog, config: &BootstrapConfig) -> Option<Change> 
         return None;
     }
     // A node that lost its data directory is registered twice, but must count once.
-    let reachable = catalog.nodes.values().filter(|node| node.is_reachable());
+    let with_addresses = catalog.nodes.values().filter(|node| node.has_addresses());
     let candidates: Vec<Candidate> =
-        reachable.map(|node| Candidate { node: node.id, zone: node.zone.clone() }).collect();
+        with_addresses.map(|node| Candidate { node: node.id, zone: node.zone.clone() }).collect();
     if candidates.len() < bootstrap.initial_nodes as usize {
         return None;
     }
@@ -134,7 +135,7 @@ pub(crate) async fn propose(group: &Group, change: &Change) {
     };
     match group.write(codec::encode(change), PROPOSE_TIMEOUT).await {
         Ok((_, reply)) => match codec::decode::<Decision>(&reply) {
-            Ok(Decision::Refused(reason)) => warn!(step, why = %reason, "reconciler step rejected"),
+            Ok(Decision::Rejected(reason)) => warn!(step, why = %reason, "reconciler step rejected"),
             Ok(_) => info!(step, "reconciler step completed"),
             Err(error) => warn!(step, %error, "failed to decode the result of a reconciler step"),
         },
@@ -157,7 +158,7 @@ mod tests {
         let mut steps = 0;
         while let Some(change) = next_step(catalog, &bootstrap_config()) {
             let decision = catalog.apply(change);
-            assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
+            assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
             steps += 1;
             assert!(steps < 10, "the steps should converge");
         }

@@ -1,5 +1,5 @@
-//! Tracks the routers that watch the catalog on this voter, and their releases. Routers are not in the catalog, but the
-//! cluster's feature level must wait for their upgrade.
+//! Tracks the routers that watch the catalog on this voter, and their releases (software versions, `runs` in the
+//! protobuf messages). Routers are not in the catalog, but the cluster's feature level must wait for their upgrade.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -161,11 +161,8 @@ mod tests {
         wire::Router { address: address.into(), runs: release, ago_ms, ..wire::Router::default() }
     }
 
-    fn levels(reported: &[wire::Router]) -> Vec<(&str, u32)> {
-        reported
-            .iter()
-            .map(|reported| (reported.address.as_str(), reported.runs.as_ref().expect("a release").level))
-            .collect()
+    fn levels(routers: &[wire::Router]) -> Vec<(&str, u32)> {
+        routers.iter().map(|router| (router.address.as_str(), router.runs.as_ref().expect("a release").level)).collect()
     }
 
     #[test]

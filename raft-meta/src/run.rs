@@ -9,7 +9,7 @@ use dnc_consensus::{DiskMonitor, Group, GroupId, Host, NodeId, Peers, Role, Stor
 use dnc_core::catalog::BootstrapConfig;
 use dnc_data_dir::Owner;
 use dnc_meta_client::nodes;
-use dnc_tls::{Peer, Port, Role as TlsRole, Tls};
+use dnc_tls::{AuthenticatedPeer, PortKind, Role as TlsRole, Tls};
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -114,7 +114,7 @@ async fn run_sessions(
     ready: watch::Sender<bool>,
     stop: CancellationToken,
 ) -> Result<(), Error> {
-    options.check()?;
+    options.validate()?;
     while run_session(&options, listeners.try_clone()?, &disk, &ready, &stop).await? == SessionEnd::Reopen {}
     Ok(())
 }
@@ -129,7 +129,7 @@ async fn run_session(
 ) -> Result<SessionEnd, Error> {
     let Some(opened) = stop.run_until_cancelled(open(options, disk)).await else { return Ok(SessionEnd::Stopped) };
     let (store, me, stored) = opened?;
-    let closing = store.close_watcher();
+    let close_watcher = store.close_watcher();
     // Stops all tasks started below, even if the caller drops this future.
     let shutdown = CancellationToken::new();
     let _shutdown_guard = shutdown.clone().drop_guard();
@@ -151,7 +151,7 @@ async fn run_session(
     server_result?;
     // The service holds the group.
     drop(service);
-    if end == SessionEnd::Reopen && !closing.wait_closed(SHUTDOWN_TIMEOUT * 2).await {
+    if end == SessionEnd::Reopen && !close_watcher.wait_closed(SHUTDOWN_TIMEOUT * 2).await {
         return Err(Error::NotClosed);
     }
     Ok(end)
@@ -182,14 +182,14 @@ fn serve(
     let listener = tokio::net::TcpListener::from_std(listener).map_err(listen_error)?;
     let issuer_service = issuer.map(IssuerService::new);
     let incoming = match &issuer_service {
-        None => tls.incoming(listener, Port::Internal(CLIENT_ROLES)),
+        None => tls.incoming(listener, PortKind::Internal(CLIENT_ROLES)),
         Some(issuer_service) => {
             let (incoming, unauthenticated) = tls.incoming_with_anonymous(listener, CLIENT_ROLES);
             tokio::spawn(issuer_service.clone().serve_joins(unauthenticated, shutdown.clone()));
             incoming
         }
     };
-    let router = Server::builder()
+    let server = Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
         .max_concurrent_streams(MAX_STREAMS)
@@ -201,7 +201,7 @@ fn serve(
     Ok(tokio::spawn(async move {
         // Stop the voter if the server exits, so that it does not look healthy while unreachable.
         let _shutdown_guard = shutdown.clone().drop_guard();
-        router.serve_with_incoming_shutdown(incoming, shutdown.cancelled()).await
+        server.serve_with_incoming_shutdown(incoming, shutdown.cancelled()).await
     }))
 }
 
@@ -334,12 +334,17 @@ impl VoterSession<'_> {
             if member == self.options.id {
                 group.initialize(bootstrap.voter_ids()).await.map_err(Error::Initialize)?;
             }
-            self.service.open(group.clone(), Arc::clone(&published));
+            self.service.start_serving(group.clone(), Arc::clone(&published));
             let local_voter = LocalVoter { group: &group, published: &published };
-            let (dial, policy) = (nodes::tcp(self.tls), self.options.repair_policy());
+            let (connector, policy) = (nodes::tcp_connector(self.tls), self.options.repair_policy());
             let reconciler = reconcile::run(&group, &published, &config);
             let level_raiser = feature_level::run(&group, &published, self.service, self.options.is_one_process);
-            tokio::join!(reconciler, rebalancer::run(&local_voter, &dial, policy), voters::run(&group), level_raiser);
+            tokio::join!(
+                reconciler,
+                rebalancer::run(&local_voter, &connector, policy),
+                voters::run(&group),
+                level_raiser
+            );
             Ok(())
         };
         tokio::select! {
@@ -356,7 +361,7 @@ impl VoterSession<'_> {
         let mut last_mismatch = ConfigMismatch::default();
         let mut last_poll: Option<Instant> = None;
         loop {
-            if last_poll.is_none_or(|at| at.elapsed() >= PEER_POLL_INTERVAL) {
+            if last_poll.is_none_or(|polled_at| polled_at.elapsed() >= PEER_POLL_INTERVAL) {
                 let states = self.peers.poll().await;
                 let voter = self.options.id;
                 if let Some(rejection) = bootstrap::detect_eviction(self.me, joined, &states) {
@@ -409,7 +414,7 @@ impl Peers for VoterAddresses {
 
     /// Accepts a peer that is not in this voter's list. It may still be a member, since the list does not determine
     /// membership.
-    fn matches_certificate(&self, node: NodeId, peer: &Peer) -> bool {
+    fn matches_certificate(&self, node: NodeId, peer: &AuthenticatedPeer) -> bool {
         self.address(node).is_none_or(|address| peer.matches_host(&address))
     }
 }

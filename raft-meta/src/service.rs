@@ -15,7 +15,7 @@ use dnc_core::catalog::{CatalogRejection, Change, Decision};
 use dnc_core::codec;
 use dnc_core::ids::{NodeId, RequestId};
 use dnc_core::release::Release;
-use dnc_meta_client::{VoterChange, cluster_text, release_to_proto};
+use dnc_meta_client::{VoterChange, format_cluster_id, release_to_proto};
 use dnc_proto::internal::meta_service_server::{MetaService, MetaServiceServer};
 use dnc_proto::internal::propose_response::Outcome;
 use dnc_proto::internal::{
@@ -54,8 +54,8 @@ pub(crate) struct Service {
 struct Inner {
     me: Identity,
     voters: Vec<Voter>,
-    /// See [`Options::is_open`].
-    is_open: bool,
+    /// Whether this voter deliberately accepts unauthenticated connections.
+    allows_unauthenticated: bool,
     zone: String,
     peers: PeerClients,
     /// Set once the voter has bootstrapped or joined a cluster.
@@ -95,7 +95,7 @@ impl Service {
             inner: Arc::new(Inner {
                 me,
                 voters: options.voters.clone(),
-                is_open: options.is_open,
+                allows_unauthenticated: options.is_open,
                 zone: options.zone.clone(),
                 peers,
                 bootstrap: OnceLock::new(),
@@ -121,9 +121,9 @@ impl Service {
     }
 
     /// Starts accepting proposals and watches.
-    pub(crate) fn open(&self, group: Group, published: Arc<PublishedCatalog>) {
+    pub(crate) fn start_serving(&self, group: Group, published: Arc<PublishedCatalog>) {
         let opened = self.inner.group.set((group, published)).is_ok();
-        assert!(opened, "a voter opens its service once");
+        assert!(opened, "a voter starts serving only once");
     }
 
     fn group(&self) -> Result<&(Group, Arc<PublishedCatalog>), Status> {
@@ -140,7 +140,7 @@ impl Service {
         let Some(bootstrap) = self.inner.bootstrap.get() else {
             return Ok(());
         };
-        let ours = cluster_text(bootstrap.cluster);
+        let ours = format_cluster_id(bootstrap.cluster);
         if theirs.is_empty() || theirs == ours {
             return Ok(());
         }
@@ -183,25 +183,26 @@ impl Service {
         published: &PublishedCatalog,
         recovery: RequestId,
         lost: &BTreeSet<NodeId>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Option<Outcome>, Status> {
-        if let Err(error) = group.write(codec::encode(&Change::Read), limit).await {
-            return self.outcome(Err(error)).map(Some);
+        if let Err(error) = group.write(codec::encode(&Change::Read), timeout).await {
+            return self.record_outcome(Err(error)).map(Some);
         }
         let Some(node) =
             rebalancer::find_reachable_lost_node(&published.catalog(), recovery, lost, &self.inner.tls).await
         else {
             return Ok(None);
         };
-        let reason =
-            CatalogRejection::BadRecovery(format!("node {node} is reachable from the meta group, so it is not lost"));
-        self.outcome(Ok(codec::encode(&Decision::Refused(reason)))).map(Some)
+        let reason = CatalogRejection::InvalidRecovery(format!(
+            "node {node} is reachable from the meta group, so it is not lost"
+        ));
+        self.record_outcome(Ok(codec::encode(&Decision::Rejected(reason)))).map(Some)
     }
 
-    fn outcome(&self, result: Result<Vec<u8>, WriteError>) -> Result<Outcome, Status> {
+    fn record_outcome(&self, result: Result<Vec<u8>, WriteError>) -> Result<Outcome, Status> {
         let (label, outcome) = match result {
             Ok(reply) => {
-                let is_rejected = matches!(codec::decode(&reply), Ok(Decision::Refused(_)));
+                let is_rejected = matches!(codec::decode(&reply), Ok(Decision::Rejected(_)));
                 let label = if is_rejected { "refused" } else { "done" };
                 (label, Ok(Outcome::Decision(reply)))
             }
@@ -241,14 +242,14 @@ impl MetaService for Service {
             self.count_proposal("overloaded");
             Status::resource_exhausted("too many concurrent proposals; retry later")
         })?;
-        let limit = Duration::from_millis(request.limit_ms.into()).min(MAX_COMMIT_TIMEOUT);
+        let timeout = Duration::from_millis(request.limit_ms.into()).min(MAX_COMMIT_TIMEOUT);
         if let Change::Recover { id, lost, .. } = &change
-            && let Some(outcome) = self.check_recovery(group, published, *id, lost, limit).await?
+            && let Some(outcome) = self.check_recovery(group, published, *id, lost, timeout).await?
         {
             return Ok(Response::new(ProposeResponse { outcome: Some(outcome) }));
         }
-        let result = group.write(request.change, limit).await;
-        let outcome = self.outcome(result.map(|(_, reply)| reply))?;
+        let result = group.write(request.change, timeout).await;
+        let outcome = self.record_outcome(result.map(|(_, reply)| reply))?;
         Ok(Response::new(ProposeResponse { outcome: Some(outcome) }))
     }
 
@@ -260,7 +261,7 @@ impl MetaService for Service {
         self.check_cluster(&request.cluster)?;
         let router = request.router.and_then(|router| self.inner.routers.register(router, peer));
         let watcher = WatcherGuard::acquire(&self.inner, router)?;
-        let updates = published.updates(request.revision);
+        let updates = published.watch_after(request.revision);
         let events = stream::unfold((updates, watcher), |(mut updates, watcher)| async move {
             let event = updates.next().await;
             Some((Ok(event), (updates, watcher)))
@@ -278,7 +279,7 @@ impl MetaService for Service {
                     .voters
                     .iter()
                     .map(|(id, incarnation)| WireVoter { id: *id, incarnation: to_hex(*incarnation) });
-                (cluster_text(bootstrap.cluster), voters.collect())
+                (format_cluster_id(bootstrap.cluster), voters.collect())
             }
         };
         let (members_at, members) = self.members().unzip();
@@ -298,7 +299,7 @@ impl MetaService for Service {
             now_ms: now_ms(),
             addresses: self.inner.voters.iter().map(|voter| voter.service.clone()).collect(),
             certificate_ends_ms: self.inner.tls.expires_at_ms(),
-            is_open: self.inner.is_open,
+            is_open: self.inner.allows_unauthenticated,
             zone: self.inner.zone.clone(),
         }))
     }
@@ -332,7 +333,9 @@ impl MetaService for Service {
 
 /// This voter's Unix time in milliseconds, or 0 if its clock is before 1970.
 fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0))
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |since_epoch| u64::try_from(since_epoch.as_millis()).unwrap_or(0))
 }
 
 /// Decodes and validates a proposal. An undecodable one must not reach the log, where it would stop every replica that

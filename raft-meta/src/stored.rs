@@ -1,13 +1,13 @@
-//! The catalog's key layout in the meta group's state. Tenants, rules, API keys and records number in the thousands, so
-//! each is split out under its own key, and a change writes only those that it modifies. The rest of the catalog, its
-//! base, is written as a whole.
+//! The catalog's key layout in the meta group's state. Tenants, rules, API keys and audit records number in the
+//! thousands, so each is split out under its own key, and a change writes only those that it modifies. The rest of the
+//! catalog, its base, is written as a whole.
 //!
 //! | key | value |
 //! | --- | --- |
 //! | `catalog/`, part | one part of the encoded base |
 //! | `tenant/`, `rule/`, `key/`, ID | a tenant, rule or API key |
 //! | `waiting/`, revision | a change that is not in the audit archive yet |
-//! | `history/`, revision | a step of the view's history |
+//! | `history/`, revision | a past change to the lists, tenants or rules that checks use |
 //! | `restoring/tenant/`, `restoring/rule/`, ID | a tenant or rule staged by a restore that is not active yet |
 //!
 //! Release 0.1 stored everything under `catalog/`. That layout is still read, and the next change splits it.
@@ -16,10 +16,10 @@ use std::mem::take;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use dnc_consensus::{Keyspace, MachineError, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace, MachineError};
 use dnc_core::access::{KeyId, KeyRecord};
 use dnc_core::audit::UnarchivedChange;
-use dnc_core::catalog::history::Step;
+use dnc_core::catalog::history::HistoryStep;
 use dnc_core::catalog::{Catalog, PendingRestore};
 use dnc_core::codec;
 use dnc_core::ids::{RequestId, TenantId};
@@ -32,8 +32,8 @@ use serde::de::DeserializeOwned;
 const CATALOG: &[u8] = b"catalog/";
 const TENANTS: &[u8] = b"tenant/";
 const RULES: &[u8] = b"rule/";
-const KEYS: &[u8] = b"key/";
-const WAITING: &[u8] = b"waiting/";
+const API_KEYS: &[u8] = b"key/";
+const UNARCHIVED: &[u8] = b"waiting/";
 const HISTORY: &[u8] = b"history/";
 const RESTORING_TENANTS: &[u8] = b"restoring/tenant/";
 const RESTORING_RULES: &[u8] = b"restoring/rule/";
@@ -120,11 +120,11 @@ impl Layout {
         let is_split = catalog.tenants.is_empty() && catalog.keys.all.is_empty();
         let mut bytes = load_entries(state, TENANTS, |tenant| catalog.tenants.insert(tenant))?;
         bytes += load_entries(state, RULES, |rule: Rule| drop(catalog.rules.insert(rule.id, Arc::new(rule))))?;
-        bytes += load_entries(state, KEYS, |key: KeyRecord| drop(catalog.keys.all.insert(key.id, Arc::new(key))))?;
-        bytes += load_entries(state, WAITING, |record: UnarchivedChange| {
-            drop(catalog.audit.waiting.insert(record.revision, Arc::new(record)))
+        bytes += load_entries(state, API_KEYS, |key: KeyRecord| drop(catalog.keys.all.insert(key.id, Arc::new(key))))?;
+        bytes += load_entries(state, UNARCHIVED, |record: UnarchivedChange| {
+            drop(catalog.audit.unarchived.insert(record.revision, Arc::new(record)))
         })?;
-        bytes += load_entries(state, HISTORY, |step: Step| {
+        bytes += load_entries(state, HISTORY, |step: HistoryStep| {
             drop(catalog.history.steps.insert(step.revision, Arc::new(step)))
         })?;
         if let Some(restoring) = &mut catalog.restoring {
@@ -137,14 +137,15 @@ impl Layout {
         Ok((catalog, Layout { is_split, bytes: if is_split { bytes } else { 0 }, parts }))
     }
 
-    /// Computes the writes that turn the stored `before` into `after`.
+    /// Computes the writes that turn the stored `before` into `after`. `after` is modified only temporarily, to encode
+    /// its base.
     pub(crate) fn writes(self, before: &Catalog, after: &mut Catalog) -> Writes {
         let (tenants, rules, keys) = (take(&mut after.tenants), take(&mut after.rules), take(&mut after.keys.all));
         let staged =
             after.restoring.as_mut().map(|restoring| (take(&mut restoring.tenants), take(&mut restoring.rules)));
-        let (waiting, steps) = (take(&mut after.audit.waiting), take(&mut after.history.steps));
+        let (unarchived, steps) = (take(&mut after.audit.unarchived), take(&mut after.history.steps));
         let base = codec::encode(after);
-        (after.audit.waiting, after.history.steps) = (waiting, steps);
+        (after.audit.unarchived, after.history.steps) = (unarchived, steps);
         (after.tenants, after.rules, after.keys.all) = (tenants, rules, keys);
         if let (Some(restoring), Some(staged)) = (&mut after.restoring, staged) {
             (restoring.tenants, restoring.rules) = staged;
@@ -155,8 +156,8 @@ impl Layout {
         let (mut entries, mut bytes) = (Vec::new(), self.bytes);
         diff_entries(TENANTS, before.tenants.by_id(), after.tenants.by_id(), &mut entries, &mut bytes);
         diff_entries(RULES, &before.rules, &after.rules, &mut entries, &mut bytes);
-        diff_entries(KEYS, &before.keys.all, &after.keys.all, &mut entries, &mut bytes);
-        diff_entries(WAITING, &before.audit.waiting, &after.audit.waiting, &mut entries, &mut bytes);
+        diff_entries(API_KEYS, &before.keys.all, &after.keys.all, &mut entries, &mut bytes);
+        diff_entries(UNARCHIVED, &before.audit.unarchived, &after.audit.unarchived, &mut entries, &mut bytes);
         diff_entries(HISTORY, &before.history.steps, &after.history.steps, &mut entries, &mut bytes);
         let no_restore = PendingRestore::new(RequestId(0));
         let [before, after] = [before, after].map(|catalog| catalog.restoring.as_deref().unwrap_or(&no_restore));
@@ -174,7 +175,7 @@ impl Layout {
 
 impl Writes {
     /// Adds the writes to `tx`.
-    pub(crate) fn apply_to(&self, tx: &mut Transition<'_>) {
+    pub(crate) fn apply_to(&self, tx: &mut ApplyTransaction<'_>) {
         for (key, value) in &self.entries {
             match value {
                 Some(value) => tx.put(key, value),
@@ -214,8 +215,8 @@ fn diff_entries<K: EntryId, V: Serialize + PartialEq>(
     entries: &mut Vec<(Vec<u8>, Option<Vec<u8>>)>,
     bytes: &mut usize,
 ) {
-    for Difference { key, before, after: now } in after.differences(before) {
-        let value = now.map(|new| codec::encode(new.as_ref()));
+    for Difference { key, before, after: updated } in after.differences(before) {
+        let value = updated.map(|new| codec::encode(new.as_ref()));
         *bytes += value.as_ref().map_or(0, Vec::len);
         *bytes -= before.map_or(0, |old| codec::encode(old.as_ref()).len());
         entries.push(([prefix, &key.key_bytes()].concat(), value));

@@ -1,11 +1,11 @@
-//! Puts the integrations' HTTP routes on a listener.
+//! Connects the HTTP routes of the integrations (adapters for dialers and phone switches) to a listener.
 
 use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::response::Response;
 use dnc_integrations::{HttpPort, Integrations};
-use dnc_pipeline::Peer;
+use dnc_pipeline::PeerState;
 use dnc_server::HttpAdapter;
 use futures::future::BoxFuture;
 
@@ -17,7 +17,7 @@ impl HttpAdapter for IntegrationRoutes {
         self.0.route(self.1, path).is_some()
     }
 
-    fn respond<'a>(&'a self, peer: &'a Arc<Peer>, request: Request) -> BoxFuture<'a, Response> {
+    fn respond<'a>(&'a self, peer: &'a Arc<PeerState>, request: Request) -> BoxFuture<'a, Response> {
         let route = self.0.route(self.1, request.uri().path()).expect("the server has called `serves`");
         self.0.respond(route, peer, request)
     }

@@ -25,7 +25,7 @@ pub use dnc_keyring::api_key::{generate as generate_api_key, read_key as read_ap
 pub use dnc_keyring::secrets::random_secret_key;
 pub use dnc_lists::import::{ImportOptions, ready};
 pub use dnc_optouts::exempt::check_exemption;
-pub use dnc_pipeline::{Mode as AuthenticationMode, TenantLimit};
+pub use dnc_pipeline::{AuthMode as AuthenticationMode, TenantLimit};
 pub use dnc_read::route;
 pub use dnc_remote::SyncOptions;
 

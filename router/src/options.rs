@@ -11,7 +11,7 @@ use dnc_integrations::{IntegrationOptions, RespOptions, SipOptions};
 use dnc_lists::import::ImportOptions;
 use dnc_lists::schedule::ScheduleError;
 use dnc_pipeline::jwt::JwtOptions;
-use dnc_pipeline::{Limits, Mode, TenantLimit};
+use dnc_pipeline::{AuthMode, Limits, TenantLimit};
 use dnc_remote::SyncOptions;
 use serde::{Deserialize, Serialize};
 
@@ -69,7 +69,7 @@ pub struct Options {
     /// environment variable `DNC_SECRET_KEY` is used. Without either, credentials are rejected.
     pub secret_key_file: PathBuf,
     /// Whether clients need an API key.
-    pub authentication: Mode,
+    pub authentication: AuthMode,
     /// File with the initial cluster-wide admin API key, which is valid regardless of the keys in the catalog.
     /// Optional.
     pub admin_key_file: PathBuf,
@@ -162,7 +162,7 @@ impl Default for Options {
             console: true,
             spool_dir: std::env::temp_dir(),
             secret_key_file: PathBuf::new(),
-            authentication: Mode::Off,
+            authentication: AuthMode::Off,
             admin_key_file: PathBuf::new(),
             tenant_limits: Vec::new(),
             jwt: JwtOptions::default(),
@@ -192,13 +192,13 @@ impl Options {
         if self.meta.is_empty() && self.nodes.is_empty() {
             return Err(BadOptions::NoPeers);
         }
-        if let Some(location) = self.sync.bad_place() {
+        if let Some(location) = self.sync.invalid_location() {
             return Err(BadOptions::BadPlace(location.into()));
         }
         if let Some(reason) = self.jwt.validation_error() {
             return Err(BadOptions::BadJwt(reason));
         }
-        if self.authentication == Mode::Off && !self.tenant_limits.is_empty() {
+        if self.authentication == AuthMode::Off && !self.tenant_limits.is_empty() {
             return Err(BadOptions::LimitsWithoutKeys);
         }
         self.backup.schedule()?;
@@ -257,14 +257,14 @@ impl Options {
         dnc_api::Settings {
             authentication: self.authentication,
             allowed_origins: self.allowed_origins.clone(),
-            check_deadline: self.deadline(),
-            write_deadline: self.write_deadline(),
-            header_read: self.header_read(),
+            check_timeout: self.deadline(),
+            write_timeout: self.write_deadline(),
+            header_read_timeout: self.header_read(),
             max_connection_age: self.max_connection_age(),
             max_body_bytes: self.max_body_bytes,
             max_bulk_rest: self.max_bulk_rest,
             max_upload_bytes: self.max_upload_bytes,
-            upload_idle: Duration::from_secs(self.import.idle_s),
+            upload_idle_timeout: Duration::from_secs(self.import.idle_s),
             spool_dir: self.spool_dir.clone(),
             shortcut: self.shortcut,
             is_drill: self.is_drill,
@@ -281,7 +281,7 @@ impl Options {
         }
     }
 
-    /// The memory for requests: enough for the largest one that the other settings allow.
+    /// The memory budget for requests, in bytes: enough for the largest request that the other settings allow.
     pub fn request_memory(&self) -> usize {
         self.max_request_memory_bytes
             .max(12 * self.max_body_bytes)
@@ -328,7 +328,7 @@ mod tests {
         let tenant_limits = vec!["*=10".to_owned().try_into().expect("a limit")];
         let without_auth = Options { tenant_limits, ..with_peer() };
         assert_eq!(without_auth.check(), Err(BadOptions::LimitsWithoutKeys));
-        assert_eq!(Options { authentication: Mode::Required, ..without_auth }.check(), Ok(()));
+        assert_eq!(Options { authentication: AuthMode::Required, ..without_auth }.check(), Ok(()));
     }
 
     #[test]

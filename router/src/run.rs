@@ -1,5 +1,8 @@
 //! A router's lifecycle: starts the catalog watch, the shard client and the gRPC and REST servers, and shuts them down
 //! within a time limit.
+//!
+//! Before it is ready, a router searches the backups and the audit archive for a predecessor: an earlier cluster that
+//! this one replaces.
 
 use std::io;
 use std::path::PathBuf;
@@ -14,7 +17,7 @@ use dnc_keyring::Keyring;
 use dnc_keyring::api_key::{ApiKeyFileError, read_key};
 use dnc_keyring::secrets::{SecretKeyError, Secrets};
 use dnc_meta_client::{CatalogCache, DiscoveryError, MetaClient};
-use dnc_pipeline::Mode;
+use dnc_pipeline::AuthMode;
 use dnc_pipeline::jwt::{JwksError, PublicKeys, TokenVerifier};
 use dnc_read::route::{ReadPolicy, ShardClient, gossip};
 use dnc_server::{HttpApp, grpc, rest, serve_grpc, serve_http};
@@ -100,7 +103,7 @@ pub enum Error {
 pub fn run(
     options: Options,
     listeners: Listeners,
-    metrics: rest::Metrics,
+    metrics: rest::MetricsRenderer,
     ready: watch::Sender<bool>,
     stop: CancellationToken,
 ) -> BoxFuture<'static, Result<(), Error>> {
@@ -111,7 +114,7 @@ pub fn run(
 async fn run_inner(
     options: Options,
     listeners: Listeners,
-    metrics: rest::Metrics,
+    metrics: rest::MetricsRenderer,
     ready: watch::Sender<bool>,
     stop: CancellationToken,
 ) -> Result<(), Error> {
@@ -135,8 +138,8 @@ async fn run_inner(
         options: options.integrations.clone(),
         resp: options.resp.clone(),
         listeners: listeners.integrations.listeners(integrations_tls.is_enabled(), resp_tls.is_enabled()),
-        needs_key: options.authentication == Mode::Required,
-        max_packed: options.max_bulk_grpc,
+        needs_key: options.authentication == AuthMode::Required,
+        max_packed_numbers: options.max_bulk_grpc,
     };
     let Sockets { http: integrations_listener, resp, sip, sip_tls } = listeners.integrations;
     let integrations_listener =
@@ -146,20 +149,21 @@ async fn run_inner(
     let cache = CatalogCache::new();
     let tls = listeners.tls;
     let meta = MetaClient::with_tls(tls.clone(), options.meta.clone());
-    let predecessor_search = CancellationToken::new();
+    let predecessor_search_done = CancellationToken::new();
     let cluster = {
         let read_policy = ReadPolicy { hedge: Duration::from_millis(options.hedge_ms), leases: options.lease_reads };
         SharedCluster::from(
             ClusterClient::from(ShardClient::new(meta.clone(), cache.clone(), read_policy))
-                .delay_changes_until(predecessor_search.clone()),
+                .delay_changes_until(predecessor_search_done.clone()),
         )
     };
     let seeds = options.nodes.clone();
     let peer_addresses = (options.meta.clone(), options.nodes.clone());
     actor::set_router_name(grpc_listener.local_addr().map_or(0, |address| address.port()));
     let address = grpc_listener.local_addr().map_or_else(|_| "unnamed".into(), |address| address.to_string());
-    meta.set_router(&address, || clock::process().offset_ms());
-    let startup = Startup { secrets, admin_key, tokens, address, predecessor_search: predecessor_search.clone() };
+    meta.set_router(&address, || clock::process_clock().offset_ms());
+    let startup =
+        Startup { secrets, admin_key, tokens, address, predecessor_search_done: predecessor_search_done.clone() };
     let services = Arc::new(Services::new(cluster.clone(), &options, startup)?);
     let (context, stop_serving) = (&services.context, &services.context.stop);
     let (rpcs, health) = grpc::services(context, &services.all)?;
@@ -171,7 +175,7 @@ async fn run_inner(
     background.spawn(gossip::load_from_seeds(meta, cache.clone(), seeds, stop_serving.clone()));
     background.spawn(services.counters.clone().run(cluster.clone(), stop_serving.clone()));
     background.spawn(look_for_predecessor(Arc::clone(&services), options.expected_cluster()));
-    // These outlast the servers: a strict check that is in flight waits for its record.
+    // These tasks outlast the servers: a check with strict auditing that is in flight waits for its audit record.
     let (mut recorders, mut change_log) = (JoinSet::new(), JoinSet::new());
     recorders.spawn(services.audit.recorder().clone().run());
     recorders.spawn(services.events.violations().clone().run());
@@ -184,7 +188,7 @@ async fn run_inner(
     background.spawn(report_readiness(
         cache,
         services.audit.clone(),
-        predecessor_search,
+        predecessor_search_done,
         ready,
         health,
         stop_serving.clone(),
@@ -268,7 +272,7 @@ fn integration_services(services: &Services, ready: watch::Receiver<bool>) -> dn
 
 async fn look_for_predecessor(services: Arc<Services>, expected: Option<u128>) {
     let Services { context, audit, backups, .. } = &*services;
-    let search = backups.look_for_predecessor(expected, audit.archive_owner(), context.predecessor_search.clone());
+    let search = backups.look_for_predecessor(expected, audit.archive_owner(), context.predecessor_search_done.clone());
     context.stop.run_until_cancelled(search).await;
 }
 
@@ -321,7 +325,7 @@ async fn log_while_not_ready(
 async fn report_readiness(
     cache: CatalogCache,
     audit: dnc_audit::Audit,
-    predecessor_search: CancellationToken,
+    predecessor_search_done: CancellationToken,
     ready: watch::Sender<bool>,
     health: HealthReporter,
     stop: CancellationToken,
@@ -339,10 +343,10 @@ async fn report_readiness(
         }
     }
     // No check is evaluated until the clock is synchronized.
-    if stop.run_until_cancelled(clock::process().wait_for_sync()).await.is_none() {
+    if stop.run_until_cancelled(clock::process_clock().wait_for_sync()).await.is_none() {
         return;
     }
-    if stop.run_until_cancelled(predecessor_search.cancelled()).await.is_none() {
+    if stop.run_until_cancelled(predecessor_search_done.cancelled()).await.is_none() {
         return;
     }
     if stop.run_until_cancelled(audit.wait_open()).await.is_none() {

@@ -7,8 +7,8 @@ use dnc_audit::{Audit, AuditApi};
 use dnc_backup::{BackupApi, Backups};
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::CheckCounters;
-use dnc_cluster::shares::Shares;
-use dnc_compliance::{Compliance, ComplianceApi};
+use dnc_cluster::shares::FairSemaphore;
+use dnc_compliance::{ComplianceApi, ComplianceService};
 use dnc_core::access::ApiKey;
 use dnc_events::webhooks::Webhooks;
 use dnc_events::{Events, EventsApi, Reviews};
@@ -42,10 +42,10 @@ pub struct Startup {
     /// A cluster admin's key that is valid without the catalog.
     pub admin_key: Option<ApiKey>,
     pub tokens: Option<TokenVerifier>,
-    /// The name under which this router claims syncs.
+    /// The gRPC address, which identifies this router when it claims a list sync.
     pub address: String,
-    /// See [`Context::predecessor_search`].
-    pub predecessor_search: CancellationToken,
+    /// See [`Context::predecessor_search_done`].
+    pub predecessor_search_done: CancellationToken,
 }
 
 /// A router's services, and handles to those that take part in its startup or shutdown.
@@ -64,7 +64,7 @@ pub struct Services {
 impl Services {
     /// Builds the services. Nothing runs yet.
     pub fn new(cluster: SharedCluster, options: &Options, startup: Startup) -> Result<Self, dnc_audit::Error> {
-        let Startup { secrets, admin_key, tokens, address, predecessor_search } = startup;
+        let Startup { secrets, admin_key, tokens, address, predecessor_search_done } = startup;
         let (stop, counters, list_options) =
             (CancellationToken::new(), CheckCounters::default(), Arc::new(options.lists()));
         let audit =
@@ -102,7 +102,7 @@ impl Services {
             }),
             Arc::new(AuditApi { audit: audit.clone() }),
             Arc::new(ComplianceApi {
-                compliance: Compliance::new(cluster.clone(), audit.clone(), &options.spool_dir),
+                compliance: ComplianceService::new(cluster.clone(), audit.clone(), &options.spool_dir),
                 reports: reports.clone(),
             }),
             Arc::new(ReportsApi { reports }),
@@ -126,16 +126,16 @@ impl Services {
         let context = Arc::new(Context {
             pipeline: Pipeline::new(cluster.clone(), options.limits(), auth, outputs),
             settings: options.api_settings(),
-            upload_slots: Shares::new(options.max_uploads),
+            upload_slots: FairSemaphore::new(options.max_uploads),
             cluster,
             stop,
-            predecessor_search,
+            predecessor_search_done,
         });
         Ok(Self { context, all, audit, backups, counters, events, lists, opt_outs, has_console: options.console })
     }
 
     /// The REST API and the console.
-    pub fn rest(&self, metrics: rest::Metrics) -> rest::App {
+    pub fn rest(&self, metrics: rest::MetricsRenderer) -> rest::App {
         let console = self.has_console.then(dnc_console::routes).unwrap_or_default();
         rest::router(Arc::clone(&self.context), &self.all, metrics, console)
     }
@@ -153,9 +153,10 @@ mod tests {
     #[tokio::test]
     async fn bulk_exemptions_use_smaller_commands_after_a_single_opt_out() {
         let fake = FakeCluster::bootstrapped();
-        let state = crate::testing::services(&fake, Options::default(), None).opt_outs;
-        // All numbers are in one block, and therefore in one shard.
-        let customer = |line: u32| v1::GrantExemptionRequest {
+        let opt_outs = crate::testing::services(&fake, Options::default(), None).opt_outs;
+        // All numbers differ only in their last 4 digits (`line`), so they are in one shard. `ground` is the
+        // exemption's basis.
+        let grant_request = |line: u32| v1::GrantExemptionRequest {
             phone_number: format!("201555{line:04}"),
             ground: "purchase".into(),
             since: "2026-01-31".into(),
@@ -163,9 +164,9 @@ mod tests {
             ..Default::default()
         };
         let last_command_size = async |lines: std::ops::Range<u32>| {
-            let (items, source) = (lines.map(customer).collect(), "shop".into());
+            let (items, source) = (lines.map(grant_request).collect(), "shop".into());
             let bulk = v1::BulkGrantExemptionsRequest { items, source, ..Default::default() };
-            state.exemptions.grant_bulk(TENANT, bulk).await.expect("granted");
+            opt_outs.exemptions.grant_bulk(TENANT, bulk).await.expect("granted");
             match fake.written().pop() {
                 Some((_, ShardCommand::GrantMany { grants, .. })) => grants.len(),
                 other => panic!("{other:?}"),
@@ -178,7 +179,7 @@ mod tests {
             added_by: "agent".into(),
             ..Default::default()
         };
-        state.suppressions.add(TENANT, opt_out).await.expect("added");
+        opt_outs.suppressions.add(TENANT, opt_out).await.expect("added");
         assert_eq!(last_command_size(128..256).await, 32);
     }
 }

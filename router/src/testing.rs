@@ -18,7 +18,7 @@ use crate::services::{Services, Startup};
 /// The services of a router that has finished starting.
 pub fn services(fake: &FakeCluster, options: Options, tokens: Option<TokenVerifier>) -> Services {
     let startup = Startup { tokens, ..Startup::default() };
-    startup.predecessor_search.cancel();
+    startup.predecessor_search_done.cancel();
     Services::new(fake.shared(), &options, startup).expect("valid settings")
 }
 
@@ -33,7 +33,7 @@ impl Oneshot for dnc_server::rest::App {
     }
 }
 
-/// Serves this cluster until the guard is dropped. The health service reports `ready`.
+/// Serves this cluster until the guard is dropped. `ready` is the status that the health service reports.
 pub async fn serve(fake: &FakeCluster, ready: bool) -> (SocketAddr, DropGuard) {
     serve_with(fake, ready, Options::default()).await
 }

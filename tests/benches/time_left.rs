@@ -47,7 +47,7 @@ async fn measure() -> Result<()> {
     let request = DrainNodeRequest { node, throttle, ..DrainNodeRequest::default() };
     let started = Instant::now();
     let plan = client.drain_node(request).await?.plan.context("the node should have replicas to move")?;
-    let mut estimate: Vec<(f64, PlanProgress)> = Vec::new();
+    let mut samples: Vec<(f64, PlanProgress)> = Vec::new();
     let total_secs = loop {
         ensure!(started.elapsed() < PLAN_TIMEOUT, "the plan did not finish in time");
         let history = client.plan_history().await?;
@@ -60,18 +60,18 @@ async fn measure() -> Result<()> {
         if progress.ended_at.is_some() {
             break elapsed;
         }
-        estimate.push((elapsed, progress));
+        samples.push((elapsed, progress));
         sleep(POLL_INTERVAL).await;
     };
     println!("{lists} lists of {numbers} numbers, {throttle} bytes/s, {} moves, {total_secs:.1} s total", plan.moves);
     println!("{:>8} {:>6} {:>10} {:>8} {:>8} {:>7}", "at s", "moved", "left MB", "est. s", "actual s", "error");
-    let (mut worst, mut next_print) = (0.0_f64, 0.0);
-    for (elapsed, progress) in &estimate {
+    let (mut worst_error, mut next_print) = (0.0_f64, 0.0);
+    for (elapsed, progress) in &samples {
         let remaining = total_secs - elapsed;
         let error = progress.seconds_left.map_or(f64::NAN, |estimate| estimate as f64 - remaining);
         // The error is relative to the total time, because the last second cannot be estimated to within 20%.
         if *elapsed >= total_secs / 10.0 {
-            worst = worst.max(error.abs() / total_secs);
+            worst_error = worst_error.max(error.abs() / total_secs);
         }
         if *elapsed >= next_print {
             next_print += total_secs / 10.0;
@@ -84,7 +84,7 @@ async fn measure() -> Result<()> {
             );
         }
     }
-    println!("worst error after the first 10%: {:.0}% of the total time", worst * 100.0);
+    println!("worst error after the first 10%: {:.0}% of the total time", worst_error * 100.0);
     cluster.passed()
 }
 

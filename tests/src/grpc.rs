@@ -26,7 +26,7 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(10);
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The metadata key that selects the tenant.
-const TENANT_KEY: &str = "x-dnc-tenant";
+const TENANT_HEADER: &str = "x-dnc-tenant";
 
 /// File bytes per import message.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -41,9 +41,9 @@ pub struct RouterClient {
 /// A file to import, which need not be a valid list.
 #[derive(Clone, Debug)]
 pub struct Upload {
-    /// File name.
+    /// The file name, from which the importer may read a list date and an area code.
     pub name: String,
-    /// Content.
+    /// The file's contents, sent unmodified.
     pub bytes: Vec<u8>,
 }
 
@@ -92,7 +92,7 @@ impl RouterClient {
     fn request_for<T>(&self, tenant: &str, message: T) -> Result<tonic::Request<T>, Status> {
         let mut request = self.request(message);
         let tenant = tenant.parse().map_err(|_| Status::invalid_argument("the tenant name is not valid metadata"))?;
-        request.metadata_mut().insert(TENANT_KEY, tenant);
+        request.metadata_mut().insert(TENANT_HEADER, tenant);
         Ok(request)
     }
 
@@ -188,7 +188,7 @@ impl RouterClient {
         Ok(client.list_registries(self.request(v1::ListRegistriesRequest {})).await?.into_inner())
     }
 
-    /// Adds a registry.
+    /// Creates a registry of type `kind` with the jurisdiction `US`.
     pub async fn create_registry(&self, name: &str, kind: &str) -> Result<v1::Registry, Status> {
         let request = v1::CreateRegistryRequest {
             name: name.into(),
@@ -200,7 +200,7 @@ impl RouterClient {
         Ok(client.create_registry(self.request(request)).await?.into_inner())
     }
 
-    /// Reactivates a registry's previous version.
+    /// Reactivates a registry's previous version. `from: 0` means whichever version is active.
     pub async fn rollback(&self, registry: &str) -> Result<v1::ActivateVersionResponse, Status> {
         let request = v1::RollbackRegistryRequest { registry: registry.into(), from: 0 };
         let mut request = self.request(request);
@@ -311,7 +311,7 @@ impl Cluster {
         self.router_endpoints()[index].connect().await
     }
 
-    /// Imports list files into the federal registry through the first router.
+    /// Force-imports list files into the federal registry through the first router.
     pub async fn import(&self, files: &[ListFile]) -> Result<v1::ImportResult> {
         let files: Vec<Upload> = files.iter().cloned().map(Upload::from).collect();
         let router = self.router(0).await?;

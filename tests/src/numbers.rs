@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use dnc_core::area::Area;
+use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::number::PhoneNumber;
-use dnc_core::place::Jurisdiction;
 use jiff::civil::Date;
 
 use crate::history::GroundTruth;

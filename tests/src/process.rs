@@ -22,18 +22,18 @@ pub const TLS_CA_VAR: &str = "DNC_TLS__CA";
 /// The role of a process in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// A voter of the meta group.
+    /// A member of the Raft group that stores the cluster's metadata.
     Meta,
     /// A storage node.
     Node,
-    /// A router.
+    /// A stateless process that serves clients.
     Router,
 }
 
 /// A child process that can be killed, paused and restarted. It is killed on drop.
 #[derive(Debug)]
 pub struct Process {
-    /// The process's role.
+    /// Meta voter, node or router.
     pub role: Role,
     /// The zero-based index among the processes of that role.
     pub index: usize,
@@ -66,7 +66,7 @@ pub struct ProcessOptions {
 /// Everything needed to start a process.
 #[derive(Clone, Debug)]
 pub struct ProcessSpec {
-    /// The process's role.
+    /// Meta voter, node or router.
     pub role: Role,
     /// The zero-based index among the processes of that role.
     pub index: usize,
@@ -339,7 +339,8 @@ impl Process {
     pub fn cpu_time(&self) -> Result<Duration> {
         let pid = self.pid().context("the process is not running")?;
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).context("read its statistics")?;
-        // The command name in parentheses may contain any character. Field 3 is the first one after it.
+        // The command name in parentheses may contain any character. Field 3 is the first one after it, and fields 14
+        // and 15 are the user and system time.
         let (_, fields) = stat.rsplit_once(") ").context("find the command name in the stat file")?;
         let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
         let ticks: u64 = ticks.sum::<Result<u64, _>>().context("parse the CPU time")?;
@@ -419,16 +420,17 @@ mod tests {
     #[tokio::test]
     async fn pauses_resumes_kills_and_restarts() {
         let dir = tempfile::tempdir().expect("create a temp dir");
-        let mut process = Process::start(shell_spec(dir.path(), "echo begun; exec sleep 60")).expect("started");
+        let mut process =
+            Process::start(shell_spec(dir.path(), "echo begun; exec sleep 60")).expect("the process should start");
         wait_for_starts(&process, 1).await;
-        process.pause().expect("paused");
+        process.pause().expect("the process should pause");
         wait_state(&process, 'T').await;
         assert!(process.is_running());
-        process.resume().expect("resumed");
-        process.pause().expect("paused");
-        process.kill9().expect("killed while paused");
+        process.resume().expect("the process should resume");
+        process.pause().expect("the process should pause");
+        process.kill9().expect("killing a paused process should succeed");
         assert!(!process.is_running());
-        process.spawn().expect("started again");
+        process.spawn().expect("the process should restart");
         assert!(process.spawn().is_err(), "a second spawn should fail");
         wait_for_starts(&process, 2).await;
     }
@@ -436,7 +438,8 @@ mod tests {
     #[tokio::test]
     async fn wait_ready_reports_log_tail_on_early_exit() {
         let dir = tempfile::tempdir().expect("create a temp dir");
-        let mut process = Process::start(shell_spec(dir.path(), "echo no such luck; exit 3")).expect("started");
+        let mut process =
+            Process::start(shell_spec(dir.path(), "echo no such luck; exit 3")).expect("the process should start");
         let error = process.wait_ready(Duration::from_secs(5)).await.expect_err("the process should exit");
         assert!(format!("{error:#}").contains("no such luck"), "{error:#}");
     }
@@ -445,7 +448,7 @@ mod tests {
     async fn terminate_sends_sigterm_and_returns_exit_status() {
         let dir = tempfile::tempdir().expect("create a temp dir");
         let script = "trap 'exit 7' TERM; echo begun; while true; do sleep 0.05; done";
-        let mut process = Process::start(shell_spec(dir.path(), script)).expect("started");
+        let mut process = Process::start(shell_spec(dir.path(), script)).expect("the process should start");
         wait_for_starts(&process, 1).await;
         let status = process.terminate(Duration::from_secs(5)).await.expect("the process should exit");
         assert_eq!(status.code(), Some(7));
@@ -457,7 +460,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("create a temp dir");
         let mut spec = shell_spec(dir.path(), "echo $$ $GREETING begun; exec sleep 60");
         spec.options.env_vars = vec![("GREETING".into(), "hello there".into())];
-        let process = Process::start(spec).expect("started");
+        let process = Process::start(spec).expect("the process should start");
         wait_for_starts(&process, 1).await;
         let pid = process.pid().expect("the process should be running");
         assert_eq!(process.log_text().expect("read the log"), format!("{pid} hello there begun\n"));
@@ -466,7 +469,7 @@ mod tests {
     #[test]
     fn drop_kills_process() {
         let dir = tempfile::tempdir().expect("create a temp dir");
-        let process = Process::start(shell_spec(dir.path(), "exec sleep 60")).expect("started");
+        let process = Process::start(shell_spec(dir.path(), "exec sleep 60")).expect("the process should start");
         let pid = process.pid().expect("the process should be running");
         drop(process);
         assert!(!Path::new(&format!("/proc/{pid}")).exists());

@@ -1,8 +1,8 @@
 //! Deliberate ("planted") bugs that verify that the chaos suite can detect real ones.
 //!
-//! Each [`Bug`] breaks one guarantee at one point in the product, guarded by a call to [`is`]. Releases are always
-//! built without the `on` feature: [`is`] is then a constant `false`, the environment is not read, and the bugs are
-//! compiled out. With the feature, the environment variable [`ENV_VAR`] selects at most one bug per process.
+//! Each [`Bug`] breaks one guarantee in the product, guarded by calls to [`is_bug_enabled`]. Releases are always built
+//! without the `on` feature: [`is_bug_enabled`] is then a constant `false`, the environment is not read, and the bugs
+//! are compiled out. With the feature, the environment variable [`ENV_VAR`] selects at most one bug per process.
 //! `chaos/src/mutants.rs` maps each bug to the scenarios that find it.
 
 /// The environment variable that selects a bug in builds with the `on` feature.
@@ -18,21 +18,21 @@ pub enum Bug {
     /// After a restart, unapplied log entries are not made visible to reads.
     TailNotRebuilt,
     /// A read accepts a single replica's response instead of a quorum.
-    AnswerFromOne,
+    ReadFromOneReplica,
     /// A quorum read uses the replica with the oldest log instead of the newest.
-    OldestLogCounts,
+    OldestLogWins,
     /// A quorum read takes the voter set from the oldest membership in the responses.
     StaleMembership,
     /// A router evaluates a check with its cached catalog although a replica reports a newer one.
     EvaluateWithOldCatalog,
     /// An exemption overrides a listing if any replica returns it, even if others know that it was revoked.
     AnyExemptionOverrides,
-    /// A rule is acknowledged before it has reached every shard.
+    /// A rule is acknowledged before every shard has applied its barrier, the log entry that announces the change.
     RuleBeforeBarrier,
-    /// A version becomes active before every shard has sealed it.
+    /// A list version becomes active before every shard has sealed it (marked it complete).
     ActivateUnsealed,
     /// A replica treats list versions that it does not have as empty.
-    AnswerWithoutVersion,
+    ServeMissingVersion,
     /// A retried request is applied again.
     ForgetRequests,
     /// The IDs of applied requests are lost on restart, so retries are not deduplicated.
@@ -46,16 +46,16 @@ pub enum Bug {
     /// A replica keeps running after it has been moved to another node.
     RemovedReplicaStays,
     /// A leader serves lease reads after its lease has expired.
-    LeaseNeverEnds,
+    LeaseNeverExpires,
     /// A leader serves lease reads during a leadership transfer.
-    LeaseAcrossHandover,
+    LeaseDuringTransfer,
     /// A restarted replica votes without waiting out the lease that it may have granted before the restart.
     VotesTooSoon,
     /// A tenant with strict auditing gets its response before the audit record is replicated.
-    AnswerBeforeRecord,
+    RespondBeforeRecord,
     /// The audit log reports no gap for a router that has stopped sending records.
     GapNotReported,
-    /// Audit journals are trimmed before their records are archived.
+    /// Audit journals (the shards' queues of records) are trimmed before their records are archived.
     TrimBeforeArchive,
     /// Records that are archived but still in a journal are archived again.
     ArchiveTwice,
@@ -75,24 +75,24 @@ impl Bug {
         Bug::AcknowledgeBeforeSync,
         Bug::IgnoreLogTail,
         Bug::TailNotRebuilt,
-        Bug::AnswerFromOne,
-        Bug::OldestLogCounts,
+        Bug::ReadFromOneReplica,
+        Bug::OldestLogWins,
         Bug::StaleMembership,
         Bug::EvaluateWithOldCatalog,
         Bug::AnyExemptionOverrides,
         Bug::RuleBeforeBarrier,
         Bug::ActivateUnsealed,
-        Bug::AnswerWithoutVersion,
+        Bug::ServeMissingVersion,
         Bug::ForgetRequests,
         Bug::RequestsNotReloaded,
         Bug::FilterMissesAdds,
         Bug::FilterNotFilled,
         Bug::ReuseNodeId,
         Bug::RemovedReplicaStays,
-        Bug::LeaseNeverEnds,
-        Bug::LeaseAcrossHandover,
+        Bug::LeaseNeverExpires,
+        Bug::LeaseDuringTransfer,
         Bug::VotesTooSoon,
-        Bug::AnswerBeforeRecord,
+        Bug::RespondBeforeRecord,
         Bug::GapNotReported,
         Bug::TrimBeforeArchive,
         Bug::ArchiveTwice,
@@ -107,24 +107,24 @@ impl Bug {
             Bug::AcknowledgeBeforeSync => "acknowledge-before-sync",
             Bug::IgnoreLogTail => "ignore-log-tail",
             Bug::TailNotRebuilt => "tail-not-rebuilt",
-            Bug::AnswerFromOne => "answer-from-one",
-            Bug::OldestLogCounts => "oldest-log-counts",
+            Bug::ReadFromOneReplica => "answer-from-one",
+            Bug::OldestLogWins => "oldest-log-counts",
             Bug::StaleMembership => "stale-membership",
             Bug::EvaluateWithOldCatalog => "judge-by-old-catalog",
             Bug::AnyExemptionOverrides => "any-exemption-lifts",
             Bug::RuleBeforeBarrier => "rule-before-barrier",
             Bug::ActivateUnsealed => "activate-unsealed",
-            Bug::AnswerWithoutVersion => "answer-without-version",
+            Bug::ServeMissingVersion => "answer-without-version",
             Bug::ForgetRequests => "forget-requests",
             Bug::RequestsNotReloaded => "requests-not-reloaded",
             Bug::FilterMissesAdds => "filter-misses-adds",
             Bug::FilterNotFilled => "filter-not-filled",
             Bug::ReuseNodeId => "reuse-node-id",
             Bug::RemovedReplicaStays => "removed-replica-stays",
-            Bug::LeaseNeverEnds => "lease-never-ends",
-            Bug::LeaseAcrossHandover => "lease-across-handover",
+            Bug::LeaseNeverExpires => "lease-never-ends",
+            Bug::LeaseDuringTransfer => "lease-across-handover",
             Bug::VotesTooSoon => "votes-too-soon",
-            Bug::AnswerBeforeRecord => "answer-before-record",
+            Bug::RespondBeforeRecord => "answer-before-record",
             Bug::GapNotReported => "gap-not-named",
             Bug::TrimBeforeArchive => "trim-before-archive",
             Bug::ArchiveTwice => "archive-twice",
@@ -143,14 +143,14 @@ impl Bug {
 /// Returns whether the bug is enabled in this process, which it never is without the `on` feature.
 #[cfg(not(feature = "on"))]
 #[inline(always)]
-pub const fn is(_: Bug) -> bool {
+pub const fn is_bug_enabled(_: Bug) -> bool {
     false
 }
 
 /// Returns whether `bug` is enabled in this process.
 #[cfg(feature = "on")]
 #[inline]
-pub fn is(bug: Bug) -> bool {
+pub fn is_bug_enabled(bug: Bug) -> bool {
     chosen() == Some(bug)
 }
 
@@ -178,7 +178,7 @@ mod tests {
     #[cfg(not(feature = "on"))]
     #[test]
     fn no_bug_can_be_enabled_without_the_feature() {
-        const NONE: [bool; 2] = [is(Bug::AcknowledgeBeforeSync), is(Bug::RemovedReplicaStays)];
+        const NONE: [bool; 2] = [is_bug_enabled(Bug::AcknowledgeBeforeSync), is_bug_enabled(Bug::RemovedReplicaStays)];
         assert_eq!(NONE, [false; 2]);
     }
 }

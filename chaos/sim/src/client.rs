@@ -155,7 +155,7 @@ impl WorkloadClient {
         loop {
             let response = self.routers.call(WRITE_PATH, body.clone(), WRITE_TIMEOUT + TIMEOUT_MARGIN).await;
             match response.map(|response| codec::decode::<ShardReply>(&response)) {
-                Ok(Ok(ShardReply::Refused(
+                Ok(Ok(ShardReply::Rejected(
                     rejection @ (ShardRejection::RequestReused | ShardRejection::EntryRemoved),
                 ))) => {
                     self.world
@@ -163,7 +163,7 @@ impl WorkloadClient {
                         .report_violation(format!("{}: a valid write was rejected: {rejection}", self.name));
                     return ShardReply::Done;
                 }
-                Ok(Ok(ShardReply::Refused(rejection))) => {
+                Ok(Ok(ShardReply::Rejected(rejection))) => {
                     note!(self.world.trace(), self.name, "a write was rejected: {rejection}");
                     return ShardReply::Done;
                 }

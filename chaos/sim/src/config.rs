@@ -55,7 +55,7 @@ pub enum PlantedBug {
     AckBeforeSync,
     /// A replica claims to be its group's only voter, so its response alone is a quorum.
     AnswerFromOneReplica,
-    /// A replica reads its log position after the lookup instead of before.
+    /// A replica reads its status (log position) after the lookup instead of before.
     StandingAfterAnswer,
     /// A leader serves lease reads after its lease has expired.
     LeaseNeverEnds,

@@ -32,27 +32,33 @@ impl InvariantChecker {
     }
 
     /// Validates a membership that a replica has applied, and that is therefore committed.
-    pub fn observe_membership(&self, group: GroupId, at: LogPosition, membership: &Membership) {
+    pub fn observe_membership(&self, group: GroupId, position: LogPosition, membership: &Membership) {
         let mut inner = self.inner.lock();
         let history = inner.applied.entry(group).or_default();
-        if let Some(existing) = history.get(&at.index) {
+        if let Some(existing) = history.get(&position.index) {
             if existing != membership {
-                inner.violations.push(format!("group {group} has two memberships at {}", at.index));
+                inner.violations.push(format!("group {group} has two memberships at {}", position.index));
             }
             return;
         }
         let last = history.last_key_value();
         // After installing a snapshot, a replica may apply an older membership later than the others did.
         let result = match last {
-            Some((index, before)) if *index < at.index => check_transition(before, membership),
+            Some((index, before)) if *index < position.index => check_transition(before, membership),
             Some(_) => Ok(()),
             None => check_voter_count(membership),
         };
-        note!(self.trace, "invariants", "group {group} at {at}: {:?} {:?}", membership.configs, membership.learners);
+        note!(
+            self.trace,
+            "invariants",
+            "group {group} at {position}: {:?} {:?}",
+            membership.configs,
+            membership.learners
+        );
         if let Err(reason) = result {
-            inner.violations.push(format!("group {group} at {at}: {reason}: {membership:?}"));
+            inner.violations.push(format!("group {group} at {position}: {reason}: {membership:?}"));
         }
-        inner.applied.entry(group).or_default().insert(at.index, membership.clone());
+        inner.applied.entry(group).or_default().insert(position.index, membership.clone());
     }
 
     /// Records that a replica has applied an entry of `term`, which is therefore committed.
@@ -84,7 +90,8 @@ impl InvariantChecker {
     }
 }
 
-/// Verifies that `after` may follow `before`: only one change at a time, affecting one voter.
+/// Verifies that `after` may follow `before`: only one change at a time, through a joint membership. The voter sets may
+/// differ by at most 2 IDs, as they do when one voter is replaced.
 fn check_transition(before: &Membership, after: &Membership) -> Result<(), &'static str> {
     check_voter_count(after)?;
     let diff_count = |a: &BTreeSet<NodeId>, b: &BTreeSet<NodeId>| a.symmetric_difference(b).count();

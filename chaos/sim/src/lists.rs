@@ -14,7 +14,7 @@ use dnc_core::codec;
 use dnc_core::command::{BlockRun, SealSummary, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::{RegistryId, ShardId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::registry::{Content, Coverage, LoadReport, Source};
+use dnc_core::registry::{ContentSummary, Coverage, ImportReport, SourceFile};
 use dnc_router::ready::{self, ExpectedContent};
 use dnc_router::{Cluster, SharedCluster, confirm, propose};
 use rand::Rng;
@@ -47,9 +47,9 @@ pub async fn import(router: &SimRouter, request: &ImportRequest) -> anyhow::Resu
     if router.snapshot().catalog.shard_map.shards() == 0 {
         bail!("the shards are not placed yet");
     }
-    let begin = Change::BeginVersion { registry: FEDERAL, load: request.id, now_ms: now_ms() };
+    let start = Change::BeginVersion { registry: FEDERAL, import_id: request.id, now_ms: now_ms() };
     let cluster = SharedCluster::from(router.clone());
-    let (decision, snapshot) = propose(&cluster, &begin, deadline).await.context("start the version")?;
+    let (decision, snapshot) = propose(&cluster, &start, deadline).await.context("start the version")?;
     let Decision::Version { id: version, .. } = decision else { bail!("an unexpected decision: {decision:?}") };
     router.world().model().import_started(version, &request.numbers);
     let registry = snapshot.catalog.registries.get(&FEDERAL).context("there is no federal registry")?;
@@ -62,7 +62,7 @@ pub async fn import(router: &SimRouter, request: &ImportRequest) -> anyhow::Resu
         let run = BlockRun { first: BlockId(0), last: BlockId(u64::MAX / 10_000), blocks };
         let stage = ShardCommand::Stage { registry: FEDERAL, version, ancestry: ancestry.clone(), run };
         match router.write(shard, &stage, deadline).await? {
-            ShardReply::Staged(_) | ShardReply::Refused(ShardRejection::Sealed) => {}
+            ShardReply::Staged(_) | ShardReply::Rejected(ShardRejection::Sealed) => {}
             other => bail!("staging returned {other:?}"),
         }
         let seal = ShardCommand::Seal { registry: FEDERAL, version, ancestry: ancestry.clone() };
@@ -92,22 +92,27 @@ fn shard_blocks(numbers: &BTreeSet<PhoneNumber>, shard: ShardId, shards: u32) ->
     builders.into_iter().map(|(id, builder)| (id, builder.build())).collect()
 }
 
-fn version_content(request: &ImportRequest, seals: &[SealSummary]) -> Content {
+fn version_content(request: &ImportRequest, seals: &[SealSummary]) -> ContentSummary {
     let mut by_area = BTreeMap::new();
     for number in &request.numbers {
         *by_area.entry(number.area()).or_insert(0) += 1;
     }
     let numbers = request.numbers.len() as u64;
-    let list =
-        Source { list_date: now().today, file: "federal.txt".to_owned(), sha256: [0; 32], numbers, changed: None };
-    Content {
+    let list = SourceFile {
+        list_date: now().today,
+        file: "federal.txt".to_owned(),
+        sha256: [0; 32],
+        numbers,
+        last_change: None,
+    };
+    ContentSummary {
         coverage: Coverage::Everywhere(list),
         numbers,
         by_area,
         checksum: seals.iter().fold(0, |sum, seal| sum.wrapping_add(seal.checksum)),
         additions: Default::default(),
         unconfirmed: BTreeSet::new(),
-        report: LoadReport::default(),
+        report: ImportReport::default(),
     }
 }
 

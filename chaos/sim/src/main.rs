@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
-use dnc_consensus::Workbench;
+use dnc_consensus::ScratchStore;
 use dnc_sim::config::PlantedBug;
-use dnc_sim::run::{self, Options};
+use dnc_sim::run::{self, SimOptions};
 
 #[derive(Parser)]
 #[command(name = "dnc-sim", about = "Runs a whole cluster in one thread and in simulated time, driven by a seed")]
@@ -51,21 +51,21 @@ struct RunArgs {
 fn main() -> anyhow::Result<ExitCode> {
     let Cli { command: Command::Run(args) } = Cli::parse();
     let dir = tempfile::tempdir().context("create a directory for the state machines")?;
-    let workbench = Arc::new(Workbench::open(dir.path()).context("open the state machine storage")?);
+    let store = Arc::new(ScratchStore::open(dir.path()).context("open the state machine storage")?);
     let (first, count) = args.seed.map_or((args.from, args.seeds), |seed| (seed, 1));
-    let options = Options { bug: args.plant, keep_lines: args.last, print_trace: args.trace };
+    let options = SimOptions { bug: args.plant, keep_lines: args.last, print_trace: args.trace };
     let started = std::time::Instant::now();
     let mut failed_seeds = 0;
     let mut seeds_run = 0;
     for seed in first..first + count {
-        let outcome = run::simulate(seed, options, &workbench);
+        let report = run::simulate(seed, options, &store);
         seeds_run += 1;
-        println!("{outcome}");
-        if !outcome.passed() {
+        println!("{report}");
+        if !report.passed() {
             failed_seeds += 1;
-            println!("{}", outcome.config);
-            outcome.last_lines.iter().for_each(|line| println!("  {line}"));
-            outcome.violations.iter().for_each(|violation| println!("violation: {violation}"));
+            println!("{}", report.config);
+            report.last_lines.iter().for_each(|line| println!("  {line}"));
+            report.violations.iter().for_each(|violation| println!("violation: {violation}"));
             let plant = args.plant.map_or(String::new(), |plant| format!(" --plant {}", bug_name(plant)));
             println!("to reproduce: dnc-sim run --seed {seed} --trace{plant}");
             if !args.keep_going {

@@ -54,14 +54,14 @@ pub async fn poll_catalog(endpoint: &Endpoint, rng: &SimRng, cache: &CatalogCach
     }
 }
 
-/// Proposes a change, retrying across voters until it is committed or `limit` has elapsed.
+/// Proposes a change, retrying across voters until it is committed or `timeout` has elapsed.
 pub async fn propose(
     endpoint: &Endpoint,
     rng: &SimRng,
     change: &Change,
-    limit: Duration,
+    timeout: Duration,
 ) -> Result<Decision, ProposeError> {
-    let deadline = Instant::now() + limit;
+    let deadline = Instant::now() + timeout;
     let encoded = codec::encode(change);
     let mut voters: Vec<u64> = (1..=u64::from(VOTERS)).collect();
     rng.draw(|rng| voters.shuffle(rng));
@@ -91,5 +91,5 @@ pub async fn propose(
         }
         sleep(rng.duration(Duration::from_millis(10), Duration::from_millis(100))).await;
     }
-    Err(ProposeError::TimedOut { limit, last_error })
+    Err(ProposeError::TimedOut { total_timeout: timeout, last_error })
 }

@@ -49,8 +49,10 @@ pub type Handler = Arc<dyn Fn(String, Vec<u8>) -> Pin<Box<dyn Future<Output = Ca
 
 #[derive(Serialize, Deserialize)]
 enum Frame {
-    Call { id: u64, path: String, body: Vec<u8> },
-    Answer { id: u64, body: CallResult },
+    #[serde(rename = "Call")]
+    Request { id: u64, path: String, body: Vec<u8> },
+    #[serde(rename = "Answer")]
+    Response { id: u64, body: CallResult },
 }
 
 /// A failed RPC.
@@ -90,15 +92,15 @@ impl Endpoint {
         &self.inner.name
     }
 
-    /// Sends a request to the host named `to`, and waits up to `limit` for the response.
-    pub async fn call(&self, to: &str, path: &str, body: Vec<u8>, limit: Duration) -> Result<Vec<u8>, CallError> {
+    /// Sends a request to the host named `to`, and waits up to `max_wait` for the response.
+    pub async fn call(&self, to: &str, path: &str, body: Vec<u8>, max_wait: Duration) -> Result<Vec<u8>, CallError> {
         let id = self.inner.next_call_id.fetch_add(1, Ordering::Relaxed);
         let (tx, rx) = oneshot::channel();
         self.inner.pending.lock().insert(id, tx);
         let _guard = PendingCallGuard { endpoint: self, id };
         let to = SocketAddr::new(turmoil::lookup(to), PORT);
-        self.send(to, &Frame::Call { id, path: path.to_owned(), body }).await;
-        match timeout(limit, rx).await {
+        self.send(to, &Frame::Request { id, path: path.to_owned(), body }).await;
+        match timeout(max_wait, rx).await {
             Ok(Ok(result)) => result.map_err(CallError::Rejected),
             Ok(Err(_)) | Err(_) => Err(CallError::TimedOut),
         }
@@ -113,19 +115,19 @@ impl Endpoint {
             let bytes = &buffer[..length];
             self.inner.trace.hash_bytes(bytes);
             match codec::decode(bytes).map_err(io::Error::other)? {
-                Frame::Answer { id, body } => {
+                Frame::Response { id, body } => {
                     // The call may have timed out or been canceled.
                     if let Some(sender) = self.inner.pending.lock().remove(&id) {
                         let _ = sender.send(body);
                     }
                 }
-                Frame::Call { id, path, body } => {
+                Frame::Request { id, path, body } => {
                     let response = handler(path, body);
                     let endpoint = self.clone();
                     drop(SimRuntime::spawn(async move {
                         let body = response.await;
                         // Hosts send from their listening port, so `from` is the reply address.
-                        endpoint.send(from, &Frame::Answer { id, body }).await;
+                        endpoint.send(from, &Frame::Response { id, body }).await;
                     }));
                 }
             }

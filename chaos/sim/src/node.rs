@@ -1,8 +1,8 @@
 //! A simulated storage node: joins the cluster, polls the catalog, and runs the replicas assigned to it.
 //!
-//! Replicas start and stop by the same rules as in `dnc_node`'s hosting module. A placement is durable before its
-//! replica starts, only a catalog newer than the one that placed a replica can delete it, and an incoming replica waits
-//! to be added to its group.
+//! Replicas start and stop by the same rules as in `dnc_node`'s hosting module. A placement (the record that a replica
+//! belongs on this node) is durable before its replica starts, only a catalog newer than the one that placed a replica
+//! can delete it, and an incoming replica waits to be added to its group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,7 +51,7 @@ pub fn host_name(ordinal: u32) -> String {
     format!("n{ordinal}")
 }
 
-/// The Raft group of a shard.
+/// Returns the Raft group of a shard. Group 0 is the meta group.
 pub fn group_id(shard: ShardId) -> GroupId {
     GroupId(u64::from(shard.0) + 1)
 }
@@ -185,7 +185,7 @@ impl Node {
     async fn reconcile(&self, catalog: &Catalog) {
         let disk = self.host().disk();
         let hosted = catalog.hosted_by(self.id());
-        let plan_revision = catalog.moves.plan.as_ref().map_or(0, |plan| plan.since);
+        let plan_revision = catalog.rebalance.plan.as_ref().map_or(0, |plan| plan.adopted_revision);
         for shard in &hosted {
             let min_revision = if catalog.incoming(*shard) == Some(self.id()) { plan_revision } else { 0 };
             let placed = disk.read(|state| state.placements.get(shard).copied());
@@ -229,9 +229,9 @@ impl Node {
             let raft = &snapshot.catalog.nodes.get(&node)?.addresses.raft;
             raft.split(':').next().map(str::to_owned)
         });
-        let want_result = shard.set_wanted_versions(wanted_versions(catalog));
+        let versions_result = shard.set_wanted_versions(wanted_versions(catalog));
         let start_result = self.host().start(group_id(id), self.id(), shard.clone(), peers).await;
-        let (Ok(()), Ok(group)) = (want_result, start_result) else {
+        let (Ok(()), Ok(group)) = (versions_result, start_result) else {
             self.host()
                 .world()
                 .invariants()
@@ -242,7 +242,7 @@ impl Node {
         self.host().world().register_replica(self.host().name(), replica.clone());
         self.inner.replicas.lock().insert(id, replica);
         let voters: BTreeSet<NodeId> = catalog.shard_map.replicas(id).iter().copied().collect();
-        if !catalog.moves.moved.contains(&id) && voters.contains(&self.id()) {
+        if !catalog.rebalance.moved.contains(&id) && voters.contains(&self.id()) {
             drop(SimRuntime::spawn(async move { group.initialize(voters).await }));
         }
     }

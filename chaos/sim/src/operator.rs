@@ -48,7 +48,7 @@ fn next_change(client: &RouterClient, catalog: &Catalog) -> Option<Change> {
         return None;
     }
     let rng = client.rng();
-    if let Some(current_plan) = &catalog.moves.plan {
+    if let Some(current_plan) = &catalog.rebalance.plan {
         let should_cancel = rng.draw(|rng| rng.random_bool(0.15)) && !current_plan.cancelled;
         return should_cancel.then_some(Change::CancelPlan { id: current_plan.id });
     }
@@ -59,6 +59,6 @@ fn next_change(client: &RouterClient, catalog: &Catalog) -> Option<Change> {
     }
     let nodes = plan::plan_nodes(catalog, &BTreeSet::new());
     let moves = plan::plan(&catalog.shard_map.replicas, &nodes).ok().filter(|moves| !moves.is_empty())?;
-    let purpose = PlanInfo { reason: "the operator says so".to_owned(), throttle: 0, made_ms: now_ms() };
-    Some(Change::AdoptPlan { id: RequestId(rng.draw(|rng| rng.random())), purpose, moves })
+    let info = PlanInfo { reason: "the operator says so".to_owned(), throttle: 0, created_ms: now_ms() };
+    Some(Change::AdoptPlan { id: RequestId(rng.draw(|rng| rng.random())), info, moves })
 }

@@ -126,7 +126,7 @@ fn handler(router: SimRouter) -> Handler {
                     let request: lists::ImportRequest = codec::decode(&body).map_err(malformed)?;
                     lists::import(&router, &request).await.map(|()| Vec::new()).map_err(|error| format!("{error:#}"))
                 }
-                _ => Err("a malformed call".to_owned()),
+                _ => Err("unknown RPC path".to_owned()),
             }
         })
     })
@@ -206,8 +206,8 @@ impl Cluster for SimRouter {
         self.client.barrier(revision, deadline).await
     }
 
-    async fn propose(&self, change: &Change, limit: Duration) -> Result<Decision, ProposeError> {
-        meta_client::propose(self.host.endpoint(), self.host.rng(), change, limit).await
+    async fn propose(&self, change: &Change, timeout: Duration) -> Result<Decision, ProposeError> {
+        meta_client::propose(self.host.endpoint(), self.host.rng(), change, timeout).await
     }
 
     async fn voters(&self) -> Result<VotersResponse, String> {
@@ -218,7 +218,7 @@ impl Cluster for SimRouter {
         &self,
         _voter: u64,
         _change: VoterChange,
-        _limit: Duration,
+        _timeout: Duration,
     ) -> Result<Decision, ProposeError> {
         Err(ProposeError::Rejected("voter changes are not simulated".into()))
     }

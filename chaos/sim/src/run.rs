@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use dnc_consensus::Workbench;
+use dnc_consensus::ScratchStore;
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::ShardId;
 use tokio::time::sleep;
@@ -33,7 +33,7 @@ const UDP_CAPACITY: usize = 65_536;
 
 /// The result of one run.
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub struct SimReport {
     /// The parameters derived from the seed.
     pub config: RunConfig,
     /// The number of simulation steps.
@@ -52,7 +52,7 @@ pub struct Outcome {
 
 /// Run options that do not depend on the seed.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Options {
+pub struct SimOptions {
     /// A deliberate bug to enable in the simulator.
     pub bug: Option<PlantedBug>,
     /// How many of the latest trace lines to keep.
@@ -61,11 +61,11 @@ pub struct Options {
     pub print_trace: bool,
 }
 
-/// Simulates one seed. `workbench` stores the state machines' data, and can be reused across runs.
-pub fn simulate(seed: u64, options: Options, workbench: &Arc<Workbench>) -> Outcome {
+/// Simulates one seed. `store` is a scratch database for the state machines' data, and can be reused across runs.
+pub fn simulate(seed: u64, options: SimOptions, store: &Arc<ScratchStore>) -> SimReport {
     let config = RunConfig::from_seed(seed);
     let trace = Trace::new(options.keep_lines, options.print_trace);
-    let world = World::new(config.clone(), options.bug, trace.clone(), workbench.clone());
+    let world = World::new(config.clone(), options.bug, trace.clone(), store.clone());
     let mut builder = turmoil::Builder::new();
     builder
         .rng_seed(seed)
@@ -110,7 +110,7 @@ pub fn simulate(seed: u64, options: Options, workbench: &Arc<Workbench>) -> Outc
     violations.extend(failure);
     drop(sim);
     world.shutdown();
-    Outcome {
+    SimReport {
         config,
         steps,
         hash: trace.hash(),
@@ -195,7 +195,7 @@ async fn run_verifier(world: World) -> anyhow::Result<()> {
 
 async fn verify_final_state(world: &World, client: &RouterClient) -> anyhow::Result<()> {
     let catalog = world.catalog();
-    if let Some(plan) = &catalog.moves.plan {
+    if let Some(plan) = &catalog.rebalance.plan {
         return Err(anyhow!("the rebalance has not finished: {} moves remain", plan.remaining.len()));
     }
     for shard in (0..catalog.shard_map.shards()).map(ShardId) {
@@ -238,16 +238,16 @@ fn verify_converged(world: &World, catalog: &Catalog, shard: ShardId) -> anyhow:
     Ok(())
 }
 
-// === impl Outcome ===
+// === impl SimReport ===
 
-impl Outcome {
+impl SimReport {
     /// Returns whether the run had no violations.
     pub fn passed(&self) -> bool {
         self.violations.is_empty()
     }
 }
 
-impl fmt::Display for Outcome {
+impl fmt::Display for SimReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let OperationCounts { evaluated, unavailable, writes, lists } = self.counts;
         write!(

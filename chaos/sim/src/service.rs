@@ -1,5 +1,9 @@
 //! The gRPC service of a simulated node. Builds production responses from the production shard and the simulated Raft
 //! group.
+//!
+//! A view is the set of active list versions at one catalog revision, and a barrier is a log entry that sets the
+//! minimum revision for checks. On the wire, `Standing` is a replica's status, `limit_ms` is a timeout, and leader 0
+//! means unknown.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -67,7 +71,7 @@ impl SimNodeService {
     }
 
     fn read_status(&self, replica: &RunningReplica, leases: bool) -> wire::Standing {
-        let (group, barrier) = (&replica.group, replica.shard.barrier());
+        let (group, barrier) = (&replica.group, replica.shard.barrier_revision());
         let mut status = response::replica_status(&group.tail(), group.summary(), barrier, leases);
         if self.has_bug(PlantedBug::AnswerFromOneReplica) {
             status.membership = vec![wire::VoterSet { nodes: vec![self.node.id()] }];

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use dnc_consensus::{GroupId, Workbench};
+use dnc_consensus::{GroupId, ScratchStore};
 use dnc_core::catalog::Catalog;
 use dnc_core::verdict::CheckTime;
 use dnc_meta::PublishedCatalog;
@@ -42,7 +42,7 @@ struct Inner {
     config: RunConfig,
     bug: Option<PlantedBug>,
     trace: Trace,
-    workbench: Arc<Workbench>,
+    state_store: Arc<ScratchStore>,
     model: Model,
     invariants: InvariantChecker,
     disks: Mutex<BTreeMap<String, Disk>>,
@@ -78,14 +78,14 @@ pub struct SimRng {
 
 impl World {
     /// Creates the initial state, with no hosts.
-    pub fn new(config: RunConfig, bug: Option<PlantedBug>, trace: Trace, workbench: Arc<Workbench>) -> World {
+    pub fn new(config: RunConfig, bug: Option<PlantedBug>, trace: Trace, state_store: Arc<ScratchStore>) -> World {
         let model = Model::new(trace.clone());
         let invariants = InvariantChecker::new(trace.clone());
         let inner = Inner {
             config,
             bug,
             trace,
-            workbench,
+            state_store,
             model,
             invariants,
             disks: Mutex::default(),
@@ -125,9 +125,9 @@ impl World {
         &self.inner.invariants
     }
 
-    /// The storage for all state machines.
-    pub fn workbench(&self) -> &Workbench {
-        &self.inner.workbench
+    /// The scratch database that holds the data of all state machines.
+    pub fn state_store(&self) -> &ScratchStore {
+        &self.inner.state_store
     }
 
     /// Returns a host's disk, creating it on first use.
@@ -271,7 +271,7 @@ impl SimRng {
     }
 
     /// Returns a random delay before an entry is applied, or `None` for no delay.
-    pub fn apply_pause(&self) -> Option<Duration> {
+    pub fn delay_before_apply(&self) -> Option<Duration> {
         let pauses = self.draw(|rng| rng.random_bool(0.2));
         pauses.then(|| self.duration(Duration::ZERO, Duration::from_millis(30)))
     }
@@ -285,6 +285,6 @@ pub fn now_ms() -> u64 {
 /// The current simulated time and date, for evaluating checks.
 pub fn now() -> CheckTime {
     let ms = now_ms();
-    let at = Timestamp::from_millisecond(ms as i64).expect("simulated time should be a valid timestamp");
-    CheckTime { today: at.to_zoned(TimeZone::UTC).date(), ms }
+    let timestamp = Timestamp::from_millisecond(ms as i64).expect("simulated time should be a valid timestamp");
+    CheckTime { today: timestamp.to_zoned(TimeZone::UTC).date(), ms }
 }

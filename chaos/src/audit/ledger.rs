@@ -8,7 +8,7 @@ use anyhow::{Result, anyhow, ensure};
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::Verdict;
 use dnc_proto::v1::{AuditGap, AuditRecord, Suppression};
-use dnc_tests::history::{Event, Operation, Outcome};
+use dnc_tests::history::{Event, Operation, WriteOutcome};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::workloads::Findings;
@@ -109,11 +109,11 @@ pub fn verify_changes(history: &[Event], active: &[Suppression], records: &[Audi
     let mut suppressed = BTreeSet::new();
     for event in history {
         let kind = match event.operation {
-            Operation::Suppress(Outcome::Acknowledged) => {
+            Operation::Suppress(WriteOutcome::Acknowledged) => {
                 suppressed.insert(event.number);
                 ADDED
             }
-            Operation::Remove(Outcome::Acknowledged) if suppressed.remove(&event.number) => REMOVED,
+            Operation::Remove(WriteOutcome::Acknowledged) if suppressed.remove(&event.number) => REMOVED,
             _ => continue,
         };
         let unmatched = unmatched.get_mut(&(event.number.to_string(), kind)).filter(|unmatched| **unmatched > 0);
@@ -130,19 +130,19 @@ mod tests {
 
     use super::*;
 
-    fn second(at: i64) -> Timestamp {
-        Timestamp::from_second(at).expect("a time")
+    fn second(seconds: i64) -> Timestamp {
+        Timestamp::from_second(seconds).expect("the timestamp should be valid")
     }
 
-    /// One client with one check per second.
+    /// One client with one check per second. Its router restarts before the last check.
     fn sample_checks() -> Vec<Vec<CompletedCheck>> {
-        let check = |at: i64| CompletedCheck {
-            call_id: at.to_string(),
+        let check = |seconds: i64| CompletedCheck {
+            call_id: seconds.to_string(),
             number: number(212, 150),
             verdict: Verdict::Clear,
-            sent_at: second(at),
-            received_at: second(at),
-            follows_error: at == 5,
+            sent_at: second(seconds),
+            received_at: second(seconds),
+            follows_error: seconds == 5,
         };
         vec![(0..6).map(check).collect()]
     }
@@ -191,7 +191,7 @@ mod tests {
     fn detects_missing_or_duplicate_change_record() {
         let number = number(212, 150);
         let event = |operation| Event { client: 0, number, started: Moment(0), ended: Moment(1), operation };
-        let (acked, unknown) = (Outcome::Acknowledged, Outcome::Unknown);
+        let (acked, unknown) = (WriteOutcome::Acknowledged, WriteOutcome::Unknown);
         let history = [
             Operation::Suppress(acked),
             Operation::Remove(acked),

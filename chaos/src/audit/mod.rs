@@ -66,7 +66,7 @@ pub struct AuditFindings {
 // === impl AuditWorkload ===
 
 impl AuditWorkload {
-    /// Creates the tenants, and starts one client per tenant and router.
+    /// Creates the tenants with subscriptions (`holds`) to all lists, and starts one client per tenant and router.
     pub async fn start(routers: &[RouterEndpoint], numbers: &TestNumbers) -> Result<AuditWorkload> {
         let stop = CancellationToken::new();
         let start_tenant = async |(tenant, recording, pause_ms): TenantSpec| {
@@ -170,7 +170,7 @@ impl AuditFindings {
     }
 }
 
-/// Fetches all audit records of `kind` for the client's tenant.
+/// Fetches all audit records of `kind` for the client's tenant. Fails if archiving is behind.
 async fn records(client: &Client, kind: &str) -> Result<Vec<v1::AuditRecord>> {
     let filter = Some(v1::AuditFilter { kind: kind.into(), ..v1::AuditFilter::default() });
     let (mut request, mut all) = (v1::SearchAuditRequest { filter, limit: 1_000, cursor: String::new() }, Vec::new());

@@ -73,13 +73,13 @@ mod tests {
     fn flips_one_bit_in_each_matching_file() {
         let dir = tempfile::tempdir().expect("temp dir");
         let path = |name: &str| dir.path().join(name);
-        fs::write(path("1.sst"), "short").expect("written");
-        fs::write(path("2.sst"), "a longer one").expect("written");
-        fs::write(path("3.log"), "no table at all").expect("written");
-        flip_bits(dir.path(), FileKind::Table, 0).expect("flipped");
+        fs::write(path("1.sst"), "short").expect("write the file");
+        fs::write(path("2.sst"), "a longer one").expect("write the file");
+        fs::write(path("3.log"), "no table at all").expect("write the file");
+        flip_bits(dir.path(), FileKind::Table, 0).expect("flip the bits");
         assert_eq!(fs::read_to_string(path("1.sst")).expect("read"), "chort");
         assert_eq!(fs::read_to_string(path("2.sst")).expect("read"), "q longer one");
-        append_torn_record(dir.path(), 3).expect("torn");
+        append_torn_record(dir.path(), 3).expect("append a partial record");
         assert_eq!(fs::metadata(path("3.log")).expect("metadata").len(), 18);
     }
 

@@ -112,7 +112,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         let [kept, truncated, never_synced] = ["kept", "cut", "never"].map(|name| dir.path().join(name));
         for path in [&kept, &truncated, &never_synced] {
-            fs::write(path, "0123456789").expect("written");
+            fs::write(path, "0123456789").expect("write the file");
         }
         let id_of = |path| file_id(&fs::metadata(path).expect("metadata")).expect("file ID");
         // A file may have shrunk since its last sync.
@@ -128,7 +128,7 @@ mod tests {
         let path = dir.path().join("000007.log");
         let (mut truncated, mut zeroed) = (0, 0);
         for length in 30_000..30_040 {
-            fs::write(&path, vec![7; length]).expect("written");
+            fs::write(&path, vec![7; length]).expect("write the file");
             let synced = SyncedLengths(BTreeMap::from([(
                 file_id(&fs::metadata(&path).expect("metadata")).expect("file ID"),
                 5_000,

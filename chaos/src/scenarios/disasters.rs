@@ -1,4 +1,5 @@
-//! Scenarios in which a whole zone or the whole cluster is lost.
+//! Scenarios in which a whole zone or the whole cluster is lost. The "printed window" is the period whose writes a
+//! restore reports as possibly missing.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! The chaos scenarios: the actions in each round, and whether checks may fail during them. Does no I/O.
 //!
 //! No scenario permits a false CLEAR, a lost write, or a removed opt-out that reappears. Checks may fail only where the
-//! design allows it: while a shard has no quorum, or no router is available. This file defines [`Scenario`], and the
-//! submodules group the scenarios by kind of fault.
+//! design allows it, such as while a shard has no quorum, or the routers are down or overloaded. This file defines
+//! [`Scenario`], and the submodules group the scenarios by kind of fault.
 
 mod archive;
 mod disasters;
@@ -100,8 +100,7 @@ impl Scenario {
 /// Waits for a full recovery.
 const WAIT_HEALTHY: Action = Action::WaitHealthy { replicas: 3 };
 
-/// Waits for recovery after a node has lost its data directory. Its replicas are not rebuilt without an operator's
-/// request.
+/// Waits for recovery after a node has lost its data directory. Its replicas are not rebuilt during the run.
 const WAIT_TWO_REPLICAS: Action = Action::WaitHealthy { replicas: 2 };
 
 /// Kills a process and restarts it after a random delay.
@@ -117,7 +116,7 @@ fn random_ms(rng: &mut StdRng, min: u64, max: u64) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workloads::IN_FLIGHT;
+    use crate::workloads::MAX_IN_FLIGHT;
     use dnc_tests::cluster::ClusterSize;
     use std::collections::BTreeSet;
 
@@ -135,7 +134,7 @@ mod tests {
     #[test]
     fn overload_limit_matches_flood_workload() {
         let overload = by_name("overload").expect("the scenario should exist");
-        assert_eq!(overload.router_settings, [("DNC_MAX_IN_FLIGHT", IN_FLIGHT.to_string().as_str())]);
+        assert_eq!(overload.router_settings, [("DNC_MAX_IN_FLIGHT", MAX_IN_FLIGHT.to_string().as_str())]);
     }
 
     #[test]
@@ -145,17 +144,17 @@ mod tests {
                 let actions = scenario.first_round(seed);
                 let count = |predicate: fn(&Action) -> bool| actions.iter().filter(|action| predicate(action)).count();
                 let name = scenario.name;
-                let size = |group: &TargetSet| match group {
+                let size = |set: &TargetSet| match set {
                     TargetSet::Only(listed) => listed.len(),
                     TargetSet::AllBut(listed) => ClusterSize::default().process_refs().len() - listed.len(),
                     TargetSet::All(_) => 3,
                 };
                 let down = actions.iter().map(|action| match action {
-                    Action::Kill(group) | Action::PowerCut(group) | Action::WaitExited(group) => size(group),
+                    Action::Kill(set) | Action::PowerCut(set) | Action::WaitExited(set) => size(set),
                     _ => 0,
                 });
                 let up = actions.iter().map(|action| match action {
-                    Action::Start(group) => size(group),
+                    Action::Start(set) => size(set),
                     _ => 0,
                 });
                 assert_eq!(down.sum::<usize>(), up.sum::<usize>(), "{name}");

@@ -1,4 +1,5 @@
-//! Scenarios with network partitions, packet loss and delay.
+//! Scenarios with network partitions, packet loss and delay. A handover is a leadership transfer, which a leader starts
+//! on SIGTERM. In a lease read, the leader responds alone, without a quorum.
 
 use rand::Rng;
 use rand::rngs::StdRng;

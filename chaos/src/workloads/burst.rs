@@ -61,7 +61,7 @@ async fn write_until_failure(router: RouterClient, watchlist: Watchlist, next_in
 }
 
 fn nth_number(index: usize) -> Result<PhoneNumber> {
-    let area = AREAS.clone().nth(index % AREAS.len()).context("an area code")?;
+    let area = AREAS.clone().nth(index % AREAS.len()).context("the area code index is out of range")?;
     Ok(PhoneNumber::parse(&format!("{area}{EXCHANGE}{:04}", index / AREAS.len()))?)
 }
 
@@ -71,7 +71,10 @@ mod tests {
 
     #[test]
     fn numbers_are_distinct_until_exhausted() {
-        assert_ne!(nth_number(0).expect("a number"), nth_number(1).expect("a number"));
+        assert_ne!(
+            nth_number(0).expect("the number should be valid"),
+            nth_number(1).expect("the number should be valid")
+        );
         assert!(nth_number(AREAS.len() * 10_000 - 1).is_ok());
         assert!(nth_number(AREAS.len() * 10_000).is_err());
     }

@@ -1,5 +1,5 @@
-//! Repeatedly grants and revokes exemptions. Once a revocation is acknowledged, the exemption must no longer override
-//! the listing.
+//! Repeatedly grants and revokes exemptions, whose basis (`ground`) is a purchase. Once a revocation is acknowledged,
+//! the exemption must no longer override the listing.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ impl ExemptionWorkload {
     /// Creates the tenant and starts the loops.
     pub async fn start(routers: &[RouterEndpoint]) -> Result<ExemptionWorkload> {
         let client = RouterEndpoint::client(routers)?;
-        // Without list subscriptions, the tenant would have no listing to override.
+        // Without list subscriptions (`holds`), the tenant would have no listing to override.
         let subscriptions = Some(v1::Holds { everything: true, ..v1::Holds::default() });
         let tenant =
             v1::CreateTenantRequest { name: TENANT.into(), holds: subscriptions, ..v1::CreateTenantRequest::default() };

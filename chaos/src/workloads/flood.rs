@@ -22,7 +22,7 @@ use crate::plan::FloodConfig;
 use crate::print_line;
 
 /// The routers' in-flight request limit in flood scenarios. It is low, so that a few hundred clients exceed it.
-pub const IN_FLIGHT: usize = 32;
+pub const MAX_IN_FLIGHT: usize = 32;
 
 const CLIENTS_PER_CONNECTION: usize = 64;
 
@@ -86,7 +86,8 @@ impl Goodput {
 // === impl FloodWorkload ===
 
 impl FloodWorkload {
-    /// Starts `IN_FLIGHT * load_factor` clients for each router.
+    /// Starts at least `MAX_IN_FLIGHT * load_factor` clients for each router. With several connections, the count is
+    /// rounded up to fill each one.
     pub async fn start(&mut self, routers: &[RouterEndpoint], config: FloodConfig) -> Result<()> {
         let FloodConfig { load_factor, tenant, backs_off } = config;
         ensure!(self.current.is_none(), "a flood is already running");
@@ -99,9 +100,9 @@ impl FloodWorkload {
         })
         .await?;
         for router in routers {
-            for _ in 0..(IN_FLIGHT * load_factor).div_ceil(CLIENTS_PER_CONNECTION) {
+            for _ in 0..(MAX_IN_FLIGHT * load_factor).div_ceil(CLIENTS_PER_CONNECTION) {
                 let router = router.connect().await?;
-                for _ in 0..CLIENTS_PER_CONNECTION.min(IN_FLIGHT * load_factor) {
+                for _ in 0..CLIENTS_PER_CONNECTION.min(MAX_IN_FLIGHT * load_factor) {
                     let (router, batch, counts) = (router.clone(), Arc::clone(&batch), Arc::clone(&self.counts));
                     self.clients.spawn(check_loop(router, tenant, backs_off, batch, counts));
                 }

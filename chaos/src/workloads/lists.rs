@@ -45,7 +45,7 @@ pub struct ListWorkload {
     checkers: Vec<JoinHandle<()>>,
 }
 
-// === impl Lists ===
+// === impl ListWorkload ===
 
 impl ListWorkload {
     /// Creates the registry, imports the first version, and starts checking.

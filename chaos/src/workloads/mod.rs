@@ -26,14 +26,14 @@ use self::exempt::ExemptionWorkload;
 use self::filter_growth::FilterGrowthWorkload;
 use self::flood::FloodWorkload;
 #[cfg(test)]
-pub use self::flood::IN_FLIGHT;
+pub use self::flood::MAX_IN_FLIGHT;
 use self::lists::ListWorkload;
 use self::retries::RetryWorkload;
 use self::rules::RuleWorkload;
 use crate::plan::FloodConfig;
 
-/// The area codes in which workloads list numbers. The test lists cover them, and the list import workload does not use
-/// them.
+/// The area codes in which workloads list numbers. The test lists cover those in the US, and the list import workload
+/// does not use them.
 const AREAS: Range<u16> = dnc_tests::lists::AREAS.end..COVERED.end;
 
 /// The timeout for any workload operation, including retries.
@@ -77,10 +77,10 @@ impl Findings {
     /// Counts `checked` validations, and one violation if `result` is an error.
     pub fn record(&mut self, checked: usize, result: Result<()>) {
         self.checked += checked;
-        if let Err(result) = result {
+        if let Err(error) = result {
             self.violations += 1;
             if self.messages.len() < MAX_MESSAGES {
-                self.messages.push(format!("{result:#}"));
+                self.messages.push(format!("{error:#}"));
             }
         }
     }

@@ -18,7 +18,7 @@ use super::{Findings, SharedFindings};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A timeout is not a violation, because no response never permits a call.
+/// A timeout is not a violation: without a response, a client must not call the number.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Each poll checks the most recently added numbers, plus a rotating sample of the older ones.

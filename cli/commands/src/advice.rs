@@ -11,12 +11,13 @@ pub fn render(diagnostic: &Diagnostic) -> String {
 }
 
 /// Describes a rejected line of a list file, with advice.
-pub fn bad_line(bad: &BadLine) -> String {
-    render(&Reason::new(&bad.reason).message(format!("bad line: {}:{}: {}", bad.file, bad.line, bad.error)))
+pub fn render_invalid_line(line: &BadLine) -> String {
+    render(&Reason::new(&line.reason).message(format!("bad line: {}:{}: {}", line.file, line.line, line.error)))
 }
 
-/// The alternative to forcing a list that would remove too many numbers.
-pub fn instead_of_force(objections: &[Objection]) -> Option<&'static str> {
+/// Advice on avoiding `--force`, if one of the `objections` (failed safety checks) is that the list would remove too
+/// many numbers.
+pub fn force_alternative(objections: &[Objection]) -> Option<&'static str> {
     objections
         .iter()
         .any(|objection| objection.kind == "drops")
@@ -25,18 +26,18 @@ pub fn instead_of_force(objections: &[Objection]) -> Option<&'static str> {
 
 /// Renders the notes of a response, from its `diagnostics` and `notes` fields.
 pub fn notes(diagnostics: &[Diagnostic], notes: &[String]) -> Vec<String> {
-    dnc_diagnostic::received(diagnostics, notes).iter().map(render).collect()
+    dnc_diagnostic::from_response(diagnostics, notes).iter().map(render).collect()
 }
 
 /// Renders an error with its causes and advice.
 pub fn error(error: &anyhow::Error) -> String {
-    match error.chain().find_map(reason) {
+    match error.chain().find_map(reason_of) {
         Some(reason) => render(&reason.message(format!("{error:#}"))),
         None => format!("{error:#}"),
     }
 }
 
-fn reason(error: &(dyn std::error::Error + 'static)) -> Option<Reason> {
+fn reason_of(error: &(dyn std::error::Error + 'static)) -> Option<Reason> {
     (error.downcast_ref().map(Diagnostic::reason))
         .or_else(|| error.downcast_ref().map(dnc_files::ListFileError::reason))
         .or_else(|| error.downcast_ref().map(dnc_scrub::Error::reason))

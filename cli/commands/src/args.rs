@@ -6,25 +6,25 @@ use std::time::Duration;
 use clap::ValueEnum;
 
 /// The help heading of the connection flags, which follows a command's own flags.
-pub const CONNECTION: &str = "Connection";
+pub const CONNECTION_HEADING: &str = "Connection";
 
 /// The connection and output flags of every client command.
 #[derive(clap::Args, Clone)]
 pub struct ClientArgs {
     /// gRPC URLs of the routers, tried in order. Default: those of the current context, or http://127.0.0.1:7400.
-    #[arg(long, value_name = "URL", env = "DNC_ROUTER", value_delimiter = ',', help_heading = CONNECTION)]
+    #[arg(long, value_name = "URL", env = "DNC_ROUTER", value_delimiter = ',', help_heading = CONNECTION_HEADING)]
     pub router: Vec<String>,
     /// A saved connection (see `dnc context`) to use instead of --router.
-    #[arg(long, value_name = "NAME", env = "DNC_CONTEXT", help_heading = CONNECTION)]
+    #[arg(long, value_name = "NAME", env = "DNC_CONTEXT", help_heading = CONNECTION_HEADING)]
     pub context: Option<String>,
     /// CA certificate file for https:// routers.
-    #[arg(long, value_name = "FILE", env = "DNC_CA", help_heading = CONNECTION)]
+    #[arg(long, value_name = "FILE", env = "DNC_CA", help_heading = CONNECTION_HEADING)]
     pub ca: Option<PathBuf>,
     /// The tenant to act for. Default: the API key's tenant, or `default`.
-    #[arg(long, value_name = "NAME", env = "DNC_TENANT", help_heading = CONNECTION)]
+    #[arg(long, value_name = "NAME", env = "DNC_TENANT", help_heading = CONNECTION_HEADING)]
     pub tenant: Option<String>,
     /// File that contains the API key. Default: the key in the DNC_API_KEY environment variable.
-    #[arg(long, value_name = "FILE", env = "DNC_KEY_FILE", help_heading = CONNECTION)]
+    #[arg(long, value_name = "FILE", env = "DNC_KEY_FILE", help_heading = CONNECTION_HEADING)]
     pub key_file: Option<PathBuf>,
     /// Connection timeout in seconds. Raise it to wait out a router restart.
     #[arg(
@@ -33,11 +33,11 @@ pub struct ClientArgs {
         value_name = "SECONDS",
         env = "DNC_CONNECT_LIMIT"
     )]
-    #[arg(default_value = "1.5", value_parser = parse_seconds, help_heading = CONNECTION)]
-    pub connect_limit: Duration,
+    #[arg(default_value = "1.5", value_parser = parse_seconds, help_heading = CONNECTION_HEADING)]
+    pub connect_timeout: Duration,
     /// Output format.
-    #[arg(short, long, value_enum, default_value_t = Output::Text, display_order = 900)]
-    pub output: Output,
+    #[arg(short, long, value_enum, default_value_t = OutputFormat::Text, display_order = 900)]
+    pub output: OutputFormat,
 }
 
 /// Parses a date flag.
@@ -52,7 +52,7 @@ fn parse_seconds(text: &str) -> Result<Duration, &'static str> {
 
 /// The output format.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Output {
+pub enum OutputFormat {
     /// Human-readable text.
     Text,
     /// One line of JSON for each response.

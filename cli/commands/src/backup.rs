@@ -1,4 +1,5 @@
-//! `dnc backup`: backs up a cluster to a directory or bucket, and restores it into a new cluster.
+//! `dnc backup`: backs up a cluster to a directory or bucket, and restores it into a new cluster. The API calls that
+//! location `place`. The change log there records the writes made after a backup.
 
 use std::process::ExitCode;
 
@@ -11,7 +12,7 @@ use dnc_proto::v1::{
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{connect, sanitize, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 #[derive(Subcommand)]
@@ -98,10 +99,10 @@ pub struct LocationArg {
 }
 
 /// Runs the subcommand.
-pub fn run(request: Command) -> crate::CommandFuture {
+pub fn run(command: Command) -> crate::CommandFuture {
     Box::pin(async move {
         let bar = BackupProgressBar::default();
-        match request {
+        match command {
             Command::Create { location: LocationArg { place: location }, client_args } => {
                 let result = connect(&client_args)?
                     .create_backup(CreateBackupRequest { place: location }, |progress| bar.update(&progress))
@@ -117,8 +118,10 @@ pub fn run(request: Command) -> crate::CommandFuture {
                 let response = connect(&client_args)?.list_backups(ListBackupsRequest { place: location }).await;
                 let response = response.map_err(user_error).context("failed to list the backups")?;
                 match client_args.output {
-                    Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.backups)?,
-                    Output::Text => print_table(&response)?,
+                    OutputFormat::Json | OutputFormat::Jsonl => {
+                        output::list(client_args.output, &response, &response.backups)?
+                    }
+                    OutputFormat::Text => print_table(&response)?,
                 }
             }
             Command::Verify { location: LocationArg { place: location }, name, client_args } => {
@@ -167,11 +170,11 @@ pub fn run(request: Command) -> crate::CommandFuture {
                 let result =
                     connect(&client_args)?.start_fresh().await.map_err(user_error).context("failed to start fresh")?;
                 match (client_args.output, result.cluster_ids.join(", ")) {
-                    (Output::Json | Output::Jsonl, _) => output::json(&result)?,
-                    (Output::Text, ids) if ids.is_empty() => {
+                    (OutputFormat::Json | OutputFormat::Jsonl, _) => output::json(&result)?,
+                    (OutputFormat::Text, ids) if ids.is_empty() => {
                         output::line("this cluster awaits no restore; nothing was changed")?
                     }
-                    (Output::Text, ids) => output::line(format_args!(
+                    (OutputFormat::Text, ids) => output::line(format_args!(
                         "started fresh: the opt-outs of cluster {ids} do not apply here. If audit.place is that cluster's \
                      archive, set audit.take_over to its ID, or use another location"
                     ))?,
@@ -184,8 +187,8 @@ pub fn run(request: Command) -> crate::CommandFuture {
                     .map_err(user_error)
                     .context("failed to confirm the restore")?;
                 match client_args.output {
-                    Output::Json | Output::Jsonl => output::json(&result)?,
-                    Output::Text => {
+                    OutputFormat::Json | OutputFormat::Jsonl => output::json(&result)?,
+                    OutputFormat::Text => {
                         output::line(format_args!("numbers can be CLEAR again as of revision {}", result.revision))?
                     }
                 }
@@ -195,8 +198,8 @@ pub fn run(request: Command) -> crate::CommandFuture {
     })
 }
 
-fn print_result(result: &BackupResult, status: &str, format: Output) -> Result<()> {
-    if format != Output::Text {
+fn print_result(result: &BackupResult, status: &str, format: OutputFormat) -> Result<()> {
+    if format != OutputFormat::Text {
         return output::json(result);
     }
     let backup = result.backup.clone().unwrap_or_default();

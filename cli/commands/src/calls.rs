@@ -1,4 +1,5 @@
-//! `dnc calls`: imports a dialer's call log, and lists the violations among its calls.
+//! `dnc calls`: imports a dialer's call log, and lists its violations: the calls that no check allowed. An omission is
+//! a warning that audit records may be missing.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -8,13 +9,13 @@ use dnc_compliance::CallLog;
 use dnc_files::{ColumnMapping, Options};
 use dnc_proto::v1::{ExportViolationsRequest, ListViolationsRequest, Violation};
 
-use super::audit::omissions::Omissions;
+use super::audit::omissions::OmissionWarnings;
 use super::encryption::{EncryptionArgs, reject_encrypted};
 use super::report::PeriodArgs;
 use super::suppress::upload::BATCH_RETRY_TIMEOUT;
 use super::suppress::{EXIT_PARTIAL, lines};
 use super::{connect, rejects, sanitize, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output::{self, thousands};
 
 /// Limits the size of the `--rejects` file, which is built in memory.
@@ -130,7 +131,7 @@ impl ImportArgs {
                 .with_context(|| format!("cannot write {}", path.display()))?;
         }
         let code = ExitCode::from(if result.rejected > 0 { EXIT_PARTIAL } else { 0 });
-        if self.client_args.output != Output::Text {
+        if self.client_args.output != OutputFormat::Text {
             return output::json(&result).map(|()| code);
         }
         let columns: Vec<String> =
@@ -153,7 +154,7 @@ impl ViolationsArgs {
     async fn run(self) -> Result<()> {
         let ((start_date, end_date), undetermined, policy_warnings) =
             (self.period.dates()?, self.undetermined, self.policy_warnings);
-        let (client, omissions) = (connect(&self.client_args)?, Omissions::default());
+        let (client, omissions) = (connect(&self.client_args)?, OmissionWarnings::default());
         if let Some(file) = self.file {
             let stream = client
                 .export_violations(ExportViolationsRequest { start_date, end_date, undetermined, policy_warnings })
@@ -193,14 +194,14 @@ impl ViolationsArgs {
         let (cursor, omissions) =
             (Some(request.cursor).filter(|next| !next.is_empty()), omissions.finish(self.strict)?);
         match self.client_args.output {
-            Output::Text => print_table(&violations),
+            OutputFormat::Text => print_table(&violations),
             format => output::list(
                 format,
                 &serde_json::json!({ "violations": violations, "cursor": cursor, "omissions": omissions }),
                 &violations,
             ),
         }?;
-        if let Some(cursor) = cursor.filter(|_| self.client_args.output != Output::Json) {
+        if let Some(cursor) = cursor.filter(|_| self.client_args.output != OutputFormat::Json) {
             output::note(format_args!(
                 "there may be more; continue with --cursor {cursor}, or name a file to export all"
             ));

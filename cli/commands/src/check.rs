@@ -14,7 +14,7 @@ use dnc_proto::v1::{
 use tonic::Code;
 
 use super::{policy, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// The most numbers that the API accepts in one bulk check.
@@ -43,7 +43,7 @@ pub struct CheckArgs {
     #[arg(long, value_name = "NAME", default_value = "")]
     campaign: String,
     #[command(flatten)]
-    kind: policy::CallKindArgs,
+    call_kind: policy::CallKindArgs,
     #[command(flatten)]
     address: policy::PartyAddressArgs,
     /// Exit with code 0 if every number has one of these verdicts. Use it to test a cluster.
@@ -63,7 +63,7 @@ enum ExpectedVerdict {
 
 /// Accumulates what determines the exit code: whether any verdict was unexpected, and whether any check failed.
 #[derive(Default)]
-struct Outcome {
+struct ExitStatusTracker {
     unexpected: bool,
     failed: bool,
 }
@@ -73,10 +73,10 @@ pub fn run(args: CheckArgs) -> crate::CommandFuture {
     Box::pin(async move {
         let client = super::connect(&args.client_args)?;
         // Validate the options locally. Otherwise the router's rejection would be reported as an invalid number.
-        let options = args.kind.options_with(&args.address);
+        let options = args.call_kind.options_with(&args.address);
         CallProfile::parse(&options.channel, &options.purpose, &options.technology)?;
         Address::parse(&options.state, &options.zip, &options.time_zone)?;
-        let mut outcome = Outcome::default();
+        let mut exit_status = ExitStatusTracker::default();
         let (stdin, numbers): (Vec<&String>, Vec<&String>) = args.numbers.iter().partition(|number| *number == "-");
         let numbers: Vec<String> = numbers.into_iter().cloned().collect();
         let digits = |text: &String| text.bytes().filter(u8::is_ascii_digit).count();
@@ -84,7 +84,7 @@ pub fn run(args: CheckArgs) -> crate::CommandFuture {
             output::note("a number with spaces needs quotes: \"201 555 0100\"");
         }
         for batch in numbers.chunks(MAX_BATCH_SIZE) {
-            outcome.record_and_print(&args, &check(&client, &args, batch).await?)?;
+            exit_status.record_and_print(&args, &check(&client, &args, batch).await?)?;
         }
         if !stdin.is_empty() {
             if std::io::stdin().is_terminal() {
@@ -106,17 +106,17 @@ pub fn run(args: CheckArgs) -> crate::CommandFuture {
             });
             while let Some(batch) = batches.recv().await {
                 if !batch.is_empty() {
-                    outcome.record_and_print(&args, &check(&client, &args, &batch).await?)?;
+                    exit_status.record_and_print(&args, &check(&client, &args, &batch).await?)?;
                 }
             }
             reader.await??;
         }
-        Ok(outcome.exit_code())
+        Ok(exit_status.exit_code())
     })
 }
 
 async fn check(client: &Client, args: &CheckArgs, numbers: &[String]) -> Result<Vec<CheckResponse>> {
-    let options = Some(args.kind.options_with(&args.address));
+    let options = Some(args.call_kind.options_with(&args.address));
     if let [number] = numbers {
         let request = CheckRequest {
             phone_number: number.clone(),
@@ -207,9 +207,9 @@ impl ExpectedVerdict {
     }
 }
 
-// === impl Outcome ===
+// === impl ExitStatusTracker ===
 
-impl Outcome {
+impl ExitStatusTracker {
     fn record(&mut self, expected: &[ExpectedVerdict], responses: &[CheckResponse]) {
         for response in responses {
             self.failed |= response.error.is_some();
@@ -220,10 +220,10 @@ impl Outcome {
     fn record_and_print(&mut self, args: &CheckArgs, responses: &[CheckResponse]) -> Result<()> {
         self.record(&args.expect, responses);
         match args.client_args.output {
-            Output::Json | Output::Jsonl => {
+            OutputFormat::Json | OutputFormat::Jsonl => {
                 responses.iter().try_for_each(|response| output::json(&CheckAnswer::of(response)))
             }
-            Output::Text => {
+            OutputFormat::Text => {
                 let rows: Vec<Vec<String>> = responses.iter().map(row).collect();
                 output::table(&["NUMBER", "VERDICT", "WHY", "EVIDENCE"], &rows)?;
                 missing_list_notes(responses).iter().for_each(output::note);
@@ -277,7 +277,7 @@ fn missing_list_notes(responses: &[CheckResponse]) -> Vec<String> {
 }
 
 /// Describes the source that lists or covers the number. For a LISTED number, returns `None` if this source does not
-/// list it.
+/// list it. In the API, `lifted` means overridden by an exemption, and `ground` is that exemption's legal basis.
 fn format_evidence(response: &CheckResponse, evidence: &Evidence) -> Option<String> {
     if response.verdict() == Verdict::Listed && !evidence.listed {
         return None;
@@ -300,9 +300,9 @@ mod tests {
     use super::*;
 
     fn exit_code(expected: &[ExpectedVerdict], responses: &[CheckResponse]) -> ExitCode {
-        let mut outcome = Outcome::default();
-        outcome.record(expected, responses);
-        outcome.exit_code()
+        let mut exit_status = ExitStatusTracker::default();
+        exit_status.record(expected, responses);
+        exit_status.exit_code()
     }
 
     #[test]

@@ -6,7 +6,7 @@ use anyhow::Context;
 use dnc_proto::v1::Finding;
 
 use super::{connect, sanitize, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Arguments of `dnc doctor`.
@@ -24,7 +24,7 @@ pub fn run(DoctorArgs { strict, client_args }: DoctorArgs) -> crate::CommandFutu
     Box::pin(async move {
         let response =
             connect(&client_args)?.list_findings().await.map_err(user_error).context("failed to get the findings")?;
-        if client_args.output == Output::Text {
+        if client_args.output == OutputFormat::Text {
             output::line(summary(&response.findings).unwrap_or_else(|| "nothing needs attention".into()))?;
             response.findings.iter().flat_map(finding_lines).try_for_each(output::line)?;
             if response.omitted > 0 {

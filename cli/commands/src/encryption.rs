@@ -14,7 +14,7 @@ use tonic::Streaming;
 
 use super::atomic_output::AtomicOutput;
 use super::bar;
-use crate::args::Output;
+use crate::args::OutputFormat;
 use crate::output;
 
 /// The name that every export's encryption is bound to. A backup uses its path instead, but an export must decrypt
@@ -90,7 +90,7 @@ impl ExportWriter {
         mut self,
         mut stream: Streaming<T>,
         into_chunk: fn(T) -> Vec<u8>,
-        format: Output,
+        format: OutputFormat,
     ) -> Result<()> {
         let (bar, mut bytes) = (bar::byte_counter(), 0);
         while let Some(data) = stream.message().await.context("the export is incomplete")?.map(into_chunk) {
@@ -101,10 +101,10 @@ impl ExportWriter {
         bar.finish_and_clear();
         let Some(path) = self.finish()? else { return Ok(()) };
         match format {
-            Output::Json | Output::Jsonl => {
+            OutputFormat::Json | OutputFormat::Jsonl => {
                 output::json(&json!({ "file": path.display().to_string(), "bytes": bytes }))
             }
-            Output::Text => output::line(format_args!("{}: {} bytes", path.display(), output::thousands(bytes))),
+            OutputFormat::Text => output::line(format_args!("{}: {} bytes", path.display(), output::thousands(bytes))),
         }
     }
 
@@ -157,29 +157,33 @@ mod tests {
     #[test]
     fn decrypts_after_key_rotation_and_leaves_no_output_on_failure() {
         let dir = tempfile::tempdir().unwrap();
-        let [file, out, with] = ["export", "clear", "keys"].map(|name| dir.path().join(name));
-        let (old, new, text) = ("1".repeat(64), "2".repeat(64), "+12015550100,asked\n".repeat(10_000));
-        fs::write(&with, &old).unwrap();
-        let mut export = EncryptionArgs { encrypt_with: Some(with.clone()) }.create_writer(Some(file.clone())).unwrap();
+        let [file, out, key_file] = ["export", "clear", "keys"].map(|name| dir.path().join(name));
+        let (old_key, new_key, text) = ("1".repeat(64), "2".repeat(64), "+12015550100,asked\n".repeat(10_000));
+        fs::write(&key_file, &old_key).unwrap();
+        let mut export =
+            EncryptionArgs { encrypt_with: Some(key_file.clone()) }.create_writer(Some(file.clone())).unwrap();
         export.write(text.as_bytes()).unwrap();
         export.finish().unwrap();
         let ciphertext = fs::read(&file).unwrap();
         assert!(!String::from_utf8_lossy(&ciphertext).contains("5550100") && reject_encrypted(&file).is_err());
 
-        let decrypt = DecryptArgs { file, out, with };
+        let decrypt = DecryptArgs { file, out, with: key_file };
         let try_decrypt = |bytes: &[u8], keys: &str| {
             fs::write(&decrypt.file, bytes).and_then(|()| fs::write(&decrypt.with, keys)).unwrap();
             decrypt.run()
         };
         let mut flipped = ciphertext.clone();
         flipped[100_000] ^= 1;
-        for (bytes, keys) in
-            [(&ciphertext[..], &new), (&ciphertext[..150_000], &old), (&flipped, &old), (text.as_bytes(), &old)]
-        {
+        for (bytes, keys) in [
+            (&ciphertext[..], &new_key),
+            (&ciphertext[..150_000], &old_key),
+            (&flipped, &old_key),
+            (text.as_bytes(), &old_key),
+        ] {
             assert!(try_decrypt(bytes, keys).is_err());
             assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "a plaintext file was left behind");
         }
-        try_decrypt(&ciphertext, &format!("{new}\n{old}\n")).unwrap();
+        try_decrypt(&ciphertext, &format!("{new_key}\n{old_key}\n")).unwrap();
         assert_eq!(fs::read_to_string(&decrypt.out).unwrap(), text);
         assert!(reject_encrypted(&decrypt.out).is_ok());
     }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use dnc_proto::v1::{EraseNumberRequest, EraseNumberResponse};
 
 use super::{connect, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Arguments of `dnc erase`.
@@ -22,15 +22,15 @@ pub struct EraseArgs {
     client_args: ClientArgs,
 }
 
-/// Erases the data, and prints what was erased and what was kept.
+/// Erases the data, and prints what was erased and what was kept (`rests` in the API).
 pub fn run(args: EraseArgs) -> crate::CommandFuture {
     Box::pin(async move {
         let request = EraseNumberRequest { phone_number: args.number, dry_run: args.dry_run };
         let response = connect(&args.client_args)?.erase_number(request).await;
         let response = response.map_err(user_error).context("failed to erase the number's personal data")?;
         match args.client_args.output {
-            Output::Json | Output::Jsonl => output::json(&response)?,
-            Output::Text => print_summary(response)?,
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&response)?,
+            OutputFormat::Text => print_summary(response)?,
         }
         Ok(ExitCode::SUCCESS)
     })

@@ -1,4 +1,4 @@
-//! `dnc events`: streams the cluster's events.
+//! `dnc events`: streams the cluster's events. The API's event filter calls registries `providers`.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use dnc_proto::v1::{Event, EventFilter, SubscribeRequest};
 use serde_json::Value;
 
 use super::{connect, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Without `--follow`, the stream counts as caught up after this long without an event.
@@ -25,7 +25,7 @@ pub struct EventFilterArgs {
     patterns: Vec<String>,
     /// Only these registries, by name or type.
     #[arg(long = "registry", value_name = "NAME", value_delimiter = ',')]
-    providers: Vec<String>,
+    registries: Vec<String>,
     /// Only these severities: low, medium, high, critical.
     #[arg(long = "severity", value_name = "SEVERITY", value_delimiter = ',')]
     severities: Vec<String>,
@@ -71,12 +71,12 @@ pub fn run(args: EventsArgs) -> crate::CommandFuture {
 }
 
 /// Prints an event and returns its cursor.
-fn print_event(event: Event, output: Output) -> Result<String> {
-    match (event.r#type.as_str(), output) {
+fn print_event(event: Event, format: OutputFormat) -> Result<String> {
+    match (event.r#type.as_str(), format) {
         ("dnc.stream.subscribed", _) => output::note("subscribed"),
         ("dnc.stream.bookmark" | "dnc.stream.closing", _) => {}
-        (_, Output::Json | Output::Jsonl) => output::line(&event.json)?,
-        (kind, Output::Text) => {
+        (_, OutputFormat::Json | OutputFormat::Jsonl) => output::line(&event.json)?,
+        (kind, OutputFormat::Text) => {
             let json: Value = serde_json::from_str(&event.json).context("failed to parse an event")?;
             let fields = json["data"].as_object().into_iter().flatten().filter(|(name, _)| *name != "phone_number");
             let details =
@@ -104,7 +104,7 @@ fn format_value(value: &Value) -> String {
 }
 
 impl From<EventFilterArgs> for EventFilter {
-    fn from(EventFilterArgs { types, patterns, providers, severities }: EventFilterArgs) -> EventFilter {
-        EventFilter { event_types: types, phone_patterns: patterns, providers, severities }
+    fn from(EventFilterArgs { types, patterns, registries, severities }: EventFilterArgs) -> EventFilter {
+        EventFilter { event_types: types, phone_patterns: patterns, providers: registries, severities }
     }
 }

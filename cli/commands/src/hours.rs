@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::policy::PartyAddressArgs;
 use super::{connect, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Arguments of `dnc hours`.
@@ -53,8 +53,8 @@ pub fn run(args: HoursArgs) -> crate::CommandFuture {
         times.sort();
         times.dedup();
         match client_args.output {
-            Output::Json | Output::Jsonl => output::json(&hours),
-            Output::Text => output::fields([
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&hours),
+            OutputFormat::Text => output::fields([
                 (
                     "allowed",
                     if hours.allowed {

@@ -1,4 +1,5 @@
-//! `dnc import`: imports list files into a registry as a new version.
+//! `dnc import`: imports list files into a registry as a new version. In the API, `objections` are failed safety
+//! checks, and `dropped` counts the removed numbers.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -10,11 +11,11 @@ use dnc_proto::v1::{ImportHeader, ImportResult};
 
 use super::progress::ImportProgressBar;
 use super::{rejects, user_error, versions};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Further invalid lines are only counted.
-const MAX_BAD_LINES_SHOWN: usize = 20;
+const MAX_INVALID_LINES_SHOWN: usize = 20;
 
 /// Arguments of `dnc import`.
 #[derive(clap::Args)]
@@ -69,7 +70,7 @@ pub struct ListImportArgs {
     /// Phone number column: its name, or its position if there is no header. Separate several with commas. Every row is
     /// then imported, regardless of flag columns.
     #[arg(long = "phone-column", visible_alias = "csv-column", value_name = "NAME", default_value = "")]
-    csv_column: String,
+    phone_column: String,
     /// Calling code for numbers that have none, such as 65.
     #[arg(long, value_name = "CODE", default_value_t = 0, hide_default_value = true)]
     default_country: u32,
@@ -96,7 +97,7 @@ pub fn run(args: ListImportArgs) -> crate::CommandFuture {
             total_bytes,
             format: args.format.clone(),
             mapping: args.mapping.as_deref().map(read_mapping).transpose()?.unwrap_or_default(),
-            csv_column: args.csv_column.clone(),
+            csv_column: args.phone_column.clone(),
             default_country: args.default_country,
             national_digits: args.national_digits,
             force: args.force,
@@ -119,8 +120,8 @@ pub fn run(args: ListImportArgs) -> crate::CommandFuture {
         let result =
             result.inspect_err(versions::print_failure_details).map_err(user_error).context("import failed")?;
         match args.client_args.output {
-            Output::Json | Output::Jsonl => output::json(&result)?,
-            Output::Text => print_result(&result)?,
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&result)?,
+            OutputFormat::Text => print_result(&result)?,
         }
         Ok(ExitCode::SUCCESS)
     })
@@ -180,10 +181,10 @@ fn total_bytes(files: &[PathBuf]) -> Result<u64> {
 
 fn print_result(result: &ImportResult) -> Result<()> {
     let thousands = output::thousands;
-    for bad in result.bad_lines.iter().take(MAX_BAD_LINES_SHOWN) {
-        output::line(crate::advice::bad_line(bad))?;
+    for line in result.bad_lines.iter().take(MAX_INVALID_LINES_SHOWN) {
+        output::line(crate::advice::render_invalid_line(line))?;
     }
-    if result.failed > MAX_BAD_LINES_SHOWN as u64 {
+    if result.failed > MAX_INVALID_LINES_SHOWN as u64 {
         output::line(format_args!("bad lines: {} total", thousands(result.failed)))?;
     }
     if result.kept_additions > 0 {
@@ -239,7 +240,7 @@ fn print_dry_run(result: &ImportResult) -> Result<()> {
     for objection in &result.objections {
         output::line(format_args!("failed safety check: {}: {}", objection.message, objection.remedy))?;
     }
-    crate::advice::instead_of_force(&result.objections).into_iter().try_for_each(output::line)?;
+    crate::advice::force_alternative(&result.objections).into_iter().try_for_each(output::line)?;
     let hold_note =
         if result.objections.is_empty() { "" } else { "; this version would be held unless you pass --force" };
     output::line(format_args!(

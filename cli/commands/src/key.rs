@@ -12,7 +12,7 @@ use dnc_proto::v1::{ApiKey, CreateKeyRequest, CreatedKey, RotateKeyRequest};
 use jiff::{SignedDuration, Span};
 
 use super::user_error;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Arguments of `dnc key`.
@@ -54,11 +54,11 @@ struct CreateArgs {
     name: String,
     /// Role, which determines the key's permissions.
     #[arg(long, value_enum)]
-    role: Role,
+    role: RoleArg,
     /// Create a cluster-wide key, which can act for any tenant and for the cluster itself. By default, a key belongs to
     /// one tenant.
     #[arg(long = "cluster-wide", visible_alias = "whole-cluster")]
-    whole_cluster: bool,
+    cluster_wide: bool,
     /// Time until the key expires, such as `90d` or `12h`. 0s means never.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "0s")]
     expires_in: u64,
@@ -100,7 +100,7 @@ struct KeyOutputArgs {
 
 /// The role of a key. docs/security/callers.md lists the permissions of each role.
 #[derive(Clone, Copy, ValueEnum)]
-enum Role {
+enum RoleArg {
     /// Has all permissions.
     Admin,
     /// Manages lists, opt-outs and exemptions, checks numbers, and reads reports and the audit log.
@@ -140,7 +140,7 @@ async fn create(args: CreateArgs) -> Result<()> {
     let request = CreateKeyRequest {
         name: args.name,
         role: args.role.to_possible_value().expect("clap skips no role").get_name().into(),
-        whole_cluster: args.whole_cluster,
+        whole_cluster: args.cluster_wide,
         expires_in: args.expires_in,
         numbers_per_s: args.numbers_per_second,
     };
@@ -165,15 +165,15 @@ async fn list(client_args: &ClientArgs) -> Result<()> {
     let client = super::connect(client_args)?;
     let response = client.list_keys().await.map_err(user_error).context("failed to list the keys")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.keys),
-        Output::Text => {
+        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.keys),
+        OutputFormat::Text => {
             let row = |key: &ApiKey| {
-                let limit = if key.numbers_per_s == 0 { "-".into() } else { key.numbers_per_s.to_string() };
+                let rate_limit = if key.numbers_per_s == 0 { "-".into() } else { key.numbers_per_s.to_string() };
                 let expiry = key.revoked_at.or(key.expires_at);
                 let expiry = expiry.and_then(|time| jiff::Timestamp::new(time.seconds, 0).ok());
                 let expiry = expiry.map_or_else(|| "-".into(), |time| time.to_string());
                 let (name, role) = (key.name.clone(), key.role.clone());
-                vec![key.id.clone(), name, owner(key), role, key.state.clone(), expiry, limit]
+                vec![key.id.clone(), name, owner(key), role, key.state.clone(), expiry, rate_limit]
             };
             let rows: Vec<_> = response.keys.iter().map(row).collect();
             output::table(&["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S"], &rows)
@@ -185,8 +185,10 @@ async fn revoke(id: &str, client_args: &ClientArgs) -> Result<()> {
     let client = super::connect(client_args)?;
     let key = client.revoke_key(id).await.map_err(user_error).context("failed to revoke the key")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::json(&key),
-        Output::Text => output::line(format_args!("key {} ({}) is revoked: no router accepts it", key.id, key.name)),
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&key),
+        OutputFormat::Text => {
+            output::line(format_args!("key {} ({}) is revoked: no router accepts it", key.id, key.name))
+        }
     }
 }
 
@@ -198,9 +200,9 @@ fn emit_key(created: &CreatedKey, destination: &KeyOutputArgs, client_args: &Cli
             .with_context(|| format!("the key was created but not saved; revoke it: dnc key revoke {}", key.id))?;
     }
     match (client_args.output, &destination.out) {
-        (Output::Json | Output::Jsonl, Some(_)) => output::json(&key),
-        (Output::Json | Output::Jsonl, None) => output::json(created),
-        (Output::Text, Some(file)) => {
+        (OutputFormat::Json | OutputFormat::Jsonl, Some(_)) => output::json(&key),
+        (OutputFormat::Json | OutputFormat::Jsonl, None) => output::json(created),
+        (OutputFormat::Text, Some(file)) => {
             let file = file.display();
             output::line(format_args!(
                 "key {} ({}, {}) for {} written to {file}",
@@ -210,7 +212,7 @@ fn emit_key(created: &CreatedKey, destination: &KeyOutputArgs, client_args: &Cli
                 owner(&key)
             ))
         }
-        (Output::Text, None) => {
+        (OutputFormat::Text, None) => {
             output::note(format_args!(
                 "key {} ({}, {}) for {}, shown only once:",
                 key.id,

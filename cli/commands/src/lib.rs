@@ -48,7 +48,7 @@ use dnc_client::{Client, Error};
 use tonic::Code;
 
 use crate::args::ClientArgs;
-use crate::connection::Connection;
+use crate::connection::ConnectionSettings;
 
 /// A command in progress. It is boxed so that its code is compiled in this crate, and not again with the servers.
 pub type CommandFuture = futures::future::LocalBoxFuture<'static, Result<std::process::ExitCode>>;
@@ -56,7 +56,7 @@ pub type CommandFuture = futures::future::LocalBoxFuture<'static, Result<std::pr
 /// A router's rejection of a request. Branch on its code: the message is only for display.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub struct Rejection {
+pub struct RouterRejection {
     /// The gRPC status code.
     pub code: Code,
     message: String,
@@ -64,7 +64,7 @@ pub struct Rejection {
 
 /// Connects to the configured routers, with the configured tenant and API key.
 pub fn connect(client_args: &ClientArgs) -> Result<Client> {
-    Connection::from_args(client_args)?.open(client_args.connect_limit)
+    ConnectionSettings::from_args(client_args)?.open(client_args.connect_timeout)
 }
 
 /// Makes `text` safe for a table cell: control characters become spaces, and an empty string becomes `-`.
@@ -81,7 +81,7 @@ pub fn user_error(error: Error) -> anyhow::Error {
     match &error {
         Error::Status(status) if is_rejection(status.code()) => {
             let message = error.diagnostic().as_ref().map_or_else(|| status.message().to_owned(), advice::render);
-            Rejection { code: status.code(), message }.into()
+            RouterRejection { code: status.code(), message }.into()
         }
         _ => error.into(),
     }

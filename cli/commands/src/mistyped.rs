@@ -10,9 +10,9 @@ use clap::{ArgMatches, FromArgMatches};
 use dnc_client::Client;
 use tonic::Code;
 
-use crate::Rejection;
+use crate::RouterRejection;
 use crate::args::ClientArgs;
-use crate::connection::Connection;
+use crate::connection::ConnectionSettings;
 
 /// The timeout for connecting, and for listing the existing names.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,12 +32,12 @@ enum ResourceKind {
 
 /// Adds a hint to a command's error if an argument names a resource that does not exist.
 pub async fn add_hint(error: Error, arg_matches: &ArgMatches) -> Error {
-    let code = error.downcast_ref::<Rejection>().map(|rejection| rejection.code);
+    let code = error.downcast_ref::<RouterRejection>().map(|rejection| rejection.code);
     if !matches!(code, Some(Code::NotFound | Code::InvalidArgument)) {
         return error;
     }
     for kind in [ResourceKind::Tenant, ResourceKind::Registry, ResourceKind::Webhook] {
-        let Some(hint) = unknown_name(kind, arg_matches).await else { continue };
+        let Some(hint) = unknown_name_hint(kind, arg_matches).await else { continue };
         return match code {
             Some(Code::NotFound) if error.chain().count() == 1 => anyhow!(hint),
             Some(Code::NotFound) => anyhow!("{error}: {hint}"),
@@ -49,17 +49,17 @@ pub async fn add_hint(error: Error, arg_matches: &ArgMatches) -> Error {
 }
 
 /// A message about the first argument that names a `kind` that the router does not list.
-async fn unknown_name(kind: ResourceKind, arg_matches: &ArgMatches) -> Option<String> {
+async fn unknown_name_hint(kind: ResourceKind, arg_matches: &ArgMatches) -> Option<String> {
     let (command, _) = arg_matches.subcommand()?;
     let (action, flags) = std::iter::successors(arg_matches.subcommand(), |(_, flags)| flags.subcommand()).last()?;
-    let is_new = matches!(action, "create" | "add" | "add-inbound");
-    let name_arg = (command == kind.as_str() && !is_new).then_some("name");
+    let creates_resource = matches!(action, "create" | "add" | "add-inbound");
+    let name_arg = (command == kind.as_str() && !creates_resource).then_some("name");
     let values_of = |id: &&str| flags.try_get_many::<String>(id).ok().flatten().into_iter().flatten().cloned();
     // `--subscribe` and `--requires` take area codes after the name, or a keyword instead of it.
     let name =
         |text: String| text.split('=').next().map(String::from).filter(|name| !KEYWORDS.contains(&name.as_str()));
     let mut names: Vec<String> = kind.arg_ids().iter().chain(&name_arg).flat_map(values_of).filter_map(name).collect();
-    let mut connection = Connection::from_args(&ClientArgs::from_arg_matches(flags).ok()?).ok()?;
+    let mut connection = ConnectionSettings::from_args(&ClientArgs::from_arg_matches(flags).ok()?).ok()?;
     if let ResourceKind::Tenant = kind {
         names.splice(..0, connection.tenant.take());
     }
@@ -101,7 +101,7 @@ impl ResourceKind {
     /// instead.
     fn arg_ids(self) -> &'static [&'static str] {
         match self {
-            ResourceKind::Registry => &["registry", "holds", "requires", "drops", "declines"],
+            ResourceKind::Registry => &["registry", "subscribe", "requires", "unsubscribe", "declines"],
             ResourceKind::Tenant => &["owner"],
             ResourceKind::Webhook => &[],
         }

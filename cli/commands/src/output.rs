@@ -13,7 +13,7 @@ use console::measure_text_width;
 pub use dnc_core::digits::thousands;
 use serde::Serialize;
 
-use crate::args::Output;
+use crate::args::OutputFormat;
 
 /// The exit code of a command that failed.
 pub const EXIT_FAILED: u8 = 2;
@@ -59,8 +59,8 @@ pub fn json(value: &impl Serialize) -> Result<()> {
 }
 
 /// Prints a list as JSON: `items` one per line for JSON Lines, and otherwise the whole `document`.
-pub fn list(format: Output, document: &impl Serialize, items: &[impl Serialize]) -> Result<()> {
-    if format == Output::Jsonl { items.iter().try_for_each(json) } else { json(document) }
+pub fn list(format: OutputFormat, document: &impl Serialize, items: &[impl Serialize]) -> Result<()> {
+    if format == OutputFormat::Jsonl { items.iter().try_for_each(json) } else { json(document) }
 }
 
 /// Colors a verdict, if the terminal supports color and `NO_COLOR` is not set.

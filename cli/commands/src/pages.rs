@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::user_error;
-use crate::args::Output;
+use crate::args::OutputFormat;
 use crate::output;
 
 /// The page size for fetching all results.
@@ -35,7 +35,7 @@ impl PagingArgs {
     /// items in JSON output.
     pub async fn print<T: Serialize>(
         self,
-        format: Output,
+        format: OutputFormat,
         json_key: &str,
         fetch_page: impl AsyncFn(u32, String) -> Result<(Vec<T>, String), Error>,
         print_table: impl Fn(&[T]) -> Result<()>,
@@ -45,17 +45,17 @@ impl PagingArgs {
             let limit = if self.all { PAGE_SIZE } else { self.limit };
             let (items, next) = fetch_page(limit, cursor).await.map_err(user_error).context("search failed")?;
             match format {
-                Output::Json | Output::Jsonl => {
+                OutputFormat::Json | OutputFormat::Jsonl => {
                     let page = json!({ json_key: items, "cursor": Some(&next).filter(|next| !next.is_empty()) });
                     output::list(format, &page, &items)?;
                 }
-                Output::Text => print_table(&items)?,
+                OutputFormat::Text => print_table(&items)?,
             }
             if next.is_empty() {
                 return Ok(());
             }
             if !self.all {
-                if format != Output::Json {
+                if format != OutputFormat::Json {
                     output::note(format_args!("more results are available; continue with --cursor {next}"));
                 }
                 return Ok(());

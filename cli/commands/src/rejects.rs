@@ -1,5 +1,5 @@
-//! The `--rejects` file, which receives the lines that failed to import. They contain personal data, so only the file's
-//! owner can read it.
+//! The `--rejects` file, which receives the lines that failed to import. They contain personal data, so the file is
+//! created readable only by its owner.
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Write};

@@ -13,7 +13,7 @@ use jiff::{Span, Timestamp, tz::TimeZone};
 
 use super::atomic_output::AtomicOutput;
 use super::{sanitize, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output::{self, thousands};
 
 /// The default length of a report's period, including its last day.
@@ -87,8 +87,8 @@ pub fn report(args: ReportArgs) -> crate::CommandFuture {
             page.finish()?;
         }
         match args.client_args.output {
-            Output::Json | Output::Jsonl => output::json(&report)?,
-            Output::Text => print_report(&report)?,
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&report)?,
+            OutputFormat::Text => print_report(&report)?,
         }
         match &report.audit {
             Some(audit) if !audit.complete => bail!("the report has only check counts: {}", audit.note),
@@ -111,8 +111,8 @@ pub fn stats(args: StatsArgs) -> crate::CommandFuture {
             .map_err(user_error)
             .context("failed to read the statistics")?;
         match args.client_args.output {
-            Output::Json | Output::Jsonl => output::json(&stats)?,
-            Output::Text => print_stats(&stats)?,
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&stats)?,
+            OutputFormat::Text => print_stats(&stats)?,
         }
         Ok(ExitCode::SUCCESS)
     })
@@ -197,8 +197,8 @@ fn print_stats(stats: &Stats) -> Result<()> {
     output::table(&["LIST", "TYPE", "STATE", "NUMBERS", "VERSION", "OLDEST DATE", "LAST SYNC", "NEXT SYNC"], &rows)
 }
 
-fn row(label: &str, count: u64, share: Option<f64>) -> Vec<String> {
-    vec![label.into(), thousands(count), share.map_or_else(String::new, percent)]
+fn row(label: &str, count: u64, fraction: Option<f64>) -> Vec<String> {
+    vec![label.into(), thousands(count), fraction.map_or_else(String::new, percent)]
 }
 
 fn age_row(age: &ListAge) -> Vec<String> {
@@ -247,8 +247,8 @@ fn list_row(list: &ListStats) -> Vec<String> {
     ]
 }
 
-fn percent(share: f64) -> String {
-    format!("{:.2}%", share * 100.0)
+fn percent(fraction: f64) -> String {
+    format!("{:.2}%", fraction * 100.0)
 }
 
 fn milliseconds(mean: Option<f64>) -> String {

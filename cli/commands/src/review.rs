@@ -7,7 +7,7 @@ use dnc_proto::v1::{ListReviewsRequest, ResolveReviewsRequest, Review};
 
 use super::pages::PagingArgs;
 use super::{connect, sanitize, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Arguments of `dnc review`.
@@ -60,8 +60,8 @@ pub fn run(args: ReviewArgs) -> crate::CommandFuture {
                 };
                 paging.print(client_args.output, "reviews", fetch_page, print_table).await?;
             }
-            Command::Confirm(decision) => decision.send(true).await?,
-            Command::Dismiss(decision) => decision.send(false).await?,
+            Command::Confirm(decision) => decision.resolve(true).await?,
+            Command::Dismiss(decision) => decision.resolve(false).await?,
         }
         Ok(ExitCode::SUCCESS)
     })
@@ -79,7 +79,7 @@ fn print_table(reviews: &[Review]) -> Result<()> {
 }
 
 impl DecisionArgs {
-    async fn send(self, is_opt_out: bool) -> Result<()> {
+    async fn resolve(self, is_opt_out: bool) -> Result<()> {
         let client = connect(&self.client_args)?;
         let request =
             ResolveReviewsRequest { phone_number: self.number, review_ids: self.id, reviewed_by: self.reviewed_by };
@@ -87,9 +87,9 @@ impl DecisionArgs {
             if is_opt_out { client.confirm_reviews(request).await } else { client.dismiss_reviews(request).await };
         let response = response.map_err(user_error).context("failed to resolve the review")?;
         match self.client_args.output {
-            Output::Json | Output::Jsonl => output::json(&response),
-            Output::Text if is_opt_out => output::line(format_args!("{} has opted out", response.phone_number)),
-            Output::Text => output::line(format_args!(
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&response),
+            OutputFormat::Text if is_opt_out => output::line(format_args!("{} has opted out", response.phone_number)),
+            OutputFormat::Text => output::line(format_args!(
                 "dismissed; other opt-outs and lists may still apply to {}",
                 response.phone_number
             )),

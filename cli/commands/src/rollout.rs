@@ -1,4 +1,5 @@
-//! `dnc rollout`: phases in the enforcement of a registry at the gate, the endpoint that allows or denies calls.
+//! `dnc rollout`: phases in the enforcement of a registry at the gate, the endpoint that allows or denies calls. In the
+//! API, `let_pass` counts the calls that only a partial rollout allowed.
 
 use std::process::ExitCode;
 
@@ -6,7 +7,7 @@ use anyhow::{Context, Result};
 use dnc_proto::v1::{RegistryRollout, Rollout, SetRolloutRequest};
 
 use super::{connect, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output::{self, thousands};
 
 /// Arguments of `dnc rollout`.
@@ -49,7 +50,7 @@ pub fn run(args: RolloutArgs) -> crate::CommandFuture {
                     .map_err(user_error)
                     .context("failed to read the rollout")?;
                 match client_args.output {
-                    Output::Text => print_status(&rollout),
+                    OutputFormat::Text => print_status(&rollout),
                     format => output::list(format, &rollout, &rollout.registries),
                 }
             }
@@ -62,8 +63,8 @@ pub fn run(args: RolloutArgs) -> crate::CommandFuture {
                     percent => format!("blocks only {percent}% of calls"),
                 };
                 match client_args.output {
-                    Output::Json | Output::Jsonl => output::json(&updated),
-                    Output::Text => {
+                    OutputFormat::Json | OutputFormat::Jsonl => output::json(&updated),
+                    OutputFormat::Text => {
                         output::line(format_args!("the gate {effect} to numbers that only {} lists", updated.registry))
                     }
                 }

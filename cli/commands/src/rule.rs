@@ -7,7 +7,7 @@ use clap::{Subcommand, ValueEnum};
 use dnc_proto::v1::{AddRuleRequest, Rule};
 
 use super::user_error;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Arguments of `dnc rule`.
@@ -96,8 +96,8 @@ async fn add(args: AddArgs) -> Result<()> {
     };
     let rule = client.add_rule(request).await.map_err(user_error).context("failed to add the rule")?;
     match args.client_args.output {
-        Output::Json | Output::Jsonl => output::json(&rule),
-        Output::Text => {
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&rule),
+        OutputFormat::Text => {
             output::line(format_args!("rule {} is in force for {}", rule.id, applies_to(&rule)))?;
             match rule.examples.as_slice() {
                 [] => Ok(()),
@@ -116,8 +116,8 @@ async fn list(kind: Option<PatternKind>, client_args: &ClientArgs) -> Result<()>
         .map_err(user_error)
         .context("failed to list the rules")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.rules),
-        Output::Text => {
+        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.rules),
+        OutputFormat::Text => {
             let row = |rule: &Rule| {
                 vec![
                     rule.id.clone(),
@@ -139,8 +139,8 @@ async fn remove(id: &str, client_args: &ClientArgs) -> Result<()> {
     let removed = client.remove_rule(id).await.map_err(user_error).context("failed to remove the rule")?;
     let rule = removed.rule.unwrap_or_default();
     match client_args.output {
-        Output::Json | Output::Jsonl => output::json(&rule),
-        Output::Text => output::line(format_args!("rule {} ({} {}) removed", rule.id, rule.r#type, rule.pattern)),
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&rule),
+        OutputFormat::Text => output::line(format_args!("rule {} ({} {}) removed", rule.id, rule.r#type, rule.pattern)),
     }
 }
 

@@ -37,7 +37,7 @@ pub async fn with_grace_period<T>(stop: &CancellationToken, work: impl Future<Ou
 }
 
 async fn timeout_after_stop<T>(
-    limit: Duration,
+    timeout: Duration,
     stop: &CancellationToken,
     work: impl Future<Output = Result<T>>,
 ) -> Result<T> {
@@ -46,9 +46,9 @@ async fn timeout_after_stop<T>(
         result = &mut work => return result,
         () = stop.cancelled() => {}
     }
-    match tokio::time::timeout(limit, work).await {
+    match tokio::time::timeout(timeout, work).await {
         Ok(result) => result,
-        Err(_) => Err(anyhow!("graceful shutdown timed out after {limit:?}")),
+        Err(_) => Err(anyhow!("graceful shutdown timed out after {timeout:?}")),
     }
 }
 
@@ -59,8 +59,8 @@ async fn next_signal(terminate: &mut Signal, interrupt: &mut Signal) -> &'static
     }
 }
 
-/// The only exit that skips the graceful shutdown. The operator has signaled twice, and no acknowledged write depends
-/// on a clean exit.
+/// Exits without a graceful shutdown. The operator has signaled twice, and no acknowledged write depends on a clean
+/// exit.
 #[allow(clippy::disallowed_methods)]
 fn exit_immediately() -> ! {
     std::process::exit(EXIT_INTERRUPTED)

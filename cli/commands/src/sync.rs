@@ -1,4 +1,6 @@
 //! `dnc sync`: fetches a registry's list from its source now, or shows the running, next and past syncs.
+//!
+//! A `StartedSync` has no `sync_id` if the sync could not start, and `ended` is its record once it has finished.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -12,7 +14,7 @@ use tokio::time::Instant;
 
 use super::registry::FileFlags;
 use super::user_error;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// The exit code when a sync did not start, failed, or is held until it is forced.
@@ -38,7 +40,7 @@ pub struct SyncArgs {
     wait: bool,
     /// Maximum time to wait, in seconds.
     #[arg(long = "timeout", visible_alias = "limit", value_name = "SECONDS", default_value_t = 4 * 3_600)]
-    limit: u64,
+    timeout_s: u64,
     /// Show the running sync, the next scheduled one and recent results, without starting a sync.
     #[arg(long, conflicts_with_all = ["kind", "wait"])]
     history: bool,
@@ -55,8 +57,10 @@ pub fn run(args: SyncArgs) -> crate::CommandFuture {
             let response =
                 client.list_syncs(&registry, 0).await.map_err(user_error).context("failed to list the syncs")?;
             match args.client_args.output {
-                Output::Json | Output::Jsonl => output::list(args.client_args.output, &response, &response.syncs)?,
-                Output::Text => print_history(&response)?,
+                OutputFormat::Json | OutputFormat::Jsonl => {
+                    output::list(args.client_args.output, &response, &response.syncs)?
+                }
+                OutputFormat::Text => print_history(&response)?,
             }
             return Ok(ExitCode::SUCCESS);
         }
@@ -75,15 +79,15 @@ pub fn run(args: SyncArgs) -> crate::CommandFuture {
             wait_ms: 0,
         };
         let mut response = client.start_sync(request).await.map_err(user_error).context("failed to start the sync")?;
-        let deadline = Instant::now() + Duration::from_secs(args.limit);
+        let deadline = Instant::now() + Duration::from_secs(args.timeout_s);
         if args.wait {
             for started in response.started.iter_mut().filter(|started| !started.sync_id.is_empty()) {
                 started.ended = Some(wait_for_sync(&client, started, deadline).await?);
             }
         }
         match args.client_args.output {
-            Output::Json | Output::Jsonl => output::json(&response)?,
-            Output::Text => response.started.iter().try_for_each(print_status)?,
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&response)?,
+            OutputFormat::Text => response.started.iter().try_for_each(print_status)?,
         }
         let succeeded = |started: &StartedSync| match &started.ended {
             Some(record) => matches!(record.outcome.as_str(), "done" | "skipped"),

@@ -1,5 +1,8 @@
 //! `dnc registry versions`, `activate` and `rollback`: list a registry's imported versions, and choose the one that
 //! checks use.
+//!
+//! A version is held for review if it fails safety checks (`objections` in the API). An area is an area code or a
+//! country code.
 
 use std::process::ExitCode;
 
@@ -13,12 +16,12 @@ use dnc_proto::v1::{
 use jiff::Timestamp;
 
 use super::user_error;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
-/// Further area codes are only counted.
+/// Limits the area rows, and also the failed safety checks, that are printed.
 const MAX_AREAS_SHOWN: usize = 50;
-const MAX_BAD_LINES_SHOWN: usize = 20;
+const MAX_INVALID_LINES_SHOWN: usize = 20;
 
 /// The `dnc registry` subcommands that manage versions.
 #[derive(Subcommand)]
@@ -57,8 +60,10 @@ pub async fn run(command: VersionCommand) -> Result<ExitCode> {
         VersionCommand::Versions { name, client_args } => {
             let versions = list(&super::connect(&client_args)?, name).await?;
             match client_args.output {
-                Output::Json | Output::Jsonl => output::list(client_args.output, &versions, &versions.versions)?,
-                Output::Text => print_table(&versions)?,
+                OutputFormat::Json | OutputFormat::Jsonl => {
+                    output::list(client_args.output, &versions, &versions.versions)?
+                }
+                OutputFormat::Text => print_table(&versions)?,
             }
         }
         VersionCommand::Activate { name, version, force, client_args } => {
@@ -91,13 +96,13 @@ pub fn print_failure_details(error: &Error) {
     let Some(failure) = error.import_failure() else {
         return;
     };
-    for bad in failure.bad_lines.iter().take(MAX_BAD_LINES_SHOWN) {
-        output::note(crate::advice::bad_line(bad));
+    for line in failure.bad_lines.iter().take(MAX_INVALID_LINES_SHOWN) {
+        output::note(crate::advice::render_invalid_line(line));
     }
     for objection in failure.objections.iter().take(MAX_AREAS_SHOWN) {
         output::note(format_args!("failed safety check: {}", objection.message));
     }
-    crate::advice::instead_of_force(&failure.objections).into_iter().for_each(output::note);
+    crate::advice::force_alternative(&failure.objections).into_iter().for_each(output::note);
     if failure.held_version > 0 {
         let (registry, version) = (&failure.registry, failure.held_version);
         output::note(format_args!("to activate it anyway: dnc registry activate {registry} {version} --force"));
@@ -137,10 +142,10 @@ async fn list(client: &Client, registry: String) -> Result<ListVersionsResponse>
         .context("failed to list the versions")
 }
 
-fn print_activation(response: &ActivateVersionResponse, format: Output) -> Result<()> {
+fn print_activation(response: &ActivateVersionResponse, format: OutputFormat) -> Result<()> {
     match format {
-        Output::Json | Output::Jsonl => output::json(response),
-        Output::Text => {
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(response),
+        OutputFormat::Text => {
             output::line(format_args!(
                 "{} version {} is active as of revision {}: {} numbers",
                 response.registry,

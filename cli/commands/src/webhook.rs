@@ -1,5 +1,8 @@
-//! `dnc webhook`: manages outbound webhooks, which deliver events, and inbound ones, which receive text replies such as
+//! `dnc webhook`: manages outbound webhooks, which deliver events, and inbound ones, which receive SMS replies such as
 //! STOP.
+//!
+//! Only an inbound webhook has a `path`. An event is parked (set aside) if its target rejects it, and a number is
+//! released when its last opt-out ends.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -13,7 +16,7 @@ use dnc_proto::v1::{
 
 use super::events::EventFilterArgs;
 use super::{connect, sanitize, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output::{self, thousands};
 
 /// Arguments of `dnc webhook`.
@@ -236,7 +239,7 @@ pub fn run(args: WebhookArgs) -> crate::CommandFuture {
             Command::Log(WebhookNameArgs { name, client_args }) => {
                 let log = connect(&client_args)?.list_deliveries(ListDeliveriesRequest { name }).await;
                 let log = log.map_err(user_error).context("failed to read the delivery log")?;
-                if client_args.output == Output::Text { print_log(&log) } else { output::json(&log) }
+                if client_args.output == OutputFormat::Text { print_log(&log) } else { output::json(&log) }
             }
             Command::Skip { webhook, event_ids, all_parked } => {
                 let result = connect(&webhook.client_args)?
@@ -248,13 +251,13 @@ pub fn run(args: WebhookArgs) -> crate::CommandFuture {
                 )
             }
             Command::Replay { webhook, since } => {
-                let ago = since
+                let start_time = since
                     .parse::<jiff::SignedDuration>()
                     .ok()
                     .and_then(|ago| dnc_clock::timestamp().checked_sub(ago.abs()).ok());
                 let request = ReplayEventsRequest {
                     name: webhook.name.clone(),
-                    since: ago.map_or(since, |time| time.to_string()),
+                    since: start_time.map_or(since, |time| time.to_string()),
                 };
                 let result = connect(&webhook.client_args)?.replay_events(request).await;
                 webhook.print_confirmation(
@@ -279,8 +282,8 @@ pub fn run(args: WebhookArgs) -> crate::CommandFuture {
                     .map_err(user_error)
                     .context("failed to delete the webhook")?;
                 match client_args.output {
-                    Output::Json | Output::Jsonl => output::json(&serde_json::json!({ "deleted": name })),
-                    Output::Text => output::line(format_args!("webhook {name} is deleted")),
+                    OutputFormat::Json | OutputFormat::Jsonl => output::json(&serde_json::json!({ "deleted": name })),
+                    OutputFormat::Text => output::line(format_args!("webhook {name} is deleted")),
                 }
             }
         }?;
@@ -299,9 +302,9 @@ fn read_secret(file: &Path) -> Result<String> {
 async fn list(client_args: &ClientArgs) -> Result<()> {
     let response = connect(client_args)?.webhooks().await.map_err(user_error).context("failed to list the webhooks")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.webhooks),
-        Output::Text if response.webhooks.is_empty() => output::line("no webhooks"),
-        Output::Text => print_table(&response.webhooks),
+        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.webhooks),
+        OutputFormat::Text if response.webhooks.is_empty() => output::line("no webhooks"),
+        OutputFormat::Text => print_table(&response.webhooks),
     }
 }
 
@@ -353,18 +356,31 @@ fn details(webhook: &Webhook) -> impl Iterator<Item = String> {
 }
 
 fn print_log(DeliveryLog { attempts, parked }: &DeliveryLog) -> Result<()> {
-    let rows = attempts.iter().map(|it| {
-        let result = if it.problem.is_empty() { format!("delivered ({})", it.status) } else { it.problem.clone() };
-        [&it.at, &it.event_id, &it.r#type, &it.phone_number, &it.duration_ms.to_string(), &result]
-            .map(|text| sanitize(text))
-            .into()
+    let rows = attempts.iter().map(|attempt| {
+        let result = if attempt.problem.is_empty() {
+            format!("delivered ({})", attempt.status)
+        } else {
+            attempt.problem.clone()
+        };
+        [
+            &attempt.at,
+            &attempt.event_id,
+            &attempt.r#type,
+            &attempt.phone_number,
+            &attempt.duration_ms.to_string(),
+            &result,
+        ]
+        .map(|text| sanitize(text))
+        .into()
     });
     output::table(&["TIME", "EVENT", "TYPE", "NUMBER", "MS", "RESULT"], &rows.collect::<Vec<_>>())?;
     if parked.is_empty() {
         return Ok(());
     }
-    let rows = parked.iter().map(|it| {
-        [&it.parked_at, &it.event_id, &it.r#type, &it.phone_number, &it.problem].map(|text| sanitize(text)).into()
+    let rows = parked.iter().map(|event| {
+        [&event.parked_at, &event.event_id, &event.r#type, &event.phone_number, &event.problem]
+            .map(|text| sanitize(text))
+            .into()
     });
     output::line("")?;
     output::table(&["PARKED", "EVENT", "TYPE", "NUMBER", "PROBLEM"], &rows.collect::<Vec<_>>())
@@ -391,7 +407,7 @@ impl WebhookNameArgs {
         let attempt = connect(&self.client_args)?.test_webhook(TestWebhookRequest { name: self.name }).await;
         let attempt = attempt.map_err(user_error).context("failed to test the webhook")?;
         match (self.client_args.output, attempt.problem.as_str()) {
-            (Output::Json | Output::Jsonl, _) => output::json(&attempt)?,
+            (OutputFormat::Json | OutputFormat::Jsonl, _) => output::json(&attempt)?,
             (_, "") => output::line(format_args!(
                 "the target accepted the event with {} in {} ms",
                 attempt.status, attempt.duration_ms
@@ -403,14 +419,14 @@ impl WebhookNameArgs {
 
     fn print_confirmation(&self, webhook: &Webhook, message: &str) -> Result<()> {
         match (self.client_args.output, webhook.state.as_str()) {
-            (Output::Json | Output::Jsonl, _) => output::json(webhook),
+            (OutputFormat::Json | OutputFormat::Jsonl, _) => output::json(webhook),
             (_, "paused") => output::line("the webhook is paused; this takes effect when you resume it"),
             _ => output::line(format_args!("{message}; follow the webhook with dnc webhook list")),
         }
     }
 
     fn print_with_secret(&self, response: CreatedWebhook) -> Result<()> {
-        if self.client_args.output != Output::Text {
+        if self.client_args.output != OutputFormat::Text {
             return output::json(&response);
         }
         print_table(response.webhook.as_slice())?;

@@ -32,7 +32,7 @@ pub enum CheckMethod {
 pub struct Client {
     connection: Connection,
     method: CheckMethod,
-    deadline: Duration,
+    response_timeout: Duration,
 }
 
 /// Decodes only the verdict of a `CheckResponse`. An unspecified verdict means that the number had an error.
@@ -60,12 +60,12 @@ struct SlimPackedResponse {
 // === impl Client ===
 
 impl Client {
-    /// Connects to `http://host:port` or `https://host:port`. `deadline` limits the wait for each response.
+    /// Connects to `http://host:port` or `https://host:port`. `response_timeout` limits the wait for each response.
     pub async fn connect(
         router: &str,
         credentials: &Credentials,
         method: CheckMethod,
-        deadline: Duration,
+        response_timeout: Duration,
     ) -> Result<Self, Status> {
         let path = match method {
             CheckMethod::Unary => "/dnc.v1.CheckService/Check",
@@ -73,7 +73,7 @@ impl Client {
             CheckMethod::Packed(_) => "/dnc.v1.CheckService/PackedCheck",
             CheckMethod::Stream(_) => "/dnc.v1.CheckService/CheckStream",
         };
-        Ok(Self { connection: Connection::open(router, credentials, path).await?, method, deadline })
+        Ok(Self { connection: Connection::open(router, credentials, path).await?, method, response_timeout })
     }
 
     /// Checks the numbers from `next_query` until the window ends.
@@ -127,7 +127,7 @@ impl Client {
     /// Makes a unary call. Returns its start time and the response.
     async fn timed_call<M: Message + Default>(&mut self, request: &impl Message) -> Result<(Instant, M), Status> {
         let started = Instant::now();
-        let response = with_timeout(self.deadline, async {
+        let response = with_timeout(self.response_timeout, async {
             let mut call = self.connection.start_call().await?;
             call.enqueue(request);
             call.flush(true);
@@ -146,7 +146,7 @@ impl Client {
         tally: &mut Tally,
         window: Window,
     ) -> Result<(), Status> {
-        let mut call = with_timeout(self.deadline, self.connection.start_call()).await?;
+        let mut call = with_timeout(self.response_timeout, self.connection.start_call()).await?;
         let mut pending = VecDeque::with_capacity(max_in_flight);
         while window.is_running() {
             while pending.len() < max_in_flight {
@@ -159,7 +159,7 @@ impl Client {
                     break response;
                 }
                 call.flush(false);
-                if !with_timeout(self.deadline, call.receive()).await? {
+                if !with_timeout(self.response_timeout, call.receive()).await? {
                     return Err(Status::data_loss("the stream closed before all responses arrived"));
                 }
             };
@@ -180,8 +180,8 @@ impl Query {
     }
 }
 
-async fn with_timeout<T>(limit: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    timeout(limit, call).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("the request timed out")))
+async fn with_timeout<T>(duration: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    timeout(duration, call).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("the request timed out")))
 }
 
 fn e164(query: Query) -> String {

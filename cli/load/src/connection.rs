@@ -29,10 +29,10 @@ const PREFIX_LEN: usize = 5;
 #[derive(Clone)]
 pub struct Connection {
     /// The URI and headers of every call.
-    head: Request<()>,
+    request_template: Request<()>,
     /// `None` for a plaintext connection.
     ca: Option<CaFile>,
-    shared: Arc<Mutex<Session>>,
+    latest_session: Arc<Mutex<Session>>,
     session: Session,
 }
 
@@ -64,28 +64,29 @@ impl Connection {
             |_| Status::invalid_argument("invalid router address; expected a URL such as http://127.0.0.1:7400");
         let (authority, ca) = credentials.parse_url(router)?;
         let uri = Uri::builder().scheme("http").authority(authority).path_and_query(method).build();
-        let head = uri.and_then(|uri| {
+        let request_template = uri.and_then(|uri| {
             Request::post(uri).header("te", "trailers").header("content-type", "application/grpc").body(())
         });
-        let mut head = head.map_err(invalid_address)?;
-        credentials.add_headers(head.headers_mut())?;
-        let session = Session { sender: connect(head.uri(), ca.as_ref()).await?, generation: 0 };
-        Ok(Self { head, ca, shared: Arc::new(Mutex::new(session.clone())), session })
+        let mut request_template = request_template.map_err(invalid_address)?;
+        credentials.add_headers(request_template.headers_mut())?;
+        let session = Session { sender: connect(request_template.uri(), ca.as_ref()).await?, generation: 0 };
+        Ok(Self { request_template, ca, latest_session: Arc::new(Mutex::new(session.clone())), session })
     }
 
     /// Starts a call as soon as the router accepts another stream. Reconnects if the connection has failed.
     pub async fn start_call(&mut self) -> Result<Call, Status> {
         if poll_fn(|context| self.session.sender.poll_ready(context)).await.is_err() {
-            let mut shared = self.shared.lock().await;
-            if shared.generation == self.session.generation {
-                *shared = Session {
-                    sender: connect(self.head.uri(), self.ca.as_ref()).await?,
-                    generation: shared.generation + 1,
+            let mut latest = self.latest_session.lock().await;
+            if latest.generation == self.session.generation {
+                *latest = Session {
+                    sender: connect(self.request_template.uri(), self.ca.as_ref()).await?,
+                    generation: latest.generation + 1,
                 };
             }
-            self.session = shared.clone();
+            self.session = latest.clone();
         }
-        let (response, requests) = self.session.sender.send_request(self.head.clone(), false).map_err(h2_status)?;
+        let (response, requests) =
+            self.session.sender.send_request(self.request_template.clone(), false).map_err(h2_status)?;
         Ok(Call { requests, send_buffer: Vec::new(), response, response_parts: None, recv_buffer: BytesMut::new() })
     }
 }

@@ -84,7 +84,7 @@ impl Window {
 // === impl Tally ===
 
 impl Tally {
-    /// Creates an empty tally.
+    /// Creates an empty tally. Latencies have a resolution of about 1 µs and 3 significant digits.
     pub fn new(window: Window) -> Self {
         let max_nanos = u64::try_from(MAX_LATENCY.as_nanos()).expect("2 minutes of nanoseconds fit in a u64");
         let latency = Histogram::new_with_bounds(1_000, max_nanos, 3).expect("the bounds are far enough apart");
@@ -160,15 +160,15 @@ impl Tally {
 // === impl VerdictCounts ===
 
 impl VerdictCounts {
-    fn record(&mut self, listed: bool, verdict: Verdict) {
+    fn record(&mut self, expected_listed: bool, verdict: Verdict) {
         match verdict {
             Verdict::Clear => {
                 self.clear += 1;
-                self.false_clear += u64::from(listed);
+                self.false_clear += u64::from(expected_listed);
             }
             Verdict::Listed => {
                 self.listed += 1;
-                self.listed_elsewhere += u64::from(!listed);
+                self.listed_elsewhere += u64::from(!expected_listed);
             }
             Verdict::Unknown => self.unknown += 1,
             Verdict::Unspecified => self.error += 1,

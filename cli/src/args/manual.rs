@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap_complete::Shell;
-use dnc_commands::args::Output;
+use dnc_commands::args::OutputFormat;
 use dnc_commands::output;
-use dnc_core::release::{LEVEL, VERSION};
+use dnc_core::release::{MAX_FEATURE_LEVEL, VERSION};
 use serde_json::json;
 
 use super::grammar;
@@ -15,14 +15,14 @@ use crate::IS_OPTIMIZED;
 
 /// Arguments of `dnc completions`.
 #[derive(clap::Args)]
-pub struct Completions {
+pub struct CompletionsArgs {
     /// The shell to generate completions for.
     shell: Shell,
 }
 
 /// Arguments of `dnc man`.
 #[derive(clap::Args)]
-pub struct Man {
+pub struct ManArgs {
     /// Write one page for each command to this directory. By default, the main page is printed to stdout.
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
@@ -30,16 +30,16 @@ pub struct Man {
 
 /// Arguments of `dnc version`.
 #[derive(clap::Args)]
-pub struct Version {
+pub struct VersionArgs {
     /// Output format.
-    #[arg(short, long, value_enum, default_value_t = Output::Text)]
-    output: Output,
+    #[arg(short, long, value_enum, default_value_t = OutputFormat::Text)]
+    output: OutputFormat,
 }
 
-// === impl Completions ===
+// === impl CompletionsArgs ===
 
-impl Completions {
-    /// Prints the script.
+impl CompletionsArgs {
+    /// Prints the completion script to stdout.
     pub fn run(&self) -> Result<ExitCode> {
         // Buffer the script, because the generator panics on a broken pipe.
         let mut script = Vec::new();
@@ -48,10 +48,10 @@ impl Completions {
     }
 }
 
-// === impl Man ===
+// === impl ManArgs ===
 
-impl Man {
-    /// Writes the pages.
+impl ManArgs {
+    /// Writes all man pages to `--to`, or prints the main page.
     pub fn run(&self) -> Result<ExitCode> {
         match &self.to {
             Some(dir) => std::fs::create_dir_all(dir)
@@ -67,16 +67,16 @@ impl Man {
     }
 }
 
-// === impl Version ===
+// === impl VersionArgs ===
 
-impl Version {
-    /// Prints the release, and the feature level, which decides whether it can join a cluster.
+impl VersionArgs {
+    /// Prints the release and its highest feature level, which determines whether this binary can join a cluster.
     pub fn run(&self) -> Result<ExitCode> {
         let build = if IS_OPTIMIZED { "" } else { " (unoptimized build, not for production)" };
         match self.output {
-            Output::Text => output::line(format_args!("dnc {VERSION}, feature level {LEVEL}{build}")),
-            Output::Json | Output::Jsonl => {
-                output::json(&json!({ "version": VERSION, "level": LEVEL, "optimized": IS_OPTIMIZED }))
+            OutputFormat::Text => output::line(format_args!("dnc {VERSION}, feature level {MAX_FEATURE_LEVEL}{build}")),
+            OutputFormat::Json | OutputFormat::Jsonl => {
+                output::json(&json!({ "version": VERSION, "level": MAX_FEATURE_LEVEL, "optimized": IS_OPTIMIZED }))
             }
         }?;
         Ok(ExitCode::SUCCESS)

@@ -126,27 +126,27 @@ pub enum Command {
     /// Exit codes: 0 if ready, 1 if not ready, 2 if it does not respond.
     Health(dnc_commands::health::HealthArgs),
     /// Generate a list of random numbers for testing, up to the size of the National DNC Registry.
-    Generate(crate::generate::Generate),
+    Generate(crate::generate::GenerateArgs),
     /// Run a load test against routers, or generate the lists for one.
     Bench(crate::bench::BenchArgs),
     /// Print a shell completion script.
-    Completions(manual::Completions),
+    Completions(manual::CompletionsArgs),
     /// Generate the man pages.
-    Man(manual::Man),
+    Man(manual::ManArgs),
     /// Show this binary's version and feature level. For a cluster's, use `dnc cluster upgrade`.
-    Version(manual::Version),
+    Version(manual::VersionArgs),
 }
 
-// The client commands, and one that runs a server.
+// The `dnc audit` subcommands: those of `dnc_commands`, plus `witness`, which runs a server.
 #[derive(Subcommand)]
 pub enum AuditCommand {
     #[command(flatten)]
     Client(Box<dnc_commands::audit::Command>),
     /// Run a witness, which co-signs the log's checkpoints as long as the log is append-only.
-    Witness(crate::witness::Witness),
+    Witness(crate::witness::WitnessArgs),
 }
 
-// The client commands, and one that runs a server.
+// The `dnc backup` subcommands: those of `dnc_commands`, plus `drill`, which runs a temporary cluster.
 #[derive(Subcommand)]
 pub enum BackupCommand {
     #[command(flatten)]
@@ -155,7 +155,7 @@ pub enum BackupCommand {
     ///
     /// It calls no webhook, and writes to neither the audit archive nor the backup location. Exit codes: 0 if the restored
     /// data is the same, 1 if it differs, 2 on failure.
-    Drill(crate::drill::Drill),
+    Drill(crate::drill::DrillArgs),
 }
 
 #[cfg(test)]

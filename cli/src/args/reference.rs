@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use clap::{Arg, Command};
-use dnc_commands::args::CONNECTION;
+use dnc_commands::args::CONNECTION_HEADING;
 
 use super::grammar;
 
@@ -27,7 +27,7 @@ fn the_command_reference_is_current() {
 }
 
 fn is_connection(arg: &Arg) -> bool {
-    arg.get_help_heading() == Some(CONNECTION)
+    arg.get_help_heading() == Some(CONNECTION_HEADING)
 }
 
 fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {

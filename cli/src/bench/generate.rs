@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use dnc_commands::args::Output;
+use dnc_commands::args::OutputFormat;
 use dnc_commands::output;
 use dnc_core::generate::{ftc_line, mix};
 use jiff::civil::Date;
@@ -19,7 +19,7 @@ use super::population::Population;
 /// Generate lists of synthetic numbers to import before a benchmark. Run `dnc bench` with the same `--numbers`,
 /// `--area-codes` and `--seed`, so that it knows which numbers are listed.
 #[derive(clap::Args)]
-pub struct Generate {
+pub struct GenerateListsArgs {
     #[command(flatten)]
     population: PopulationArgs,
     /// Output directory. It is created if needed.
@@ -29,13 +29,14 @@ pub struct Generate {
     #[arg(long, value_name = "YYYY-MM-DD")]
     list_date: Option<Date>,
     /// Output format.
-    #[arg(short, long, value_enum, default_value_t = Output::Text)]
-    output: Output,
+    #[arg(short, long, value_enum, default_value_t = OutputFormat::Text)]
+    output: OutputFormat,
 }
 
 #[derive(Serialize)]
 struct Summary {
-    folder: PathBuf,
+    #[serde(rename = "folder")]
+    dir: PathBuf,
     files: Vec<String>,
     numbers: u64,
     bytes: u64,
@@ -43,13 +44,18 @@ struct Summary {
 }
 
 /// Writes the list files and prints a summary.
-pub fn run(args: &Generate) -> Result<ExitCode> {
+pub fn run(args: &GenerateListsArgs) -> Result<ExitCode> {
     let population = args.population.population()?;
     let date = args.list_date.unwrap_or_else(today);
     let started = Instant::now();
     fs::create_dir_all(&args.out).with_context(|| format!("failed to create directory {}", args.out.display()))?;
-    let mut summary =
-        Summary { folder: args.out.clone(), files: Vec::new(), numbers: population.numbers(), bytes: 0, seconds: 0.0 };
+    let mut summary = Summary {
+        dir: args.out.clone(),
+        files: Vec::new(),
+        numbers: population.total_listed(),
+        bytes: 0,
+        seconds: 0.0,
+    };
     for (area_index, area) in population.areas().iter().enumerate() {
         let name = file_name(date, *area, args.population.seed);
         let path = args.out.join(&name);
@@ -59,8 +65,8 @@ pub fn run(args: &Generate) -> Result<ExitCode> {
     }
     summary.seconds = started.elapsed().as_secs_f64();
     match args.output {
-        Output::Json | Output::Jsonl => output::json(&summary)?,
-        Output::Text => {
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&summary)?,
+        OutputFormat::Text => {
             let PopulationArgs { numbers, areas, seed } = &args.population;
             output::line(format_args!(
                 "{} numbers in {} files, {} bytes, in {}",

@@ -22,14 +22,14 @@ use self::population::Population;
 #[command(args_conflicts_with_subcommands = true)]
 pub struct BenchArgs {
     #[command(subcommand)]
-    generate: Option<BenchCommand>,
+    command: Option<BenchCommand>,
     #[command(flatten)]
     load: LoadArgs,
 }
 
 #[derive(Subcommand)]
 enum BenchCommand {
-    Generate(generate::Generate),
+    Generate(generate::GenerateListsArgs),
 }
 
 /// Parameters of the generated numbers. The same three values always produce the same numbers.
@@ -52,8 +52,8 @@ pub struct LoadArgs {
     #[command(flatten)]
     population: PopulationArgs,
     /// Request type.
-    #[arg(long, value_enum, default_value_t = Mode::Unary)]
-    mode: Mode,
+    #[arg(long, value_enum, default_value_t = RequestMode::Unary)]
+    mode: RequestMode,
     /// Number of connections, spread across the routers.
     #[arg(long, value_name = "N", default_value_t = 4)]
     connections: usize,
@@ -76,13 +76,13 @@ pub struct LoadArgs {
     #[arg(long, value_name = "MS", default_value_t = 1_000)]
     deadline_ms: u64,
     #[command(flatten)]
-    caller: ClientArgs,
+    client: ClientArgs,
 }
 
 /// The request type used to check numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Mode {
+pub enum RequestMode {
     /// One number per request.
     Unary,
     /// Many numbers per request.
@@ -95,7 +95,7 @@ pub enum Mode {
 
 /// Generates lists, or runs the load test.
 pub async fn run(args: BenchArgs) -> Result<ExitCode> {
-    match args.generate {
+    match args.command {
         Some(BenchCommand::Generate(generate)) => tokio::task::spawn_blocking(move || generate::run(&generate)).await?,
         None => {
             args.load.validate()?;
@@ -105,7 +105,7 @@ pub async fn run(args: BenchArgs) -> Result<ExitCode> {
                 );
             }
             let report = load::run(&args.load).await?;
-            report.print(args.load.caller.output)?;
+            report.print(args.load.client.output)?;
             Ok(report.exit_code())
         }
     }

@@ -15,7 +15,7 @@ use anyhow::{Result, bail, ensure};
 
 use dnc_core::area::Area;
 use dnc_core::generate::{Permutation, Random, mix};
-use dnc_core::place::Jurisdiction;
+use dnc_core::jurisdiction::Jurisdiction;
 use dnc_load::Query;
 
 /// Line numbers (the last 4 digits) in each block.
@@ -29,7 +29,7 @@ const COUNTRY_CODE_OFFSET: u64 = 10_000_000_000;
 pub struct Population {
     seed: u64,
     areas: Vec<u16>,
-    numbers: u64,
+    total_listed: u64,
 }
 
 /// Parses `--area-codes`: either a count (1 or 2 digits) or a comma-separated list of area codes.
@@ -74,7 +74,7 @@ impl Population {
     /// Spreads `numbers` listed numbers over `areas`. Fails unless at least 1 number is listed and every block keeps an
     /// unlisted one.
     pub fn new(seed: u64, areas: Vec<u16>, numbers: u64) -> Result<Self> {
-        let population = Self { seed, areas, numbers };
+        let population = Self { seed, areas, total_listed: numbers };
         let capacity = u64::from(population.block_count()) * u64::from(LINES_PER_BLOCK - 1);
         if population.areas.is_empty() || numbers == 0 || numbers > capacity {
             bail!(
@@ -91,14 +91,14 @@ impl Population {
     }
 
     /// How many numbers are listed.
-    pub fn numbers(&self) -> u64 {
-        self.numbers
+    pub fn total_listed(&self) -> u64 {
+        self.total_listed
     }
 
     /// Picks a listed number uniformly at random.
-    pub fn hit(&self, random: &mut Random) -> Query {
+    pub fn random_listed(&self, rng: &mut Random) -> Query {
         let (per_block, larger_blocks) = self.distribution();
-        let index = random.below(self.numbers);
+        let index = rng.below(self.total_listed);
         let in_larger_blocks = larger_blocks * (per_block + 1);
         let (block, rank) = match index.checked_sub(in_larger_blocks) {
             None => (index / (per_block + 1), index % (per_block + 1)),
@@ -108,14 +108,14 @@ impl Population {
     }
 
     /// Picks a random unlisted number from a random block.
-    pub fn miss(&self, random: &mut Random) -> Query {
-        let block = random.below(u64::from(self.block_count())) as u32;
+    pub fn random_unlisted(&self, rng: &mut Random) -> Query {
+        let block = rng.below(u64::from(self.block_count())) as u32;
         let listed = u64::from(self.listed_count(block));
-        let rank = listed + random.below(u64::from(LINES_PER_BLOCK) - listed);
+        let rank = listed + rng.below(u64::from(LINES_PER_BLOCK) - listed);
         self.query_at(block, rank as u32)
     }
 
-    /// All listed numbers of an area, ascending.
+    /// The listed 10-digit numbers of one area code, ascending.
     pub fn listed_in(&self, area_index: usize) -> impl Iterator<Item = u64> + '_ {
         let first = area_index as u32 * EXCHANGES_PER_AREA;
         (first..first + EXCHANGES_PER_AREA).flat_map(|block| {
@@ -157,7 +157,7 @@ impl Population {
     /// Returns the base count of listed numbers per block, and how many blocks have one more.
     fn distribution(&self) -> (u64, u64) {
         let blocks = u64::from(self.block_count());
-        (self.numbers / blocks, self.numbers % blocks)
+        (self.total_listed / blocks, self.total_listed % blocks)
     }
 }
 
@@ -187,11 +187,11 @@ mod tests {
             let population = Population::new(7, vec![201, 305], numbers).unwrap();
             let listed: Vec<u64> = (0..2).flat_map(|index| population.listed_in(index)).collect();
             assert!(listed.is_sorted_by(|a, b| a < b));
-            let mut random = Random::new(1);
+            let mut rng = Random::new(1);
             for _ in 0..1_000 {
-                let hit = population.hit(&mut random);
+                let hit = population.random_listed(&mut rng);
                 assert!(hit.listed && listed.binary_search(&(hit.digits - COUNTRY_CODE_OFFSET)).is_ok());
-                let miss = population.miss(&mut random);
+                let miss = population.random_unlisted(&mut rng);
                 assert!(!miss.listed && listed.binary_search(&(miss.digits - COUNTRY_CODE_OFFSET)).is_err());
             }
         }
@@ -211,8 +211,8 @@ mod tests {
     fn the_scheme_does_not_change() {
         let population = Population::new(1, vec![201], 1_000_000).unwrap();
         let first: Vec<u64> = population.listed_in(0).take(4).collect();
-        let mut random = Random::new(1);
-        let drawn = [population.hit(&mut random).digits, population.miss(&mut random).digits];
+        let mut rng = Random::new(1);
+        let drawn = [population.random_listed(&mut rng).digits, population.random_unlisted(&mut rng).digits];
         assert_eq!(first, [2_012_000_000, 2_012_000_004, 2_012_000_005, 2_012_000_016]);
         assert_eq!(drawn, [12_016_531_358, 12_017_961_664]);
     }

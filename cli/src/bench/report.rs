@@ -4,28 +4,30 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use dnc_commands::args::Output;
+use dnc_commands::args::OutputFormat;
 use dnc_commands::output;
 use dnc_load::{Tally, VerdictCounts};
 use serde::Serialize;
 
-use super::{LoadArgs, Mode};
+use super::{LoadArgs, RequestMode};
 
 /// The measurements, and the parameters of the run that produced them.
 #[derive(Serialize)]
 pub struct Report {
-    mode: Mode,
+    mode: RequestMode,
     routers: Vec<String>,
     connections: usize,
     in_flight: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
     bulk_size: Option<usize>,
     hit_ratio: f64,
-    population: u64,
+    #[serde(rename = "population")]
+    total_listed: u64,
     areas: String,
     seed: u64,
     seconds: u64,
-    numbers: u64,
+    #[serde(rename = "numbers")]
+    numbers_checked: u64,
     numbers_per_second: f64,
     requests: u64,
     requests_per_second: f64,
@@ -47,22 +49,22 @@ struct Latency {
 
 impl Report {
     /// Builds the report from the combined tally of all workers.
-    pub fn new(load: &LoadArgs, routers: Vec<String>, tally: Tally) -> Self {
-        let per_second = |count: u64| (count as f64 / load.seconds as f64 * 10.0).round() / 10.0;
+    pub fn new(args: &LoadArgs, routers: Vec<String>, tally: Tally) -> Self {
+        let per_second = |count: u64| (count as f64 / args.seconds as f64 * 10.0).round() / 10.0;
         let to_micros = |ns: f64| (ns / 100.0).round() / 10.0;
         let quantile = |q: f64| to_micros(tally.latency.value_at_quantile(q) as f64);
         Self {
-            mode: load.mode,
+            mode: args.mode,
             routers,
-            connections: load.connections,
-            in_flight: load.in_flight,
-            bulk_size: matches!(load.mode, Mode::Bulk | Mode::Packed).then_some(load.bulk_size),
-            hit_ratio: load.hit_ratio,
-            population: load.population.numbers,
-            areas: load.population.areas.clone(),
-            seed: load.population.seed,
-            seconds: load.seconds,
-            numbers: tally.numbers,
+            connections: args.connections,
+            in_flight: args.in_flight,
+            bulk_size: matches!(args.mode, RequestMode::Bulk | RequestMode::Packed).then_some(args.bulk_size),
+            hit_ratio: args.hit_ratio,
+            total_listed: args.population.numbers,
+            areas: args.population.areas.clone(),
+            seed: args.population.seed,
+            seconds: args.seconds,
+            numbers_checked: tally.numbers,
             numbers_per_second: per_second(tally.numbers),
             requests: tally.requests,
             requests_per_second: per_second(tally.requests),
@@ -80,8 +82,8 @@ impl Report {
     }
 
     /// Prints the report as text or JSON.
-    pub fn print(&self, format: Output) -> Result<()> {
-        if format != Output::Text {
+    pub fn print(&self, format: OutputFormat) -> Result<()> {
+        if format != OutputFormat::Text {
             return output::json(self);
         }
         let VerdictCounts { clear, listed, unknown, error, false_clear, listed_elsewhere } = self.verdicts;
@@ -89,7 +91,7 @@ impl Report {
         output::line(format_args!(
             "throughput  {} numbers/s ({} in {} s)",
             thousands(self.numbers_per_second as u64),
-            thousands(self.numbers),
+            thousands(self.numbers_checked),
             self.seconds
         ))?;
         output::line(format_args!(
@@ -127,7 +129,7 @@ impl Report {
 
     /// Returns 1 if no number was checked or a listed number came back CLEAR, because such a run is meaningless.
     pub fn exit_code(&self) -> ExitCode {
-        match self.numbers > 0 && self.verdicts.false_clear == 0 {
+        match self.numbers_checked > 0 && self.verdicts.false_clear == 0 {
             true => ExitCode::SUCCESS,
             false => ExitCode::from(1),
         }

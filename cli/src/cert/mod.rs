@@ -17,11 +17,11 @@ use dnc_tls::issue::Authority;
 use dnc_tls::{Certificate, Role};
 
 /// File names in the directory of a CA or of a process.
-const CA: &str = "ca.pem";
-const CA_KEY: &str = "ca.key";
-const JOIN_TOKENS: &str = "join-tokens";
-const CERT: &str = "cert.pem";
-const KEY: &str = "key.pem";
+const CA_FILE: &str = "ca.pem";
+const CA_KEY_FILE: &str = "ca.key";
+const JOIN_TOKENS_FILE: &str = "join-tokens";
+const CERT_FILE: &str = "cert.pem";
+const KEY_FILE: &str = "key.pem";
 
 /// Arguments of `dnc cert`.
 #[derive(Args)]
@@ -101,12 +101,12 @@ fn days(count: u32) -> Duration {
 fn create_ca(args: &CaArgs) -> Result<()> {
     let (_, issued) = Authority::new(&args.cluster, days(args.days))?;
     files::create_dir(&args.out)?;
-    files::write_new(&args.out.join(CA_KEY), &issued.key, files::SECRET_MODE)?;
-    files::write_new(&args.out.join(CA), &issued.cert, files::PUBLIC_MODE)?;
-    files::write_new(&args.out.join(JOIN_TOKENS), &join_tokens(), files::SECRET_MODE)?;
+    files::write_new(&args.out.join(CA_KEY_FILE), &issued.key, files::SECRET_MODE)?;
+    files::write_new(&args.out.join(CA_FILE), &issued.cert, files::PUBLIC_MODE)?;
+    files::write_new(&args.out.join(JOIN_TOKENS_FILE), &join_tokens(), files::SECRET_MODE)?;
     output::line(format_args!(
-        "created the CA for cluster {} in {}; keep {CA_KEY} offline, or give it to the voters with \
-         {JOIN_TOKENS}",
+        "created the CA for cluster {} in {}; keep {CA_KEY_FILE} offline, or give it to the voters with \
+         {JOIN_TOKENS_FILE}",
         args.cluster,
         args.out.display()
     ))
@@ -118,15 +118,15 @@ fn join_tokens() -> String {
 }
 
 fn issue(args: &IssueArgs) -> Result<()> {
-    let (cert, key) = (files::read(&args.ca.join(CA))?, files::read(&args.ca.join(CA_KEY))?);
+    let (cert, key) = (files::read(&args.ca.join(CA_FILE))?, files::read(&args.ca.join(CA_KEY_FILE))?);
     let authority =
         Authority::open(&cert, &key).with_context(|| format!("failed to load the CA in {}", args.ca.display()))?;
     let issued = authority.issue(args.role, &args.name, &args.host, days(args.days))?;
     files::create_dir(&args.out)?;
     let write = if args.renew { files::replace } else { files::write_new };
-    write(&args.out.join(KEY), &issued.key, files::SECRET_MODE)?;
-    write(&args.out.join(CERT), &issued.cert, files::PUBLIC_MODE)?;
-    add_trusted_ca(&args.out.join(CA), authority.pem())?;
+    write(&args.out.join(KEY_FILE), &issued.key, files::SECRET_MODE)?;
+    write(&args.out.join(CERT_FILE), &issued.cert, files::PUBLIC_MODE)?;
+    add_trusted_ca(&args.out.join(CA_FILE), authority.pem())?;
     output::line(format_args!("created the certificate for {} {} in {}", args.role, args.name, args.out.display()))
 }
 
@@ -160,7 +160,7 @@ fn show(file: &Path) -> Result<()> {
 mod tests {
     use std::os::unix::fs::PermissionsExt;
 
-    use dnc_tls::{Files, Tls};
+    use dnc_tls::{PemFiles, Tls};
 
     use super::*;
 
@@ -180,11 +180,11 @@ mod tests {
         let (authority, out) = (dir.path().join("ca"), dir.path().join("node-1"));
         create_test_ca(&authority).unwrap();
         issue_node_cert(&authority, &out, false).unwrap();
-        let files = Files { cert: out.join(CERT), key: out.join(KEY), ca: out.join(CA) };
+        let files = PemFiles { cert: out.join(CERT_FILE), key: out.join(KEY_FILE), ca: out.join(CA_FILE) };
         let (own, trusted) = Tls::load(&files, &[Role::Node]).unwrap().certificates();
         assert_eq!(own.unwrap().hosts, ["node-1.example", "10.0.0.7"]);
         assert_eq!(trusted[0].uris, ["dnc://test"]);
-        for key in [authority.join(CA_KEY), authority.join(JOIN_TOKENS), out.join(KEY)] {
+        for key in [authority.join(CA_KEY_FILE), authority.join(JOIN_TOKENS_FILE), out.join(KEY_FILE)] {
             assert_eq!(std::fs::metadata(key).unwrap().permissions().mode() & 0o777, 0o600);
         }
     }
@@ -194,8 +194,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         create_test_ca(dir.path()).unwrap();
         let file = |name| dir.path().join(name);
-        let (cert, key, join_tokens) = (file(CA), file(CA_KEY), file(JOIN_TOKENS));
-        dnc_meta::Issuer { cert, key, join_tokens, validity: days(1) }.check().unwrap();
+        let (cert, key, join_tokens) = (file(CA_FILE), file(CA_KEY_FILE), file(JOIN_TOKENS_FILE));
+        dnc_meta::Issuer { cert, key, join_tokens, validity: days(1) }.validate().unwrap();
     }
 
     #[test]
@@ -206,14 +206,14 @@ mod tests {
         create_test_ca(&new).unwrap();
         assert!(create_test_ca(&old).unwrap_err().to_string().contains("already exists"));
         issue_node_cert(&old, &out, false).unwrap();
-        let before = files::read(&out.join(CERT)).unwrap();
+        let before = files::read(&out.join(CERT_FILE)).unwrap();
         assert!(issue_node_cert(&new, &out, false).unwrap_err().to_string().contains("already exists"));
-        assert_eq!(files::read(&out.join(CERT)).unwrap(), before);
+        assert_eq!(files::read(&out.join(CERT_FILE)).unwrap(), before);
         for _ in 0..2 {
             issue_node_cert(&new, &out, true).unwrap();
         }
-        assert_ne!(files::read(&out.join(CERT)).unwrap(), before);
-        let trusted = Certificate::parse_pem(files::read(&out.join(CA)).unwrap().as_bytes()).unwrap();
+        assert_ne!(files::read(&out.join(CERT_FILE)).unwrap(), before);
+        let trusted = Certificate::parse_pem(files::read(&out.join(CA_FILE)).unwrap().as_bytes()).unwrap();
         assert_eq!(trusted.len(), 2, "both CAs, each once");
     }
 }

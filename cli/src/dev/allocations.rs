@@ -1,4 +1,5 @@
-//! Tests that a packed check does not allocate per number, counting the client, the router and the nodes together.
+//! Tests that a packed check (a bulk check with the numbers sent as integers) does not allocate per number, counting
+//! the client, the router and the nodes together.
 
 use std::alloc::System;
 
@@ -27,10 +28,10 @@ async fn min_allocations(
     list: &NationalList,
     batch_size: usize,
 ) -> Result<usize> {
-    let mut random = Random::new(7);
+    let mut rng = Random::new(7);
     let mut fewest = usize::MAX;
     for _ in 0..ROUNDS {
-        let batch = (0..batch_size).map(|i| if i % 2 == 0 { list.hit(&mut random) } else { list.miss(&mut random) });
+        let batch = (0..batch_size).map(|i| if i % 2 == 0 { list.hit(&mut rng) } else { list.miss(&mut rng) });
         let batch: Vec<u64> = batch.map(|number| number.to_u64()).collect();
         let region = Region::new(ALLOCATOR);
         let request = v1::PackedCheckRequest { numbers: batch, ..v1::PackedCheckRequest::default() };
@@ -52,8 +53,8 @@ async fn packed_check_does_not_allocate_per_number() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let (grpc, http, stop) = (bind_loopback()?, bind_loopback()?, CancellationToken::new());
     let router = format!("http://{}", grpc.address);
-    let no_metrics: recorder::Metrics = std::sync::Arc::new(String::new);
-    let mut cluster = Cluster::start(
+    let no_metrics: recorder::MetricsRenderer = std::sync::Arc::new(String::new);
+    let mut cluster = DevCluster::start(
         dir.path(),
         dnc_router::Options { audit: super::cluster::audit_options(dir.path())?, ..Default::default() },
         grpc.listener,
@@ -78,10 +79,10 @@ async fn packed_check_does_not_allocate_per_number() -> Result<()> {
     Client::new([&router])?.import(header, &[file], |_| {}).await?;
 
     let mut client = CheckServiceClient::connect(router).await?;
-    let (few, many) =
+    let (small_batch, large_batch) =
         (min_allocations(&mut client, &list, 1_000).await?, min_allocations(&mut client, &list, 9_000).await?);
     // Both sizes allocate per shard and per node RPC. The margin allows for extra RPCs on a busy machine.
-    ensure!(many < few + 800, "{few} allocations for 1,000 numbers, {many} for 9,000");
+    ensure!(large_batch < small_batch + 800, "{small_batch} allocations for 1,000 numbers, {large_batch} for 9,000");
     stop.cancel();
     cluster.join().await
 }

@@ -17,14 +17,14 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::listen::{BoundSocket, bind_loopback};
-use crate::recorder::Metrics;
+use crate::recorder::MetricsRenderer;
 use crate::secret_key;
 
 const VOTERS: u64 = 3;
 const NODES: u64 = 3;
 
 /// A running in-process cluster.
-pub struct Cluster {
+pub struct DevCluster {
     components: JoinSet<(String, Result<()>)>,
     ready: Vec<(String, watch::Receiver<bool>)>,
     stop: CancellationToken,
@@ -39,7 +39,7 @@ struct Sockets {
     raft: BoundSocket,
 }
 
-impl Cluster {
+impl DevCluster {
     /// Starts all components. Sockets are bound first, so that addresses are known before the components start. The
     /// ports change on every start, and the components advertise them to each other. `router` supplies the settings
     /// that this function does not override.
@@ -48,7 +48,7 @@ impl Cluster {
         router: dnc_router::Options,
         grpc: TcpListener,
         http: TcpListener,
-        metrics: Metrics,
+        metrics: MetricsRenderer,
         stop: &CancellationToken,
     ) -> Result<Self> {
         let listeners = dnc_router::Listeners { grpc, http, integrations: Default::default(), tls: Tls::plaintext() };
@@ -60,7 +60,7 @@ impl Cluster {
         dir: &Path,
         router: dnc_router::Options,
         listeners: dnc_router::Listeners,
-        metrics: Metrics,
+        metrics: MetricsRenderer,
         stop: &CancellationToken,
     ) -> Result<Self> {
         let mut cluster = Self {
@@ -180,7 +180,7 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
+impl Drop for DevCluster {
     fn drop(&mut self) {
         // Stop any remaining components, even if the cluster never became ready.
         self.stop.cancel();
@@ -205,7 +205,7 @@ fn shutdown_result(exit: ComponentExit) -> Result<()> {
     result.with_context(|| format!("failed to stop {name}"))
 }
 
-/// Returns audit log options that keep the archive and its key in the data directory.
+/// Returns audit log options that keep the archive (`place` is its URL) and its key in the data directory.
 pub fn audit_options(dir: &Path) -> Result<AuditOptions> {
     Ok(AuditOptions {
         place: file_url(&create_subdir(dir, "audit")?)?,

@@ -22,7 +22,7 @@ use dnc_router::AuditOptions;
 use dnc_tls::Tls;
 use tracing::warn;
 
-pub use self::cluster::Cluster;
+pub use self::cluster::DevCluster;
 use crate::config::Setting;
 use crate::data_dir::DataDirLock;
 use crate::roles::{exposure, integrations, serve};
@@ -68,7 +68,7 @@ pub struct Flags {
         value_name = "LOCATION",
         env = "DNC_BACKUP__PLACE"
     )]
-    backup_place: Option<String>,
+    backup_location: Option<String>,
     /// File with the keys that encrypt backups (`backup.key_file`).
     #[arg(long, value_name = "FILE", env = "DNC_BACKUP__KEY_FILE")]
     backup_key_file: Option<PathBuf>,
@@ -85,7 +85,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let http = listen::bind(Setting("http_listen"), &flags.http_listen)?;
     let ports = [(Setting("grpc_listen"), &grpc), (Setting("http_listen"), &http)];
     let history = exposure::ExposureHistory::new(&flags.data_dir, has_data);
-    let is_grandfathered = async { history.may_have_run_open() };
+    let is_grandfathered = async { history.may_have_run_unprotected() };
     let warning = exposure::check(&ports, &["TLS", "authentication"], flags.insecure, is_grandfathered).await?;
     let (addresses, router) = integrations::for_dev(&flags.integrations)?;
     let (integrations, warnings) = addresses.bind(&router, false, flags.insecure).await?;
@@ -119,7 +119,8 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
                 ..cluster::audit_options(&flags.data_dir)?
             },
         };
-        let (location, key_file) = (flags.backup_place.unwrap_or_default(), flags.backup_key_file.unwrap_or_default());
+        let (location, key_file) =
+            (flags.backup_location.unwrap_or_default(), flags.backup_key_file.unwrap_or_default());
         let router = dnc_router::Options {
             audit,
             backup: BackupOptions { place: location, key_file, ..BackupOptions::default() },
@@ -128,7 +129,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         };
         let listeners =
             dnc_router::Listeners { grpc: grpc.listener, http: http.listener, integrations, tls: Tls::plaintext() };
-        let mut cluster = Cluster::start_with_listeners(&flags.data_dir, router, listeners, metrics, &stop)?;
+        let mut cluster = DevCluster::start_with_listeners(&flags.data_dir, router, listeners, metrics, &stop)?;
         match cluster.wait_ready(READY_TIMEOUT).await {
             Ok(true) => output::line(banner)?,
             Ok(false) => {}

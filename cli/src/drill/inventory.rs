@@ -36,7 +36,8 @@ fn has_expired(expires_at: &str) -> bool {
 }
 
 impl Inventory {
-    /// Reads everything that a restore brings back, except API keys and counters.
+    /// Reads every tenant's settings, policies, registry metadata, rules, webhooks, opt-outs and exemptions. API keys,
+    /// counters and the settings' `edition` (resource version) are not compared.
     pub async fn read(client: &Client) -> Result<Self, Error> {
         let mut inventory = Self::default();
         for tenant in client.list_tenants().await?.tenants {
@@ -93,7 +94,8 @@ impl Inventory {
         Ok(())
     }
 
-    /// Built-in rules have no ID. They are part of the binary, and not of a backup.
+    /// Adds a tenant's policies and closures (blackout dates). Skips built-in rules, which have no ID and come from the
+    /// binary instead of a backup.
     fn add_policies(&mut self, tenant: &str, mut policies: v1::Policies) {
         policies.hours_rules.retain(|rule| !rule.id.is_empty());
         policies.consent_rules.retain(|rule| !rule.id.is_empty());
@@ -147,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_mode_or_closure_is_a_difference_and_a_built_in_rule_is_not() {
+    fn policy_comparison_ignores_only_built_in_rules() {
         let matches = |policies| {
             let (mut restored, mut running) = (Inventory::default(), Inventory::default());
             restored.add_policies("default", v1::Policies::default());

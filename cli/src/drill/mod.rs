@@ -1,4 +1,8 @@
-//! `dnc backup drill`: restores the backups into a temporary cluster in this process, and compares it with the running one.
+//! `dnc backup drill`: restores the backups into a temporary cluster in this process, and compares it with the running
+//! one.
+//!
+//! The change log is the continuous backup of changes since the last full backup. `place` is the API's name for a
+//! backup location.
 
 mod inventory;
 
@@ -12,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use dnc_backup::BackupOptions;
 use dnc_client::Client;
-use dnc_commands::args::{ClientArgs, Output};
+use dnc_commands::args::{ClientArgs, OutputFormat};
 use dnc_commands::backup::BackupProgressBar;
 use dnc_commands::{connect, output, sanitize, shutdown, user_error};
 use dnc_proto::v1::{BackupResult, ListBackupsRequest, RestoreBackupRequest};
@@ -23,7 +27,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use self::inventory::{Comparison, Inventory};
-use crate::dev::{Cluster, READY_TIMEOUT};
+use crate::dev::{DevCluster, READY_TIMEOUT};
 use crate::listen::bind_loopback;
 use crate::roles;
 
@@ -33,7 +37,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Arguments of `dnc backup drill`.
 #[derive(clap::Args)]
-pub struct Drill {
+pub struct DrillArgs {
     /// Backup location, as this machine reaches it: file:///directory, or s3://bucket/path with the credentials in the
     /// environment.
     #[arg(value_name = "LOCATION")]
@@ -48,7 +52,7 @@ pub struct Drill {
     #[arg(long, value_name = "DIR")]
     temp_dir: Option<PathBuf>,
     #[command(flatten)]
-    caller: ClientArgs,
+    client: ClientArgs,
 }
 
 #[derive(Serialize)]
@@ -56,12 +60,13 @@ struct Report {
     passed: bool,
     restore: BackupResult,
     restore_seconds: f64,
-    compared: Vec<Comparison>,
+    #[serde(rename = "compared")]
+    comparisons: Vec<Comparison>,
 }
 
-impl Drill {
+impl DrillArgs {
     pub(super) async fn run(self, bar: &BackupProgressBar) -> Result<ExitCode> {
-        let running = connect(&self.caller)?;
+        let running = connect(&self.client)?;
         let status =
             running.cluster_status().await.map_err(user_error).context("failed to reach the running cluster")?;
         ensure!(!status.cluster_id.is_empty(), "the running cluster does not report its ID; finish its upgrade first");
@@ -83,16 +88,16 @@ impl Drill {
         let shutdown_result = cluster.join().await;
         let Some(report) = report.transpose()? else { bail!("the drill was interrupted") };
         shutdown_result?;
-        match self.caller.output {
-            Output::Json | Output::Jsonl => output::json(&report)?,
-            Output::Text => print(&report)?,
+        match self.client.output {
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&report)?,
+            OutputFormat::Text => print(&report)?,
         }
         Ok(if report.passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
-    /// Starts a cluster without an archive or a backup location, which only the returned client can use.
-    fn start(&self, directory: &Path, stop: &CancellationToken) -> Result<(Cluster, Client)> {
-        let configured = roles::router::options(self.config.as_deref())?;
+    /// Starts a cluster that has no audit archive or backup location, and that only the returned client can use.
+    fn start(&self, directory: &Path, stop: &CancellationToken) -> Result<(DevCluster, Client)> {
+        let configured = roles::router::load_options(self.config.as_deref())?;
         let (key, admin_key_file) = (dnc_router::generate_api_key(), directory.join("admin.key"));
         std::fs::write(&admin_key_file, key.expose()).context("failed to write the temporary cluster's key")?;
         let key_file = self.backup_key_file.clone().unwrap_or(configured.backup.key_file);
@@ -111,7 +116,7 @@ impl Drill {
         };
         let (grpc, http) = (bind_loopback()?, bind_loopback()?);
         let client = Client::new([format!("http://{}", grpc.address)])?.with_key(key.expose())?;
-        Ok((Cluster::start(directory, options, grpc.listener, http.listener, Arc::new(String::new), stop)?, client))
+        Ok((DevCluster::start(directory, options, grpc.listener, http.listener, Arc::new(String::new), stop)?, client))
     }
 
     async fn drill(
@@ -141,13 +146,13 @@ impl Drill {
         let (restore, restore_seconds) =
             (restore.map_err(user_error).context("failed to restore the backup")?, started.elapsed().as_secs_f64());
         let restored = read(temporary, "temporary").await?;
-        let compared = restored.compare(&before, &read(running, "running").await?);
-        let passed = !is_log_stuck && compared.iter().all(Comparison::matches);
-        Ok(Report { passed, restore, restore_seconds, compared })
+        let comparisons = restored.compare(&before, &read(running, "running").await?);
+        let passed = !is_log_stuck && comparisons.iter().all(Comparison::matches);
+        Ok(Report { passed, restore, restore_seconds, comparisons })
     }
 
-    /// Waits until the change log has advanced twice, which proves that a logging round started after this call without
-    /// comparing clocks. Returns true if the log is stuck.
+    /// Waits until the change log has advanced twice. This proves, without comparing clocks, that a logging round
+    /// started after this call. Returns true if the log is stuck, and false if it caught up or does not exist.
     async fn wait_for_log(&self, temporary: &Client, cluster_id: &str) -> Result<bool> {
         let (deadline, mut watermarks) = (Instant::now() + CATCH_UP_TIMEOUT, Vec::<Timestamp>::new());
         while watermarks.len() < 3 {
@@ -173,7 +178,7 @@ fn print(report: &Report) -> Result<()> {
                 .map(output::thousands);
         std::iter::once(comparison.kind.to_owned()).chain(counts).collect()
     };
-    let rows: Vec<Vec<String>> = report.compared.iter().map(row).collect();
+    let rows: Vec<Vec<String>> = report.comparisons.iter().map(row).collect();
     output::table(&["DATA", "SAME", "MISSING", "DIFFERENT", "EXTRA", "CHANGED MEANWHILE"], &rows)?;
     let Report { restore, restore_seconds, .. } = report;
     dnc_commands::advice::notes(&restore.diagnostics, &restore.notes)

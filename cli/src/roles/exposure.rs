@@ -20,34 +20,34 @@ pub struct ExposureHistory {
     is_existing: bool,
 }
 
-/// Fails if any of `ports` is not on loopback while some protections are `missing`.
+/// Fails if any of `ports` is not on loopback while there are `missing_protections`.
 ///
 /// There are two exceptions, for which it returns a warning to log: `insecure` is set, or the process
 /// `is_grandfathered`. The latter means that its cluster was already open before this check existed, and an upgrade
 /// must not take it down.
 pub async fn check(
     ports: &[(Setting, &BoundSocket)],
-    missing: &[&str],
+    missing_protections: &[&str],
     insecure: bool,
     is_grandfathered: impl Future<Output = bool>,
 ) -> Result<Option<String>> {
     let ports: Vec<_> = ports.iter().map(|(setting, bound)| (*setting, bound.address)).collect();
-    check_addresses(&ports, missing, insecure, is_grandfathered).await
+    check_addresses(&ports, missing_protections, insecure, is_grandfathered).await
 }
 
 async fn check_addresses(
     ports: &[(Setting, SocketAddr)],
-    missing: &[&str],
+    missing_protections: &[&str],
     insecure: bool,
     is_grandfathered: impl Future<Output = bool>,
 ) -> Result<Option<String>> {
     let exposed = ports.iter().filter(|(_, address)| !address.ip().to_canonical().is_loopback());
     let exposed: Vec<String> = exposed.map(|(Setting(key), address)| format!("{address} ({key})")).collect();
-    if exposed.is_empty() || missing.is_empty() {
+    if exposed.is_empty() || missing_protections.is_empty() {
         return Ok(None);
     }
-    let (exposed, missing) = (exposed.join(" and "), missing.join(" and no "));
-    let problem = format!("anyone who can reach {exposed} can use this process: it has no {missing}");
+    let (exposed, missing_protections) = (exposed.join(" and "), missing_protections.join(" and no "));
+    let problem = format!("anyone who can reach {exposed} can use this process: it has no {missing_protections}");
     if insecure {
         return Ok(Some(format!("{problem}, and `insecure` is set")));
     }
@@ -79,7 +79,7 @@ impl ExposureHistory {
     }
 
     /// Whether the process may have been open before, as any process of release 0.1 could be.
-    pub fn may_have_run_open(&self) -> bool {
+    pub fn may_have_run_unprotected(&self) -> bool {
         self.is_existing && !self.is_protected()
     }
 
@@ -107,13 +107,13 @@ mod tests {
 
     async fn check_address(
         address: &str,
-        missing: &[&str],
+        missing_protections: &[&str],
         insecure: bool,
         is_grandfathered: bool,
     ) -> Result<Option<String>> {
         let loopback = (Setting("http_listen"), "127.0.0.1:7480".parse().unwrap());
         let ports = [loopback, (Setting("grpc_listen"), address.parse().unwrap())];
-        check_addresses(&ports, missing, insecure, async { is_grandfathered }).await
+        check_addresses(&ports, missing_protections, insecure, async { is_grandfathered }).await
     }
 
     #[tokio::test]
@@ -149,7 +149,7 @@ mod tests {
         ] {
             let dir = tempfile::tempdir().unwrap();
             ExposureHistory::new(dir.path(), is_existing).record(is_open, requires_tls).unwrap();
-            assert_eq!(ExposureHistory::new(dir.path(), true).may_have_run_open(), may_open_later, "{case}");
+            assert_eq!(ExposureHistory::new(dir.path(), true).may_have_run_unprotected(), may_open_later, "{case}");
         }
     }
 }

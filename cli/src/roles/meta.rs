@@ -54,7 +54,7 @@ pub struct Flags {
     initial_nodes: Option<u32>,
 }
 
-/// The default settings.
+/// The default settings. The ports are for the service, Raft and HTTP, and a voter ID of 0 means unset.
 pub(super) fn defaults() -> (ProcessSettings, dnc_meta::Options) {
     (
         ProcessSettings::with_ports(7410, 7411, 7481, tls::Settings::voter_defaults()),
@@ -71,7 +71,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         options.id = local_voter_id(&options.voters).unwrap_or(0);
     }
     require(options.id != 0, Setting("id"))?;
-    options.check()?;
+    options.validate()?;
 
     let voters: Vec<String> = options.voters.iter().map(|voter| voter.service.clone()).collect();
     let local_voter = options.voters.iter().find(|voter| voter.id == options.id);
@@ -85,12 +85,13 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     // An unprotected router may ask any voter whether the cluster is open (runs without protection), even a new voter
     // on loopback, so a new voter inherits that state. Query before binding, or this voter would wait for its own
     // response.
-    let is_existing = ownership.is_some() || identity.accepts_plaintext() && owner::is_open(&voters).await;
+    let is_existing =
+        ownership.is_some() || identity.accepts_plaintext() && owner::any_voter_allows_unauthenticated(&voters).await;
     let sockets = process.bind()?;
     let history = ExposureHistory::new(&options.data_dir, is_existing);
     let warning = process.check_exposure(&sockets, &identity, &history, &voters).await?;
     options.is_open =
-        identity.accepts_plaintext() && (process.insecure || history.may_have_run_open() || warning.is_some());
+        identity.accepts_plaintext() && (process.insecure || history.may_have_run_unprotected() || warning.is_some());
     let Sockets { service, raft, http } = sockets;
     let runtime = process.start("meta", "dnc-meta", &options.data_dir, format!("meta-{}", options.id))?;
     if let Some(warning) = warning {

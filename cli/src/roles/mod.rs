@@ -1,4 +1,5 @@
-//! Startup and shutdown of the server roles: meta voter, node and router. Each server's logic is in its own crate.
+//! Startup and shutdown of the server roles: meta voter (metadata server), storage node and router. Each server's logic
+//! is in its own crate.
 //!
 //! All roles start in the same order: settings, data directory, sockets, logging, metrics, signal handlers, then the
 //! server. A missing setting, a port conflict or an unwritable directory is therefore reported before anything runs.
@@ -27,7 +28,7 @@ use tracing::{error, info};
 use crate::admin;
 use crate::config::Setting;
 use crate::listen::{self, BoundSocket};
-use crate::recorder::{self, Metrics};
+use crate::recorder::{self, MetricsRenderer};
 use crate::telemetry::{self, LogFormat, Telemetry};
 
 /// Flags that every server takes.
@@ -73,7 +74,7 @@ struct Sockets {
 /// The running support services of a meta voter or a node: logs, traces, metrics and signal handling.
 struct ServerRuntime {
     telemetry: Telemetry,
-    metrics: Metrics,
+    metrics: MetricsRenderer,
     stop: CancellationToken,
 }
 
@@ -147,7 +148,7 @@ impl ProcessSettings {
     }
 
     /// Fails if the process would be exposed to the network without TLS by accident. Returns the warning to log if the
-    /// exposure is allowed.
+    /// exposure is allowed: `insecure` is set, or the cluster already ran that way (is grandfathered).
     async fn check_exposure(
         &self,
         sockets: &Sockets,
@@ -157,8 +158,10 @@ impl ProcessSettings {
     ) -> Result<Option<String>> {
         let ports = [(Setting("listen"), &sockets.service), (Setting("raft_listen"), &sockets.raft)];
         let missing: &[&str] = if identity.is_secured() { &[] } else { &["TLS"] };
-        let is_grandfathered =
-            async { history.may_have_run_open() || !history.is_protected() && dnc_meta::owner::is_open(voters).await };
+        let is_grandfathered = async {
+            history.may_have_run_unprotected()
+                || !history.is_protected() && dnc_meta::owner::any_voter_allows_unauthenticated(voters).await
+        };
         let warning = exposure::check(&ports, missing, self.insecure, is_grandfathered).await?;
         history.record(self.insecure || warning.is_some(), !identity.accepts_plaintext())?;
         Ok(warning)

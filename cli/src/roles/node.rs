@@ -50,7 +50,7 @@ pub struct Flags {
     meta: Option<Vec<String>>,
 }
 
-/// The default settings.
+/// The default settings. The ports are for the service, Raft and HTTP.
 pub(super) fn defaults() -> (ProcessSettings, dnc_node::Options) {
     (ProcessSettings::with_ports(7420, 7421, 7482, tls::Settings::member_defaults()), dnc_node::Options::default())
 }
@@ -65,7 +65,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         |advertised: &str, listen: &str| if advertised.is_empty() { listen.to_owned() } else { advertised.to_owned() };
     let service = advertised_or(&options.advertise, &process.listen);
     let raft = advertised_or(&options.advertise_raft, &process.raft_listen);
-    let cert_path = options.data_dir.join(dnc_node::CERTIFICATE);
+    let cert_path = options.data_dir.join(dnc_node::CERTIFICATE_FILE);
     let identity = process.tls.member_identity(&[Role::Node], &[&service, &raft], &options.meta, Some(cert_path))?;
     let ownership = match identity.tls() {
         Some(tls) => owner::admit(&options.data_dir, Owner::Node(None), &options.meta, tls).await?,
@@ -91,9 +91,9 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let disk = DiskMonitor::default();
     let limitation = disk_limitation(&disk);
     let server = |ready, stop: CancellationToken| async move {
-        let was_admitted = identity.tls().is_some();
+        let is_cluster_verified = identity.tls().is_some();
         let Some(tls) = stop.run_until_cancelled(identity.activate()).await else { return Ok(()) };
-        if !was_admitted {
+        if !is_cluster_verified {
             owner::admit(&options.data_dir, Owner::Node(None), &options.meta, &tls).await?;
         }
         let listeners = dnc_node::Listeners { service: service.listener, raft: raft.listener, tls };

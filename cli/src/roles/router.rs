@@ -63,13 +63,12 @@ pub(super) struct ProcessSettings {
     tls: tls::Settings,
 }
 
-/// The default settings.
 pub(super) fn defaults() -> (ProcessSettings, dnc_router::Options) {
     (ProcessSettings::default(), dnc_router::Options::default())
 }
 
 /// The settings that a router would have with this file and the current environment.
-pub fn options(file: Option<&Path>) -> Result<dnc_router::Options> {
+pub fn load_options(file: Option<&Path>) -> Result<dnc_router::Options> {
     let (process, defaults) = defaults();
     Ok(config::load(file, &BTreeMap::<String, String>::new(), process, defaults)?.1)
 }
@@ -84,7 +83,8 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let addresses = [process.grpc_listen.as_str(), &process.http_listen];
     // A router with an operator's certificate can recover shards. A router with its own spool directory saves its
     // certificate there, so that it can start while no voter is reachable.
-    let cert_path = (options.spool_dir != std::env::temp_dir()).then(|| options.spool_dir.join(dnc_node::CERTIFICATE));
+    let cert_path =
+        (options.spool_dir != std::env::temp_dir()).then(|| options.spool_dir.join(dnc_node::CERTIFICATE_FILE));
     let identity =
         process.tls.member_identity(&[Role::Router, Role::Operator], &addresses, &options.meta, cert_path)?;
     let grpc = listen::bind(Setting("grpc_listen"), &process.grpc_listen)?;
@@ -97,7 +97,8 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     ];
     let missing: Vec<&str> = missing.into_iter().flatten().collect();
     let ports = [(Setting("grpc_listen"), &grpc), (Setting("http_listen"), &http)];
-    let is_grandfathered = async { identity.accepts_plaintext() && owner::is_open(&options.meta).await };
+    let is_grandfathered =
+        async { identity.accepts_plaintext() && owner::any_voter_allows_unauthenticated(&options.meta).await };
     let warning = exposure::check(&ports, &missing, process.insecure, is_grandfathered).await?;
     let (integrations, warnings) = process.integrations.bind(&options, identity.is_secured(), process.insecure).await?;
     let telemetry = telemetry::start(telemetry::Options {

@@ -17,7 +17,7 @@ const TIMEOUT_PER_NUMBER: Duration = Duration::from_micros(100);
 /// Caps the attempt timeout of a bulk check.
 const MAX_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest pause between rounds, unless a router requests a longer one.
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// A router that has not responded for this long gets a health check with the same timeout. The client fails over after
 /// 2 consecutive health checks time out.
 const STALL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -26,11 +26,11 @@ const STALL_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy, Debug)]
 pub struct Policy {
     /// The timeout of one attempt.
-    pub attempt: Duration,
+    pub attempt_timeout: Duration,
     /// The timeout of all attempts together.
-    pub total: Duration,
+    pub total_timeout: Duration,
     /// The pause after a round in which every router failed. It doubles each round, up to 2 seconds.
-    pub pause: Duration,
+    pub initial_backoff: Duration,
 }
 
 // === impl Policy ===
@@ -40,12 +40,13 @@ impl Policy {
     /// router's own default timeout, and the total allows at least 2 attempts.
     pub fn for_numbers(self, count: usize) -> Policy {
         let extra = TIMEOUT_PER_NUMBER * u32::try_from(count).unwrap_or(u32::MAX);
-        let attempt = (self.attempt + extra).min(MAX_ATTEMPT_TIMEOUT).max(self.attempt);
-        Policy { attempt, total: self.total.max(attempt * 2), ..self }
+        let attempt = (self.attempt_timeout + extra).min(MAX_ATTEMPT_TIMEOUT).max(self.attempt_timeout);
+        Policy { attempt_timeout: attempt, total_timeout: self.total_timeout.max(attempt * 2), ..self }
     }
 }
 
-/// The connections to all routers. Calls start at the router that responded last.
+/// The connections to all routers. Calls start at the last router that returned a final response or passed a health
+/// check.
 #[derive(Clone)]
 pub struct RouterPool {
     routers: Arc<[Channel]>,
@@ -94,8 +95,8 @@ pub fn pushback(status: &Status) -> Option<Duration> {
     value.to_str().ok()?.parse().ok().map(Duration::from_millis)
 }
 
-/// Whether the request may have been applied despite the error. It certainly was not only if it was never sent or was
-/// rejected.
+/// Whether the request may have been applied despite the error. False only if it was never sent, or if the router
+/// rejected it with an error that is not retryable.
 pub(super) fn may_have_applied(status: &Status) -> bool {
     // A failure in the router or on the response path is not a rejection.
     let fault = matches!(status.code(), Code::Unknown | Code::Internal | Code::DataLoss);
@@ -117,15 +118,15 @@ impl RouterPool {
     {
         let count = self.routers.len();
         let first = self.current.load(Ordering::Relaxed);
-        let attempt = |number: usize, limit: Duration| {
-            let index = (first + number) % count;
+        let attempt = |attempt_index: usize, attempt_timeout: Duration| {
+            let index = (first + attempt_index) % count;
             let router = &self.routers[index];
-            let result = call(router.clone(), limit);
+            let result = call(router.clone(), attempt_timeout);
             async move {
                 let result = tokio::select! {
                     biased;
                     result = result => result,
-                    status = wait_for_stall(router), if count > 1 && limit > 2 * STALL_TIMEOUT => Err(status),
+                    status = wait_for_stall(router), if count > 1 && attempt_timeout > 2 * STALL_TIMEOUT => Err(status),
                 };
                 if result.as_ref().is_ok_and(|result| result.unresolved == 0) {
                     self.current.store(index, Ordering::Relaxed);
@@ -143,15 +144,16 @@ impl RouterPool {
         count
     }
 
-    /// Returns the connection to the first router that passes a health check within `limit`.
-    pub async fn first_ready(&self, limit: Duration) -> Result<Channel, Status> {
+    /// Returns the connection to the first router that passes a health check. Each router has `probe_timeout` to
+    /// respond.
+    pub async fn first_ready(&self, probe_timeout: Duration) -> Result<Channel, Status> {
         let count = self.routers.len();
         let first = self.current.load(Ordering::Relaxed);
         let mut last_error = Status::unavailable("no router is reachable");
         for attempt in 0..count {
             let index = (first + attempt) % count;
             let channel = self.routers[index].clone();
-            match timeout(limit, check_ready(channel.clone())).await {
+            match timeout(probe_timeout, check_ready(channel.clone())).await {
                 Ok(Ok(())) => {
                     self.current.store(index, Ordering::Relaxed);
                     return Ok(channel);
@@ -174,21 +176,21 @@ async fn retry<T, F>(
 where
     F: Future<Output = Result<AttemptResponse<T>, Status>>,
 {
-    let deadline = Instant::now() + policy.total;
+    let deadline = Instant::now() + policy.total_timeout;
     let mut best: Option<AttemptResponse<T>> = None;
     let mut error =
         CallError { status: Status::deadline_exceeded("no router responded in time"), maybe_applied: false };
-    let mut backoff = RetryPolicy::exact(policy.pause, MAX_PAUSE).backoff();
+    let mut backoff = RetryPolicy::without_jitter(policy.initial_backoff, MAX_BACKOFF).backoff();
     // The longest retry delay that a router requested in this round.
     let mut requested_delay = Duration::ZERO;
     let mut is_last_round = false;
-    for number in 0.. {
+    for attempt_index in 0.. {
         let remaining = deadline.saturating_duration_since(Instant::now());
         if remaining.is_zero() {
             break;
         }
-        let limit = remaining.min(policy.attempt);
-        match timeout(limit, attempt(number, limit)).await {
+        let attempt_timeout = remaining.min(policy.attempt_timeout);
+        match timeout(attempt_timeout, attempt(attempt_index, attempt_timeout)).await {
             Ok(Ok(reply)) if reply.unresolved == 0 => return Ok(reply.response),
             Ok(Ok(reply)) => {
                 if best.as_ref().is_none_or(|best| reply.unresolved < best.unresolved) {
@@ -208,7 +210,7 @@ where
                 error.status = Status::deadline_exceeded("the router did not respond in time");
             }
         }
-        if (number + 1) % router_count == 0 {
+        if (attempt_index + 1) % router_count == 0 {
             if is_last_round {
                 break;
             }
@@ -261,19 +263,19 @@ mod tests {
     use super::*;
 
     const POLICY: Policy = Policy {
-        attempt: Duration::from_millis(300),
-        total: Duration::from_millis(1_000),
-        pause: Duration::from_millis(5),
+        attempt_timeout: Duration::from_millis(300),
+        total_timeout: Duration::from_millis(1_000),
+        initial_backoff: Duration::from_millis(5),
     };
 
-    type Step = Result<AttemptResponse<&'static str>, Status>;
+    type AttemptResult = Result<AttemptResponse<&'static str>, Status>;
 
     /// Retries with scripted attempt results, repeating the last one. Returns the outcome and the number of attempts.
-    async fn run(policy: Policy, script: &[Step]) -> (Result<&'static str, CallError>, usize) {
+    async fn run(policy: Policy, script: &[AttemptResult]) -> (Result<&'static str, CallError>, usize) {
         let attempts = Cell::new(0);
-        let attempt = |number: usize, _limit: Duration| {
+        let attempt = |attempt_index: usize, _timeout: Duration| {
             attempts.set(attempts.get() + 1);
-            let step = match &script[number.min(script.len() - 1)] {
+            let step = match &script[attempt_index.min(script.len() - 1)] {
                 Ok(reply) => Ok(AttemptResponse::new(reply.response, reply.unresolved)),
                 Err(status) => Err(status.clone()),
             };
@@ -288,34 +290,34 @@ mod tests {
         (outcome, attempts.get())
     }
 
-    fn success(response: &'static str) -> Step {
+    fn success(response: &'static str) -> AttemptResult {
         Ok(AttemptResponse::new(response, 0))
     }
 
-    fn hang() -> Step {
+    fn hang() -> AttemptResult {
         Err(Status::unavailable("hang"))
     }
 
-    fn rejected() -> Step {
+    fn rejected() -> AttemptResult {
         Err(Status::invalid_argument("no number"))
     }
 
     /// The response of an overloaded router.
-    fn busy() -> Step {
+    fn busy() -> AttemptResult {
         let mut status = Status::resource_exhausted("busy");
         status.metadata_mut().insert(PUSHBACK_KEY, AsciiMetadataValue::from(1_000u64));
         Err(status)
     }
 
     /// The status that tonic returns when it cannot connect.
-    fn connect_error() -> Step {
+    fn connect_error() -> AttemptResult {
         let mut status = Status::unavailable("connection refused");
         status.set_source(Arc::new(ConnectError("connection refused".into())));
         Err(status)
     }
 
     /// Runs a script that fails. Returns the last code and whether the request may have been applied.
-    async fn failure(script: &[Step]) -> (Code, bool) {
+    async fn failure(script: &[AttemptResult]) -> (Code, bool) {
         let error = run(POLICY, script).await.0.expect_err("the call should fail");
         (error.status.code(), error.maybe_applied)
     }
@@ -334,7 +336,7 @@ mod tests {
     fn bulk_timeout_scales_with_size_up_to_cap() {
         let timeouts = |count| {
             let policy = POLICY.for_numbers(count);
-            (policy.attempt.as_millis(), policy.total.as_millis())
+            (policy.attempt_timeout.as_millis(), policy.total_timeout.as_millis())
         };
         assert_eq!(timeouts(1), (300, 1_000));
         assert_eq!(timeouts(1_000), (400, 1_000));
@@ -367,7 +369,7 @@ mod tests {
         let (outcome, attempts) = run(POLICY, &[busy(), success("clear")]).await;
         assert_eq!((outcome.expect("the call should succeed"), attempts), ("clear", 2));
         assert!(started.elapsed() < Duration::from_millis(10));
-        let long_policy = Policy { total: Duration::from_secs(10), ..POLICY };
+        let long_policy = Policy { total_timeout: Duration::from_secs(10), ..POLICY };
         let (outcome, _) = run(long_policy, &[busy(), busy(), success("clear")]).await;
         assert_eq!(outcome.expect("the call should succeed"), "clear");
         assert!(started.elapsed() >= Duration::from_secs(1));

@@ -92,7 +92,7 @@ mod tests {
     }
 
     /// Returns the final outcomes after these attempts. A `None` attempt was canceled in flight.
-    fn into_response(
+    fn final_outcomes(
         attempts: impl IntoIterator<Item = Option<Result<Response<BulkSuppressionsResponse>, Status>>>,
     ) -> Option<Vec<WriteOutcome>> {
         let mut merged = BulkOutcome::default();
@@ -107,7 +107,7 @@ mod tests {
     fn later_attempt_does_not_override_final_outcome() {
         let first = response(&[Acknowledged, Unknown, Unknown, NotDone, NotDone, Refused]);
         let second = response(&[Unknown, NotDone, Acknowledged, Unknown, NotDone, NotDone]);
-        let both = into_response([Some(first), Some(second)]);
+        let both = final_outcomes([Some(first), Some(second)]);
         assert_eq!(both, Some(vec![Acknowledged, Unknown, Acknowledged, Unknown, NotDone, Refused]));
     }
 
@@ -117,9 +117,9 @@ mod tests {
         let lost = || Some(Err(Status::unavailable("gone")));
         let rejected = || Some(Err(Status::invalid_argument("no number")));
         let second = || Some(response(&[Acknowledged, NotDone, Refused]));
-        assert_eq!(into_response([canceled(), second()]), Some(vec![Acknowledged, Unknown, Refused]));
-        assert_eq!(into_response([second(), lost()]), Some(vec![Acknowledged, Unknown, Refused]));
-        assert_eq!(into_response([rejected(), second()]), Some(vec![Acknowledged, NotDone, Refused]));
-        assert_eq!(into_response([canceled(), lost()]), None);
+        assert_eq!(final_outcomes([canceled(), second()]), Some(vec![Acknowledged, Unknown, Refused]));
+        assert_eq!(final_outcomes([second(), lost()]), Some(vec![Acknowledged, Unknown, Refused]));
+        assert_eq!(final_outcomes([rejected(), second()]), Some(vec![Acknowledged, NotDone, Refused]));
+        assert_eq!(final_outcomes([canceled(), lost()]), None);
     }
 }

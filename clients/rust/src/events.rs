@@ -31,7 +31,7 @@ impl Client {
         Ok(Events { stream: self.open_event_stream(&request).await?, client: self.clone(), request })
     }
 
-    /// Opens the stream on the first router that has capacity.
+    /// Opens the stream, trying each router at most once. Stops at an error that every router would return.
     async fn open_event_stream(&self, request: &v1::SubscribeRequest) -> Result<Streaming<v1::Event>, Status> {
         let mut attempts = 1;
         loop {
@@ -44,14 +44,15 @@ impl Client {
 
     async fn try_open_event_stream(&self, request: &v1::SubscribeRequest) -> Result<Streaming<v1::Event>, Status> {
         let mut router = EventServiceClient::new(self.routers.first_ready(CONNECT_TIMEOUT).await?);
-        let result = timeout(retry::STANDARD.attempt, router.subscribe(self.new_request(request.clone()))).await;
+        let result =
+            timeout(retry::STANDARD.attempt_timeout, router.subscribe(self.new_request(request.clone()))).await;
         Ok(result.map_err(|_| Status::unavailable("the router did not respond in time"))??.into_inner())
     }
 
     /// Deletes a webhook. The call is not retried.
     pub async fn delete_webhook(&self, name: String) -> Result<v1::DeleteWebhookResponse, Error> {
         let send = async |channel, request| WebhookServiceClient::new(channel).delete_webhook(request).await;
-        self.call_once(retry::CHANGE.total, v1::DeleteWebhookRequest { name }, send).await
+        self.call_once(retry::CHANGE.total_timeout, v1::DeleteWebhookRequest { name }, send).await
     }
 }
 

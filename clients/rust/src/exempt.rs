@@ -1,11 +1,11 @@
-//! Bulk writes of exemptions.
+//! Bulk writes of exemptions: business relationships or written consent that override a number's listing.
 
 use dnc_proto::v1;
 use dnc_proto::v1::exemption_service_client::ExemptionServiceClient;
 use tonic::transport::Channel;
 
 use super::bulk_outcome::count_unresolved;
-use super::{Client, Error, MAX_RESPONSE_BYTES, name, unconfirmed};
+use super::{Client, Error, MAX_RESPONSE_BYTES, ensure_request_id, to_write_error};
 
 // === impl Client ===
 
@@ -15,10 +15,10 @@ impl Client {
         &self,
         mut request: v1::BulkGrantExemptionsRequest,
     ) -> Result<v1::BulkExemptionsResponse, Error> {
-        let request_id = name(&mut request.request_id);
+        let request_id = ensure_request_id(&mut request.request_id);
         let send = async |channel, request| exemption_client(channel).bulk_grant_exemptions(request).await;
         let result = self.call_for_best(self.bulk_write_policy, request, send, unresolved_items).await;
-        result.map_err(|error| unconfirmed(error, request_id))
+        result.map_err(|error| to_write_error(error, request_id))
     }
 
     /// Revokes many exemptions. Generates `request_id` if it is empty.
@@ -26,10 +26,10 @@ impl Client {
         &self,
         mut request: v1::BulkRevokeExemptionsRequest,
     ) -> Result<v1::BulkExemptionsResponse, Error> {
-        let request_id = name(&mut request.request_id);
+        let request_id = ensure_request_id(&mut request.request_id);
         let send = async |channel, request| exemption_client(channel).bulk_revoke_exemptions(request).await;
         let result = self.call_for_best(self.bulk_write_policy, request, send, unresolved_items).await;
-        result.map_err(|error| unconfirmed(error, request_id))
+        result.map_err(|error| to_write_error(error, request_id))
     }
 }
 

@@ -13,7 +13,7 @@ use super::{Client, Error, is_unavailable, retry};
 /// A `tower` predicate that checks each request with the gate. See [`Client::gate_layer`].
 pub struct Gate<F> {
     client: Client,
-    to_check: Arc<F>,
+    to_check_request: Arc<F>,
 }
 
 /// Why the gate layer blocked a request.
@@ -46,8 +46,8 @@ impl Client {
     /// tower::ServiceBuilder::new().layer(gate).service_fn(async |number: String| Ok::<_, std::io::Error>(number))
     /// # }
     /// ```
-    pub fn gate_layer<R, F: Fn(&R) -> v1::CheckRequest>(&self, to_check: F) -> AsyncFilterLayer<Gate<F>> {
-        AsyncFilterLayer::new(Gate { client: self.clone(), to_check: Arc::new(to_check) })
+    pub fn gate_layer<R, F: Fn(&R) -> v1::CheckRequest>(&self, to_check_request: F) -> AsyncFilterLayer<Gate<F>> {
+        AsyncFilterLayer::new(Gate { client: self.clone(), to_check_request: Arc::new(to_check_request) })
     }
 }
 
@@ -55,7 +55,7 @@ impl Client {
 
 impl<F> Clone for Gate<F> {
     fn clone(&self) -> Self {
-        Gate { client: self.client.clone(), to_check: Arc::clone(&self.to_check) }
+        Gate { client: self.client.clone(), to_check_request: Arc::clone(&self.to_check_request) }
     }
 }
 
@@ -64,7 +64,7 @@ impl<R: Send + 'static, F: Fn(&R) -> v1::CheckRequest> AsyncPredicate<R> for Gat
     type Request = R;
 
     fn check(&mut self, request: R) -> Self::Future {
-        let (client, check_request) = (self.client.clone(), (self.to_check)(&request));
+        let (client, check_request) = (self.client.clone(), (self.to_check_request)(&request));
         Box::pin(async move {
             match client.gate(check_request).await.map_err(Stopped::Unchecked)? {
                 v1::GateResponse { passes: true, .. } => Ok(request),

@@ -106,7 +106,7 @@ pub enum Error {
     /// A write may or may not have been applied.
     #[error(
         "not confirmed: the request may have been applied; it is safe to retry with request_id {request_id}: {}",
-        last_attempt(.status)
+        describe_last_attempt(.status)
     )]
     Unknown {
         /// The ID with which the write can be retried safely.
@@ -167,7 +167,7 @@ fn describe(status: &Status) -> String {
 }
 
 /// Why the last attempt failed. A router's message may say that nothing was changed, but an earlier attempt may have been applied.
-fn last_attempt(status: &Status) -> String {
+fn describe_last_attempt(status: &Status) -> String {
     match dnc_proto::status::diagnostic_of(status) {
         Some(diagnostic) if diagnostic.code == "write_not_applied" => status.code().to_string(),
         Some(diagnostic) => format!("{}: {}", status.code(), diagnostic.code),
@@ -217,7 +217,7 @@ impl Client {
 
     /// Sets how long bulk writes of opt-outs and exemptions are retried while any item has no final outcome.
     pub fn with_patience(self, total: Duration) -> Self {
-        Self { bulk_write_policy: Policy { total, ..retry::STANDARD }, ..self }
+        Self { bulk_write_policy: Policy { total_timeout: total, ..retry::STANDARD }, ..self }
     }
 
     /// Calls `warn` whenever a cluster with several tenants serves a request for the default tenant because the request
@@ -339,16 +339,16 @@ impl Client {
 }
 
 fn connect(address: &str, ca: Option<&CaFile>) -> Result<Channel, Error> {
-    let bad_address = || Error::BadAddress(address.to_owned());
+    let invalid_address = || Error::BadAddress(address.to_owned());
     let (authority, ca) = match address.split_once("://") {
         Some(("http", authority)) => (authority, None),
         Some(("https", authority)) => (authority, Some(ca.ok_or_else(|| Error::NoCa(address.to_owned()))?)),
-        Some(_) => return Err(bad_address()),
+        Some(_) => return Err(invalid_address()),
         None => (address, ca),
     };
-    let endpoint = Endpoint::from_shared(format!("http://{authority}")).map_err(|_| bad_address())?;
+    let endpoint = Endpoint::from_shared(format!("http://{authority}")).map_err(|_| invalid_address())?;
     if endpoint.uri().port_u16().is_none() {
-        return Err(bad_address());
+        return Err(invalid_address());
     }
     let endpoint = endpoint
         .connect_timeout(CONNECT_TIMEOUT)
@@ -372,16 +372,17 @@ fn is_unavailable(response: &v1::CheckResponse) -> bool {
     response.unknown_cause() == v1::UnknownCause::Unavailable
 }
 
-/// Returns the request ID, after generating one if it is empty.
-fn name(request_id: &mut String) -> String {
+/// Ensures that a write has a request ID, by generating one if `request_id` is empty. Returns the ID.
+fn ensure_request_id(request_id: &mut String) -> String {
     if request_id.is_empty() {
         *request_id = Uuid::now_v7().to_string();
     }
     request_id.clone()
 }
 
-/// Converts the failure of a write, to [`Error::Unknown`] if any attempt may have been applied.
-fn unconfirmed(error: CallError, request_id: String) -> Error {
+/// Converts a write's failure to [`Error::Unknown`] if any attempt may have been applied, and to [`Error::Status`]
+/// otherwise.
+fn to_write_error(error: CallError, request_id: String) -> Error {
     if error.maybe_applied { Error::Unknown { request_id, status: Box::new(error.status) } } else { error.into() }
 }
 
@@ -402,7 +403,7 @@ mod tests {
     #[test]
     fn unconfirmed_write_error_omits_nothing_was_changed() {
         let status = Status::unavailable("no leader of shard 3 was found in time; nothing was changed, try again");
-        let message = unconfirmed(CallError { status, maybe_applied: true }, "7".into()).to_string();
+        let message = to_write_error(CallError { status, maybe_applied: true }, "7".into()).to_string();
         assert!(message.contains("may have been applied") && message.ends_with("was found in time"), "{message}");
     }
 

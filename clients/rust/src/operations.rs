@@ -12,15 +12,19 @@ use tonic::Streaming;
 use tonic::transport::Channel;
 
 use super::attempts::Policy;
-use super::{CONNECT_TIMEOUT, Client, Error, MAX_RESPONSE_BYTES, name, retry, unconfirmed};
+use super::{CONNECT_TIMEOUT, Client, Error, MAX_RESPONSE_BYTES, ensure_request_id, retry, to_write_error};
 
 dnc_proto::client_methods!();
 
 impl Client {
-    /// Reports what was checked in a period. The time limits grow by `audit_time_s`.
+    /// Returns the compliance report for a period. The timeouts grow by `audit_time_s`, and by at least 3 seconds.
     pub async fn compliance(&self, request: v1::ComplianceRequest) -> Result<v1::ComplianceReport, Error> {
         let (standard, extra) = (retry::STANDARD, Duration::from_secs(request.audit_time_s.max(3).into()));
-        let policy = Policy { attempt: standard.attempt + extra, total: standard.total + extra, ..standard };
+        let policy = Policy {
+            attempt_timeout: standard.attempt_timeout + extra,
+            total_timeout: standard.total_timeout + extra,
+            ..standard
+        };
         let send = async |channel, request| {
             ReportServiceClient::new(channel)
                 .max_decoding_message_size(MAX_RESPONSE_BYTES)
@@ -40,7 +44,7 @@ impl Client {
     pub async fn remove_rule(&self, id: &str) -> Result<v1::RemoveRuleResponse, Error> {
         let send = async |channel, request| RuleServiceClient::new(channel).remove_rule(request).await;
         let result = self.call(retry::CHANGE, v1::RemoveRuleRequest { id: id.into() }, send).await;
-        result.map_err(|error| unconfirmed(error, id.into()))
+        result.map_err(|error| to_write_error(error, id.into()))
     }
 
     /// Exports the violations of a period as CSV, which is complete only if the stream ends without an error. The call is not retried.

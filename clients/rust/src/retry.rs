@@ -1,4 +1,7 @@
-//! The time limits of each retry class that `dnc/v1/options.proto` defines.
+//! The attempt timeout, total timeout and initial backoff of each retry class that `dnc/v1/options.proto` defines.
+//!
+//! The longer classes wait for a list's provider (`LOOKUP`), for all shards to apply a metadata change (`CHANGE`), for
+//! the nodes in a rebalance (`PLAN`), or for replicas to load a list version (`ACTIVATION`).
 
 use std::time::Duration;
 
@@ -14,8 +17,8 @@ pub const ACTIVATION: Policy = policy(240_000, 300_000, 200);
 
 const fn policy(attempt_ms: u64, total_ms: u64, pause_ms: u64) -> Policy {
     Policy {
-        attempt: Duration::from_millis(attempt_ms),
-        total: Duration::from_millis(total_ms),
-        pause: Duration::from_millis(pause_ms),
+        attempt_timeout: Duration::from_millis(attempt_ms),
+        total_timeout: Duration::from_millis(total_ms),
+        initial_backoff: Duration::from_millis(pause_ms),
     }
 }

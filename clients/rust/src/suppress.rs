@@ -1,4 +1,4 @@
-//! Opt-outs: removals, bulk writes, export and import.
+//! Removals, bulk writes, export and import of suppressions, the entries of an internal DNC (opt-out) list.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::bulk_outcome::{BulkOutcome, unresolved_items};
-use super::{CONNECT_TIMEOUT, Client, Error, MAX_RESPONSE_BYTES, name, retry, unconfirmed};
+use super::{CONNECT_TIMEOUT, Client, Error, MAX_RESPONSE_BYTES, ensure_request_id, retry, to_write_error};
 
 const CHUNK_BYTES: usize = 256 << 10;
 const READ_AHEAD_CHUNKS: usize = 8;
@@ -29,7 +29,7 @@ impl Client {
         &self,
         mut request: v1::BulkAddSuppressionsRequest,
     ) -> Result<v1::BulkSuppressionsResponse, Error> {
-        let request_id = name(&mut request.request_id);
+        let request_id = ensure_request_id(&mut request.request_id);
         let send = async |channel, request| suppression_client(channel).bulk_add_suppressions(request).await;
         self.bulk_write(request, request_id, send).await
     }
@@ -54,9 +54,9 @@ impl Client {
                 request.entry_ids = active.into_iter().map(|entry| entry.suppression_id).collect();
             }
         }
-        let request_id = name(&mut request.request_id);
+        let request_id = ensure_request_id(&mut request.request_id);
         let send = async |channel, request| suppression_client(channel).remove_suppression(request).await;
-        self.call(retry::STANDARD, request, send).await.map_err(|error| unconfirmed(error, request_id))
+        self.call(retry::STANDARD, request, send).await.map_err(|error| to_write_error(error, request_id))
     }
 
     /// Removes many opt-outs, and returns a result per number. Generates `request_id` if it is empty.
@@ -64,7 +64,7 @@ impl Client {
         &self,
         mut request: v1::BulkRemoveSuppressionsRequest,
     ) -> Result<v1::BulkSuppressionsResponse, Error> {
-        let request_id = name(&mut request.request_id);
+        let request_id = ensure_request_id(&mut request.request_id);
         let send = async |channel, request| suppression_client(channel).bulk_remove_suppressions(request).await;
         self.bulk_write(request, request_id, send).await
     }
@@ -92,7 +92,7 @@ impl Client {
         let result = self.call_for_best(self.bulk_write_policy, message, attempt, unresolved_items).await;
         match merged.into_inner().into_response() {
             Some(response) => Ok(response),
-            None => result.map_err(|error| unconfirmed(error, request_id)),
+            None => result.map_err(|error| to_write_error(error, request_id)),
         }
     }
 

@@ -30,9 +30,9 @@ pub struct ClockOffset(pub i64);
 
 /// Compares this router's clock with the nodes' clocks. Returns `None` if no node reported its time.
 ///
-/// The cluster time is the median, so a single wrong clock has no effect. With an even count, the later of the 2 middle
-/// clocks wins, because it makes lists older.
-pub fn compare(own_ms: u64, node_clocks: &[NodeClock]) -> Option<ClockComparison> {
+/// The cluster time is the median, so among 3 or more clocks a single wrong one has no effect. With an even count, the
+/// later of the 2 middle clocks wins, because it is safer to overestimate the age of a list.
+pub fn compare(router_ms: u64, node_clocks: &[NodeClock]) -> Option<ClockComparison> {
     let clocks: Vec<(NodeId, u64)> = node_clocks
         .iter()
         .filter_map(|(node, now_ms)| Some((*node, (*now_ms)?)))
@@ -41,12 +41,12 @@ pub fn compare(own_ms: u64, node_clocks: &[NodeClock]) -> Option<ClockComparison
     if clocks.is_empty() {
         return None;
     }
-    let mut all: Vec<u64> = clocks.iter().map(|(_, now_ms)| *now_ms).chain([own_ms]).collect();
-    all.sort_unstable();
-    let median = all[all.len() / 2];
-    let router = ClockOffset::between(own_ms, median);
+    let mut readings: Vec<u64> = clocks.iter().map(|(_, now_ms)| *now_ms).chain([router_ms]).collect();
+    readings.sort_unstable();
+    let median = readings[readings.len() / 2];
+    let router = ClockOffset::between(router_ms, median);
     Some(ClockComparison {
-        now_ms: if router.is_skewed() { median } else { own_ms },
+        now_ms: if router.is_skewed() { median } else { router_ms },
         has_majority: clocks.len() * 2 > node_clocks.len(),
         router,
         nodes: clocks.into_iter().map(|(node, now_ms)| (node, ClockOffset::between(now_ms, median))).collect(),
@@ -90,50 +90,54 @@ impl fmt::Display for ClockOffset {
 pub(crate) mod tests {
     use super::*;
 
-    const DAY: u64 = 86_400_000;
-    const NOW: u64 = 20_000 * DAY;
+    const DAY_MS: u64 = 86_400_000;
+    const NOW_MS: u64 = 20_000 * DAY_MS;
 
     pub fn clocks_of_nodes<const N: usize>(clocks: [Option<u64>; N]) -> Vec<NodeClock> {
         (1..).zip(clocks).collect()
     }
 
-    fn compare_with<const N: usize>(own_ms: u64, clocks: [Option<u64>; N]) -> ClockComparison {
-        compare(own_ms, &clocks_of_nodes(clocks)).expect("a node should have reported its time")
+    fn compare_with<const N: usize>(router_ms: u64, clocks: [Option<u64>; N]) -> ClockComparison {
+        compare(router_ms, &clocks_of_nodes(clocks)).expect("a node should have reported its time")
     }
 
     #[test]
     fn single_wrong_clock_has_no_effect() {
-        for wrong in [NOW - 10 * DAY, NOW + 4_000 * DAY, 1] {
-            let router_skewed = compare_with(wrong, [Some(NOW), Some(NOW + 3), Some(NOW - 9)]);
-            assert_eq!((router_skewed.now_ms / 10, router_skewed.router.is_skewed()), (NOW / 10, true));
-            assert!(router_skewed.nodes.iter().all(|(_, skew)| !skew.is_skewed()));
-            let node_skewed = compare_with(NOW, [Some(NOW), Some(wrong), Some(NOW + 3)]);
-            assert_eq!((node_skewed.now_ms, node_skewed.router), (NOW, ClockOffset(0)));
-            let skew: Vec<NodeId> =
-                node_skewed.nodes.iter().filter(|(_, skew)| skew.is_skewed()).map(|(node, _)| *node).collect();
-            assert_eq!(skew, [2]);
+        for wrong in [NOW_MS - 10 * DAY_MS, NOW_MS + 4_000 * DAY_MS, 1] {
+            let router_skewed = compare_with(wrong, [Some(NOW_MS), Some(NOW_MS + 3), Some(NOW_MS - 9)]);
+            assert_eq!((router_skewed.now_ms / 10, router_skewed.router.is_skewed()), (NOW_MS / 10, true));
+            assert!(router_skewed.nodes.iter().all(|(_, offset)| !offset.is_skewed()));
+            let node_skewed = compare_with(NOW_MS, [Some(NOW_MS), Some(wrong), Some(NOW_MS + 3)]);
+            assert_eq!((node_skewed.now_ms, node_skewed.router), (NOW_MS, ClockOffset(0)));
+            let offset: Vec<NodeId> = node_skewed
+                .nodes
+                .iter()
+                .filter(|(_, skewed_nodes)| skewed_nodes.is_skewed())
+                .map(|(node, _)| *node)
+                .collect();
+            assert_eq!(offset, [2]);
         }
     }
 
     #[test]
     fn later_clock_wins_a_tie() {
-        assert_eq!(compare_with(NOW - 10 * DAY, [Some(NOW)]).now_ms, NOW);
-        assert_eq!(compare_with(NOW, [Some(NOW - 10 * DAY)]).now_ms, NOW);
-        assert_eq!(compare_with(NOW - DAY, [Some(NOW - DAY), Some(NOW), Some(NOW)]).now_ms, NOW);
+        assert_eq!(compare_with(NOW_MS - 10 * DAY_MS, [Some(NOW_MS)]).now_ms, NOW_MS);
+        assert_eq!(compare_with(NOW_MS, [Some(NOW_MS - 10 * DAY_MS)]).now_ms, NOW_MS);
+        assert_eq!(compare_with(NOW_MS - DAY_MS, [Some(NOW_MS - DAY_MS), Some(NOW_MS), Some(NOW_MS)]).now_ms, NOW_MS);
     }
 
     #[test]
     fn clocks_within_tolerance_agree() {
-        let comparison = compare_with(NOW, [Some(NOW - 2_000), Some(NOW + 4_000), Some(NOW + 1)]);
-        assert_eq!(comparison.now_ms, NOW, "the router should use its own clock");
-        assert!(comparison.nodes.iter().all(|(_, skew)| !skew.is_skewed()));
+        let comparison = compare_with(NOW_MS, [Some(NOW_MS - 2_000), Some(NOW_MS + 4_000), Some(NOW_MS + 1)]);
+        assert_eq!(comparison.now_ms, NOW_MS, "the router should use its own clock");
+        assert!(comparison.nodes.iter().all(|(_, offset)| !offset.is_skewed()));
     }
 
     #[test]
     fn nodes_without_a_time_are_ignored() {
-        assert_eq!(compare(NOW, &clocks_of_nodes([None, Some(0)])), None);
-        assert!(!compare_with(NOW, [None, None, Some(NOW)]).has_majority);
-        assert!(compare_with(NOW, [None, Some(NOW), Some(NOW)]).has_majority);
+        assert_eq!(compare(NOW_MS, &clocks_of_nodes([None, Some(0)])), None);
+        assert!(!compare_with(NOW_MS, [None, None, Some(NOW_MS)]).has_majority);
+        assert!(compare_with(NOW_MS, [None, Some(NOW_MS), Some(NOW_MS)]).has_majority);
     }
 
     #[test]

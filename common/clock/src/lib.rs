@@ -31,31 +31,31 @@ pub struct Clock {
     last_sync: ArcSwapOption<SyncPoint>,
     synced: watch::Sender<bool>,
     /// Clocks whose skew has already been logged, by process name.
-    node_clocks: Mutex<BTreeMap<String, ClockOffset>>,
+    logged_skews: Mutex<BTreeMap<String, ClockOffset>>,
 }
 
 /// The result of the last synchronization.
 struct SyncPoint {
-    /// The cluster time at the instant `at`, in Unix milliseconds.
-    ms: u64,
-    at: Instant,
+    /// The cluster time at `synced_at`, in Unix milliseconds.
+    cluster_ms: u64,
+    synced_at: Instant,
     /// The offset of the system clock at that instant.
     offset: ClockOffset,
 }
 
-/// The clock of this process.
-pub fn process() -> &'static Clock {
+/// The clock that all code in this process shares.
+pub fn process_clock() -> &'static Clock {
     &PROCESS_CLOCK
 }
 
 /// The current time for evaluating checks, or `None` until a node has reported its time.
 pub fn synced_now() -> Option<CheckTime> {
-    process().synced_now()
+    process_clock().synced_now()
 }
 
 /// The current time for displaying the status of lists. Uses the system clock until a node has reported its time.
 pub fn now() -> CheckTime {
-    to_now(now_ms())
+    to_check_time(now_ms())
 }
 
 /// The UTC date.
@@ -65,7 +65,7 @@ pub fn today() -> Date {
 
 /// The cluster time in Unix milliseconds.
 pub fn now_ms() -> u64 {
-    process().now_ms()
+    process_clock().now_ms()
 }
 
 /// The cluster time as a [`Timestamp`].
@@ -75,14 +75,14 @@ pub fn timestamp() -> Timestamp {
 
 /// Formats Unix milliseconds as RFC 3339. Returns an empty string if `ms` is out of range.
 pub fn format_rfc3339(ms: u64) -> String {
-    to_timestamp(ms).map(|at| at.to_string()).unwrap_or_default()
+    to_timestamp(ms).map(|timestamp| timestamp.to_string()).unwrap_or_default()
 }
 
 fn to_timestamp(ms: u64) -> Option<Timestamp> {
     i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok())
 }
 
-fn to_now(ms: u64) -> CheckTime {
+fn to_check_time(ms: u64) -> CheckTime {
     CheckTime { today: to_timestamp(ms).unwrap_or_default().to_zoned(TimeZone::UTC).date(), ms }
 }
 
@@ -99,7 +99,7 @@ impl Clock {
             system_clock,
             last_sync: ArcSwapOption::empty(),
             synced: watch::Sender::new(false),
-            node_clocks: Mutex::default(),
+            logged_skews: Mutex::default(),
         }
     }
 
@@ -109,12 +109,12 @@ impl Clock {
         self.last_sync
             .load()
             .as_ref()
-            .map_or(system_ms, |last_sync| last_sync.now_ms(system_ms, last_sync.at.elapsed()))
+            .map_or(system_ms, |last_sync| last_sync.now_ms(system_ms, last_sync.synced_at.elapsed()))
     }
 
     /// The current time for evaluating checks, or `None` until the first synchronization.
     pub fn synced_now(&self) -> Option<CheckTime> {
-        self.last_sync.load().is_some().then(|| to_now(self.now_ms()))
+        self.last_sync.load().is_some().then(|| to_check_time(self.now_ms()))
     }
 
     /// How far the system clock is ahead of cluster time, in milliseconds.
@@ -138,7 +138,8 @@ impl Clock {
     pub fn synchronize(&self, node_clocks: &[NodeClock]) {
         let Some(comparison) = self.compare(node_clocks) else { return };
         if comparison.has_majority || self.last_sync.load().is_none() {
-            let last_sync = SyncPoint { ms: comparison.now_ms, at: Instant::now(), offset: comparison.router };
+            let last_sync =
+                SyncPoint { cluster_ms: comparison.now_ms, synced_at: Instant::now(), offset: comparison.router };
             self.last_sync.store(Some(Arc::new(last_sync)));
             self.synced.send_replace(true);
         }
@@ -153,7 +154,7 @@ impl Clock {
             metrics::gauge!("dnc_clock_off_seconds", "of" => label).set(offset.0 as f64 / 1_000.0);
         }
         let nodes = comparison.nodes.iter().map(|(node, offset)| (format!("node {node}"), *offset));
-        let mut logged_skews = self.node_clocks.lock();
+        let mut logged_skews = self.logged_skews.lock();
         for (process, offset) in nodes.chain([("this router".to_owned(), comparison.router)]) {
             match (offset.is_skewed(), logged_skews.contains_key(&process)) {
                 (true, false) => {
@@ -176,11 +177,11 @@ impl SyncPoint {
     /// The cluster time `elapsed` after this synchronization.
     ///
     /// There are 2 estimates: the corrected system time, and the synchronized time plus `elapsed`. They differ if the
-    /// machine was suspended or its clock was changed. Until the next synchronization the later one wins, because it
-    /// makes lists older.
+    /// machine was suspended or its clock was changed. Until the next synchronization the later one wins, because it is
+    /// safer to overestimate the age of a list.
     fn now_ms(&self, system_ms: u64, elapsed: Duration) -> u64 {
         let elapsed = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
-        system_ms.saturating_add_signed(-self.offset.0).max(self.ms.saturating_add(elapsed))
+        system_ms.saturating_add_signed(-self.offset.0).max(self.cluster_ms.saturating_add(elapsed))
     }
 }
 
@@ -192,11 +193,11 @@ mod tests {
     use crate::compare::tests::clocks_of_nodes;
 
     /// Noon on December 20, 2026.
-    const NOW: u64 = 1_797_768_000_000;
-    const DAY: u64 = 86_400_000;
+    const NOW_MS: u64 = 1_797_768_000_000;
+    const DAY_MS: u64 = 86_400_000;
 
     fn ten_days_behind() -> u64 {
-        NOW - 10 * DAY
+        NOW_MS - 10 * DAY_MS
     }
 
     fn today(clock: &Clock) -> Option<Date> {
@@ -209,7 +210,7 @@ mod tests {
         assert_eq!(today(&clock), None);
         clock.synchronize(&clocks_of_nodes([None, None, None]));
         assert_eq!(today(&clock), None);
-        clock.synchronize(&clocks_of_nodes([None, None, Some(NOW)]));
+        clock.synchronize(&clocks_of_nodes([None, None, Some(NOW_MS)]));
         clock.wait_for_sync().await;
         assert_eq!(today(&clock), Some(date(2026, 12, 20)));
         assert_eq!(clock.offset_ms(), -864_000_000);
@@ -218,21 +219,21 @@ mod tests {
     #[test]
     fn minority_of_nodes_cannot_change_a_synced_clock() {
         let clock = Clock::new(ten_days_behind);
-        clock.synchronize(&clocks_of_nodes([Some(NOW), Some(NOW), None]));
-        clock.synchronize(&clocks_of_nodes([Some(NOW + 900 * DAY), None, None]));
+        clock.synchronize(&clocks_of_nodes([Some(NOW_MS), Some(NOW_MS), None]));
+        clock.synchronize(&clocks_of_nodes([Some(NOW_MS + 900 * DAY_MS), None, None]));
         assert_eq!(today(&clock), Some(date(2026, 12, 20)));
-        clock.synchronize(&clocks_of_nodes([Some(NOW + 900 * DAY), Some(NOW), Some(NOW)]));
+        clock.synchronize(&clocks_of_nodes([Some(NOW_MS + 900 * DAY_MS), Some(NOW_MS), Some(NOW_MS)]));
         assert_eq!(today(&clock), Some(date(2026, 12, 20)));
     }
 
     #[test]
     fn time_never_goes_backward_between_syncs() {
         let elapsed = Duration::from_secs(2);
-        let in_sync = SyncPoint { ms: NOW, at: Instant::now(), offset: ClockOffset(0) };
-        assert_eq!(in_sync.now_ms(NOW + 2_000, elapsed), NOW + 2_000);
-        assert_eq!(in_sync.now_ms(NOW - 10 * DAY, elapsed), NOW + 2_000, "the machine's clock was set back");
-        assert_eq!(in_sync.now_ms(NOW + 3 * DAY, elapsed), NOW + 3 * DAY, "the machine slept");
+        let in_sync = SyncPoint { cluster_ms: NOW_MS, synced_at: Instant::now(), offset: ClockOffset(0) };
+        assert_eq!(in_sync.now_ms(NOW_MS + 2_000, elapsed), NOW_MS + 2_000);
+        assert_eq!(in_sync.now_ms(NOW_MS - 10 * DAY_MS, elapsed), NOW_MS + 2_000, "the machine's clock was set back");
+        assert_eq!(in_sync.now_ms(NOW_MS + 3 * DAY_MS, elapsed), NOW_MS + 3 * DAY_MS, "the machine slept");
         let ahead = SyncPoint { offset: ClockOffset(864_000_000), ..in_sync };
-        assert_eq!(ahead.now_ms(NOW + 2_000, elapsed), NOW + 2_000, "the machine's clock was corrected");
+        assert_eq!(ahead.now_ms(NOW_MS + 2_000, elapsed), NOW_MS + 2_000, "the machine's clock was corrected");
     }
 }

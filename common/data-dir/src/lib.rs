@@ -1,7 +1,8 @@
 //! Which process owns a data directory.
 //!
-//! Voters and nodes write an owner file beside their store ([`write`]). Without that file, the store or the directory's layout
-//! identifies the owner. This crate never opens a store, so that routers can use it without RocksDB; `dnc_meta::owner` does.
+//! Meta voters (the metadata servers) and storage nodes write an owner file beside their RocksDB store ([`write`]).
+//! Without that file, the store or the directory's layout identifies the owner. This crate never opens a store, so that
+//! routers can use it without RocksDB; `dnc_meta::owner` does.
 
 mod owner_file;
 
@@ -32,9 +33,9 @@ const BACKUP_MANIFEST: &str = "manifest.json";
 /// The cluster and node that own a directory, as stored under [`NODE_IDENTITY`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeIdentity {
-    /// The cluster.
+    /// The cluster's ID, as the integer in a [`ClusterId`].
     pub cluster: u128,
-    /// The node.
+    /// The node's ID within that cluster.
     pub node: NodeId,
 }
 
@@ -129,9 +130,12 @@ pub enum OwnershipError {
     },
 }
 
-/// The owners of a directory: several only if it was once used by mistake. `read_store` is used when there is no owner file.
-/// Changes nothing. Blocks.
-pub fn find(dir: &Path, read_store: impl FnOnce(&Path) -> Vec<Ownership>) -> Result<Vec<Ownership>, OwnershipError> {
+/// Returns the owners of a directory: several only if another process once used it by mistake. `read_store` is called
+/// if there is no owner file. Does blocking, read-only I/O.
+pub fn find_owners(
+    dir: &Path,
+    read_store: impl FnOnce(&Path) -> Vec<Ownership>,
+) -> Result<Vec<Ownership>, OwnershipError> {
     if let Some(ownership) = owner_file::read(dir)? {
         return Ok(vec![ownership]);
     }

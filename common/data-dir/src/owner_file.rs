@@ -29,7 +29,7 @@ struct OwnerFile {
     header: Header,
     role: Role,
     id: u64,
-    /// Hexadecimal.
+    /// The cluster ID in hexadecimal.
     cluster: String,
 }
 
@@ -40,7 +40,7 @@ enum Role {
     Node,
 }
 
-/// Records that the directory belongs to this voter or node of `cluster`. Blocks.
+/// Records that the directory belongs to this voter or node of `cluster`. Does blocking I/O.
 ///
 /// A failure is only logged: the store also identifies the owner, and the next start writes the file again.
 pub fn write(dir: &Path, owner: Owner, cluster: ClusterId) {

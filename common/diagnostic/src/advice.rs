@@ -1,9 +1,10 @@
-//! A front end's own advice for a code.
+//! Advice that a front end (the CLI or the REST API) appends to a diagnostic, such as the flag that resolves it.
 
 use crate::{Diagnostic, distinct};
 
-/// Lines of space-separated codes, a tab, and their advice. `{name}` in the advice is replaced by that parameter. Advice follows
-/// the whole message, so it states its purpose if the message can have several problems or remedies.
+/// Lines of space-separated codes, a tab, and their advice. `{name}` in the advice is replaced by that parameter.
+/// Advice is appended to the whole message, so it must name the problem that it solves if the message can have several
+/// problems or remedies.
 pub struct AdviceTable(pub &'static str);
 
 impl AdviceTable {
@@ -22,7 +23,7 @@ impl AdviceTable {
     }
 }
 
-/// `None` if a parameter is missing.
+/// Replaces each `{name}` with that parameter. Returns `None` if one is missing.
 fn fill(template: &str, diagnostic: &Diagnostic) -> Option<String> {
     let part = |(index, part): (usize, &str)| {
         if index % 2 == 0 { Some(part.to_owned()) } else { diagnostic.params.get(part).map(ToString::to_string) }

@@ -63,7 +63,7 @@ pub trait Diagnose: fmt::Display {
 }
 
 impl Reason {
-    /// For a code that was received. Define a code with [`reason!`], so that it appears in the reference.
+    /// Wraps a code that another process sent. To define a code, use [`reason!`], so that it appears in the reference.
     pub fn new(code: &str) -> Self {
         Self { code: code.into(), params: BTreeMap::new() }
     }
@@ -81,13 +81,14 @@ impl Reason {
 }
 
 impl Diagnostic {
-    /// The codes of its underlying problems, followed by its own, each once.
+    /// The codes of this diagnostic's causes, followed by its own code, without duplicates.
     pub fn codes(&self) -> Vec<&str> {
-        let causes = ["causes", "cause"].into_iter().flat_map(|name| match self.params.get(name).map(|it| &it.value) {
-            Some(Some(Value::Text(code))) => std::slice::from_ref(code),
-            Some(Some(Value::List(codes))) => &codes.items[..],
-            _ => &[],
-        });
+        let causes =
+            ["causes", "cause"].into_iter().flat_map(|name| match self.params.get(name).map(|param| &param.value) {
+                Some(Some(Value::Text(code))) => std::slice::from_ref(code),
+                Some(Some(Value::List(codes))) => &codes.items[..],
+                _ => &[],
+            });
         distinct(causes.chain([&self.code]).map(String::as_str))
     }
 }
@@ -108,8 +109,9 @@ pub fn messages<'a>(diagnostics: impl IntoIterator<Item = &'a Diagnostic>) -> Ve
     diagnostics.into_iter().map(|diagnostic| diagnostic.message.clone()).collect()
 }
 
-/// The notes of a response. A router of release 0.3 or earlier sends only their text.
-pub fn received(diagnostics: &[Diagnostic], notes: &[String]) -> Vec<Diagnostic> {
+/// The diagnostics of a response. Falls back to its `notes`, because a router of release 0.3 or earlier sends only
+/// text.
+pub fn from_response(diagnostics: &[Diagnostic], notes: &[String]) -> Vec<Diagnostic> {
     if diagnostics.is_empty() {
         notes.iter().map(|note| reason!("unspecified").message(note)).collect()
     } else {

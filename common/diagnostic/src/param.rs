@@ -1,4 +1,4 @@
-//! The values of parameters, in Protobuf and in JSON.
+//! The values of a diagnostic's parameters, in Protobuf and in JSON.
 
 use std::fmt;
 
@@ -30,7 +30,7 @@ pub enum Value {
     List(TextList),
 }
 
-/// A list of strings.
+/// Wraps a list of strings, because a Protobuf `oneof` cannot contain a repeated field.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Message, Serialize)]
 #[serde(transparent)]
 pub struct TextList {
@@ -60,7 +60,7 @@ impl fmt::Display for Param {
 
 /// A type that can be a parameter.
 pub trait ToParam {
-    /// Converts it. An integer beyond `i64` saturates.
+    /// Converts the value to a parameter. An integer beyond `i64` saturates.
     fn to_param(&self) -> Value;
 }
 

@@ -19,7 +19,7 @@ cluster problems. [The API](../calling.md#reasons-and-diagnostics) explains wher
 | --- | --- |
 ";
 
-/// The text of the product's source files under a directory.
+/// The text of each source file under a directory, without tests and comment lines.
 fn sources(directory: &str, extension: &str) -> Vec<String> {
     let (mut paths, mut texts): (Vec<PathBuf>, _) = (vec![Path::new(ROOT).join(directory)], Vec::new());
     while let Some(path) = paths.pop() {
@@ -30,8 +30,8 @@ fn sources(directory: &str, extension: &str) -> Vec<String> {
             paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
         } else if path.extension().is_some_and(|it| it == extension) {
             let text = fs::read_to_string(path).unwrap();
-            let product = text.lines().take_while(|line| *line != "mod tests {");
-            texts.push(product.filter(|line| !line.trim_start().starts_with("//")).collect());
+            let non_test_lines = text.lines().take_while(|line| *line != "mod tests {");
+            texts.push(non_test_lines.filter(|line| !line.trim_start().starts_with("//")).collect());
         }
     }
     texts
@@ -39,15 +39,15 @@ fn sources(directory: &str, extension: &str) -> Vec<String> {
 
 /// The parameter names of every code.
 fn codes() -> BTreeMap<String, BTreeSet<String>> {
-    let start = Regex::new(r#"reason!\( *"([a-z0-9_]+)"|\.with_code\( *"([a-z0-9_]+)""#).unwrap();
+    let code_pattern = Regex::new(r#"reason!\( *"([a-z0-9_]+)"|\.with_code\( *"([a-z0-9_]+)""#).unwrap();
     let mut codes = BTreeMap::<String, BTreeSet<String>>::new();
     for text in ["common", "core/src", "router"].into_iter().flat_map(|directory| sources(directory, "rs")) {
-        for captures in start.captures_iter(&text) {
+        for captures in code_pattern.captures_iter(&text) {
             let params = codes.entry(captures.extract::<1>().1[0].into()).or_default();
             params.extend(captures.get(2).map(|_| "field".into()));
             let (rest, mut depth) = (&text[captures.get(0).unwrap().end()..], 0);
-            for (offset, letter) in rest.char_indices() {
-                match letter {
+            for (offset, character) in rest.char_indices() {
+                match character {
                     '(' => depth += 1,
                     ')' if depth == 0 => break,
                     ')' => depth -= 1,
@@ -86,7 +86,7 @@ fn advice_uses_only_codes_and_parameters_that_exist() {
     }
 }
 
-/// The console's type checker allows no other codes than those in this type.
+/// The web console's type checker allows only the codes in `reasons.d.ts`, so validating that file is enough.
 #[test]
 fn the_console_uses_only_codes_that_exist() {
     let (codes, types) = (codes(), fs::read_to_string(format!("{ROOT}/tests/console/types/reasons.d.ts")).unwrap());

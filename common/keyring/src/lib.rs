@@ -30,7 +30,7 @@ pub struct Keyring(Arc<[(KeyName, Aes256Gcm)]>);
 /// An encrypted message.
 pub struct SealedMessage {
     /// The key that encrypted the message.
-    pub key: KeyName,
+    pub key_name: KeyName,
     /// A random nonce.
     pub nonce: [u8; 12],
     /// The encrypted bytes, followed by the 16-byte authentication tag.
@@ -59,7 +59,7 @@ impl fmt::Display for KeyName {
 // === impl Keyring ===
 
 impl Keyring {
-    /// Loads the keys from a file. An empty path gives an empty keyring. Blocks.
+    /// Loads the keys from a file, with blocking I/O. An empty path gives an empty keyring.
     pub fn load(file: &Path) -> Result<Keyring, KeyFileError> {
         if file.as_os_str().is_empty() {
             return Ok(Keyring::default());
@@ -81,21 +81,22 @@ impl Keyring {
     }
 
     /// Whether there is a key of this name.
-    pub fn has(&self, name: &str) -> bool {
+    pub fn has_key(&self, name: &str) -> bool {
         self.0.iter().any(|(key_name, _)| key_name.to_string() == name)
     }
 
-    /// The name of the key that encrypts new data.
-    pub fn first(&self) -> Option<KeyName> {
+    /// The name of the first key, which encrypts new data.
+    pub fn newest_key_name(&self) -> Option<KeyName> {
         self.0.first().map(|(name, _)| *name)
     }
 
-    /// Encrypts a message with the first key. Decryption requires the same associated data, `aad`.
+    /// Encrypts a message with the first key, or returns `None` if there is none. Decryption requires the same
+    /// associated data, `aad`.
     pub fn seal(&self, aad: &[u8], message: &[u8]) -> Option<SealedMessage> {
-        let (key, cipher) = self.0.first()?;
+        let (key_name, cipher) = self.0.first()?;
         let nonce = Nonce::generate();
         let ciphertext = cipher.encrypt(&nonce, Payload { msg: message, aad }).ok()?;
-        Some(SealedMessage { key: *key, nonce: nonce.into(), ciphertext })
+        Some(SealedMessage { key_name: *key_name, nonce: nonce.into(), ciphertext })
     }
 
     /// Whether the message was encrypted with the first key.
@@ -150,14 +151,14 @@ mod tests {
     fn first_key_encrypts_and_every_key_decrypts() {
         let (old, new) = ("07".repeat(32), STANDARD.encode([8; 32]));
         let before = Keyring::from_text(&old).expect("a key");
-        let sealed = before.seal(b"x", b"message").expect("sealed");
+        let sealed = before.seal(b"x", b"message").expect("encryption should succeed");
         let after = Keyring::from_text(&format!("{new}\n{old}\n")).expect("keys");
         assert_eq!(after.open(b"x", sealed.nonce, &sealed.ciphertext).as_deref(), Some(&b"message".to_vec()));
         assert!(after.open(b"y", sealed.nonce, &sealed.ciphertext).is_none(), "different associated data");
-        let renewed = after.seal(b"x", b"message").expect("sealed");
-        assert!(renewed.key != sealed.key && after.first() == Some(renewed.key));
+        let renewed = after.seal(b"x", b"message").expect("encryption should succeed");
+        assert!(renewed.key_name != sealed.key_name && after.newest_key_name() == Some(renewed.key_name));
         assert!(before.open(b"x", renewed.nonce, &renewed.ciphertext).is_none());
-        assert!(after.has(&sealed.key.to_string()) && !before.has(&renewed.key.to_string()));
+        assert!(after.has_key(&sealed.key_name.to_string()) && !before.has_key(&renewed.key_name.to_string()));
         assert!(!format!("{after:?}").contains("0707"));
     }
 }

@@ -80,7 +80,7 @@ impl Encryptor {
     pub fn start(keys: &Keyring, path: &str) -> Option<(Encryptor, Vec<u8>)> {
         let key: Zeroizing<[u8; 32]> = Zeroizing::new(Key::<Aes256Gcm>::generate().into());
         let wrapped_key = keys.seal(&associated_data(path), key.as_slice())?;
-        let header = [MAGIC.as_slice(), &wrapped_key.key.0, &wrapped_key.nonce, &wrapped_key.ciphertext].concat();
+        let header = [MAGIC.as_slice(), &wrapped_key.key_name.0, &wrapped_key.nonce, &wrapped_key.ciphertext].concat();
         let chunk_cipher = ChunkCipher { cipher: Aes256Gcm::new_from_slice(key.as_slice()).ok()?, next_index: 0 };
         Some((Encryptor { chunk_cipher, buffer: Vec::new() }, header))
     }

@@ -1,8 +1,8 @@
-//! Encrypts the credentials of list providers before they leave this process, with AES-256-GCM and a secret key
-//! ([`Keyring`]) that is never stored in the catalog.
+//! Encrypts (seals) credentials, such as a list provider's, before they leave this process, with AES-256-GCM and a
+//! secret key ([`Keyring`]) that is never stored in the catalog. The API calls such a credential a "key".
 //!
-//! The registry's ID is the associated data, so a credential that is copied to another registry cannot be decrypted
-//! there. A credential is decrypted only to fetch a list, and is never displayed or logged.
+//! The ID of the owner, such as a registry, is the associated data, so a credential that is copied to another owner
+//! cannot be decrypted there. A credential must never be displayed or logged.
 
 use std::fmt;
 use std::path::Path;
@@ -90,14 +90,14 @@ impl Secrets {
     }
 
     /// Encrypts a credential for its owner.
-    pub fn seal(&self, owner: impl SecretOwner, key: &str) -> Result<SealedKey, SecretError> {
+    pub fn seal(&self, owner: impl SecretOwner, credential: &str) -> Result<SealedKey, SecretError> {
         if !self.has_key() {
             return Err(SecretError::NoSecretKey);
         }
-        if key.is_empty() || key.len() > MAX_KEY_BYTES {
+        if credential.is_empty() || credential.len() > MAX_KEY_BYTES {
             return Err(SecretError::InvalidLength);
         }
-        let sealed = self.0.seal(&owner.associated_data(), key.as_bytes()).ok_or(SecretError::InvalidLength)?;
+        let sealed = self.0.seal(&owner.associated_data(), credential.as_bytes()).ok_or(SecretError::InvalidLength)?;
         Ok(SealedKey { nonce: sealed.nonce, ciphertext: sealed.ciphertext })
     }
 
@@ -106,7 +106,7 @@ impl Secrets {
         if self.0.uses_newest_key(&registry.associated_data(), sealed.nonce, &sealed.ciphertext) {
             return sealed;
         }
-        self.open(registry, &sealed).and_then(|key| self.seal(registry, &key)).unwrap_or(sealed)
+        self.open(registry, &sealed).and_then(|credential| self.seal(registry, &credential)).unwrap_or(sealed)
     }
 
     /// Decrypts an owner's credential.
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn credential_decrypts_only_for_its_registry() {
         let secrets = secrets(7);
-        let sealed = secrets.seal(RegistryId(1), "provider-key").expect("sealed");
+        let sealed = secrets.seal(RegistryId(1), "provider-key").expect("encryption should succeed");
         assert_eq!(secrets.open(RegistryId(1), &sealed).as_deref(), Ok("provider-key"));
         assert_eq!(secrets.open(RegistryId(2), &sealed), Err(SecretError::Undecryptable));
         assert_eq!(self::secrets(8).open(RegistryId(1), &sealed), Err(SecretError::Undecryptable));
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn reencrypt_uses_newest_key_and_is_idempotent() {
         let both = Secrets(Keyring::from_text(&["08", "07"].map(|byte| byte.repeat(32)).join("\n")).expect("keys"));
-        let old = secrets(7).seal(RegistryId(1), "provider-key").expect("sealed");
+        let old = secrets(7).seal(RegistryId(1), "provider-key").expect("encryption should succeed");
         let reencrypted = both.reencrypt(RegistryId(1), old.clone());
         assert_eq!(secrets(8).open(RegistryId(1), &reencrypted).as_deref(), Ok("provider-key"));
         assert_eq!(both.reencrypt(RegistryId(1), reencrypted.clone()), reencrypted);
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn bit_flip_is_detected() {
         let secrets = secrets(7);
-        let mut sealed = secrets.seal(RegistryId(1), "provider-key").expect("sealed");
+        let mut sealed = secrets.seal(RegistryId(1), "provider-key").expect("encryption should succeed");
         sealed.ciphertext[0] ^= 1;
         assert_eq!(secrets.open(RegistryId(1), &sealed), Err(SecretError::Undecryptable));
     }
@@ -183,12 +183,13 @@ mod tests {
     #[test]
     fn encryption_is_randomized_and_hides_plaintext() {
         let secrets = secrets(7);
-        let (one, two) = (secrets.seal(RegistryId(1), "provider-key"), secrets.seal(RegistryId(1), "provider-key"));
-        let (one, two) = (one.expect("sealed"), two.expect("sealed"));
-        assert_ne!(one.nonce, two.nonce);
-        assert_ne!(one.ciphertext, two.ciphertext);
-        assert!(!one.ciphertext.windows(8).any(|part| b"provider-key".starts_with(part)));
-        assert!(!format!("{one:?} {secrets:?}").contains("provider"));
+        let (first, second) =
+            (secrets.seal(RegistryId(1), "provider-key"), secrets.seal(RegistryId(1), "provider-key"));
+        let (first, second) = (first.expect("encryption should succeed"), second.expect("encryption should succeed"));
+        assert_ne!(first.nonce, second.nonce);
+        assert_ne!(first.ciphertext, second.ciphertext);
+        assert!(!first.ciphertext.windows(8).any(|part| b"provider-key".starts_with(part)));
+        assert!(!format!("{first:?} {secrets:?}").contains("provider"));
     }
 
     #[test]
@@ -202,15 +203,15 @@ mod tests {
     fn key_file_accepts_only_hex_or_base64() {
         let dir = tempfile::tempdir().expect("a temp dir");
         let file = dir.path().join("key");
-        let sealed = secrets(7).seal(RegistryId(1), "provider-key").expect("sealed");
+        let sealed = secrets(7).seal(RegistryId(1), "provider-key").expect("encryption should succeed");
         for text in [format!("{}\n", "07".repeat(32)), STANDARD.encode([7; 32])] {
-            std::fs::write(&file, text).expect("written");
+            std::fs::write(&file, text).expect("the key file should be writable");
             let loaded = Secrets::load(&file).expect("a key");
             assert_eq!(loaded.open(RegistryId(1), &sealed).as_deref(), Ok("provider-key"));
         }
         for text in [String::new(), "07".repeat(31), "zz".repeat(32), STANDARD.encode([7; 31])] {
-            std::fs::write(&file, &text).expect("written");
-            let error = Secrets::load(&file).expect_err("no key");
+            std::fs::write(&file, &text).expect("the key file should be writable");
+            let error = Secrets::load(&file).expect_err("the key should be rejected");
             assert!(text.is_empty() || !error.to_string().contains(&text), "{error}");
         }
         assert!(matches!(Secrets::load(&dir.path().join("none")), Err(SecretKeyError::File(KeyFileError::Read(..)))));

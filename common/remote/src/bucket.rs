@@ -1,4 +1,4 @@
-//! S3 buckets through OpenDAL, over the same bounded HTTP client as other remote servers.
+//! Opens S3 buckets through OpenDAL, with the same HTTP client and timeouts as for other remote servers.
 
 use http::{Request, Response};
 use opendal::{
@@ -13,32 +13,32 @@ const DEFAULT_REGION: &str = "us-east-1";
 
 struct RateLimitedTransport {
     inner: ReqwestTransport,
-    limit: RateLimit,
+    rate_limit: RateLimit,
 }
 
 // === impl HttpTransport for RateLimitedTransport ===
 
 impl HttpTransport for RateLimitedTransport {
     async fn fetch(&self, request: Request<Buffer>) -> DalResult<Response<HttpBody>> {
-        self.limit.wait().await;
+        self.rate_limit.wait().await;
         self.inner.fetch(request).await
     }
 }
 
 /// Opens the bucket of an `s3://` URL, rooted at the URL's path. `key` is `ACCESS_KEY_ID:SECRET_ACCESS_KEY`; without
 /// it, credentials come from the environment.
-pub fn bucket(
+pub fn open_bucket(
     location: &Location,
     key: Option<&str>,
     options: &SyncOptions,
-    limit: &RateLimit,
+    rate_limit: &RateLimit,
 ) -> Result<Operator, SourceError> {
-    open(opendal::services::S3::default(), location, key, options, limit)
+    open(opendal::services::S3::default(), location, key, options, rate_limit)
 }
 
-/// Like [`bucket`] with the environment's credentials, but sends checksums: a bucket with Object Lock rejects uploads
-/// without one.
-pub fn lockable_bucket(location: &Location, options: &SyncOptions) -> Result<Operator, SourceError> {
+/// Like [`open_bucket`] with the environment's credentials, but sends checksums: a bucket with Object Lock rejects
+/// uploads without one.
+pub fn open_bucket_with_checksums(location: &Location, options: &SyncOptions) -> Result<Operator, SourceError> {
     let builder = opendal::services::S3::default().checksum_algorithm("crc32c");
     open(builder, location, None, options, &RateLimit::new(u16::MAX))
 }
@@ -48,7 +48,7 @@ fn open(
     location: &Location,
     key: Option<&str>,
     options: &SyncOptions,
-    limit: &RateLimit,
+    rate_limit: &RateLimit,
 ) -> Result<Operator, SourceError> {
     let bucket = location.url().host_str().unwrap_or_default();
     let mut builder = builder.bucket(bucket).root(&location.path());
@@ -67,7 +67,8 @@ fn open(
             .ok_or_else(|| SourceError::permanent("the key must have the form ACCESS_KEY_ID:SECRET_ACCESS_KEY"))?;
         builder = builder.access_key_id(id).secret_access_key(secret).disable_config_load().disable_ec2_metadata();
     }
-    let transport = RateLimitedTransport { inner: ReqwestTransport::new(client(options)?), limit: limit.clone() };
+    let transport =
+        RateLimitedTransport { inner: ReqwestTransport::new(client(options)?), rate_limit: rate_limit.clone() };
     let context = OperationContext::new().with_http_transport(HttpTransporter::new(transport));
     let bucket =
         Operator::new(builder).map_err(|error| bucket_error(&error, "cannot create the object storage client"))?;

@@ -25,8 +25,8 @@ pub fn client(options: &SyncOptions) -> Result<Client, SourceError> {
         .user_agent(concat!("dnc/", env!("CARGO_PKG_VERSION")))
         .redirect(redirects)
         .referer(false)
-        .connect_timeout(options.connect())
-        .read_timeout(options.idle())
+        .connect_timeout(options.connect_timeout())
+        .read_timeout(options.idle_timeout())
         .build()
         .map_err(|error| SourceError::permanent(format!("cannot create the HTTP client: {}", http_cause(error))))
 }

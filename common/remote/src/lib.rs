@@ -1,7 +1,8 @@
 //! Access to remote storage and servers, shared by list syncs, backups, the audit archive and webhooks.
 //!
-//! A [`Location`] is a parsed URL, [`bucket`] opens an S3 one, and [`client`] is an HTTP client with timeouts. [`SyncOptions`] are the
-//! router's `[sync]` settings, which configure both. No error here contains a credential or a query string.
+//! A [`Location`] is a parsed URL, [`open_bucket`] opens an S3 location, and [`client`] builds an HTTP client with
+//! timeouts. [`SyncOptions`] are the router's `[sync]` settings, which configure both. No error here contains a
+//! credential or a query string.
 
 mod bucket;
 mod error;
@@ -10,7 +11,7 @@ mod location;
 mod options;
 mod rate_limit;
 
-pub use self::bucket::{bucket, bucket_error, lockable_bucket, object_storage_cause};
+pub use self::bucket::{bucket_error, object_storage_cause, open_bucket, open_bucket_with_checksums};
 pub use self::error::{RetryHint, SourceError};
 pub use self::http_client::{client, http_cause};
 pub use self::location::{Location, LocationError};
@@ -18,4 +19,4 @@ pub use self::options::SyncOptions;
 pub use self::rate_limit::RateLimit;
 
 /// The error message for a location outside the `sync.places` allowlist.
-pub const NOT_ALLOWED: &str = "this location is not allowed by the router's settings: add it to sync.places";
+pub const LOCATION_NOT_ALLOWED: &str = "this location is not allowed by the router's settings: add it to sync.places";

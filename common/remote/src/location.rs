@@ -16,15 +16,15 @@ pub struct Location {
 /// Why a string is not a valid [`Location`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LocationError {
-    /// Too long.
+    /// The URL is longer than 2,048 bytes.
     #[error("the URL must be at most {MAX_URL_BYTES} bytes")]
     TooLong,
-    /// Not a URL.
+    /// The text cannot be parsed as an absolute URL.
     #[error("expected a URL, such as file:///path/to/directory or s3://bucket/prefix")]
     NotAUrl,
     /// The scheme is not supported.
     #[error("the URL must start with file://, http://, https://, s3:// or sftp://")]
-    Scheme,
+    UnsupportedScheme,
     /// A `file://` URL without an absolute local path.
     #[error("a file:// URL needs an absolute path, such as file:///var/lists")]
     NotLocalPath,
@@ -33,7 +33,7 @@ pub enum LocationError {
     NoHost,
     /// The URL contains a password, which anyone could then read.
     #[error("the URL must not contain a password; set it as the registry's key, which is stored encrypted")]
-    Password,
+    ContainsPassword,
 }
 
 // === impl Location ===
@@ -52,10 +52,10 @@ impl Location {
                 return Err(LocationError::NoHost);
             }
             "http" | "https" | "s3" | "sftp" => {}
-            _ => return Err(LocationError::Scheme),
+            _ => return Err(LocationError::UnsupportedScheme),
         }
         if url.password().is_some() {
-            return Err(LocationError::Password);
+            return Err(LocationError::ContainsPassword);
         }
         Ok(Self { text: text.into(), url })
     }
@@ -174,18 +174,18 @@ mod tests {
 
     #[test]
     fn only_supported_urls_parse() {
-        for good in ["file:///lists", "http://h/x", "https://h/{date}.zip", "s3://bucket/a/b", "sftp://u@h:2222/lists"]
+        for valid in ["file:///lists", "http://h/x", "https://h/{date}.zip", "s3://bucket/a/b", "sftp://u@h:2222/lists"]
         {
-            assert_eq!(Location::parse(good).map(|_| ()), Ok(()), "{good}");
+            assert_eq!(Location::parse(valid).map(|_| ()), Ok(()), "{valid}");
         }
-        for (bad, error) in [
+        for (invalid, error) in [
             ("lists", LocationError::NotAUrl),
-            ("ftp://h/x", LocationError::Scheme),
+            ("ftp://h/x", LocationError::UnsupportedScheme),
             ("file://host/x", LocationError::NotLocalPath),
             ("s3:///x", LocationError::NoHost),
-            ("sftp://u:secret@h/x", LocationError::Password),
+            ("sftp://u:secret@h/x", LocationError::ContainsPassword),
         ] {
-            assert_eq!(Location::parse(bad), Err(error), "{bad}");
+            assert_eq!(Location::parse(invalid), Err(error), "{invalid}");
         }
         assert_eq!(Location::parse(&format!("http://h/{}", "x".repeat(MAX_URL_BYTES))), Err(LocationError::TooLong));
     }

@@ -80,7 +80,7 @@ impl SyncOptions {
     }
 
     /// The first entry of `places` that is not a valid location.
-    pub fn bad_place(&self) -> Option<&str> {
+    pub fn invalid_location(&self) -> Option<&str> {
         self.places.iter().map(String::as_str).find(|location| Location::parse(location).is_err())
     }
 
@@ -102,17 +102,17 @@ impl SyncOptions {
     }
 
     /// The timeout for opening a connection.
-    pub fn connect(&self) -> Duration {
+    pub fn connect_timeout(&self) -> Duration {
         Duration::from_millis(self.connect_ms)
     }
 
     /// How long a source may send no data.
-    pub fn idle(&self) -> Duration {
+    pub fn idle_timeout(&self) -> Duration {
         Duration::from_millis(self.idle_ms)
     }
 
     /// The timeout for looking up one number at a list's source.
-    pub fn lookup(&self) -> Duration {
+    pub fn lookup_timeout(&self) -> Duration {
         Duration::from_millis(self.lookup_ms)
     }
 

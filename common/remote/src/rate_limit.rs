@@ -33,7 +33,7 @@ impl RateLimit {
     }
 
     /// Like [`Self::wait`], but returns `false` immediately if no slot is free before the deadline.
-    pub async fn wait_until(&self, deadline: Instant) -> bool {
+    pub async fn wait_with_deadline(&self, deadline: Instant) -> bool {
         match self.reserve(Instant::now(), Some(deadline)) {
             Some(slot) => {
                 sleep_until(slot).await;
@@ -67,7 +67,7 @@ mod tests {
             limit.clone().wait().await;
         }
         assert_eq!(start.elapsed(), Duration::from_secs(1));
-        assert!(!limit.wait_until(Instant::now() + Duration::from_millis(249)).await);
-        assert!(limit.wait_until(Instant::now() + Duration::from_millis(251)).await);
+        assert!(!limit.wait_with_deadline(Instant::now() + Duration::from_millis(249)).await);
+        assert!(limit.wait_with_deadline(Instant::now() + Duration::from_millis(251)).await);
     }
 }

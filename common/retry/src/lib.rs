@@ -27,8 +27,9 @@ impl RetryPolicy {
         Self { first, max, jitter: true }
     }
 
-    /// Delays from `first` to `max` without jitter. Code that runs in the simulation needs this: its seed must decide every delay.
-    pub const fn exact(first: Duration, max: Duration) -> Self {
+    /// Delays from `first` to `max`. Code that runs in the deterministic simulation needs this, because the seed must
+    /// decide every delay.
+    pub const fn without_jitter(first: Duration, max: Duration) -> Self {
         Self { first, max, jitter: false }
     }
 
@@ -67,7 +68,7 @@ mod tests {
 
     #[test]
     fn delays_double_up_to_the_maximum_and_restart_after_a_reset() {
-        let mut backoff = RetryPolicy::exact(MS(50), MS(300)).backoff();
+        let mut backoff = RetryPolicy::without_jitter(MS(50), MS(300)).backoff();
         assert_eq!([(); 5].map(|()| backoff.next_delay()), [50, 100, 200, 300, 300].map(MS));
         backoff.reset();
         assert_eq!(backoff.next_delay(), MS(50));

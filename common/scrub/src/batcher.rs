@@ -11,19 +11,19 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::checker::{CheckError, Checker, Outcomes, RetryingChecker};
-use crate::decision::{Finding, Outcome, Verdict};
+use crate::checker::{BatchOutcomes, CheckError, Checker, RetryingChecker};
+use crate::decision::{PhoneFinding, ScrubOutcome, ScrubVerdict};
 use crate::format::cells;
 use crate::receipt::Tally;
 use crate::sorter::{CheckedRow, Sorter};
 use crate::{Error, Scrub};
 
-/// A batch is submitted when it reaches any of these limits. Its last row may exceed them, but a row always has fewer
-/// numbers than a request allows.
-const BATCH_NUMBERS: usize = 5_000;
-const BATCH_ROWS: usize = 10_000;
-const BATCH_BYTES: usize = 1 << 20;
-const BATCHES_IN_FLIGHT: usize = 4;
+/// A batch is submitted when it reaches the limit on numbers, rows or bytes. Its last row may exceed them, but a row
+/// always has fewer numbers than a request allows.
+const MAX_BATCH_NUMBERS: usize = 5_000;
+const MAX_BATCH_ROWS: usize = 10_000;
+const MAX_BATCH_BYTES: usize = 1 << 20;
+const MAX_BATCHES_IN_FLIGHT: usize = 4;
 
 /// Receives the rows of a lead file, and checks them in batches.
 pub struct RowBatcher<'a> {
@@ -32,7 +32,7 @@ pub struct RowBatcher<'a> {
     cancel: &'a CancellationToken,
     delimiter: Option<u8>,
     batch: Batch,
-    in_flight: VecDeque<(Batch, AbortOnDropHandle<Result<Outcomes, CheckError>>)>,
+    in_flight: VecDeque<(Batch, AbortOnDropHandle<Result<BatchOutcomes, CheckError>>)>,
 }
 
 #[derive(Default)]
@@ -72,13 +72,13 @@ impl<'a> RowBatcher<'a> {
         self.sorter.finish()
     }
 
-    /// Starts checking the current batch, and writes the oldest batches until at most `in_flight` are left.
-    fn submit(&mut self, in_flight: usize) -> Result<(), Error> {
+    /// Starts checking the current batch, and writes the oldest batches until at most `max_in_flight` remain.
+    fn submit(&mut self, max_in_flight: usize) -> Result<(), Error> {
         let (batch, checker) = (std::mem::take(&mut self.batch), Arc::clone(&self.checker));
         let numbers = batch.phones.iter().filter_map(|phone| Some(phone.number.ok()?.to_u64())).collect();
         let task = tokio::spawn(async move { checker.check(numbers).await });
         self.in_flight.push_back((batch, AbortOnDropHandle::new(task)));
-        while self.in_flight.len() > in_flight
+        while self.in_flight.len() > max_in_flight
             && let Some((batch, task)) = self.in_flight.pop_front()
         {
             let outcomes = Handle::current().block_on(self.cancel.run_until_cancelled(task));
@@ -88,8 +88,8 @@ impl<'a> RowBatcher<'a> {
         Ok(())
     }
 
-    fn write(&mut self, batch: &Batch, outcomes: &Outcomes) -> Result<(), Error> {
-        let invalid = |error: LineError| Outcome::without_check(Verdict::Invalid, error.to_string());
+    fn write(&mut self, batch: &Batch, outcomes: &BatchOutcomes) -> Result<(), Error> {
+        let invalid = |error: LineError| ScrubOutcome::without_check(ScrubVerdict::Invalid, error.to_string());
         let invalid_cells = Vec::from_iter(batch.phones.iter().filter_map(|phone| phone.number.err().map(invalid)));
         let (mut invalid_cells, mut index) = (invalid_cells.iter(), outcomes.index.iter());
         let mut hours_index = outcomes.hours_index.iter();
@@ -99,18 +99,18 @@ impl<'a> RowBatcher<'a> {
                 Err(_) => invalid_cells.next(),
             };
             let hours = phone.number.ok().and_then(|_| outcomes.hours.get((*hours_index.next()?)?));
-            Finding {
+            PhoneFinding {
                 column: phone.column,
                 number: phone.number.ok(),
                 outcome: outcome.expect("every phone cell has an outcome"),
                 hours,
             }
         };
-        let findings: Vec<Finding<'_>> = batch.phones.iter().map(finding).collect();
+        let findings: Vec<PhoneFinding<'_>> = batch.phones.iter().map(finding).collect();
         self.sorter.tally.add_batch(outcomes);
         for row in &batch.rows {
             let (text, findings) = (&batch.text[row.text.clone()], &findings[row.phones.clone()]);
-            self.sorter.row(&CheckedRow { line: row.line, text, error: row.error, findings })?;
+            self.sorter.write_row(&CheckedRow { line: row.line, text, error: row.error, findings })?;
         }
         Ok(())
     }
@@ -120,20 +120,20 @@ impl LeadSink for RowBatcher<'_> {
     fn table(&mut self, table: LeadTable) -> Result<(), SinkError> {
         self.submit(0)?;
         self.delimiter = table.delimiter;
-        Ok(self.sorter.table(&table)?)
+        Ok(self.sorter.start_table(&table)?)
     }
 
     fn row(&mut self, row: LeadRow<'_>) -> Result<(), SinkError> {
         let Batch { text, phones, rows } = &mut self.batch;
         let (text_start, phones_start) = (text.len(), phones.len());
         text.extend_from_slice(row.text);
-        let error = row.bad.or((row.phones.len() > BATCH_NUMBERS).then_some(LineError::TooManyDigits));
+        let error = row.bad.or((row.phones.len() > MAX_BATCH_NUMBERS).then_some(LineError::TooManyDigits));
         if error.is_none() {
             phones.extend(row.phones.iter().filter(|phone| is_dialable(&row, phone, self.delimiter)));
         }
         rows.push(BatchRow { line: row.line, text: text_start..text.len(), phones: phones_start..phones.len(), error });
-        if phones.len() >= BATCH_NUMBERS || rows.len() >= BATCH_ROWS || text.len() >= BATCH_BYTES {
-            self.submit(BATCHES_IN_FLIGHT - 1)?;
+        if phones.len() >= MAX_BATCH_NUMBERS || rows.len() >= MAX_BATCH_ROWS || text.len() >= MAX_BATCH_BYTES {
+            self.submit(MAX_BATCHES_IN_FLIGHT - 1)?;
         }
         Ok(())
     }

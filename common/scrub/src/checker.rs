@@ -9,7 +9,7 @@ use dnc_retry::RetryPolicy;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use crate::decision::{Outcome, Verdict};
+use crate::decision::{ScrubOutcome, ScrubVerdict};
 
 const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(100), Duration::from_secs(2));
 /// The scrub fails if no request succeeds for this long.
@@ -37,11 +37,12 @@ pub struct CheckError {
 
 /// The outcomes of a batch. Numbers with the same result share one.
 #[derive(Default)]
-pub struct Outcomes {
-    pub distinct: Vec<Outcome>,
+pub struct BatchOutcomes {
+    pub distinct: Vec<ScrubOutcome>,
     /// For each number, its index in `distinct`.
     pub index: Vec<usize>,
-    /// If they were requested: the distinct time zones and calling windows, and each number's index among them.
+    /// The distinct pairs of time zones and calling window, if they were requested. `hours_index` has each number's
+    /// index among them.
     pub hours: Vec<[String; 2]>,
     pub hours_index: Vec<Option<usize>>,
     /// The tenant that the router checked for; empty from a router of release 0.2.
@@ -66,17 +67,20 @@ impl RetryingChecker {
         Self { checker, state: Mutex::new(RetryState { last_success: Instant::now(), outage_since: None }) }
     }
 
-    pub async fn check(&self, numbers: Vec<u64>) -> Result<Outcomes, CheckError> {
-        let mut outcomes =
-            Outcomes { index: vec![0; numbers.len()], hours_index: vec![None; numbers.len()], ..Outcomes::default() };
+    pub async fn check(&self, numbers: Vec<u64>) -> Result<BatchOutcomes, CheckError> {
+        let mut outcomes = BatchOutcomes {
+            index: vec![0; numbers.len()],
+            hours_index: vec![None; numbers.len()],
+            ..BatchOutcomes::default()
+        };
         let (mut pending, mut backoff) = (Vec::from_iter(0..numbers.len()), RETRY.backoff());
         while !pending.is_empty() {
             outcomes.add(&pending, self.request(pending.iter().map(|i| numbers[*i]).collect()).await?)?;
             pending.retain(|i| outcomes.distinct[outcomes.index[*i]].is_unavailable());
-            let since = self.update(|state| {
+            let retry_state = self.update(|state| {
                 state.outage_since = (!pending.is_empty()).then(|| state.outage_since.unwrap_or_else(Instant::now));
             });
-            match since.outage_since {
+            match retry_state.outage_since {
                 Some(since) if since.elapsed() < SHARD_OUTAGE_TIMEOUT => sleep(backoff.next_delay()).await,
                 _ => break,
             }
@@ -109,7 +113,7 @@ impl RetryingChecker {
     }
 }
 
-impl Outcomes {
+impl BatchOutcomes {
     /// Records the response to the numbers at `positions`. Fails unless it has a result for each.
     fn add(&mut self, positions: &[usize], response: v1::PackedCheckResponse) -> Result<(), CheckError> {
         let incomplete = || {
@@ -120,20 +124,20 @@ impl Outcomes {
             return Err(incomplete());
         }
         let first = self.distinct.len();
-        self.distinct.extend(response.answers.iter().cloned().map(Outcome::new));
+        self.distinct.extend(response.answers.iter().cloned().map(ScrubOutcome::new));
         for (i, position) in positions.iter().enumerate() {
             self.index[*position] = match response.answer_index(i) {
                 Some(index) => first + index,
                 None if i32::from(response.verdicts[i]) == PackedVerdict::Invalid as i32 => {
                     let error = response.result(i).and_then(|result| result.error).ok_or_else(incomplete)?;
-                    self.distinct.push(Outcome::without_check(Verdict::Invalid, error.message));
+                    self.distinct.push(ScrubOutcome::without_check(ScrubVerdict::Invalid, error.message));
                     self.distinct.len() - 1
                 }
                 None => return Err(incomplete()),
             };
         }
         for (position, index) in positions.iter().zip(&response.hours_index) {
-            let is_valid = self.distinct[self.index[*position]].verdict != Verdict::Invalid;
+            let is_valid = self.distinct[self.index[*position]].verdict != ScrubVerdict::Invalid;
             self.hours_index[*position] = is_valid.then_some(self.hours.len() + *index as usize);
         }
         self.hours.extend(response.hours.into_iter().map(|hours| [hours.time_zones.join(" "), hours.window]));
@@ -150,7 +154,8 @@ mod tests {
 
     use super::*;
 
-    /// Responds to its n-th request with one verdict for all numbers, or with an error.
+    /// Responds to its n-th request with one verdict for all numbers, or with an error. It returns at most 3 verdicts,
+    /// so a larger request gets a short response.
     struct ScriptedChecker<F>(AtomicUsize, F);
 
     impl<F: Fn(usize) -> Result<PackedVerdict, FailureKind> + Send + Sync> Checker for ScriptedChecker<F> {
@@ -171,23 +176,23 @@ mod tests {
         RetryingChecker::new(Arc::new(ScriptedChecker(AtomicUsize::new(0), script)))
     }
 
-    async fn verdict(checker: &RetryingChecker) -> Result<Verdict, FailureKind> {
+    async fn verdict(checker: &RetryingChecker) -> Result<ScrubVerdict, FailureKind> {
         let outcomes = checker.check(vec![12_015_550_100]).await.map_err(|error| error.kind)?;
         Ok(outcomes.distinct[outcomes.index[0]].verdict)
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_busy_router_and_a_failover_are_waited_out() {
+    async fn retries_through_overload_and_failover() {
         let steps = [Err(FailureKind::Exhausted), Err(FailureKind::Unavailable), Ok(PackedVerdict::Unavailable)];
         let checker = checker(move |n| steps.get(n).copied().unwrap_or(Ok(PackedVerdict::Listed)));
-        assert_eq!(verdict(&checker).await, Ok(Verdict::Listed));
+        assert_eq!(verdict(&checker).await, Ok(ScrubVerdict::Listed));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_lost_shard_is_waited_for_once() {
+    async fn shard_outage_delays_only_the_first_batch() {
         let (checker, started) = (checker(|_| Ok(PackedVerdict::Unavailable)), Instant::now());
         for _ in 0..10 {
-            assert_eq!(verdict(&checker).await, Ok(Verdict::Unknown));
+            assert_eq!(verdict(&checker).await, Ok(ScrubVerdict::Unknown));
         }
         assert!((SHARD_OUTAGE_TIMEOUT..2 * SHARD_OUTAGE_TIMEOUT).contains(&started.elapsed()));
     }

@@ -3,11 +3,11 @@
 use dnc_core::number::PhoneNumber;
 use dnc_proto::v1::{self, PackedVerdict};
 
-use crate::Mode;
+use crate::ScrubMode;
 
-/// The verdict of a number or a row. A row has the greatest verdict of its numbers.
+/// The verdict of a number or a row, in order of increasing severity. A row has the most severe verdict of its numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Verdict {
+pub enum ScrubVerdict {
     NoNumber,
     Clear,
     Invalid,
@@ -17,63 +17,64 @@ pub enum Verdict {
 
 /// A verdict with its reason and evidence.
 #[derive(Clone, Debug)]
-pub struct Outcome {
-    pub verdict: Verdict,
+pub struct ScrubOutcome {
+    pub verdict: ScrubVerdict,
     /// Reason codes separated by spaces, or what is invalid. Empty for a CLEAR that needed no exemption.
     pub reason: String,
     pub result: v1::PackedAnswer,
 }
 
-/// A number of a row, or a cell that should have been one.
+/// The outcome for one number of a row, or for a phone cell that is not a valid number.
 #[derive(Clone, Copy)]
-pub struct Finding<'a> {
+pub struct PhoneFinding<'a> {
     pub column: usize,
     pub number: Option<PhoneNumber>,
-    pub outcome: &'a Outcome,
-    /// Its time zones and calling window, if they were requested.
+    pub outcome: &'a ScrubOutcome,
+    /// The number's time zones and calling window, if they were requested.
     pub hours: Option<&'a [String; 2]>,
 }
 
 /// Where a row goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Decision {
-    /// All its numbers are CLEAR.
+pub enum RowDecision {
+    /// All of the row's numbers are CLEAR.
     Clean,
-    /// It is clean once its cells with other numbers are emptied.
+    /// The row is clean once the cells that are not CLEAR are emptied.
     Blanked,
-    /// It must not be called.
+    /// The row must not be called.
     Blocked,
 }
 
-pub fn decide(findings: &[Finding<'_>], mode: Mode) -> Decision {
-    if worst(findings).is_some_and(Finding::is_clear) {
-        Decision::Clean
-    } else if mode == Mode::BlankBlocked && findings.iter().any(|it| !is_blocked(findings, it.column)) {
-        Decision::Blanked
+pub fn decide(findings: &[PhoneFinding<'_>], mode: ScrubMode) -> RowDecision {
+    if worst(findings).is_some_and(PhoneFinding::is_clear) {
+        RowDecision::Clean
+    } else if mode == ScrubMode::BlankBlocked && findings.iter().any(|finding| !is_blocked(findings, finding.column)) {
+        RowDecision::Blanked
     } else {
-        Decision::Blocked
+        RowDecision::Blocked
     }
 }
 
 /// Whether a cell has anything that is not a CLEAR number.
-pub fn is_blocked(findings: &[Finding<'_>], column: usize) -> bool {
-    findings.iter().any(|it| it.column == column && !it.is_clear())
+pub fn is_blocked(findings: &[PhoneFinding<'_>], column: usize) -> bool {
+    findings.iter().any(|finding| finding.column == column && !finding.is_clear())
 }
 
-/// The first of the findings with the greatest verdict.
-pub fn worst<'a, 'b: 'a>(findings: impl IntoIterator<Item = &'a Finding<'b>>) -> Option<Finding<'b>> {
-    let worse =
-        |one: Finding<'b>, other: Finding<'b>| if other.outcome.verdict > one.outcome.verdict { other } else { one };
+/// The first of the findings with the most severe verdict.
+pub fn worst<'a, 'b: 'a>(findings: impl IntoIterator<Item = &'a PhoneFinding<'b>>) -> Option<PhoneFinding<'b>> {
+    let worse = |current: PhoneFinding<'b>, candidate: PhoneFinding<'b>| {
+        if candidate.outcome.verdict > current.outcome.verdict { candidate } else { current }
+    };
     findings.into_iter().copied().reduce(worse)
 }
 
-impl Finding<'_> {
+impl PhoneFinding<'_> {
     pub fn is_clear(self) -> bool {
-        self.outcome.verdict == Verdict::Clear
+        self.outcome.verdict == ScrubVerdict::Clear
     }
 }
 
-impl Verdict {
+impl ScrubVerdict {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::NoNumber => "NO_NUMBER",
@@ -85,25 +86,25 @@ impl Verdict {
     }
 }
 
-impl Outcome {
+impl ScrubOutcome {
     pub fn new(result: v1::PackedAnswer) -> Self {
         let code = |name: &str, prefix| name.trim_start_matches(prefix).to_ascii_lowercase();
         let (verdict, reason) = match result.verdict() {
             PackedVerdict::Clear => {
                 let exemption = result.exemption.as_ref().map(|exemption| format!("exempt_{}", exemption.ground));
-                (Verdict::Clear, exemption.unwrap_or_default())
+                (ScrubVerdict::Clear, exemption.unwrap_or_default())
             }
             PackedVerdict::Listed => (
-                Verdict::Listed,
-                Vec::from_iter(result.reasons().map(|it| code(it.as_str_name(), "REASON_"))).join(" "),
+                ScrubVerdict::Listed,
+                Vec::from_iter(result.reasons().map(|reason| code(reason.as_str_name(), "REASON_"))).join(" "),
             ),
             // This includes causes that only a newer router knows.
-            other => (Verdict::Unknown, code(other.as_str_name(), "PACKED_VERDICT_")),
+            other => (ScrubVerdict::Unknown, code(other.as_str_name(), "PACKED_VERDICT_")),
         };
         Self { verdict, reason, result }
     }
 
-    pub fn without_check(verdict: Verdict, reason: String) -> Self {
+    pub fn without_check(verdict: ScrubVerdict, reason: String) -> Self {
         Self { verdict, reason, result: v1::PackedAnswer::default() }
     }
 

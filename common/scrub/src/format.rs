@@ -8,24 +8,24 @@ use dnc_files::{LeadTable, cell_spans};
 /// The column name for a file that has one number per line.
 const DEFAULT_COLUMN_NAME: &[u8] = b"phone_number";
 
-/// Writes the rows of one table.
-pub struct Formatter {
+/// Builds the output rows of one table.
+pub struct RowFormatter {
     /// `None` if each line of the input is one cell.
     delimiter: Option<u8>,
     width: usize,
     /// In a workbook's rows, quotes mark text. Text cells are never run as formulas.
     is_workbook: bool,
-    escapes: bool,
+    escapes_formulas: bool,
     spans: Vec<Range<usize>>,
     /// The row that was built last, without a line ending.
     pub row: Vec<u8>,
     /// The number of cells escaped so far.
-    pub escaped: u64,
+    pub escaped_cells: u64,
 }
 
 /// What to do with an input cell.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Edit {
+pub enum CellEdit {
     /// Escape it if it is a formula.
     Escape,
     /// Keep it: it is a phone number.
@@ -36,10 +36,10 @@ pub enum Edit {
 /// The text of a cell without its quotes.
 pub fn unquoted(cell: &[u8]) -> Cow<'_, [u8]> {
     let [b'"', inner @ .., b'"'] = cell else { return Cow::Borrowed(cell) };
-    let mut is_pair = false;
+    let mut is_escape_quote = false;
     let is_kept = |byte: &u8| {
-        is_pair = *byte == b'"' && !is_pair;
-        !is_pair
+        is_escape_quote = *byte == b'"' && !is_escape_quote;
+        !is_escape_quote
     };
     if inner.contains(&b'"') { inner.iter().copied().filter(is_kept).collect() } else { Cow::Borrowed(inner) }
 }
@@ -52,7 +52,9 @@ pub fn cells(text: &[u8], delimiter: Option<u8>) -> Vec<&[u8]> {
 /// The column names in the file's own encoding.
 pub fn column_names(table: &LeadTable) -> Vec<Vec<u8>> {
     match (&table.header, table.delimiter) {
-        (Some(header), _) => cells(header, table.delimiter).iter().map(|it| unquoted(it).trim_ascii().into()).collect(),
+        (Some(header), _) => {
+            cells(header, table.delimiter).iter().map(|cell| unquoted(cell).trim_ascii().into()).collect()
+        }
         (None, None) => vec![DEFAULT_COLUMN_NAME.into()],
         (None, Some(_)) => table.names.iter().map(|name| name.clone().into()).collect(),
     }
@@ -64,27 +66,27 @@ fn is_formula(text: &[u8]) -> bool {
         && !text.iter().all(|byte| byte.is_ascii_digit() || b" +-().,%$/\"".contains(byte))
 }
 
-impl Formatter {
+impl RowFormatter {
     pub fn new(table: &LeadTable, verbatim: bool) -> Self {
         let is_workbook = table.sheet.is_some();
         Self {
             delimiter: table.delimiter,
             width: table.names.len().max(1),
             is_workbook,
-            escapes: !verbatim && !is_workbook,
+            escapes_formulas: !verbatim && !is_workbook,
             spans: Vec::new(),
             row: Vec::new(),
-            escaped: 0,
+            escaped_cells: 0,
         }
     }
 
     /// Starts a row with the input's cells. If it is `aligned`, it has exactly the header's columns, so that more can be added.
-    pub fn copy(&mut self, text: &[u8], aligned: bool, edit: impl Fn(usize) -> Edit) {
+    pub fn copy(&mut self, text: &[u8], aligned: bool, edit: impl Fn(usize) -> CellEdit) {
         self.row.clear();
         self.spans.clear();
         match self.delimiter {
             Some(delimiter) => self.spans.extend(cell_spans(text, delimiter)),
-            None if aligned => return self.push_text(&unquoted(text), edit(0) == Edit::Escape),
+            None if aligned => return self.push_text(&unquoted(text), edit(0) == CellEdit::Escape),
             None => self.spans.push(0..text.len()),
         }
         if aligned {
@@ -96,10 +98,10 @@ impl Formatter {
             }
             let cell = &text[span.clone()];
             let (quote, content) = cell.split_at(usize::from(cell.starts_with(b"\"")));
-            if self.escapes && is_formula(content) && edit(column) == Edit::Escape {
-                self.escaped += 1;
+            if self.escapes_formulas && is_formula(content) && edit(column) == CellEdit::Escape {
+                self.escaped_cells += 1;
                 self.row.extend([quote, b"'", content].concat());
-            } else if edit(column) != Edit::Empty {
+            } else if edit(column) != CellEdit::Empty {
                 self.row.extend_from_slice(cell);
             }
         }
@@ -109,7 +111,7 @@ impl Formatter {
     pub fn copy_malformed(&mut self, text: &[u8]) {
         self.row.clear();
         self.push_text(text, true);
-        (1..self.width).for_each(|_| self.add(b""));
+        (1..self.width).for_each(|_| self.add_cell(b""));
     }
 
     /// Whether a row has text beyond the header's columns.
@@ -118,7 +120,7 @@ impl Formatter {
     }
 
     /// Adds a cell to the row.
-    pub fn add(&mut self, text: &[u8]) {
+    pub fn add_cell(&mut self, text: &[u8]) {
         self.row.push(self.delimiter.unwrap_or(b','));
         self.push_text(text, true);
     }
@@ -127,8 +129,8 @@ impl Formatter {
         let is_special = |byte: &u8| b"\"\r\n,;\t|".contains(byte) || Some(*byte) == self.delimiter;
         let is_quoted = (self.is_workbook && !text.is_empty()) || text.iter().any(is_special);
         self.row.extend(is_quoted.then_some(b'"'));
-        if self.escapes && may_escape && is_formula(text) {
-            self.escaped += 1;
+        if self.escapes_formulas && may_escape && is_formula(text) {
+            self.escaped_cells += 1;
             self.row.push(b'\'');
         }
         if is_quoted {

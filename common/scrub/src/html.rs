@@ -1,4 +1,4 @@
-//! The receipt as a page that can be printed and filed.
+//! Renders the receipt of a scrub as a printable HTML page.
 
 use askama::Template;
 use jiff::Timestamp;
@@ -14,15 +14,15 @@ struct ReceiptPage<'a> {
 
 impl ReceiptPage<'_> {
     /// Adds a section of names and values. Empty values are left out.
-    fn add(&mut self, title: &'static str, rows: impl IntoIterator<Item = (impl Into<String>, String)>) {
+    fn add_section(&mut self, title: &'static str, rows: impl IntoIterator<Item = (impl Into<String>, String)>) {
         let rows = rows.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name.into(), value));
         self.sections.push((title, rows.collect()));
     }
 }
 
-pub fn page(receipt: &Receipt) -> String {
+pub fn render(receipt: &Receipt) -> String {
     let Receipt { rows, input, .. } = receipt;
-    let time = |at: Timestamp| at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string();
+    let time = |timestamp: Timestamp| timestamp.strftime("%Y-%m-%d %H:%M:%S UTC").to_string();
     let mut page = ReceiptPage { receipt, sections: Vec::new() };
     let scrub = [
         ("Valid until", receipt.valid_until.map_or("not determined".into(), time)),
@@ -34,7 +34,7 @@ pub fn page(receipt: &Receipt) -> String {
         ("Started", time(receipt.started_at)),
         ("Finished", time(receipt.finished_at)),
     ];
-    page.add("Scrub", scrub);
+    page.add_section("Scrub", scrub);
     let counts = [
         ("Rows", rows.total),
         ("Clean rows", rows.clean),
@@ -44,15 +44,21 @@ pub fn page(receipt: &Receipt) -> String {
         ("Numbers removed from clean rows", receipt.numbers_blanked),
         ("Formulas escaped", receipt.formulas_escaped),
     ];
-    page.add("Results", counts.map(|(name, count)| (name, count.to_string())));
-    page.add("Blocked rows by reason", receipt.blocked_by_reason.iter().map(|(name, it)| (name, it.to_string())));
-    let lists =
-        receipt.lists.iter().map(|it| (&it.registry, format!("version {}, dated {}", it.version, it.list_date)));
-    page.add("Lists", lists);
-    page.add("Phone columns", receipt.tables.iter().map(|it| (&it.name, it.phone_columns.join(", "))));
-    let file = |it: &FileDigest| (it.name.clone(), format!("{} bytes, SHA-256 {}", it.bytes, it.sha256));
-    page.add("Files", [input].into_iter().chain(&receipt.outputs).map(file));
+    page.add_section("Results", counts.map(|(name, count)| (name, count.to_string())));
+    page.add_section(
+        "Blocked rows by reason",
+        receipt.blocked_by_reason.iter().map(|(name, count)| (name, count.to_string())),
+    );
+    let lists = receipt
+        .lists
+        .iter()
+        .map(|list| (&list.registry, format!("version {}, dated {}", list.version, list.list_date)));
+    page.add_section("Lists", lists);
+    page.add_section("Phone columns", receipt.tables.iter().map(|table| (&table.name, table.phone_columns.join(", "))));
+    let file =
+        |digest: &FileDigest| (digest.name.clone(), format!("{} bytes, SHA-256 {}", digest.bytes, digest.sha256));
+    page.add_section("Files", [input].into_iter().chain(&receipt.outputs).map(file));
     let advice = receipt.unknown_advice.iter().map(|advice| ("Main cause of UNKNOWN", advice.clone()));
-    page.add("Notes", advice.chain(receipt.notes.iter().map(|note| ("Note", note.clone()))));
+    page.add_section("Notes", advice.chain(receipt.notes.iter().map(|note| ("Note", note.clone()))));
     page.to_string()
 }

@@ -1,8 +1,8 @@
-//! Scrubbing: checks the numbers in a lead file, and splits its rows into a clean file and a blocked file, with a
-//! receipt.
+//! Scrubbing: checks the numbers in a lead file (a table of people to call), and splits its rows into a clean file and
+//! a blocked file, with a receipt.
 //!
 //! The command line and the router run this same code. They differ only in their [`Checker`] and in what they do with
-//! the [`Results`].
+//! the [`ScrubResults`].
 //!
 //! ```text
 //! dnc_files::leads -> batcher (keeps order) -> checker (retries) -> sorter (decision, format) -> output, receipt
@@ -38,12 +38,12 @@ use self::batcher::RowBatcher;
 pub use self::checker::{CheckError, Checker};
 pub use self::preview::{Preview, TablePreview, preview};
 pub use self::receipt::{FileDigest, ListUsed, Receipt, RowCounts, TableSummary};
-pub use self::results::Results;
+pub use self::results::ScrubResults;
 
 /// What to do with a row that has a number that is not CLEAR.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Mode {
+pub enum ScrubMode {
     /// Write it to the blocked file.
     #[default]
     Split,
@@ -56,14 +56,14 @@ pub enum Mode {
 /// The parameters of one scrub.
 #[derive(Clone, Debug)]
 pub struct Scrub {
-    /// From [`new_id`]. It is the `call_id` of all its checks in the audit log.
+    /// The scrub's ID, from [`new_id`]. It is the `call_id` of all its checks in the audit log.
     pub id: String,
     /// The input's file name.
     pub file_name: String,
     /// How to read the input.
     pub read_options: dnc_files::Options,
     /// Which output files to write.
-    pub mode: Mode,
+    pub mode: ScrubMode,
     /// Do not escape formulas.
     pub verbatim: bool,
     /// The person or system that scrubs.
@@ -84,9 +84,10 @@ pub enum Error {
     /// The input is not a readable lead file.
     #[error(transparent)]
     Input(ListFileError),
-    /// The input is readable, but cannot be scrubbed as it is.
+    /// The input cannot be scrubbed as it is, for example because it has no phone numbers or has columns from an
+    /// earlier scrub. Also used for I/O errors while parsing it.
     #[error("{0}")]
-    Unsuitable(String),
+    UnsupportedInput(String),
     /// The numbers could not be checked.
     #[error("cannot check the numbers: {0}")]
     Check(CheckError),
@@ -105,7 +106,7 @@ pub fn new_id() -> String {
 
 impl Scrub {
     /// How the file is read. A cell of a spreadsheet can have 32,767 characters, so rows may be longer than in a list.
-    fn options(&self) -> dnc_files::Options {
+    fn effective_read_options(&self) -> dnc_files::Options {
         dnc_files::Options { max_line_bytes: 128 << 10, ..self.read_options.clone() }
     }
 
@@ -119,14 +120,15 @@ impl Scrub {
         checker: Arc<dyn Checker>,
         cancel: &CancellationToken,
         progress: &mut dyn FnMut(u64),
-    ) -> Result<Results, Error> {
+    ) -> Result<ScrubResults, Error> {
         let started_at = Timestamp::now();
         let mut batcher = RowBatcher::new(self, directory, checker, cancel);
-        let notes = dnc_files::leads(&self.file_name, &mut input, &self.options(), &mut batcher, progress)?;
+        let notes =
+            dnc_files::leads(&self.file_name, &mut input, &self.effective_read_options(), &mut batcher, progress)?;
         let (files, tally) = batcher.finish()?;
         input.rewind()?;
         let digest = FileDigest::compute(&self.file_name, input)?;
-        Results::new(directory, files, |outputs| tally.receipt(self, started_at, digest, outputs, notes))
+        ScrubResults::new(directory, files, |outputs| tally.into_receipt(self, started_at, digest, outputs, notes))
     }
 }
 
@@ -147,7 +149,7 @@ impl From<ListFileError> for Error {
         let downcast = |error: SinkError| error.downcast::<Self>().map_err(ListFileError::Sink);
         match error {
             ListFileError::Sink(error) => downcast(error).map_or_else(Self::Input, |error| *error),
-            ListFileError::Read { file, source } => Self::Unsuitable(format!("cannot read {file}: {source}")),
+            ListFileError::Read { file, source } => Self::UnsupportedInput(format!("cannot read {file}: {source}")),
             error => Self::Input(error),
         }
     }
@@ -156,7 +158,7 @@ impl From<ListFileError> for Error {
 impl Failure for Error {
     fn kind(&self) -> FailureKind {
         match self {
-            Self::Input(_) | Self::Unsuitable(_) => FailureKind::Invalid,
+            Self::Input(_) | Self::UnsupportedInput(_) => FailureKind::Invalid,
             Self::Check(error) => error.kind,
             Self::Output(_) | Self::Canceled => FailureKind::Unavailable,
         }
@@ -171,7 +173,7 @@ impl Diagnose for Error {
     fn reason(&self) -> Reason {
         match self {
             Self::Input(error) => error.reason(),
-            Self::Unsuitable(..) => reason!("file_unsuitable"),
+            Self::UnsupportedInput(..) => reason!("file_unsuitable"),
             Self::Check(..) => reason!("check_failed"),
             Self::Output(..) => reason!("spool_failed"),
             Self::Canceled => reason!("canceled"),

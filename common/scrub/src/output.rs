@@ -1,4 +1,5 @@
-//! One result file, in the form of the input: text with its encoding and line ending, or a workbook.
+//! Writes one result file of a scrub in the input's format: CSV with the same encoding and line ending, or an Excel
+//! workbook. A [`LeadTable`] describes the format of one input CSV file or sheet.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -14,7 +15,7 @@ use crate::workbook::WorkbookWriter;
 const BUFFER_BYTES: usize = 256 << 10;
 
 /// A result file that is being written.
-pub struct Output {
+pub struct OutputFile {
     name: String,
     file: NamedTempFile,
     writer: Writer,
@@ -25,13 +26,13 @@ enum Writer {
     Workbook(Box<WorkbookWriter>),
 }
 
-impl Output {
+impl OutputFile {
     /// Creates `stem.csv` or `stem.xlsx`, for the first table of the input.
     pub fn create(directory: &Path, stem: &str, table: &LeadTable) -> io::Result<Self> {
         let file = temp_file(directory)?;
         if let Some(sheet) = &table.sheet {
             let mut workbook = WorkbookWriter::new(directory)?;
-            workbook.sheet(sheet)?;
+            workbook.start_sheet(sheet)?;
             return Ok(Self { name: format!("{stem}.xlsx"), file, writer: Writer::Workbook(Box::new(workbook)) });
         }
         let (mut out, is_utf16) =
@@ -42,27 +43,29 @@ impl Output {
         let line_end = if table.line_end.is_empty() { "\n" } else { table.line_end };
         let mut output = Self { name: format!("{stem}.csv"), file, writer: Writer::Text { out, is_utf16, line_end } };
         if let Some(delimiter) = table.delimiter.filter(|_| table.declares_delimiter) {
-            output.row(&[b"sep=".as_slice(), &[delimiter]].concat())?;
+            output.write_row(&[b"sep=".as_slice(), &[delimiter]].concat())?;
         }
         Ok(output)
     }
 
-    /// Starts a further table. Only a workbook can have one.
-    pub fn next_table(&mut self, table: &LeadTable) -> Result<(), Error> {
+    /// Starts another sheet. Fails unless both the input and the output are workbooks.
+    pub fn start_next_table(&mut self, table: &LeadTable) -> Result<(), Error> {
         match (&mut self.writer, &table.sheet) {
-            (Writer::Workbook(workbook), Some(sheet)) => Ok(workbook.sheet(sheet)?),
-            _ => Err(Error::Unsuitable("the archive contains several lead files; unpack it and scrub each one".into())),
+            (Writer::Workbook(workbook), Some(sheet)) => Ok(workbook.start_sheet(sheet)?),
+            _ => Err(Error::UnsupportedInput(
+                "the archive contains several lead files; unpack it and scrub each one".into(),
+            )),
         }
     }
 
-    /// Writes a row that has no line ending.
-    pub fn row(&mut self, row: &[u8]) -> io::Result<()> {
+    /// Writes a row. `row` must not include a line ending: text output appends one.
+    pub fn write_row(&mut self, row: &[u8]) -> io::Result<()> {
         match &mut self.writer {
             Writer::Text { out, is_utf16, line_end } => {
                 write_text(out, row, *is_utf16)?;
                 write_text(out, line_end.as_bytes(), *is_utf16)
             }
-            Writer::Workbook(workbook) => workbook.row(row),
+            Writer::Workbook(workbook) => workbook.write_row(row),
         }
     }
 

@@ -55,7 +55,8 @@ struct Collector {
 /// Reads the whole file. This blocks.
 pub fn preview(scrub: &Scrub, input: File) -> Result<Preview, Error> {
     let mut collector = Collector::default();
-    let notes = dnc_files::leads(&scrub.file_name, input, &scrub.options(), &mut collector, &mut |_| {})?;
+    let notes =
+        dnc_files::leads(&scrub.file_name, input, &scrub.effective_read_options(), &mut collector, &mut |_| {})?;
     collector.preview.notes.extend(notes);
     Ok(Preview { diagnostics: dnc_files::reading_notes(collector.preview.notes.clone()), ..collector.preview })
 }

@@ -10,9 +10,9 @@ use jiff::Timestamp;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-use crate::checker::Outcomes;
-use crate::decision::{Decision, Finding, Outcome, Verdict, is_blocked};
-use crate::{Mode, Scrub};
+use crate::checker::BatchOutcomes;
+use crate::decision::{PhoneFinding, RowDecision, ScrubOutcome, ScrubVerdict, is_blocked};
+use crate::{Scrub, ScrubMode};
 
 /// Printed on every receipt: the limits of `valid_until`.
 const DISCLAIMER: &str = "The results reflect the lists and opt-outs at the time of the scrub. Later opt-outs, list updates and revoked \
@@ -33,11 +33,11 @@ pub struct Receipt {
     pub brand: String,
     /// The campaign, if one was given.
     pub campaign: String,
-    /// How rows were sorted.
-    pub mode: Mode,
+    /// How rows were distributed among the result files.
+    pub mode: ScrubMode,
     /// When the scrub started.
     pub started_at: Timestamp,
-    /// When it finished.
+    /// When the scrub finished.
     pub finished_at: Timestamp,
     /// When the first list or exemption that a clean row relies on expires. `None` if none does, or if a router did not
     /// report it.
@@ -77,9 +77,9 @@ pub struct Receipt {
 /// A file's name, size and checksum.
 #[derive(Clone, Debug, Serialize)]
 pub struct FileDigest {
-    /// The file name.
+    /// The file name, without a directory.
     pub name: String,
-    /// The size.
+    /// The file size in bytes.
     pub bytes: u64,
     /// The SHA-256 in hexadecimal.
     pub sha256: String,
@@ -107,12 +107,12 @@ pub struct RowCounts {
     pub no_number: u64,
 }
 
-/// A list version.
+/// A list version that numbers were checked against.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct ListUsed {
     /// The registry name.
     pub registry: String,
-    /// The version.
+    /// The version number within the registry.
     pub version: u64,
     /// The list's date. A version has several if its area codes were loaded on different days.
     pub list_date: String,
@@ -129,7 +129,7 @@ pub struct Tally {
     numbers_unknown: u64,
     numbers_blanked: u64,
     pub formulas_escaped: u64,
-    /// In seconds since 1970.
+    /// The earliest expiry that a clean row relies on, in Unix seconds.
     valid_until: Option<i64>,
     /// A router of release 0.2 responded, which does not report expiry times.
     has_old_router: bool,
@@ -164,7 +164,7 @@ impl Tally {
         self.notes.extend(dnc_files::reading_notes(table.notes.clone()));
     }
 
-    pub fn add_batch(&mut self, outcomes: &Outcomes) {
+    pub fn add_batch(&mut self, outcomes: &BatchOutcomes) {
         if outcomes.index.is_empty() {
             return;
         }
@@ -173,8 +173,11 @@ impl Tally {
         self.numbers_checked += outcomes.index.len() as u64;
         let mut counts = vec![0; outcomes.distinct.len()];
         outcomes.index.iter().for_each(|index| counts[*index] += 1);
-        for (Outcome { verdict, result, .. }, count) in outcomes.distinct.iter().zip(counts).filter(|it| it.1 > 0) {
-            for v1::Evidence { registry, version, list_date, .. } in result.evidence.iter().filter(|it| it.version > 0)
+        for (ScrubOutcome { verdict, result, .. }, count) in
+            outcomes.distinct.iter().zip(counts).filter(|outcome_count| outcome_count.1 > 0)
+        {
+            for v1::Evidence { registry, version, list_date, .. } in
+                result.evidence.iter().filter(|evidence| evidence.version > 0)
             {
                 self.lists.insert(ListUsed {
                     registry: registry.clone(),
@@ -183,13 +186,13 @@ impl Tally {
                 });
             }
             self.notes.extend(
-                dnc_diagnostic::received(&result.diagnostics, &result.notes)
+                dnc_diagnostic::from_response(&result.diagnostics, &result.notes)
                     .into_iter()
                     .take(MAX_MESSAGES.saturating_sub(self.notes.len())),
             );
-            if *verdict == Verdict::Unknown {
+            if *verdict == ScrubVerdict::Unknown {
                 self.numbers_unknown += count;
-                let cause = advice(result);
+                let cause = explain_unknown(result);
                 if self.unknown_causes.len() < MAX_MESSAGES || self.unknown_causes.contains_key(&cause) {
                     *self.unknown_causes.entry(cause).or_default() += count;
                 }
@@ -198,9 +201,9 @@ impl Tally {
     }
 
     /// Counts a row. `outcome` is the worst among its numbers.
-    pub fn add_row(&mut self, decision: Decision, outcome: &Outcome, findings: &[Finding<'_>]) {
+    pub fn add_row(&mut self, decision: RowDecision, outcome: &ScrubOutcome, findings: &[PhoneFinding<'_>]) {
         self.rows.total += 1;
-        if decision != Decision::Blocked {
+        if decision != RowDecision::Blocked {
             self.rows.clean += 1;
             for finding in findings {
                 if is_blocked(findings, finding.column) {
@@ -215,10 +218,10 @@ impl Tally {
         self.rows.blocked += 1;
         let first_reason = outcome.reason.split(' ').next().unwrap_or_default();
         let (count, reason) = match outcome.verdict {
-            Verdict::Listed => (&mut self.rows.listed, first_reason),
-            Verdict::Unknown => (&mut self.rows.unknown, first_reason),
-            Verdict::Invalid => (&mut self.rows.invalid, "invalid"),
-            Verdict::NoNumber | Verdict::Clear => (&mut self.rows.no_number, "no_number"),
+            ScrubVerdict::Listed => (&mut self.rows.listed, first_reason),
+            ScrubVerdict::Unknown => (&mut self.rows.unknown, first_reason),
+            ScrubVerdict::Invalid => (&mut self.rows.invalid, "invalid"),
+            ScrubVerdict::NoNumber | ScrubVerdict::Clear => (&mut self.rows.no_number, "no_number"),
         };
         *count += 1;
         match self.blocked_by_reason.get_mut(reason) {
@@ -227,7 +230,7 @@ impl Tally {
         }
     }
 
-    pub fn receipt(
+    pub fn into_receipt(
         mut self,
         scrub: &Scrub,
         started_at: Timestamp,
@@ -274,7 +277,7 @@ impl Tally {
 }
 
 /// Why a number is UNKNOWN, and what to do.
-fn advice(result: &v1::PackedAnswer) -> (Diagnostic, String) {
+fn explain_unknown(result: &v1::PackedAnswer) -> (Diagnostic, String) {
     let (reason, message, advice) = match (result.missing.first(), result.verdict()) {
         (Some(missing), _) => (
             reason!(

@@ -11,10 +11,10 @@ use zip::{CompressionMethod, ZipWriter};
 use crate::{Error, FileDigest, Receipt, html};
 
 /// The files of a complete scrub.
-pub struct Results {
+pub struct ScrubResults {
     /// The content of `receipt.json`.
     pub receipt: Receipt,
-    /// With their final names. `receipt.json` is last.
+    /// Each temporary file with its final name. `receipt.json` is last.
     files: Vec<(String, NamedTempFile)>,
 }
 
@@ -24,9 +24,9 @@ pub fn temp_file(directory: &Path) -> io::Result<NamedTempFile> {
     tempfile::Builder::new().prefix(".scrub-").suffix(".part").tempfile_in(directory)
 }
 
-impl Results {
+impl ScrubResults {
     /// Every name that a result file can have, in the order in which to delete them.
-    pub const NAMES: [&str; 8] = [
+    pub const FILE_NAMES: [&str; 8] = [
         "receipt.json",
         "receipt.html",
         "clean.csv",
@@ -45,7 +45,7 @@ impl Results {
         let digests = files.iter().map(|(name, file)| FileDigest::compute(name, file.reopen()?));
         let receipt = receipt(digests.collect::<io::Result<_>>()?);
         let json = serde_json::to_string_pretty(&receipt).map_err(io::Error::other)? + "\n";
-        for (name, text) in [("receipt.html", html::page(&receipt)), ("receipt.json", json)] {
+        for (name, text) in [("receipt.html", html::render(&receipt)), ("receipt.json", json)] {
             let mut file = temp_file(directory)?;
             file.write_all(text.as_bytes())?;
             files.push((name.into(), file));

@@ -5,11 +5,11 @@ use std::path::Path;
 use dnc_files::{LeadTable, LineError, text_of};
 use tempfile::NamedTempFile;
 
-use crate::decision::{Decision, Finding, Outcome, Verdict, decide, is_blocked, worst};
-use crate::format::{self, Edit, Formatter};
-use crate::output::Output;
+use crate::decision::{PhoneFinding, RowDecision, ScrubOutcome, ScrubVerdict, decide, is_blocked, worst};
+use crate::format::{self, CellEdit, RowFormatter};
+use crate::output::OutputFile;
 use crate::receipt::Tally;
-use crate::{Error, Mode, Scrub};
+use crate::{Error, Scrub, ScrubMode};
 
 /// The columns that are added to the blocked file.
 const BLOCKED_COLUMNS: [&str; 5] = ["dnc_verdict", "dnc_reason", "dnc_number", "dnc_column", "dnc_line"];
@@ -24,7 +24,7 @@ pub struct CheckedRow<'a> {
     pub text: &'a [u8],
     /// Why the row is malformed. If set, there are no findings.
     pub error: Option<LineError>,
-    pub findings: &'a [Finding<'a>],
+    pub findings: &'a [PhoneFinding<'a>],
 }
 
 /// Distributes rows among the result files of a scrub.
@@ -32,33 +32,41 @@ pub struct Sorter<'a> {
     scrub: &'a Scrub,
     directory: &'a Path,
     /// The annotated file, or the clean and the blocked file.
-    outputs: Vec<Output>,
-    formatter: Formatter,
-    names: Vec<Vec<u8>>,
+    outputs: Vec<OutputFile>,
+    formatter: RowFormatter,
+    column_names: Vec<Vec<u8>>,
     phone_columns: Vec<usize>,
     pub tally: Tally,
 }
 
 impl<'a> Sorter<'a> {
     pub fn new(scrub: &'a Scrub, directory: &'a Path) -> Self {
-        let (formatter, tally) = (Formatter::new(&LeadTable::default(), true), Tally::default());
-        Self { scrub, directory, outputs: Vec::new(), formatter, names: Vec::new(), phone_columns: Vec::new(), tally }
+        let (formatter, tally) = (RowFormatter::new(&LeadTable::default(), true), Tally::default());
+        Self {
+            scrub,
+            directory,
+            outputs: Vec::new(),
+            formatter,
+            column_names: Vec::new(),
+            phone_columns: Vec::new(),
+            tally,
+        }
     }
 
     /// Starts a table, and writes its headers.
-    pub fn table(&mut self, table: &LeadTable) -> Result<(), Error> {
-        let is_annotated = self.scrub.mode == Mode::Annotate;
+    pub fn start_table(&mut self, table: &LeadTable) -> Result<(), Error> {
+        let is_annotated = self.scrub.mode == ScrubMode::Annotate;
         if self.outputs.is_empty() {
             let stems: &[&str] = if is_annotated { &["annotated"] } else { &["clean", "blocked"] };
-            let create = |stem: &&str| Output::create(self.directory, stem, table);
+            let create = |stem: &&str| OutputFile::create(self.directory, stem, table);
             self.outputs = stems.iter().map(create).collect::<Result<_, _>>()?;
         } else {
-            self.outputs.iter_mut().try_for_each(|output| output.next_table(table))?;
+            self.outputs.iter_mut().try_for_each(|output| output.start_next_table(table))?;
         }
         self.tally.add_table(table);
         // Only workbooks have several tables, and none of their cells is escaped, so no count is lost here.
-        self.formatter = Formatter::new(table, self.scrub.verbatim);
-        (self.names, self.phone_columns) = (format::column_names(table), table.phone_columns.clone());
+        self.formatter = RowFormatter::new(table, self.scrub.verbatim);
+        (self.column_names, self.phone_columns) = (format::column_names(table), table.phone_columns.clone());
 
         let hours = self.hours_columns()?;
         let added: Vec<Vec<u8>> = if is_annotated {
@@ -67,18 +75,19 @@ impl<'a> Sorter<'a> {
             BLOCKED_COLUMNS.map(Vec::from).into()
         };
         // Added columns need names, even if the input has none.
-        let header = table.header.clone().unwrap_or_else(|| self.names.join(&table.delimiter.unwrap_or(b',')));
+        let header = table.header.clone().unwrap_or_else(|| self.column_names.join(&table.delimiter.unwrap_or(b',')));
         if !is_annotated && (table.header.is_some() || self.scrub.with_hours) {
-            self.formatter.copy(&header, self.scrub.with_hours, |_| Edit::Escape);
-            hours.iter().for_each(|name| self.formatter.add(name));
-            self.outputs[0].row(&self.formatter.row)?;
+            self.formatter.copy(&header, self.scrub.with_hours, |_| CellEdit::Escape);
+            hours.iter().for_each(|name| self.formatter.add_cell(name));
+            self.outputs[0].write_row(&self.formatter.row)?;
         }
-        self.formatter.copy(&header, true, |_| Edit::Escape);
-        added.iter().for_each(|name| self.formatter.add(name));
-        Ok(self.outputs[usize::from(!is_annotated)].row(&self.formatter.row)?)
+        self.formatter.copy(&header, true, |_| CellEdit::Escape);
+        added.iter().for_each(|name| self.formatter.add_cell(name));
+        Ok(self.outputs[usize::from(!is_annotated)].write_row(&self.formatter.row)?)
     }
 
-    /// With several phone columns, each name starts with that of its column.
+    /// The names of the calling hours columns. With several phone columns, each is prefixed with its phone column's
+    /// name.
     fn hours_columns(&self) -> Result<Vec<Vec<u8>>, Error> {
         if !self.scrub.with_hours {
             return Ok(Vec::new());
@@ -86,7 +95,7 @@ impl<'a> Sorter<'a> {
         self.reject_existing_column(HOURS_COLUMNS[1])?;
         let prefix = |column: &usize| match self.phone_columns.len() {
             1 => Vec::new(),
-            _ => [&self.names[*column], b"_".as_slice()].concat(),
+            _ => [&self.column_names[*column], b"_".as_slice()].concat(),
         };
         let columns = |prefix: Vec<u8>| HOURS_COLUMNS.map(|name| [&prefix, name.as_bytes()].concat());
         Ok(self.phone_columns.iter().map(prefix).flat_map(columns).collect())
@@ -95,82 +104,97 @@ impl<'a> Sorter<'a> {
     /// Fails if an earlier scrub already added `column`. With duplicate names, a program would read the first column,
     /// which has stale values.
     fn reject_existing_column(&self, column: &str) -> Result<(), Error> {
-        let Some(old) = self.names.iter().find(|name| name.ends_with(column.as_bytes())) else { return Ok(()) };
-        Err(Error::Unsuitable(format!("the column `{}` is from an earlier scrub; delete it first", text_of(old))))
+        let Some(old) = self.column_names.iter().find(|name| name.ends_with(column.as_bytes())) else { return Ok(()) };
+        Err(Error::UnsupportedInput(format!("the column `{}` is from an earlier scrub; delete it first", text_of(old))))
     }
 
     fn annotation_columns(&self) -> Result<Vec<Vec<u8>>, Error> {
         self.reject_existing_column(VERDICT_COLUMNS[0])?;
-        let prefixes = self.phone_columns.iter().map(|column| [&self.names[*column], b"_".as_slice()].concat());
+        let prefixes = self.phone_columns.iter().map(|column| [&self.column_names[*column], b"_".as_slice()].concat());
         let columns = |prefix: Vec<u8>| VERDICT_COLUMNS.map(|name| [&prefix, name.as_bytes()].concat());
         Ok([Vec::new()].into_iter().chain(prefixes).flat_map(columns).collect())
     }
 
-    pub fn row(&mut self, row: &CheckedRow<'_>) -> Result<(), Error> {
+    pub fn write_row(&mut self, row: &CheckedRow<'_>) -> Result<(), Error> {
         let CheckedRow { text, findings, .. } = *row;
-        let is_annotated = self.scrub.mode == Mode::Annotate;
+        let is_annotated = self.scrub.mode == ScrubMode::Annotate;
         // An empty line is a row only in a table of one column.
-        if text.is_empty() && self.names.len() > 1 {
-            return Ok(if is_annotated { self.outputs[0].row(b"") } else { Ok(()) }?);
+        if text.is_empty() && self.column_names.len() > 1 {
+            return Ok(if is_annotated { self.outputs[0].write_row(b"") } else { Ok(()) }?);
         }
         let (decision, cause) = (decide(findings, self.scrub.mode), worst(findings));
         let unchecked = match row.error {
             _ if cause.is_some() => None,
-            Some(error) => Some(Outcome::without_check(Verdict::Invalid, error.to_string())),
-            None => Some(Outcome::without_check(Verdict::NoNumber, String::new())),
+            Some(error) => Some(ScrubOutcome::without_check(ScrubVerdict::Invalid, error.to_string())),
+            None => Some(ScrubOutcome::without_check(ScrubVerdict::NoNumber, String::new())),
         };
-        let outcome = cause.map(|it| it.outcome).or(unchecked.as_ref()).expect("one of them is set");
+        let outcome = cause
+            .map(|finding| finding.outcome)
+            .or(unchecked.as_ref())
+            .expect("a row has either a finding or an unchecked outcome");
         self.tally.add_row(decision, outcome, findings);
 
-        let is_clean_file = !is_annotated && decision != Decision::Blocked;
+        let is_clean_file = !is_annotated && decision != RowDecision::Blocked;
         let is_unsplit = matches!(row.error, Some(LineError::OpenQuote | LineError::CarriageReturn));
         if is_unsplit || (row.error.is_some() && self.formatter.overflows(text)) {
             self.formatter.copy_malformed(text);
         } else {
             self.formatter.copy(text, !is_clean_file || self.scrub.with_hours, |column| match decision {
-                Decision::Blanked if is_blocked(findings, column) => Edit::Empty,
-                _ if findings.iter().any(|it| it.column == column && it.number.is_some()) => Edit::Keep,
-                _ => Edit::Escape,
+                RowDecision::Blanked if is_blocked(findings, column) => CellEdit::Empty,
+                _ if findings.iter().any(|finding| finding.column == column && finding.number.is_some()) => {
+                    CellEdit::Keep
+                }
+                _ => CellEdit::Escape,
             });
         }
         if !is_clean_file {
             self.add_verdict(Some(outcome));
             if is_annotated {
                 for index in 0..self.phone_columns.len() {
-                    let column_findings = findings.iter().filter(|it| it.column == self.phone_columns[index]);
-                    self.add_verdict(worst(column_findings).map(|it| it.outcome).or(row.error.and(Some(outcome))));
+                    let column_findings = findings.iter().filter(|finding| finding.column == self.phone_columns[index]);
+                    self.add_verdict(
+                        worst(column_findings).map(|finding| finding.outcome).or(row.error.and(Some(outcome))),
+                    );
                 }
             } else {
-                self.formatter
-                    .add(cause.and_then(|it| it.number).map_or(String::new(), |it| it.to_string()).as_bytes());
-                self.formatter.add(cause.map_or(b"", |it| &self.names[it.column]));
-                self.formatter.add(row.line.to_string().as_bytes());
+                self.formatter.add_cell(
+                    cause
+                        .and_then(|finding| finding.number)
+                        .map_or(String::new(), |number| number.to_string())
+                        .as_bytes(),
+                );
+                self.formatter.add_cell(cause.map_or(b"", |finding| &self.column_names[finding.column]));
+                self.formatter.add_cell(row.line.to_string().as_bytes());
             }
         }
         if self.scrub.with_hours && (is_annotated || is_clean_file) {
             for column in &self.phone_columns {
                 // A cell can have several numbers.
                 let is_kept = !is_clean_file || !is_blocked(findings, *column);
-                let hours = findings.iter().filter(|it| is_kept && it.column == *column).filter_map(|it| it.hours);
+                let hours = findings
+                    .iter()
+                    .filter(|finding| is_kept && finding.column == *column)
+                    .filter_map(|finding| finding.hours);
                 for part in 0..HOURS_COLUMNS.len() {
-                    self.formatter
-                        .add(Vec::from_iter(hours.clone().map(|it| it[part].as_str())).join(" / ").as_bytes());
+                    self.formatter.add_cell(
+                        Vec::from_iter(hours.clone().map(|values| values[part].as_str())).join(" / ").as_bytes(),
+                    );
                 }
             }
         }
-        Ok(self.outputs[usize::from(!is_annotated && !is_clean_file)].row(&self.formatter.row)?)
+        Ok(self.outputs[usize::from(!is_annotated && !is_clean_file)].write_row(&self.formatter.row)?)
     }
 
-    fn add_verdict(&mut self, outcome: Option<&Outcome>) {
-        self.formatter.add(outcome.map_or("", |outcome| outcome.verdict.as_str()).as_bytes());
-        self.formatter.add(outcome.map_or("", |outcome| &outcome.reason).as_bytes());
+    fn add_verdict(&mut self, outcome: Option<&ScrubOutcome>) {
+        self.formatter.add_cell(outcome.map_or("", |outcome| outcome.verdict.as_str()).as_bytes());
+        self.formatter.add_cell(outcome.map_or("", |outcome| &outcome.reason).as_bytes());
     }
 
     pub fn finish(mut self) -> Result<(Vec<(String, NamedTempFile)>, Tally), Error> {
         if self.outputs.is_empty() {
-            return Err(Error::Unsuitable("the file has no table with phone numbers".into()));
+            return Err(Error::UnsupportedInput("the file has no table with phone numbers".into()));
         }
-        self.tally.formulas_escaped = self.formatter.escaped;
-        Ok((self.outputs.into_iter().map(Output::finish).collect::<Result<_, _>>()?, self.tally))
+        self.tally.formulas_escaped = self.formatter.escaped_cells;
+        Ok((self.outputs.into_iter().map(OutputFile::finish).collect::<Result<_, _>>()?, self.tally))
     }
 }

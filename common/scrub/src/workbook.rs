@@ -14,7 +14,7 @@ const LONG_INTEGER: f64 = 1e11;
 /// A workbook whose rows are spooled to disk until it is saved.
 pub struct WorkbookWriter {
     workbook: Workbook,
-    sheets: usize,
+    sheet_count: usize,
     next_row: u32,
     formats: Formats,
 }
@@ -30,24 +30,24 @@ impl WorkbookWriter {
         let mut workbook = Workbook::new();
         workbook.set_tempdir(spool_directory).map_err(io::Error::other)?;
         let [integer, date, time] =
-            ["0", "yyyy-mm-dd", "yyyy-mm-dd hh:mm:ss"].map(|it| Format::new().set_num_format(it));
-        Ok(Self { workbook, sheets: 0, next_row: 0, formats: Formats { integer, date, time } })
+            ["0", "yyyy-mm-dd", "yyyy-mm-dd hh:mm:ss"].map(|pattern| Format::new().set_num_format(pattern));
+        Ok(Self { workbook, sheet_count: 0, next_row: 0, formats: Formats { integer, date, time } })
     }
 
     /// Starts a sheet. It gets a default name if Excel would reject this one.
-    pub fn sheet(&mut self, name: &str) -> io::Result<()> {
+    pub fn start_sheet(&mut self, name: &str) -> io::Result<()> {
         let is_taken = self.workbook.worksheet_from_name(name).is_ok();
         let sheet = self.workbook.add_worksheet_with_constant_memory().map_err(io::Error::other)?;
         if !is_taken {
             let _ = sheet.set_name(name);
         }
-        (self.sheets, self.next_row) = (self.sheets + 1, 0);
+        (self.sheet_count, self.next_row) = (self.sheet_count + 1, 0);
         Ok(())
     }
 
     /// Writes a row in the form that [`dnc_files::LeadRow::text`] describes.
-    pub fn row(&mut self, row: &[u8]) -> io::Result<()> {
-        let sheet = self.workbook.worksheet_from_index(self.sheets - 1).map_err(io::Error::other)?;
+    pub fn write_row(&mut self, row: &[u8]) -> io::Result<()> {
+        let sheet = self.workbook.worksheet_from_index(self.sheet_count - 1).map_err(io::Error::other)?;
         for (cell, column) in cells(row, Some(b',')).into_iter().zip(0..).filter(|(cell, _)| !cell.is_empty()) {
             write_cell(sheet, self.next_row, column, cell, &self.formats).map_err(io::Error::other)?;
         }

@@ -1,4 +1,4 @@
-//! Whole scrubs against a checker that decides by a number's last digit.
+//! End-to-end scrubs of lead files, against a checker that decides by a number's last digit.
 #![allow(clippy::unwrap_used, reason = "test helpers")]
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 use calamine::{Data, Reader, Xlsx};
 use dnc_core::failure::FailureKind;
 use dnc_proto::v1::{self, PackedVerdict};
-use dnc_scrub::{CheckError, Checker, Error, Mode, Receipt, Scrub};
+use dnc_scrub::{CheckError, Checker, Error, Receipt, Scrub, ScrubMode};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use proptest::prelude::*;
@@ -39,12 +39,14 @@ impl Checker for LastDigitChecker {
             v1::PackedAnswer { missing: vec![missing], ..answer(PackedVerdict::Stale, None) },
             v1::PackedAnswer { exemption, ..answer(PackedVerdict::Clear, Some(EXEMPTION_EXPIRES)) },
         ];
-        let answer: Vec<u32> = numbers.iter().map(|it| if it % 10 < 4 { (it % 10) as u32 } else { 0 }).collect();
-        let verdicts = answer.iter().map(|at| answers[*at as usize].verdict as u8).collect();
+        let answer: Vec<u32> =
+            numbers.iter().map(|number| if number % 10 < 4 { (number % 10) as u32 } else { 0 }).collect();
+        let verdicts = answer.iter().map(|index| answers[*index as usize].verdict as u8).collect();
         let response =
             v1::PackedCheckResponse { verdicts, answers, answer, tenant: "acme".into(), ..Default::default() };
         let rejection = CheckError { kind: FailureKind::Forbidden, message: "revoked".into(), retry_after: None };
-        std::future::ready(if numbers.iter().any(|it| it % 10 == 9) { Err(rejection) } else { Ok(response) }).boxed()
+        std::future::ready(if numbers.iter().any(|number| number % 10 == 9) { Err(rejection) } else { Ok(response) })
+            .boxed()
     }
 }
 
@@ -59,7 +61,7 @@ impl ScrubOutput {
     }
 }
 
-fn settings(mode: Mode, verbatim: bool) -> Scrub {
+fn settings(mode: ScrubMode, verbatim: bool) -> Scrub {
     Scrub {
         id: dnc_scrub::new_id(),
         file_name: "<leads>".into(),
@@ -74,7 +76,7 @@ fn settings(mode: Mode, verbatim: bool) -> Scrub {
     }
 }
 
-fn scrub_with(input: impl AsRef<[u8]>, mode: Mode, verbatim: bool) -> ScrubOutput {
+fn scrub_with(input: impl AsRef<[u8]>, mode: ScrubMode, verbatim: bool) -> ScrubOutput {
     let (directory, mut file) = (tempfile::tempdir().unwrap(), tempfile::tempfile().unwrap());
     file.write_all(input.as_ref()).and_then(|()| file.rewind()).unwrap();
     let _runtime = RUNTIME.enter();
@@ -91,7 +93,7 @@ fn scrub_with(input: impl AsRef<[u8]>, mode: Mode, verbatim: bool) -> ScrubOutpu
     ScrubOutput { files: directory.path().read_dir().unwrap().flatten().map(read).collect(), receipt }
 }
 
-fn scrub(input: impl AsRef<[u8]>, mode: Mode) -> ScrubOutput {
+fn scrub(input: impl AsRef<[u8]>, mode: ScrubMode) -> ScrubOutput {
     let scrubbed = scrub_with(input, mode, false);
     assert!(scrubbed.receipt.is_ok(), "{:?}", scrubbed.receipt);
     scrubbed
@@ -107,7 +109,7 @@ const LEADS: &str = "Name,Zip,Phone,Cell\n\
 
 #[test]
 fn rows_are_split_and_the_receipt_accounts_for_all_of_them() {
-    let scrubbed = scrub(LEADS, Mode::Split);
+    let scrubbed = scrub(LEADS, ScrubMode::Split);
     let ann = "Ann,07030,(201) 555-0100,N/A\n";
     assert_eq!(scrubbed.text("clean.csv"), format!("Name,Zip,Phone,Cell\n{ann}{ann}"));
     assert_eq!(
@@ -132,7 +134,7 @@ fn rows_are_split_and_the_receipt_accounts_for_all_of_them() {
 
 #[test]
 fn blanking_keeps_rows_that_have_a_clear_number() {
-    let scrubbed = scrub(format!("{LEADS}Flo,07035,2015550100 / 2015550101,\n"), Mode::BlankBlocked);
+    let scrubbed = scrub(format!("{LEADS}Flo,07035,2015550100 / 2015550101,\n"), ScrubMode::BlankBlocked);
     let clean: Vec<&str> = scrubbed.text("clean.csv").lines().collect();
     assert_eq!((clean.len(), &clean[2..4]), (5, &["Bo,07031,2015550100,", "Di,07033,,2015550103"][..]));
     assert!(scrubbed.text("blocked.csv").contains("Flo"));
@@ -142,24 +144,24 @@ fn blanking_keeps_rows_that_have_a_clear_number() {
 
 #[test]
 fn annotating_adds_a_verdict_for_each_phone_column_and_cannot_be_repeated() {
-    let scrubbed = scrub("Phone,Cell\n2015550103,2015550101\n\n2015550100\n", Mode::Annotate);
+    let scrubbed = scrub("Phone,Cell\n2015550103,2015550101\n\n2015550100\n", ScrubMode::Annotate);
     assert_eq!(
         scrubbed.text("annotated.csv"),
         "Phone,Cell,dnc_verdict,dnc_reason,Phone_dnc_verdict,Phone_dnc_reason,Cell_dnc_verdict,Cell_dnc_reason\n\
          2015550103,2015550101,LISTED,federal_dnc_registry,CLEAR,exempt_purchase,LISTED,federal_dnc_registry\n\n\
          2015550100,,CLEAR,,CLEAR,,,\n"
     );
-    let again = scrub_with(&scrubbed.files["annotated.csv"], Mode::Annotate, false);
+    let again = scrub_with(&scrubbed.files["annotated.csv"], ScrubMode::Annotate, false);
     assert!(again.receipt.unwrap_err().to_string().contains("earlier scrub") && again.files.is_empty());
 }
 
 #[test]
 fn formulas_are_escaped_but_numbers_are_not() {
     let input = "Phone,A,B,C\n+1 201 555 0100 x5,=1+1,\"@SUM(A1,B1)\",-5.20\n";
-    let scrubbed = scrub(input, Mode::Split);
+    let scrubbed = scrub(input, ScrubMode::Split);
     assert_eq!(scrubbed.text("clean.csv"), "Phone,A,B,C\n+1 201 555 0100 x5,'=1+1,\"'@SUM(A1,B1)\",-5.20\n");
     assert_eq!(scrubbed.receipt.unwrap().formulas_escaped, 2);
-    assert_eq!(scrub_with(input, Mode::Split, true).text("clean.csv"), input);
+    assert_eq!(scrub_with(input, ScrubMode::Split, true).text("clean.csv"), input);
 }
 
 #[test]
@@ -173,13 +175,13 @@ fn the_clean_file_keeps_the_encoding_delimiter_and_line_endings() {
         b"Name,Phone\n".to_vec(),
         utf16,
     ] {
-        assert_eq!(scrub(&input, Mode::Split).files["clean.csv"], input, "{}", String::from_utf8_lossy(&input));
+        assert_eq!(scrub(&input, ScrubMode::Split).files["clean.csv"], input, "{}", String::from_utf8_lossy(&input));
     }
 }
 
 #[test]
 fn a_row_that_does_not_fit_the_header_is_blocked_whole() {
-    let scrubbed = scrub("Phone,Name\n2015550100,Ann\n2015550100,Doe,2015550101\n2015550100,\"Bo\n", Mode::Split);
+    let scrubbed = scrub("Phone,Name\n2015550100,Ann\n2015550100,Doe,2015550101\n2015550100,\"Bo\n", ScrubMode::Split);
     assert_eq!(scrubbed.text("clean.csv"), "Phone,Name\n2015550100,Ann\n");
     let blocked = rows(&scrubbed.files["blocked.csv"], b',');
     assert_eq!(blocked[0][..3], ["2015550100,Doe,2015550101", "", "INVALID"]);
@@ -188,14 +190,14 @@ fn a_row_that_does_not_fit_the_header_is_blocked_whole() {
 
 #[test]
 fn a_failure_after_many_rows_leaves_no_file() {
-    let scrubbed = scrub_with(format!("Phone\n{}2015550109\n", "2015550100\n".repeat(30_000)), Mode::Split, false);
+    let scrubbed = scrub_with(format!("Phone\n{}2015550109\n", "2015550100\n".repeat(30_000)), ScrubMode::Split, false);
     assert!(matches!(scrubbed.receipt, Err(Error::Check(_))) && scrubbed.files.is_empty());
 }
 
 #[test]
 fn order_is_kept_across_batches() {
     let row = |id: usize| format!("r{id},201555010{}\n", id % 2);
-    let scrubbed = scrub(format!("Name,Phone\n{}", String::from_iter((0..40_000).map(row))), Mode::Split);
+    let scrubbed = scrub(format!("Name,Phone\n{}", String::from_iter((0..40_000).map(row))), ScrubMode::Split);
     assert!(
         scrubbed.text("clean.csv") == format!("Name,Phone\n{}", String::from_iter((0..40_000).step_by(2).map(row)))
     );
@@ -212,7 +214,7 @@ fn a_workbook_gives_workbooks_with_its_sheets_and_types() {
         sheet.write_with_format(1, 3, &day, &rust_xlsxwriter::Format::new().set_num_format(format)).unwrap();
         sheet.write(2, 1, "201-555-0101").unwrap();
     }
-    let scrubbed = scrub(workbook.save_to_buffer().unwrap(), Mode::Split);
+    let scrubbed = scrub(workbook.save_to_buffer().unwrap(), ScrubMode::Split);
     let sheets = |name: &str| Xlsx::new(Cursor::new(&scrubbed.files[name])).unwrap().worksheets();
     let clean = sheets("clean.xlsx");
     assert_eq!(
@@ -224,7 +226,7 @@ fn a_workbook_gives_workbooks_with_its_sheets_and_types() {
         row[..3],
         [Data::String("07030".into()), Data::Float(2_015_550_100.0), Data::String("=\"a\"\nb".into())]
     );
-    assert!(matches!(&row[3], Data::DateTime(at) if at.to_ymd_hms_milli().2 == 4), "{row:?}");
+    assert!(matches!(&row[3], Data::DateTime(datetime) if datetime.to_ymd_hms_milli().2 == 4), "{row:?}");
     assert_eq!(sheets("blocked.xlsx")[0].1.get((1, 4)), Some(&Data::String("LISTED".into())));
 }
 
@@ -233,7 +235,7 @@ fn the_zip_has_the_same_files() {
     let (directory, mut file) = (tempfile::tempdir().unwrap(), tempfile::tempfile().unwrap());
     file.write_all(LEADS.as_bytes()).unwrap();
     let _runtime = RUNTIME.enter();
-    let results = settings(Mode::Split, false).run(
+    let results = settings(ScrubMode::Split, false).run(
         file,
         directory.path(),
         Arc::new(LastDigitChecker),
@@ -243,7 +245,7 @@ fn the_zip_has_the_same_files() {
     let mut zip = zip::ZipArchive::new(results.unwrap().zip(directory.path()).unwrap()).unwrap();
     let mut clean = String::new();
     zip.by_name("clean.csv").unwrap().read_to_string(&mut clean).unwrap();
-    assert_eq!((zip.len(), clean.as_str()), (4, scrub(LEADS, Mode::Split).text("clean.csv")));
+    assert_eq!((zip.len(), clean.as_str()), (4, scrub(LEADS, ScrubMode::Split).text("clean.csv")));
     assert_eq!(directory.path().read_dir().unwrap().count(), 0);
 }
 
@@ -273,7 +275,7 @@ proptest! {
         let table = table.into_iter().enumerate().map(|(id, (note, home, mobile))| vec![format!("r{id:02}"), home, note, mobile]);
         let table: Vec<Vec<String>> = table.collect();
         table.iter().for_each(|row| writer.write_record(row).unwrap());
-        let scrubbed = scrub_with(writer.into_inner().unwrap(), if blanks { Mode::BlankBlocked } else { Mode::Split }, true);
+        let scrubbed = scrub_with(writer.into_inner().unwrap(), if blanks { ScrubMode::BlankBlocked } else { ScrubMode::Split }, true);
         prop_assert!(scrubbed.receipt.is_ok(), "{:?}", scrubbed.receipt);
 
         let is_clear = |cell: &String| cell.split(" / ").all(|number| number.len() > 3 && !number.ends_with(['1', '2']));

@@ -62,7 +62,7 @@ pub struct DiskHealth {
 
 impl DiskHealth {
     /// Records an observation and returns the current problem. A disk becomes unhealthy immediately but recovers only
-    /// after a delay, so that a flapping disk does not move leaderships back and forth.
+    /// after the recovery delay (`well_after_ms`), so that a flapping disk does not move leaderships back and forth.
     pub fn observe(&mut self, now: Duration, observation: &Observation, options: &DiskOptions) -> Option<&DiskProblem> {
         let newly_failed = observation.failure.is_some() && !matches!(self.problem, Some(DiskProblem::Failed(_)));
         if newly_failed || shortage(observation, options).is_some() {

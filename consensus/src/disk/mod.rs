@@ -103,12 +103,12 @@ impl DiskMonitor {
         }
     }
 
-    /// Monitors a host's disk, and calls `report_unhealthy` with the result of each poll. `who` names the process in
+    /// Monitors a host's disk, and calls `report_unhealthy` with the result of each poll. `process_name` appears in
     /// logs and errors.
     ///
     /// Returns when the store should be reopened: a write failed because the disk was full, and space is available
     /// again.
-    pub async fn watch(&self, host: &Host, who: &str, options: &DiskOptions, report_unhealthy: impl Fn(bool)) {
+    pub async fn watch(&self, host: &Host, process_name: &str, options: &DiskOptions, report_unhealthy: impl Fn(bool)) {
         let (started, mut health) = (Instant::now(), DiskHealth::default());
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -123,12 +123,12 @@ impl DiskMonitor {
                 (None, None) => continue,
                 (Some(previous), Some(problem)) if previous.is_same_kind(problem) => {}
                 (_, Some(problem)) => {
-                    tracing::error!(who, why = %problem, "disk is unhealthy; now read-only and giving up leadership");
+                    tracing::error!(who = process_name, why = %problem, "disk is unhealthy; now read-only and giving up leadership");
                 }
-                (Some(_), None) => tracing::info!(who, "disk is healthy again"),
+                (Some(_), None) => tracing::info!(who = process_name, "disk is healthy again"),
             }
             let to_read_only = |problem: &DiskProblem| ReadOnlyMode {
-                reason: format!("{who} is read-only because {problem}"),
+                reason: format!("{process_name} is read-only because {problem}"),
                 rejects_appends: problem.rejects_appends(),
             };
             // Repeated on every poll, to reach groups that were still starting during the previous one.
@@ -137,7 +137,7 @@ impl DiskMonitor {
                 return;
             }
             if problem.is_some() {
-                // This has a timeout. Failed transfers are retried on the next poll.
+                // Transfer all leaderships, with a timeout. Failed transfers are retried on the next poll.
                 host.hand_over().await;
             }
         }

@@ -15,13 +15,13 @@ use tokio::time::Instant;
 use tonic::Streaming;
 
 use crate::network::client::{format_status, unreachable};
-use crate::network::pool::{GroupGeneration, Pool, PooledConnection, Purpose};
+use crate::network::pool::{GroupGeneration, Pool, PooledConnection, TrafficClass};
 use crate::network::throttle::Throttle;
-use crate::raft_types::Types;
+use crate::raft_types::TypeConfig;
 use crate::types::NodeId;
 use crate::wire::{AppendRequest, AppendResponse};
 
-type AppendResult = Result<StreamAppendResult<Types>, RPCError<Types>>;
+type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// The flow control window, shared by both directions of a stream.
 struct Window {
@@ -50,15 +50,15 @@ pub(crate) async fn open_append_stream<S, L>(
     group_generation: GroupGeneration,
     input: S,
     is_learner: L,
-) -> Result<impl Stream<Item = AppendResult> + Send + use<S, L>, RPCError<Types>>
+) -> Result<impl Stream<Item = AppendResult> + Send + use<S, L>, RPCError<TypeConfig>>
 where
-    S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     L: Fn() -> bool + Send + 'static,
 {
     // openraft only backs off after a failure when `input` is polled, so poll it before anything can fail.
     let mut input = input.peekable();
     std::pin::Pin::new(&mut input).peek().await;
-    let mut connection = pool.get(to, Purpose::Append).map_err(unreachable)?;
+    let mut connection = pool.get(to, TrafficClass::Append).map_err(unreachable)?;
     let window =
         Arc::new(Window { permits: Semaphore::new(pool.options.append_inflight_max), sent: AtomicU64::new(0) });
     let request =
@@ -91,7 +91,7 @@ fn requests<S, L>(
     is_learner: L,
 ) -> impl Stream<Item = AppendRequest> + Send + use<S, L>
 where
-    S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     L: Fn() -> bool + Send + 'static,
 {
     stream::unfold((input, window, throttle, is_learner), |(mut input, window, throttle, is_learner)| async move {

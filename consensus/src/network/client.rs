@@ -23,9 +23,9 @@ use tonic::{Request, Response, Status};
 use crate::lease::Lease;
 use crate::messages::MissingField;
 use crate::network::append::open_append_stream;
-use crate::network::pool::{GroupGeneration, Pool, Purpose};
+use crate::network::pool::{GroupGeneration, Pool, TrafficClass};
 use crate::network::send_snapshot::send_snapshot;
-use crate::raft_types::{Snapshot, Types, Vote};
+use crate::raft_types::{Snapshot, TypeConfig, Vote};
 use crate::replica::Replica;
 use crate::snapshot::SnapshotData;
 use crate::types::NodeId;
@@ -54,7 +54,7 @@ pub(crate) struct Client {
 }
 
 /// The error for a peer that could not be reached or sent an invalid response.
-pub(crate) fn unreachable(reason: impl std::fmt::Display) -> Unreachable<Types> {
+pub(crate) fn unreachable(reason: impl std::fmt::Display) -> Unreachable<TypeConfig> {
     Unreachable::from_string(reason)
 }
 
@@ -67,7 +67,7 @@ impl ClientFactory {
     }
 }
 
-impl RaftNetworkFactory<Types> for ClientFactory {
+impl RaftNetworkFactory<TypeConfig> for ClientFactory {
     type Network = Client;
 
     async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> Client {
@@ -88,13 +88,13 @@ impl Client {
         message: M,
         timeout: Duration,
         call: impl FnOnce(RaftClient<Channel>, Request<M>) -> F,
-    ) -> Result<T, RPCError<Types>>
+    ) -> Result<T, RPCError<TypeConfig>>
     where
         T: TryFrom<A, Error = MissingField>,
         F: Future<Output = Result<Response<A>, Status>>,
     {
         let request = self.pool.envelope(self.to, self.group_generation).wrap(message);
-        let connection = self.pool.get(self.to, Purpose::Control).map_err(unreachable)?;
+        let connection = self.pool.get(self.to, TrafficClass::Control).map_err(unreachable)?;
         match tokio::time::timeout(timeout, call(connection.client.clone(), request)).await {
             Ok(Ok(response)) => T::try_from(response.into_inner()).map_err(|error| unreachable(error).into()),
             Ok(Err(status)) => {
@@ -111,14 +111,14 @@ pub(crate) fn format_status(to: NodeId, status: &Status) -> String {
     format!("node {to}: {}: {}", status.code(), status.message())
 }
 
-impl RaftNetworkV2<Types> for Client {
+impl RaftNetworkV2<TypeConfig> for Client {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<Types>,
+        rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         if !rpc.entries.is_empty() {
             // openraft only sends entries on append streams. This RPC would drop them.
             return Err(unreachable("a heartbeat must not contain entries").into());
@@ -142,9 +142,12 @@ impl RaftNetworkV2<Types> for Client {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
+    ) -> BoxFuture<
+        's,
+        Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
+    >
     where
-        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         if self.for_heartbeats {
             return stream_append_sequential(self, input, option);
@@ -158,9 +161,9 @@ impl RaftNetworkV2<Types> for Client {
 
     async fn vote(
         &mut self,
-        rpc: VoteRequest<Types>,
+        rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.call(wire::VoteRequest::from(rpc), option.hard_ttl(), |mut client, request| async move {
             client.vote(request).await
         })
@@ -169,9 +172,9 @@ impl RaftNetworkV2<Types> for Client {
 
     async fn pre_vote(
         &mut self,
-        rpc: VoteRequest<Types>,
+        rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.call(wire::VoteRequest::from(rpc), option.hard_ttl(), |mut client, request| async move {
             client.pre_vote(request).await
         })
@@ -180,9 +183,9 @@ impl RaftNetworkV2<Types> for Client {
 
     async fn transfer_leader(
         &mut self,
-        req: TransferLeaderRequest<Types>,
+        req: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.call(wire::TransferLeaderRequest::from(req), option.hard_ttl(), |mut client, request| async move {
             client.transfer_leader(request).await
         })
@@ -195,7 +198,7 @@ impl RaftNetworkV2<Types> for Client {
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
-    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         // A transfer has no deadline: it may take as long as it makes progress.
         tokio::select! {
             closed = cancel => Err(closed.into()),

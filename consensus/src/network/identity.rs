@@ -5,8 +5,8 @@
 //! cluster's data. Such RPCs are rejected before their messages are processed, as are RPCs from a release with no
 //! protocol version in common with this one.
 //!
-//! With TLS, both the sender's certificate and the votes in its messages must match the node ID that it claims, so a
-//! compromised node cannot impersonate another.
+//! With TLS, the sender's certificate must be valid for the host of the node that it claims to be, and the votes in its
+//! messages must be that node's. So a compromised node cannot impersonate a node on another host.
 
 use dnc_proto::{PROTOCOL_KEY, ProtocolVersions};
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
@@ -16,7 +16,7 @@ use crate::network::pool::Peers;
 use crate::raft_types::Vote;
 use crate::types::{GroupId, NodeId};
 use dnc_proto::ClusterId;
-use dnc_tls::Peer;
+use dnc_tls::AuthenticatedPeer;
 
 const CLUSTER_KEY: &str = "dnc-cluster";
 const FROM_KEY: &str = "dnc-from";
@@ -39,17 +39,21 @@ pub(crate) struct Envelope {
 
 /// The sender of an RPC.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sender {
+pub(crate) struct RpcSender {
     id: NodeId,
-    /// Whether a certificate proved `id`. On a plaintext connection, the claimed ID is trusted.
+    /// Whether a certificate for the node's host backs `id`. On a plaintext connection, the claimed ID is trusted.
     is_authenticated: bool,
 }
 
-// === impl Sender ===
+// === impl RpcSender ===
 
-impl Sender {
+impl RpcSender {
     /// Checks the sender in `envelope` against the peer's certificate, if there is one.
-    pub(crate) fn authenticate(envelope: &Envelope, peer: Option<&Peer>, peers: &dyn Peers) -> Result<Self, Status> {
+    pub(crate) fn authenticate(
+        envelope: &Envelope,
+        peer: Option<&AuthenticatedPeer>,
+        peers: &dyn Peers,
+    ) -> Result<Self, Status> {
         let id = envelope.from;
         match peer {
             Some(peer) if !peers.matches_certificate(id, peer) => Err(Status::permission_denied(format!(

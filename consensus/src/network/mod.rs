@@ -1,9 +1,10 @@
 //! The Raft transport: one gRPC service for all groups of a process.
 //!
 //! - [`identity`]: the sender and recipient metadata on every RPC, and its validation.
-//! - [`pool`]: one lazily opened connection per peer and purpose. Addresses are resolved again after a failure.
+//! - [`pool`]: 3 lazily opened connections per peer, for control messages, log entries and snapshots. Addresses are
+//!   resolved again after a failure.
 //! - [`client`]: outgoing RPCs, with the streaming ones in [`append`] and [`send_snapshot`].
-//! - [`throttle`]: the rate limit for outgoing snapshots.
+//! - [`throttle`]: the rate limit for outgoing snapshots and for replication to learners.
 //! - [`service`]: incoming RPCs, with snapshot transfers in [`receive_snapshot`].
 
 pub(crate) mod append;

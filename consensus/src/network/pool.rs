@@ -1,11 +1,11 @@
-//! Connections to the other processes: one per peer and purpose, shared by all groups.
+//! Connections to the other processes: one per peer and traffic class, shared by all groups.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_proto::ProtocolVersions;
-use dnc_tls::{Peer, Role, Tls};
+use dnc_tls::{AuthenticatedPeer, Role, Tls};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
@@ -30,7 +30,7 @@ pub trait Peers: Send + Sync + 'static {
     }
 
     /// Whether `peer` is `node`, meaning that its certificate is valid for the node's host.
-    fn matches_certificate(&self, node: NodeId, peer: &Peer) -> bool {
+    fn matches_certificate(&self, node: NodeId, peer: &AuthenticatedPeer) -> bool {
         self.address(node).is_some_and(|address| peer.matches_host(&address))
     }
 }
@@ -38,7 +38,7 @@ pub trait Peers: Send + Sync + 'static {
 /// The kind of traffic on a connection. Each kind has its own connection, so heartbeats never queue behind appends or
 /// snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Purpose {
+pub(crate) enum TrafficClass {
     /// Heartbeats and votes, which are small and latency-sensitive.
     Control,
     /// Log entries.
@@ -57,7 +57,7 @@ pub(crate) struct Pool {
     pub(crate) options: HostOptions,
     pub(crate) throttle: Arc<Throttle>,
     pub(crate) peers: Arc<dyn Peers>,
-    slots: Mutex<HashMap<(NodeId, Purpose), Slot>>,
+    slots: Mutex<HashMap<(NodeId, TrafficClass), Slot>>,
 }
 
 /// An open connection, or the time at which to reconnect. `sequence` increases with each reconnect.
@@ -70,7 +70,7 @@ enum Slot {
 pub(crate) struct PooledConnection {
     pub(crate) client: RaftClient<Channel>,
     to: NodeId,
-    purpose: Purpose,
+    class: TrafficClass,
     sequence: u64,
 }
 
@@ -89,11 +89,11 @@ impl Pool {
 
     /// Returns the connection to a peer, which connects on its first RPC. Fails during the reconnect delay, or if the
     /// peer has no valid address.
-    pub(crate) fn get(&self, to: NodeId, purpose: Purpose) -> Result<PooledConnection, String> {
+    pub(crate) fn get(&self, to: NodeId, class: TrafficClass) -> Result<PooledConnection, String> {
         let mut slots = self.slots.lock();
-        let sequence = match slots.get(&(to, purpose)) {
+        let sequence = match slots.get(&(to, class)) {
             Some(Slot::Open { channel, sequence }) => {
-                return Ok(self.make_handle(channel.clone(), to, purpose, *sequence));
+                return Ok(self.make_handle(channel.clone(), to, class, *sequence));
             }
             Some(Slot::Down { until, .. }) if *until > Instant::now() => {
                 return Err(format!("the connection to node {to} has just failed"));
@@ -103,15 +103,15 @@ impl Pool {
         };
         let address = self.peers.address(to).ok_or_else(|| format!("the address of node {to} is not known"))?;
         let channel = self.connect(&address)?;
-        slots.insert((to, purpose), Slot::Open { channel: channel.clone(), sequence });
-        Ok(self.make_handle(channel, to, purpose, sequence))
+        slots.insert((to, class), Slot::Open { channel: channel.clone(), sequence });
+        Ok(self.make_handle(channel, to, class, sequence))
     }
 
-    fn make_handle(&self, channel: Channel, to: NodeId, purpose: Purpose, sequence: u64) -> PooledConnection {
+    fn make_handle(&self, channel: Channel, to: NodeId, class: TrafficClass, sequence: u64) -> PooledConnection {
         let client = RaftClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        PooledConnection { client, to, purpose, sequence }
+        PooledConnection { client, to, class, sequence }
     }
 
     fn connect(&self, address: &str) -> Result<Channel, String> {
@@ -136,7 +136,7 @@ impl Pool {
         }
         let mut slots = self.slots.lock();
         // Many groups report the same failure. Only the first report counts.
-        if let Some(slot) = slots.get_mut(&(connection.to, connection.purpose))
+        if let Some(slot) = slots.get_mut(&(connection.to, connection.class))
             && matches!(slot, Slot::Open { sequence, .. } if *sequence == connection.sequence)
         {
             let until = Instant::now() + Duration::from_millis(self.options.reconnect_ms);
@@ -172,28 +172,28 @@ mod tests {
         let peers = Arc::new(CountingPeers::default());
         let options = HostOptions { reconnect_ms: 20, ..HostOptions::default() };
         let pool = Pool::new(ClusterId(1), 1, options, peers.clone());
-        let first = pool.get(2, Purpose::Control).expect("lazy");
-        let second = pool.get(2, Purpose::Control).expect("lazy");
+        let first = pool.get(2, TrafficClass::Control).expect("connecting is lazy, so it cannot fail");
+        let second = pool.get(2, TrafficClass::Control).expect("connecting is lazy, so it cannot fail");
         assert_eq!(peers.0.load(Ordering::SeqCst), 1);
 
         pool.report_failure(&first, &tonic::Status::not_found("no such group"));
-        pool.get(2, Purpose::Control).expect("an application error should keep the connection");
+        pool.get(2, TrafficClass::Control).expect("an application error should keep the connection");
 
         let before = Instant::now();
         pool.report_failure(&first, &tonic::Status::unavailable("gone"));
-        while pool.get(2, Purpose::Control).is_err() {
+        while pool.get(2, TrafficClass::Control).is_err() {
             tokio::task::yield_now().await;
         }
         assert!(before.elapsed() >= Duration::from_millis(20));
         assert_eq!(peers.0.load(Ordering::SeqCst), 2);
 
         pool.report_failure(&second, &tonic::Status::unavailable("gone"));
-        pool.get(2, Purpose::Control).expect("a stale failure should not drop the new connection");
+        pool.get(2, TrafficClass::Control).expect("a stale failure should not drop the new connection");
     }
 
     #[tokio::test]
     async fn unknown_peer_has_no_connection() {
         let pool = Pool::new(ClusterId(1), 1, HostOptions::default(), Arc::new(CountingPeers::default()));
-        assert!(pool.get(3, Purpose::Append).err().is_some_and(|reason| reason.contains("node 3")));
+        assert!(pool.get(3, TrafficClass::Append).err().is_some_and(|reason| reason.contains("node 3")));
     }
 }

@@ -9,10 +9,10 @@ use tonic::{Status, Streaming};
 
 use crate::group::Group;
 use crate::messages::MissingField;
-use crate::network::identity::Sender;
-use crate::raft_types::{Snapshot, SnapshotMeta, Types, Vote, position};
+use crate::network::identity::RpcSender;
+use crate::raft_types::{Snapshot, SnapshotMeta, TypeConfig, Vote, position};
 use crate::replica::Replica;
-use crate::snapshot::{SnapshotData, Spool, SpoolError, Totals};
+use crate::snapshot::{SnapshotData, SnapshotWriteError, SnapshotWriter, Totals};
 use crate::wire::InstallSnapshotRequest;
 use crate::wire::install_snapshot_request::Part as WirePart;
 
@@ -39,10 +39,10 @@ impl Drop for ProgressGuard<'_> {
 /// Receives and installs a snapshot.
 pub(crate) async fn receive_snapshot(
     group: &Group,
-    sender: Sender,
+    sender: RpcSender,
     mut parts: Streaming<InstallSnapshotRequest>,
     idle_timeout: Duration,
-) -> Result<SnapshotResponse<Types>, Status> {
+) -> Result<SnapshotResponse<TypeConfig>, Status> {
     let Some(WirePart::Header(header)) = next_part(&mut parts, idle_timeout).await? else {
         return Err(Status::invalid_argument("a snapshot must start with its header"));
     };
@@ -54,25 +54,25 @@ pub(crate) async fn receive_snapshot(
         return install(group, vote, Snapshot { meta, snapshot: SnapshotData::MetadataOnly }).await;
     }
     let progress = ProgressGuard::new(group.replica());
-    let mut spool = Spool::new(group.replica().store.epochs().create_temporary(group.id()));
+    let mut writer = SnapshotWriter::new(group.replica().store.epochs().create_temporary(group.id()));
     let state = loop {
         match next_part(&mut parts, idle_timeout).await? {
             Some(WirePart::Chunk(chunk)) => {
                 progress.add(chunk.pairs.len());
-                spool = write_chunk(spool, chunk.number, chunk.pairs).await?;
+                writer = write_chunk(writer, chunk.number, chunk.pairs).await?;
             }
             Some(WirePart::End(end)) => {
                 let totals = Totals { chunks: end.chunks, pairs: end.pairs, checksum: end.checksum };
-                break spool.finish(totals).map_err(to_status)?;
+                break writer.finish(totals).map_err(to_status)?;
             }
             Some(WirePart::Header(_)) => return Err(Status::invalid_argument("a snapshot must have only one header")),
-            None => return Err(to_status(SpoolError::MissingEnd)),
+            None => return Err(to_status(SnapshotWriteError::MissingEnd)),
         }
     };
     install(group, vote, Snapshot { meta, snapshot: SnapshotData::Received(state) }).await
 }
 
-async fn install(group: &Group, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<Types>, Status> {
+async fn install(group: &Group, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, Status> {
     group
         .raft()
         .install_full_snapshot(vote, snapshot)
@@ -97,11 +97,11 @@ async fn next_part(
 }
 
 /// Writes a chunk on a blocking thread.
-async fn write_chunk(mut spool: Spool, number: u64, pairs: Vec<u8>) -> Result<Spool, Status> {
+async fn write_chunk(mut writer: SnapshotWriter, number: u64, pairs: Vec<u8>) -> Result<SnapshotWriter, Status> {
     let written = tokio::task::spawn_blocking(move || {
-        spool.wait_for_backlog();
-        spool.write_chunk(number, &pairs)?;
-        Ok(spool)
+        writer.wait_for_backlog();
+        writer.write_chunk(number, &pairs)?;
+        Ok(writer)
     });
     match written.await {
         Ok(result) => result.map_err(to_status),
@@ -110,9 +110,9 @@ async fn write_chunk(mut spool: Spool, number: u64, pairs: Vec<u8>) -> Result<Sp
 }
 
 /// Converts an error to the status that aborts the transfer. The replica itself is unaffected.
-fn to_status(error: SpoolError) -> Status {
+fn to_status(error: SnapshotWriteError) -> Status {
     match error {
-        SpoolError::Store(source) => {
+        SnapshotWriteError::Store(source) => {
             tracing::error!(error = &source as &dyn std::error::Error, "failed to store a received snapshot");
             Status::aborted("failed to store the snapshot")
         }

@@ -11,9 +11,9 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use crate::error::StoreError;
 use crate::network::client::{format_status, unreachable};
-use crate::network::pool::{GroupGeneration, Pool, Purpose};
+use crate::network::pool::{GroupGeneration, Pool, TrafficClass};
 use crate::network::throttle::Throttle;
-use crate::raft_types::{Snapshot, Types, Vote};
+use crate::raft_types::{Snapshot, TypeConfig, Vote};
 use crate::snapshot::{Part, SnapshotData, SnapshotReader};
 use crate::types::NodeId;
 use crate::wire::install_snapshot_request::Part as WirePart;
@@ -37,12 +37,12 @@ pub(crate) async fn send_snapshot(
     group_generation: GroupGeneration,
     vote: Vote,
     snapshot: Snapshot,
-) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
     let SnapshotData::Outgoing(outgoing) = snapshot.snapshot else {
         return Err(unreachable("a snapshot without contents cannot be sent").into());
     };
     let permit = pool.throttle.acquire_slot().await;
-    let connection = pool.get(to, Purpose::Snapshot).map_err(unreachable)?;
+    let connection = pool.get(to, TrafficClass::Snapshot).map_err(unreachable)?;
     let (sent, mut progress) = watch::channel(0);
     let failure = Arc::new(Mutex::new(None));
     let transfer = TransferState { sent, failure: failure.clone(), throttle: pool.throttle.clone(), _permit: permit };

@@ -12,10 +12,10 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::config::HostOptions;
 use crate::group::{Group, Groups};
 use crate::messages::MissingField;
-use crate::network::identity::{Envelope, Sender};
+use crate::network::identity::{Envelope, RpcSender};
 use crate::network::pool::Peers;
 use crate::network::receive_snapshot::receive_snapshot;
-use crate::raft_types::Types;
+use crate::raft_types::TypeConfig;
 use crate::types::NodeId;
 use crate::wire;
 use crate::wire::raft_server::Raft;
@@ -52,9 +52,9 @@ impl Service {
     }
 
     /// Validates a request's metadata, and returns the target group and the sender.
-    fn group<T>(&self, request: &Request<T>) -> Result<(Group, Sender), Status> {
+    fn resolve_group<T>(&self, request: &Request<T>) -> Result<(Group, RpcSender), Status> {
         let envelope = Envelope::from_metadata(request.metadata(), self.cluster, self.local_id)?;
-        let sender = Sender::authenticate(&envelope, dnc_tls::peer(request.extensions()), &*self.peers)?;
+        let sender = RpcSender::authenticate(&envelope, dnc_tls::peer(request.extensions()), &*self.peers)?;
         let (local_id, group) = (self.local_id, envelope.group);
         let running = self
             .groups
@@ -73,11 +73,11 @@ impl Service {
         Ok((running, sender))
     }
 
-    /// Like [`Self::group`], for RPCs that can end a leader's lease. A replica that has just started may have forgotten
-    /// a lease that it granted, so it always waits that out. A replica that was discarded has lost its log, so it waits
-    /// until it has caught up.
-    fn voting_group<T>(&self, request: &Request<T>) -> Result<(Group, Sender), Status> {
-        let (group, sender) = self.group(request)?;
+    /// Like [`Self::resolve_group`], for RPCs that can end a leader's lease. A replica that has just started may have
+    /// forgotten a lease that it granted, so it always waits that out. A replica whose log was deleted waits until it
+    /// has caught up, and one whose fsync failed does not vote at all.
+    fn resolve_voting_group<T>(&self, request: &Request<T>) -> Result<(Group, RpcSender), Status> {
+        let (group, sender) = self.resolve_group(request)?;
         if !group.may_vote() {
             let (local_id, id) = (self.local_id, group.id());
             let reason = format!("node {local_id} has just started and does not vote in elections of group {id} yet");
@@ -122,7 +122,7 @@ impl Raft for Service {
         &self,
         request: Request<Streaming<wire::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let (group, sender) = self.group(&request)?;
+        let (group, sender) = self.resolve_group(&request)?;
         check_can_append(&group)?;
         let stream_group = group.clone();
         // A stream error ends the input. Requests that were already read still get responses.
@@ -152,15 +152,15 @@ impl Raft for Service {
         &self,
         request: Request<wire::HeartbeatRequest>,
     ) -> Result<Response<wire::HeartbeatResponse>, Status> {
-        let (group, sender) = self.group(&request)?;
-        let rpc: AppendEntriesRequest<Types> = decode_request(request)?;
+        let (group, sender) = self.resolve_group(&request)?;
+        let rpc: AppendEntriesRequest<TypeConfig> = decode_request(request)?;
         sender.verify_vote(&rpc.vote)?;
         reply(group.raft().append_entries(rpc).await)
     }
 
     async fn vote(&self, request: Request<wire::VoteRequest>) -> Result<Response<wire::VoteResponse>, Status> {
-        let (group, sender) = self.voting_group(&request)?;
-        let rpc: VoteRequest<Types> = decode_request(request)?;
+        let (group, sender) = self.resolve_voting_group(&request)?;
+        let rpc: VoteRequest<TypeConfig> = decode_request(request)?;
         sender.verify_vote(&rpc.vote)?;
         let term = rpc.vote.leader_id.term;
         let response = group.raft().vote(rpc).await;
@@ -171,8 +171,8 @@ impl Raft for Service {
     }
 
     async fn pre_vote(&self, request: Request<wire::VoteRequest>) -> Result<Response<wire::VoteResponse>, Status> {
-        let (group, sender) = self.voting_group(&request)?;
-        let rpc: VoteRequest<Types> = decode_request(request)?;
+        let (group, sender) = self.resolve_voting_group(&request)?;
+        let rpc: VoteRequest<TypeConfig> = decode_request(request)?;
         sender.verify_vote(&rpc.vote)?;
         reply(group.raft().pre_vote(rpc).await)
     }
@@ -181,9 +181,9 @@ impl Raft for Service {
         &self,
         request: Request<wire::TransferLeaderRequest>,
     ) -> Result<Response<wire::TransferLeaderResponse>, Status> {
-        let (group, sender) = self.voting_group(&request)?;
+        let (group, sender) = self.resolve_voting_group(&request)?;
         check_can_lead(&group)?;
-        let rpc: TransferLeaderRequest<Types> = decode_request(request)?;
+        let rpc: TransferLeaderRequest<TypeConfig> = decode_request(request)?;
         sender.verify_vote(rpc.from_leader())?;
         reply(group.raft().handle_transfer_leader(rpc).await)
     }
@@ -192,7 +192,7 @@ impl Raft for Service {
         &self,
         request: Request<Streaming<wire::InstallSnapshotRequest>>,
     ) -> Result<Response<wire::InstallSnapshotResponse>, Status> {
-        let (group, sender) = self.group(&request)?;
+        let (group, sender) = self.resolve_group(&request)?;
         check_can_append(&group)?;
         let _permit = self
             .snapshot_permits

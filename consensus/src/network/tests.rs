@@ -1,4 +1,7 @@
 //! Tests that misaddressed, invalid and interrupted RPCs do not affect a replica.
+//!
+//! An *epoch* is one stored copy of the replica's state; each snapshot is received into a new one. A *generation*
+//! counts the group's recoveries from quorum loss.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
@@ -159,7 +162,7 @@ async fn replica_does_not_vote_for_one_lease_after_startup() {
         let lease = Duration::from_millis(replica.options.lease_ms);
         let initial_term = replica.group.status().term;
         let mut rejections = 0;
-        let granted = loop {
+        let response = loop {
             let requested_at = Instant::now();
             match replica.vote(envelope(), 10 * run).await {
                 Err(error) => {
@@ -192,7 +195,7 @@ async fn replica_does_not_vote_for_one_lease_after_startup() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         };
         assert!(rejections > 1);
-        assert!(granted.granted);
+        assert!(response.granted);
         replica.stop().await;
     }
 }
@@ -217,7 +220,7 @@ async fn invalid_snapshot_transfer_changes_nothing() {
         let error = replica.install(transfer.clone()).await.expect_err("should be rejected");
         assert_eq!(error.code(), Code::InvalidArgument, "{transfer:?}: {error}");
         assert_eq!(replica.delete_leftover_epochs(), 0);
-        assert_eq!(replica.machine.recorded.lock().loads, 1);
+        assert_eq!(replica.machine.recorded.lock().load_count, 1);
         assert_eq!(replica.group.status().failure, None);
     }
     assert!(contents(&replica.group.keyspace()).is_empty());
@@ -230,7 +233,7 @@ async fn invalid_snapshot_transfer_changes_nothing() {
     ];
     replica.install(complete.clone()).await.expect("installed");
     replica.install(complete).await.expect("a retry should succeed without effect");
-    assert_eq!(replica.machine.recorded.lock().loads, 2);
+    assert_eq!(replica.machine.recorded.lock().load_count, 2);
     assert_eq!(contents(&replica.group.keyspace()).len(), 2);
     assert_eq!(replica.group.tail().last, Some(LogPosition { term: 1, index: 9 }));
     assert_eq!(replica.group.tail().membership_at, Some(LogPosition { term: 1, index: 3 }));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dnc_proto::{ClusterId, ProtocolVersions};
 use dnc_tls::issue::Authority;
-use dnc_tls::{Files, Role, Tls};
+use dnc_tls::{PemFiles, Role, Tls};
 use tempfile::TempDir;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
@@ -41,7 +41,7 @@ impl Peers for LoopbackPeers {
 fn node_tls(dir: &TempDir, ca: &Authority, host: &str) -> Tls {
     let issued = ca.issue(Role::Node, host, &[host.to_owned()], Duration::from_secs(3_600)).expect("a certificate");
     let path_for = |part: &str| dir.path().join(format!("{host}.{part}"));
-    let files = Files { cert: path_for("cert"), key: path_for("key"), ca: path_for("ca") };
+    let files = PemFiles { cert: path_for("cert"), key: path_for("key"), ca: path_for("ca") };
     for (path, text) in [(&files.cert, &issued.cert), (&files.key, &issued.key), (&files.ca, &ca.pem().to_owned())] {
         std::fs::write(path, text).expect("written");
     }

@@ -1,4 +1,7 @@
 //! Tests of replication, failover, snapshots, leases and membership changes in a group of 3 replicas.
+//!
+//! The test state machine stores `key=value` commands and a command counter. Its *overlay* holds the commands that are
+//! in the log but not yet applied. It loads its state once at startup, and again for each installed snapshot.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -105,7 +108,7 @@ async fn groups_share_connections_and_fsyncs_but_not_state() {
         assert_eq!(machine.contents().len(), 51);
     }
     let sync = cluster.nodes[&1].host.store().stats().sync;
-    assert!(sync.syncs < sync.served, "{sync:?}");
+    assert!(sync.syncs < sync.requests_served, "{sync:?}");
     cluster.stop().await;
 }
 
@@ -208,12 +211,12 @@ async fn replica_behind_the_compacted_log_catches_up_from_a_snapshot() {
         assert!(node.group.status().purged >= Some(last));
     }
     let node = cluster.start_node(offline).await;
-    assert_eq!(node.machine.loads(), 1);
+    assert_eq!(node.machine.load_count(), 1);
     let (at, _) = cluster.write("new=1").await;
     cluster.wait_applied(at).await;
     cluster.assert_states_equal();
     let node = &cluster.nodes[&offline];
-    assert!(node.machine.loads() > 1, "the replica should have installed a snapshot");
+    assert!(node.machine.load_count() > 1, "the replica should have installed a snapshot");
     assert_eq!(node.machine.get("old").as_deref(), Some("2"));
     assert_eq!(node.group.tail().membership.expect("a membership").voters(), BTreeSet::from([1, 2, 3]));
     assert!(node.machine.overlay().is_empty());
@@ -241,7 +244,7 @@ async fn briefly_offline_replica_catches_up_from_the_log() {
     let (at, _) = cluster.write("b=1").await;
     cluster.wait_applied(at).await;
     cluster.assert_states_equal();
-    assert_eq!(cluster.nodes[&offline].machine.loads(), 1);
+    assert_eq!(cluster.nodes[&offline].machine.load_count(), 1);
     cluster.stop().await;
 }
 
@@ -283,7 +286,7 @@ async fn uncommitted_entries_are_truncated_from_log_and_overlay() {
     cluster.assert_states_equal();
     let node = &cluster.nodes[&old_leader];
     assert_eq!(node.machine.get("lost"), None);
-    assert_eq!(node.machine.truncations(), 1);
+    assert_eq!(node.machine.truncation_count(), 1);
     assert!(node.machine.overlay().is_empty());
     cluster.stop().await;
 }
@@ -364,7 +367,7 @@ async fn replica_can_be_replaced() {
     let stale = group.change_membership(MembershipChange::SetVoters(voters.clone()), membership_at, TIMEOUT).await;
     assert_eq!(stale, Err(GroupError::MembershipChanged { expected: membership_at, found: Some(added) }));
     wait_until("the learner has the log", || group.status().matched.get(&4).copied().flatten() >= Some(added)).await;
-    assert!(cluster.nodes[&4].machine.loads() > 1, "the learner should get a snapshot, not the whole log");
+    assert!(cluster.nodes[&4].machine.load_count() > 1, "the learner should get a snapshot, not the whole log");
     let changed = group
         .change_membership(MembershipChange::SetVoters(voters.clone()), Some(added), TIMEOUT)
         .await

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use crate::kit::{Cluster, GROUP, KvMachine, Node, TIMEOUT, wait_until};
-use dnc_consensus::{HostError, Keyspace, LogPosition, MachineError, StateMachine, Transition};
+use dnc_consensus::{ApplyTransaction, HostError, Keyspace, LogPosition, MachineError, StateMachine};
 use tokio::sync::Semaphore;
 
 /// A state machine whose `load` and `apply` block while its gate is closed.
@@ -45,7 +45,7 @@ impl StateMachine for GatedMachine {
         self.inner.load(state)
     }
 
-    fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
+    fn apply(&self, command: &[u8], tx: &mut ApplyTransaction<'_>) -> Result<Vec<u8>, MachineError> {
         self.wait_at_gate();
         self.inner.apply(command, tx)
     }

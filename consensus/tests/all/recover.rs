@@ -1,5 +1,6 @@
 //! Tests that a group that has permanently lost its quorum recovers from one replica, and ignores its former members.
-//! Each recovery starts a new *generation* of the group.
+//! Each recovery starts a new *generation* of the group. The last argument of `enter_generation` is `true` for the
+//! survivor.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -35,9 +36,10 @@ async fn lose_quorum() -> (Cluster, QuorumLoss) {
 async fn recovery_keeps_every_entry_of_the_survivor() {
     let (mut cluster, QuorumLoss { survivor, .. }) = lose_quorum().await;
     let node = &cluster.nodes[&survivor];
-    // An entry that is not known to be committed may still have been acknowledged, so recovery keeps it.
-    let tail = node.group.write(b"tail=1".to_vec(), Duration::from_millis(300)).await;
-    let has_tail = matches!(tail, Err(WriteError::Unknown(_))) && !node.machine.overlay().is_empty();
+    // An entry that is not known to be committed may still have been acknowledged, so recovery keeps it. The state
+    // machine's overlay holds such unapplied entries.
+    let uncommitted_write = node.group.write(b"tail=1".to_vec(), Duration::from_millis(300)).await;
+    let was_appended = matches!(uncommitted_write, Err(WriteError::Unknown(_))) && !node.machine.overlay().is_empty();
     let running = node.host.enter_generation(GROUP, 1, true).await;
     assert!(matches!(running, Err(HostError::AlreadyRunning(GROUP))), "recovery requires a stopped group: {running:?}");
     let before = node.group.tail().last;
@@ -49,7 +51,7 @@ async fn recovery_keeps_every_entry_of_the_survivor() {
     for number in 0..50 {
         assert_eq!(node.machine.get(&format!("key{number}")), Some(number.to_string()));
     }
-    assert_eq!(node.machine.get("tail").is_some(), has_tail);
+    assert_eq!(node.machine.get("tail").is_some(), was_appended);
     assert_eq!(node.group.tail().membership.expect("a membership").voters(), BTreeSet::from([survivor]));
     // The recovery survives an ordinary process restart.
     cluster.stop_node(survivor).await;

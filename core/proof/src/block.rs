@@ -16,7 +16,8 @@ use crate::records::{DecodeRecordsError, Record, Records, Salt};
 
 /// The first bytes of a block file.
 const MAGIC: &[u8] = b"dncblk1\n";
-/// Each secret is used for only one block, so fixed nonces are enough to separate its two uses.
+/// Each secret is used for only one block, so fixed nonces are enough to separate its two uses: encrypting the records
+/// and deriving their salts.
 const RECORDS_NONCE: [u8; 12] = [1; 12];
 const SALTS_NONCE: [u8; 12] = [2; 12];
 

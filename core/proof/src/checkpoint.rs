@@ -89,11 +89,11 @@ impl fmt::Display for Checkpoint {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::note::Role;
+    use crate::note::KeyRole;
 
     #[test]
     fn checkpoint_round_trips_and_detects_any_bit_flip() {
-        let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("valid name");
+        let key = SigningKey::new("log", KeyRole::Log, &[1; 32]).expect("valid name");
         let checkpoint = Checkpoint::sign(Tree { size: 20, root: [9; 32] }, &key);
         let note = checkpoint.to_string();
         assert_eq!(Checkpoint::open(&note, key.public()), Ok(checkpoint));

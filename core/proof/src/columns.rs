@@ -32,11 +32,11 @@ struct Columns {
     shared: Vec<u8>,
 }
 
-/// Bit-packed integers. Each is stored as its offset from the minimum (`least`) in `bits` bits, least significant bit
-/// first.
+/// Bit-packed integers. Each is stored as its offset from `min` in `bits` bits, least significant bit first.
 #[derive(Serialize, Deserialize)]
 struct PackedColumn {
-    least: u64,
+    #[serde(rename = "least")]
+    min: u64,
     bits: u32,
     #[serde(with = "serde_bytes")]
     bytes: Vec<u8>,
@@ -120,15 +120,22 @@ impl SharedColumns<Vec<String>, String> {
     /// Rebuilds the heads. Returns `None` unless they cover exactly `records` records and all their references are in
     /// range.
     fn heads(&self, records: usize) -> Option<Vec<StoredHead>> {
-        let (mut heads, mut at_ms, mut id, mut row) = (Vec::with_capacity(self.ms.len()), 0u64, 0usize, 0usize);
-        for (index, ms) in self.ms.iter().enumerate() {
-            at_ms = at_ms.wrapping_add_signed(*ms);
+        let (mut heads, mut at_ms, mut id_offset, mut row) = (Vec::with_capacity(self.ms.len()), 0u64, 0usize, 0usize);
+        for (index, delta_ms) in self.ms.iter().enumerate() {
+            at_ms = at_ms.wrapping_add_signed(*delta_ms);
             let context = self.context.get(index).filter(|context| (**context as usize) < self.contexts.len())?;
-            heads.push(StoredHead { at_ms, micros: *self.micros.get(index)?, context: *context, id, row });
-            id = id.checked_add(*self.id_bytes.get(index)?).filter(|end| self.ids.is_char_boundary(*end))?;
+            heads.push(StoredHead {
+                at_ms,
+                micros: *self.micros.get(index)?,
+                context: *context,
+                id_offset,
+                first_row: row,
+            });
+            id_offset =
+                id_offset.checked_add(*self.id_bytes.get(index)?).filter(|end| self.ids.is_char_boundary(*end))?;
             row = row.checked_add(*self.records.get(index)?)?;
         }
-        (id == self.ids.len() && row == records).then_some(heads)
+        (id_offset == self.ids.len() && row == records).then_some(heads)
     }
 }
 
@@ -151,7 +158,7 @@ impl PackedColumn {
         }
         bytes.extend_from_slice(&(buffer as u64).to_le_bytes());
         bytes.truncate(length);
-        PackedColumn { least: min, bits, bytes }
+        PackedColumn { min, bits, bytes }
     }
 
     fn values(&self, count: usize) -> Result<impl Iterator<Item = u64> + '_, DecodeRecordsError> {
@@ -167,7 +174,7 @@ impl PackedColumn {
                 last[..rest.len()].copy_from_slice(rest);
                 last
             });
-            self.least.wrapping_add(((u128::from_le_bytes(word) >> (index * bits % 8)) & mask) as u64)
+            self.min.wrapping_add(((u128::from_le_bytes(word) >> (index * bits % 8)) & mask) as u64)
         }))
     }
 }

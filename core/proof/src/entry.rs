@@ -18,13 +18,13 @@ pub struct Entry {
     pub at: Timestamp,
     /// The event that the entry records.
     #[serde(flatten)]
-    pub statement: Statement,
+    pub event: LogEvent,
 }
 
 /// The event that a log entry records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
-pub enum Statement {
+pub enum LogEvent {
     /// A cluster started writing to this log.
     Opened {
         /// The cluster ID.
@@ -111,7 +111,8 @@ pub struct Gap {
     /// The latest possible time of a missing record, if known.
     pub until: Option<Timestamp>,
     /// The number of records in the run before the gap.
-    pub after: u64,
+    #[serde(rename = "after")]
+    pub records_before: u64,
     /// The number of missing records, if known.
     pub records: Option<u64>,
 }
@@ -181,7 +182,7 @@ impl FromStr for RecordKind {
     }
 }
 
-// === impl Gap ===
+// === impl GapCause, Gap ===
 
 impl GapCause {
     /// Returns the serialized name.
@@ -196,12 +197,12 @@ impl GapCause {
 
 impl fmt::Display for Gap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Gap { router, from, after, .. } = self;
+        let Gap { router, from, records_before, .. } = self;
         let (records, until) = (self.records.unwrap_or_default(), self.until.unwrap_or(*from));
         match self.cause {
             GapCause::Silent => write!(
                 f,
-                "router {router} stopped reporting: its {after} records up to {from} are in the log, and any \
+                "router {router} stopped reporting: its {records_before} records up to {from} are in the log, and any \
                  later ones are missing"
             ),
             GapCause::Dropped => write!(
@@ -221,7 +222,7 @@ impl fmt::Display for Gap {
             GapCause::Lost if self.run == whole_cluster::NEW_ARCHIVE => {
                 write!(
                     f,
-                    "records before {until} are in an earlier log of {after} entries, which is not in this archive"
+                    "records before {until} are in an earlier log of {records_before} entries, which is not in this archive"
                 )
             }
             GapCause::Lost => {
@@ -239,11 +240,11 @@ mod tests {
     fn entry_is_flat_json_and_unknown_type_decodes_as_other() {
         let partition =
             Partition { tenant: "acme".into(), day: jiff::civil::date(2026, 12, 21), kind: RecordKind::Checks };
-        let entry = Entry { at: Timestamp::UNIX_EPOCH, statement: Statement::Expired(partition) };
+        let entry = Entry { at: Timestamp::UNIX_EPOCH, event: LogEvent::Expired(partition) };
         let line =
             r#"{"at":"1970-01-01T00:00:00Z","type":"expired","tenant":"acme","day":"2026-12-21","kind":"checks"}"#;
         assert_eq!((entry.encode().as_str(), Entry::decode(line.as_bytes())), (line, Some(entry)));
         let unknown = Entry::decode(line.replace("expired", "timestamped").as_bytes());
-        assert_eq!(unknown.map(|entry| entry.statement), Some(Statement::Other));
+        assert_eq!(unknown.map(|entry| entry.event), Some(LogEvent::Other));
     }
 }

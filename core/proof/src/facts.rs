@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// Who made a request, and through which router and API. Empty fields are not serialized.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Context {
+pub struct RecordContext {
     /// Identifies the client's API key or token.
     #[serde(skip_serializing_if = "is_default")]
     pub key: String,
@@ -41,7 +41,7 @@ pub struct Context {
 /// The result of a request. Empty fields are not serialized.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Outcome {
+pub struct RecordOutcome {
     /// `check`, `call`, or the name of a change.
     pub event: String,
     /// `CLEAR`, `LISTED` or `UNKNOWN`.
@@ -55,16 +55,16 @@ pub struct Outcome {
     pub reasons: Vec<String>,
     /// The lists, opt-outs and rules that the verdict is based on.
     #[serde(skip_serializing_if = "is_default")]
-    pub evidence: Vec<Evidence>,
+    pub evidence: Vec<RecordEvidence>,
     /// Any other details, by name.
     #[serde(skip_serializing_if = "is_default")]
     pub details: BTreeMap<String, String>,
 }
 
-/// A list, opt-out or rule that a verdict is based on. The field names match those in check responses.
+/// A list, opt-out or rule that a verdict is based on. The serialized field names match those in check responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Evidence {
+pub struct RecordEvidence {
     /// The registry name. Empty for a rule.
     #[serde(skip_serializing_if = "is_default")]
     pub registry: String,
@@ -90,10 +90,11 @@ pub struct Evidence {
     pub rule_id: String,
     /// Whether an exemption overrides this listing.
     #[serde(skip_serializing_if = "is_default")]
-    pub lifted: bool,
+    #[serde(rename = "lifted")]
+    pub overridden: bool,
 }
 
-/// The JSON encoding of a [`Context`] or an [`Outcome`].
+/// The JSON encoding of a [`RecordContext`] or an [`RecordOutcome`].
 pub trait Fact: Serialize + DeserializeOwned + Default {
     /// Serializes the value as it is stored in records.
     fn encode(&self) -> String {
@@ -106,19 +107,19 @@ pub trait Fact: Serialize + DeserializeOwned + Default {
     }
 }
 
-impl Fact for Context {}
-impl Fact for Outcome {}
+impl Fact for RecordContext {}
+impl Fact for RecordOutcome {}
 
-// === impl Outcome ===
+// === impl RecordOutcome ===
 
-impl Outcome {
+impl RecordOutcome {
     /// Creates an outcome with only an event name.
-    pub fn new(event: &str) -> Outcome {
-        Outcome { event: event.into(), ..Outcome::default() }
+    pub fn new(event: &str) -> RecordOutcome {
+        RecordOutcome { event: event.into(), ..RecordOutcome::default() }
     }
 
     /// Adds a detail, unless `value` is empty.
-    pub fn with(mut self, name: &str, value: impl ToString) -> Outcome {
+    pub fn with(mut self, name: &str, value: impl ToString) -> RecordOutcome {
         let value = value.to_string();
         if !value.is_empty() {
             self.details.insert(name.into(), value);

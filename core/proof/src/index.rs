@@ -1,9 +1,9 @@
-//! A segment of the audit log's phone number index. It covers a set of blocks, and reports which of them may contain a
-//! number.
+//! A segment of the audit log's phone number index. It covers a set of blocks (files of audit records), and reports
+//! which of them may contain a number.
 //!
 //! A number's hash selects a page, which stores a 20-bit fingerprint of the number next to the block's position in the
-//! segment. Each page is encrypted separately with the segment's secret, so a lookup reads one page, and the file
-//! reveals nothing once its [`SegmentKey`] is destroyed.
+//! segment. Each page is encrypted separately with the segment's secret, so a lookup reads one page, and the file can
+//! no longer be read once its [`SegmentKey`] is destroyed.
 
 use std::ops::Range;
 
@@ -89,7 +89,7 @@ impl SegmentKey {
     }
 
     /// Returns the byte range of the file that a lookup of `number` needs.
-    pub fn page(&self, number: u64) -> Range<u64> {
+    pub fn page_range(&self, number: u64) -> Range<u64> {
         let (page_index, _) = self.locate(number);
         page_index.checked_sub(1).map_or(0, |previous| self.ends[previous].into())..self.ends[page_index].into()
     }
@@ -130,7 +130,7 @@ mod tests {
         (0..20).for_each(|block| builder.add(100 + block, block * 1_000..(block + 1) * 1_000));
         let (file, key) = builder.finish();
         let key = SegmentKey::decode(&key.encode()).expect("valid key");
-        let page = |number| file[key.page(number).start as usize..key.page(number).end as usize].to_vec();
+        let page = |number| file[key.page_range(number).start as usize..key.page_range(number).end as usize].to_vec();
         let mut false_positives = 0;
         for number in (0..20_000).step_by(20) {
             let excluded = key.blocks_without(number, page(number)).expect("intact");

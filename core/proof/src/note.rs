@@ -11,7 +11,7 @@ const SIGNATURE_PREFIX: &str = "\u{2014} ";
 
 /// The type of signature that a key makes. The discriminant is the type byte of the encoded key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum KeyRole {
     /// The log, signing its own tree head.
     Log = 1,
     /// A witness, attesting that at a given time the log had only grown since the witness last saw it.
@@ -22,7 +22,7 @@ pub enum Role {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicKey {
     name: String,
-    role: Role,
+    role: KeyRole,
     key: [u8; 32],
 }
 
@@ -51,7 +51,7 @@ fn cosignature_message(body: &str, time: u64) -> String {
 // === impl PublicKey ===
 
 impl PublicKey {
-    fn new(name: &str, role: Role, key: [u8; 32]) -> Result<PublicKey, NoteKeyError> {
+    fn new(name: &str, role: KeyRole, key: [u8; 32]) -> Result<PublicKey, NoteKeyError> {
         if name.is_empty() || name.chars().any(|c| c.is_whitespace() || c.is_control() || c == '+') {
             return Err(NoteKeyError::InvalidName);
         }
@@ -64,7 +64,7 @@ impl PublicKey {
     }
 
     /// Returns whether this is a log key or a witness key.
-    pub fn role(&self) -> Role {
+    pub fn role(&self) -> KeyRole {
         self.role
     }
 
@@ -72,14 +72,14 @@ impl PublicKey {
     /// key.
     pub fn has_signed(&self, body: &str, lines: &str) -> bool {
         let mut signatures = self.signatures(lines).peekable();
-        self.role == Role::Log
+        self.role == KeyRole::Log
             && signatures.peek().is_some()
             && signatures.all(|signature| self.verifies(body, &signature))
     }
 
     /// Returns the Unix time in seconds of this witness's valid cosignature of `body`, if `lines` contain one.
     pub fn cosignature_time(&self, body: &str, lines: &str) -> Option<u64> {
-        self.signatures(lines).filter(|_| self.role == Role::Witness).find_map(|signed| {
+        self.signatures(lines).filter(|_| self.role == KeyRole::Witness).find_map(|signed| {
             let (time, signature) = signed.split_first_chunk()?;
             let time = u64::from_be_bytes(*time);
             self.verifies(&cosignature_message(body, time), signature).then_some(time)
@@ -123,7 +123,7 @@ impl FromStr for PublicKey {
         let parse = || {
             let (name, rest) = input.split_once('+')?;
             let [role, key @ ..] = text::decode_array::<33>(rest.split_once('+')?.1)?;
-            let role = [Role::Log, Role::Witness].into_iter().find(|candidate| *candidate as u8 == role)?;
+            let role = [KeyRole::Log, KeyRole::Witness].into_iter().find(|candidate| *candidate as u8 == role)?;
             PublicKey::new(name, role, key).ok()
         };
         parse().filter(|key| key.to_string() == input).ok_or(NoteKeyError::Malformed)
@@ -134,7 +134,7 @@ impl FromStr for PublicKey {
 
 impl SigningKey {
     /// Derives a key pair from a secret seed.
-    pub fn new(name: &str, role: Role, seed: &[u8; 32]) -> Result<SigningKey, NoteKeyError> {
+    pub fn new(name: &str, role: KeyRole, seed: &[u8; 32]) -> Result<SigningKey, NoteKeyError> {
         let pair = Ed25519KeyPair::from_seed_unchecked(seed).expect("any 32 bytes are a seed");
         let key = pair.public_key().as_ref().try_into().expect("a public key has 32 bytes");
         Ok(SigningKey { public: PublicKey::new(name, role, key)?, pair })
@@ -167,21 +167,21 @@ mod tests {
 
     #[test]
     fn public_key_round_trips_and_rejects_typos() {
-        let key = SigningKey::new("log.example/a", Role::Witness, &[3; 32]).expect("valid name").public().clone();
+        let key = SigningKey::new("log.example/a", KeyRole::Witness, &[3; 32]).expect("valid name").public().clone();
         assert_eq!(format!(" {key}\n").parse(), Ok(key.clone()));
         for invalid in [key.to_string().replace("/a+", "/b+"), key.name().into(), String::new()] {
             assert_eq!(invalid.parse::<PublicKey>(), Err(NoteKeyError::Malformed));
         }
-        assert_eq!(SigningKey::new("a b", Role::Log, &[3; 32]).err(), Some(NoteKeyError::InvalidName));
+        assert_eq!(SigningKey::new("a b", KeyRole::Log, &[3; 32]).err(), Some(NoteKeyError::InvalidName));
     }
 
     #[test]
     fn signature_is_bound_to_body_key_and_role() {
         let key = |role, seed| SigningKey::new("k", role, &[seed; 32]).expect("valid name");
-        let (log, witness) = (key(Role::Log, 1), key(Role::Witness, 1));
+        let (log, witness) = (key(KeyRole::Log, 1), key(KeyRole::Witness, 1));
         let lines = [log.sign("a\n"), witness.cosign("a\n", 7)].concat();
         assert!(log.public().has_signed("a\n", &lines) && !log.public().has_signed("b\n", &lines));
-        assert!(!key(Role::Log, 2).public().has_signed("a\n", &lines));
+        assert!(!key(KeyRole::Log, 2).public().has_signed("a\n", &lines));
         assert_eq!(witness.public().cosignature_time("a\n", &lines), Some(7));
         assert_eq!(witness.public().cosignature_time("b\n", &lines), None);
         assert!(!witness.public().has_signed("a\n", &witness.sign("a\n")), "a witness key cannot sign as a log");

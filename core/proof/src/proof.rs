@@ -1,13 +1,16 @@
-//! The inclusion proof for one audit record: a JSON file that can be verified with only the log's public key. It
-//! reveals nothing about other records.
+//! The inclusion proof for one audit record: a JSON file that can be verified with only the log's public key. It does
+//! not reveal the contents of other records.
+//!
+//! Records are stored in blocks, and the log has one entry per block. A proof therefore has two Merkle paths: from the
+//! record to its block's root, and from the block's entry to the log's signed checkpoint.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::block::Block;
 use crate::checkpoint::{Checkpoint, CheckpointError};
-use crate::entry::{BlockEntry, Entry, Statement};
-use crate::facts::{Context, Fact, Outcome};
+use crate::entry::{BlockEntry, Entry, LogEvent};
+use crate::facts::{Fact, RecordContext, RecordOutcome};
 use crate::merkle::{self, Hash, Tree};
 use crate::note::PublicKey;
 use crate::records::{Record, Salt};
@@ -71,9 +74,9 @@ pub struct VerifiedRecord<'a> {
     /// The record.
     pub record: Record<'a>,
     /// Who made the request.
-    pub context: Context,
+    pub context: RecordContext,
     /// The result of the request.
-    pub outcome: Outcome,
+    pub outcome: RecordOutcome,
     /// The log index of the block's entry, and the record's row in the block.
     pub position: (u64, u64),
     /// The log entry of the record's block.
@@ -154,8 +157,7 @@ impl Proof {
         if !checkpoint.tree().includes(self.index, &merkle::leaf(self.entry.as_bytes()), &self.log_path) {
             return Err(ProofError::NotInLog);
         }
-        let Some(Entry { at: logged_at, statement: Statement::Block(block) }) = Entry::decode(self.entry.as_bytes())
-        else {
+        let Some(Entry { at: logged_at, event: LogEvent::Block(block) }) = Entry::decode(self.entry.as_bytes()) else {
             return Err(ProofError::NotInLog);
         };
         let Proof { number, at_ms, micros, id, context, outcome, .. } = self;

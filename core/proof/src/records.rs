@@ -22,9 +22,9 @@ pub struct Record<'a> {
     pub number: u64,
     /// The call ID supplied by the client. For a change, the ID of the opt-out or exemption.
     pub id: &'a str,
-    /// A JSON-encoded [`crate::facts::Context`].
+    /// A JSON-encoded [`crate::facts::RecordContext`]: who made the request.
     pub context: &'a str,
-    /// A JSON-encoded [`crate::facts::Outcome`].
+    /// A JSON-encoded [`crate::facts::RecordOutcome`]: the request's result.
     pub outcome: &'a str,
 }
 
@@ -55,14 +55,14 @@ pub struct Records {
     pub(crate) outcome_indexes: Vec<u32>,
 }
 
-/// The compact form of a [`Head`]. `id` and `row` are start offsets, and each range ends where the next head's starts.
+/// The compact form of a [`Head`]. Its ranges of ID bytes and rows end where those of the next head start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoredHead {
     pub at_ms: u64,
     pub micros: u32,
     pub context: u32,
-    pub id: usize,
-    pub row: usize,
+    pub id_offset: usize,
+    pub first_row: usize,
 }
 
 /// Builds [`Records`], deduplicating contexts and outcomes.
@@ -141,9 +141,16 @@ impl Records {
     /// All heads, in the order of their records.
     pub fn heads(&self) -> impl Iterator<Item = Head<'_>> {
         self.heads.iter().enumerate().map(|(index, head)| {
-            let (id, row) = self.heads.get(index + 1).map_or((self.ids.len(), self.len()), |next| (next.id, next.row));
+            let (id_end, row_end) =
+                self.heads.get(index + 1).map_or((self.ids.len(), self.len()), |next| (next.id_offset, next.first_row));
             let StoredHead { at_ms, micros, context, .. } = *head;
-            Head { at_ms, micros, context: context as usize, id: &self.ids[head.id..id], rows: head.row..row }
+            Head {
+                at_ms,
+                micros,
+                context: context as usize,
+                id: &self.ids[head.id_offset..id_end],
+                rows: head.first_row..row_end,
+            }
         })
     }
 
@@ -187,12 +194,12 @@ impl Records {
     pub fn start_head(&mut self, at_ms: u64, micros: u32, context: u32, id: &str) {
         let is_same_head = self.heads.last().is_some_and(|last| {
             // Most IDs are empty. Skip comparing those, which would make `memcmp` touch a dangling address.
-            let last_id = &self.ids[last.id..];
+            let last_id = &self.ids[last.id_offset..];
             (last.at_ms, last.micros, last.context, last_id.len()) == (at_ms, micros, context, id.len())
                 && (id.is_empty() || last_id == id)
         });
         if !is_same_head {
-            self.heads.push(StoredHead { at_ms, micros, context, id: self.ids.len(), row: self.len() });
+            self.heads.push(StoredHead { at_ms, micros, context, id_offset: self.ids.len(), first_row: self.len() });
             self.ids.push_str(id);
         }
     }

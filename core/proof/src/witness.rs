@@ -30,24 +30,24 @@ pub enum WitnessRejection {
 
 /// Builds the request body from the size that the witness last signed, the consistency proof from that size, and the
 /// new checkpoint.
-pub fn request(old: u64, path: &[Hash], checkpoint: &Checkpoint) -> String {
+pub fn request(old_size: u64, path: &[Hash], checkpoint: &Checkpoint) -> String {
     let path: String = path.iter().map(|hash| text::encode(hash) + "\n").collect();
-    format!("old {old}\n{path}\n{checkpoint}")
+    format!("old {old_size}\n{path}\n{checkpoint}")
 }
 
 /// Returns the request's checkpoint if the log has signed it and it extends `last_signed`.
 pub fn verify_request(request: &str, log: &PublicKey, last_signed: &Tree) -> Result<Checkpoint, WitnessRejection> {
     let (head, note) = request.split_once("\n\n").ok_or(WitnessRejection::Malformed)?;
     let mut lines = head.split('\n');
-    let old = lines
+    let old_size = lines
         .next()
         .and_then(|line| text::parse_decimal(line.strip_prefix("old ")?))
         .ok_or(WitnessRejection::Malformed)?;
     let path: Vec<Hash> = lines.map(text::decode_array).collect::<Option<_>>().ok_or(WitnessRejection::Malformed)?;
     let checkpoint = Checkpoint::open(note, log)?;
     match checkpoint.tree() {
-        new if old > new.size => Err(WitnessRejection::Malformed),
-        _ if old != last_signed.size => Err(WitnessRejection::SizeMismatch(last_signed.size)),
+        new if old_size > new.size => Err(WitnessRejection::Malformed),
+        _ if old_size != last_signed.size => Err(WitnessRejection::SizeMismatch(last_signed.size)),
         new if !new.extends(last_signed, &path) => Err(WitnessRejection::Inconsistent),
         _ => Ok(checkpoint),
     }
@@ -72,11 +72,11 @@ impl WitnessRejection {
 mod tests {
     use super::*;
     use crate::merkle::{consistency, leaf, root};
-    use crate::note::{Role, SigningKey};
+    use crate::note::{KeyRole, SigningKey};
 
     #[test]
-    fn a_witness_rejects_a_bad_signature_of_the_logs_key_and_ignores_other_keys() {
-        let key = |seed| SigningKey::new("log", Role::Log, &[seed; 32]).expect("valid name");
+    fn witness_rejects_invalid_log_signature_and_ignores_other_keys() {
+        let key = |seed| SigningKey::new("log", KeyRole::Log, &[seed; 32]).expect("valid name");
         let tree = Tree { size: 1, root: leaf(b"a") };
         let valid = request(1, &[], &Checkpoint::sign(tree, &key(1)));
         let verify_with = |line: String| verify_request(&format!("{valid}{line}"), key(1).public(), &tree).map(drop);
@@ -86,14 +86,14 @@ mod tests {
 
     #[test]
     fn witness_accepts_growth_and_rejects_truncation_or_rewrite() {
-        let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("valid name");
+        let key = SigningKey::new("log", KeyRole::Log, &[1; 32]).expect("valid name");
         let hashes = |entries: &str| entries.bytes().map(|entry| leaf(&[entry])).collect::<Vec<_>>();
         let tree = |entries: &str| Tree { size: entries.len() as u64, root: root(&hashes(entries)) };
-        let submit = |old: u64, entries: &str| {
+        let submit = |old_size: u64, entries: &str| {
             let subtree =
                 |leaves: std::ops::Range<u64>| tree(&entries[leaves.start as usize..leaves.end as usize]).root;
-            let path: Vec<Hash> = consistency(old, entries.len() as u64).into_iter().map(subtree).collect();
-            let request = request(old, &path, &Checkpoint::sign(tree(entries), &key));
+            let path: Vec<Hash> = consistency(old_size, entries.len() as u64).into_iter().map(subtree).collect();
+            let request = request(old_size, &path, &Checkpoint::sign(tree(entries), &key));
             verify_request(&request, key.public(), &tree("abc")).map(|checkpoint| checkpoint.tree())
         };
         assert_eq!(submit(3, "abcde"), Ok(tree("abcde")));

@@ -61,7 +61,7 @@ impl ApiKey {
         mac.finalize().into_bytes().into()
     }
 
-    /// The public id of the key with this digest.
+    /// The public ID of the key with this digest: its first 8 bytes.
     pub fn id(digest: &[u8; 32]) -> KeyId {
         let (first, _) = digest.split_first_chunk().expect("32 bytes are more than 8");
         KeyId(u64::from_be_bytes(*first))

@@ -45,9 +45,10 @@ pub struct Keys {
     pub revision: u64,
     /// The records by ID. There can be thousands.
     pub all: SharedMap<KeyId, Arc<KeyRecord>>,
-    /// The secrets of earlier clusters, under which restored keys were hashed; newest first.
+    /// The HMAC keys of earlier clusters, newest first. API keys restored from a backup were hashed with one of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub inherited: Vec<[u8; 32]>,
+    #[serde(rename = "inherited")]
+    pub inherited_secrets: Vec<[u8; 32]>,
 }
 
 // === impl Keys ===
@@ -55,7 +56,7 @@ pub struct Keys {
 impl Keys {
     /// Looks up the record of `key`, even if it is expired or revoked.
     pub fn find(&self, key: &ApiKey, cluster_key: &[u8; 32]) -> Option<&Arc<KeyRecord>> {
-        std::iter::once(cluster_key).chain(&self.inherited).find_map(|secret| {
+        std::iter::once(cluster_key).chain(&self.inherited_secrets).find_map(|secret| {
             let digest = key.digest(secret);
             self.all.get(&ApiKey::id(&digest)).filter(|record| constant_time_eq(&record.digest, &digest))
         })

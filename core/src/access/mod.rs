@@ -19,10 +19,10 @@ pub use self::rate::RateLimiter;
 use crate::ids::TenantId;
 
 /// The lowest cluster feature level that supports API keys.
-pub const LEVEL: u32 = 2;
+pub const API_KEYS_LEVEL: u32 = 2;
 /// The maximum number of API keys in the catalog.
 pub const MAX_KEYS: usize = 10_000;
-/// The number of restores that a key survives.
+/// The maximum number of earlier clusters' HMAC keys to retain, and so the number of restores that an API key survives.
 pub const MAX_INHERITED_SECRETS: usize = 8;
 
 /// A permission that a request may require.
@@ -85,7 +85,7 @@ pub struct Access {
 pub struct Principal {
     /// The ID of the client's API key, or `None` if its credential is not a key in the catalog.
     pub key: Option<KeyId>,
-    /// The key's name.
+    /// The name of the API key or other credential, for the audit log.
     pub name: String,
     /// The tenant that the client is restricted to, or `None` for cluster-wide access.
     pub tenant: Option<TenantId>,
@@ -255,9 +255,12 @@ mod tests {
 
     #[test]
     fn tenant_admin_has_no_cluster_access() {
-        let nodes = Access { permission: Permission::Cluster, scope: AccessScope::Cluster };
-        assert_eq!(principal(Role::Admin, None).check(nodes), Ok(()));
-        assert_eq!(principal(Role::Admin, ACME).check(nodes), Err(AccessDeniedError::Scope(Permission::Cluster)));
+        let manage_cluster = Access { permission: Permission::Cluster, scope: AccessScope::Cluster };
+        assert_eq!(principal(Role::Admin, None).check(manage_cluster), Ok(()));
+        assert_eq!(
+            principal(Role::Admin, ACME).check(manage_cluster),
+            Err(AccessDeniedError::Scope(Permission::Cluster))
+        );
     }
 
     #[test]

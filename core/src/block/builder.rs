@@ -1,5 +1,5 @@
 //! Builds blocks from unsorted phone numbers. A *line* is a number's last 4 digits, and a block is the set of lines
-//! that share the other digits.
+//! that share the other digits. A *dense* block is a bitmap, and a *sparse* one is a sorted list.
 
 use std::collections::HashMap;
 use std::mem;
@@ -138,7 +138,7 @@ impl BlockSetBuilder {
         self.builders.len()
     }
 
-    /// Returns the blocks in ascending ID order. None is empty.
+    /// Returns the blocks in ascending ID order. Each has at least one number.
     pub fn into_sorted(mut self) -> Vec<(BlockId, Block)> {
         let mut indexes: Vec<(BlockId, u32)> = mem::take(&mut self.indexes).into_iter().collect();
         indexes.sort_unstable();

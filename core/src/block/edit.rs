@@ -1,10 +1,11 @@
-//! Adds and removes lines (the last 4 digits of phone numbers) in a block. Used to apply change lists.
+//! Adds and removes lines (the last 4 digits of phone numbers) in a block of 10,000 numbers, to apply a file of list
+//! changes. A *dense* block is a bitmap, and a *sparse* one is a sorted list.
 
 use super::Block;
 use super::set::{DENSE_BYTES, MIN_DENSE_LINES, count_bits};
 
 /// A bit for each line, laid out as in a dense block.
-type Bits = [u8; DENSE_BYTES];
+type Bitmap = [u8; DENSE_BYTES];
 
 // === impl Block ===
 
@@ -25,7 +26,7 @@ impl Block {
 
     /// Converts a bitmap to a block, which is sparse if few bits are set. As in a dense block, there are no bits beyond
     /// the last line.
-    pub(super) fn from_bits(bits: &Bits) -> Block {
+    pub(super) fn from_bits(bits: &Bitmap) -> Block {
         let count = count_bits(bits);
         if count >= MIN_DENSE_LINES {
             return Block::from_canonical(bits);
@@ -46,7 +47,7 @@ impl Block {
         Block::from_canonical(&lines)
     }
 
-    fn bits(&self) -> Bits {
+    fn bits(&self) -> Bitmap {
         let mut bits = [0; DENSE_BYTES];
         if self.is_dense() {
             bits.copy_from_slice(self.as_bytes());

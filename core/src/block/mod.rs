@@ -1,9 +1,9 @@
 //! Blocks: exact sets over the 10,000 phone numbers that differ only in their last 4 digits (the *line* number).
 //!
 //! This module defines the set ([`Block`]), how it is built ([`BlockBuilder`], [`BlockSetBuilder`]) and changed
-//! ([`Block::edit`]), and which shard stores it ([`BlockId::shard`]). The encoding is canonical: replicas with the same
-//! numbers have the same bytes, so sets can be compared by checksum. The module is independent of registries, versions
-//! and storage.
+//! ([`Block::edited`]), and which shard stores it ([`BlockId::shard`]). The encoding is canonical: replicas with the
+//! same numbers have the same bytes, so sets can be compared by checksum. The module is independent of registries,
+//! versions and storage.
 //!
 //! Start with [`Block`] in `set.rs`, then `builder.rs`.
 

@@ -213,7 +213,7 @@ pub(super) fn count_bits(bytes: &[u8]) -> usize {
 }
 
 impl fmt::Debug for Block {
-    /// Hides the lines: together with a block's id they are phone numbers.
+    /// Hides the lines, because they reveal phone numbers when combined with the block's ID.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Block({} lines)", self.len())
     }

@@ -13,7 +13,7 @@ use crate::access::{KeyId, KeyRecord};
 use crate::audit::{Actor, TenantAuditPolicy};
 use crate::gate::RolloutStage;
 use crate::ids::{NodeId, RegistryId, RequestId, TenantId, VersionId};
-use crate::registry::{Claim, Content, ExpiryNotice, RegistryKind, Settings, SyncRecord};
+use crate::registry::{Claim, ContentSummary, ExpiryNotice, RegistryKind, Settings, SyncRecord};
 use crate::release::Release;
 use crate::rule::Rule;
 use crate::tenant::{ListTerms, SettingsPatch};
@@ -66,10 +66,11 @@ pub enum Change {
     },
     /// Starts a rebalancing plan. Only one plan can run at a time.
     AdoptPlan {
-        /// The plan's ID.
+        /// The plan's ID, which also detects retries.
         id: RequestId,
         /// The plan's reason, bandwidth limit and creation time.
-        purpose: PlanInfo,
+        #[serde(rename = "purpose")]
+        info: PlanInfo,
         /// The replica moves, in execution order.
         moves: Vec<Move>,
     },
@@ -97,7 +98,8 @@ pub enum Change {
         id: RequestId,
     },
     /// Reports that a node's data is corrupt or lost. The node requests to rejoin under a new ID.
-    ReportDamage {
+    #[serde(rename = "ReportDamage")]
+    ReportCorruption {
         /// The ID of the corrupt data directory.
         incarnation: u128,
     },
@@ -110,7 +112,8 @@ pub enum Change {
     #[serde(rename = "Succeed")]
     RecordSuccessor {
         /// The ID of the discarded data directory.
-        damaged: u128,
+        #[serde(rename = "damaged")]
+        old_incarnation: u128,
         /// The ID of the new data directory, whose node must already be registered.
         incarnation: u128,
     },
@@ -135,7 +138,8 @@ pub enum Change {
         /// The version's registry.
         registry: RegistryId,
         /// Identifies the import, so that a retry gets the same version.
-        load: u128,
+        #[serde(rename = "load")]
+        import_id: u128,
         /// The proposer's time, in Unix milliseconds.
         now_ms: u64,
     },
@@ -146,7 +150,7 @@ pub enum Change {
         /// The version to seal.
         version: VersionId,
         /// The version's coverage, counts and checksum.
-        content: Content,
+        content: ContentSummary,
     },
     /// Makes checks use a sealed version: a new one, or an earlier one for a rollback.
     Activate {
@@ -175,13 +179,15 @@ pub enum Change {
         version: VersionId,
     },
     /// Removes discarded versions from the catalog, after the shards have pruned their blocks.
-    Forget {
+    #[serde(rename = "Forget")]
+    RemoveDiscarded {
         /// The registry of the versions.
         registry: RegistryId,
         /// The versions that the prune looked for.
         versions: BTreeSet<VersionId>,
         /// The subset of `versions` with blocks that a shard still stores, because a retained version needs them.
-        holding: BTreeSet<VersionId>,
+        #[serde(rename = "holding")]
+        still_stored: BTreeSet<VersionId>,
     },
     /// Adds a tenant.
     CreateTenant {
@@ -249,7 +255,7 @@ pub enum Change {
     /// Restarts shards that permanently lost their quorum, each from one replica. Writes that only the other replicas
     /// had are lost, and those replicas can never rejoin.
     Recover {
-        /// The recovery's ID.
+        /// The recovery's ID, which also detects retries.
         id: RequestId,
         /// A human-readable explanation.
         #[serde(rename = "why")]
@@ -285,7 +291,8 @@ pub enum Change {
     /// Sets or removes a cap on the feature level.
     HoldLevel {
         /// The highest level allowed, or `None` to remove the cap.
-        at: Option<u32>,
+        #[serde(rename = "at")]
+        cap: Option<u32>,
     },
     /// Confirms that a restored cluster also has the opt-outs received after its backup.
     ConfirmRestore,
@@ -296,7 +303,8 @@ pub enum Change {
         /// The old key.
         key: KeyId,
         /// The old key's expiration time, in Unix milliseconds.
-        ends_ms: u64,
+        #[serde(rename = "ends_ms")]
+        expires_ms: u64,
         /// The new key. It must have the same tenant and role.
         successor: KeyRecord,
     },
@@ -310,7 +318,8 @@ pub enum Change {
     /// Wraps a change with its author. Unwrap it with [`Change::into_parts`] before matching on a change.
     Audited {
         /// The author.
-        by: Actor,
+        #[serde(rename = "by")]
+        actor: Actor,
         /// The wrapped change.
         change: Box<Change>,
     },
@@ -322,7 +331,8 @@ pub enum Change {
     /// Stops recording until an audit log is opened again.
     CloseAudit,
     /// Removes queued audit records that have been archived.
-    Archived {
+    #[serde(rename = "Archived")]
+    TrimArchived {
         /// The last archived catalog revision.
         through: u64,
     },
@@ -335,7 +345,7 @@ pub enum Change {
         /// The complete new policy.
         policy: TenantAuditPolicy,
     },
-    /// Sets the percentage of numbers for which the gate enforces a registry for a tenant.
+    /// Sets the percentage of numbers for which the gate (the allow/deny endpoint) enforces a registry for a tenant.
     SetRollout {
         /// The tenant to update.
         tenant: TenantId,
@@ -367,7 +377,7 @@ pub enum Change {
     ObserveClock {
         /// The reported time, in Unix milliseconds.
         now_ms: u64,
-        /// Whether an operator confirms this time, even if it is a jump.
+        /// Whether an operator confirms this time, even if the clock appears to have jumped ahead.
         confirm: bool,
     },
     /// Reports a predecessor cluster whose data should be restored here. Needs feature level 5.
@@ -381,13 +391,14 @@ pub enum Change {
     StartFresh,
     /// Adds the API keys of a restored cluster, except those that exist. Needs feature level 5.
     RestoreKeys {
-        /// The secrets under which they were hashed.
+        /// The HMAC keys that the API keys were hashed with, newest first.
         hmac_keys: Vec<[u8; 32]>,
-        /// The keys.
+        /// The API key records from the backup.
         keys: Vec<KeyRecord>,
     },
     /// Announces that a registry's list expires soon or has expired, once a day at most. Needs feature level 5.
-    NoteExpiry {
+    #[serde(rename = "NoteExpiry")]
+    RecordExpiryNotice {
         /// The list's registry.
         registry: RegistryId,
         /// The notice. Its revision is filled in when the change is applied.
@@ -416,7 +427,7 @@ impl Change {
     /// Removes any `Audited` wrapper, returning the author (if any) and the inner change.
     pub fn into_parts(self) -> (Option<Actor>, Change) {
         match self {
-            Change::Audited { by, change } => (Some(by), change.into_parts().1),
+            Change::Audited { actor, change } => (Some(actor), change.into_parts().1),
             change => (None, change),
         }
     }
@@ -430,13 +441,13 @@ impl Change {
                 | Change::SealVersion { .. }
                 | Change::Preload { .. }
                 | Change::Discard { .. }
-                | Change::Forget { .. }
+                | Change::RemoveDiscarded { .. }
                 | Change::ClaimSync { .. }
                 | Change::ScheduleSync { .. }
                 | Change::RestorePart { .. }
-                | Change::NoteExpiry { .. }
+                | Change::RecordExpiryNotice { .. }
                 | Change::OpenAudit { .. }
-                | Change::Archived { .. }
+                | Change::TrimArchived { .. }
                 | Change::ObserveClock { confirm: false, .. }
         )
     }
@@ -490,5 +501,6 @@ pub enum Decision {
         revision: u64,
     },
     /// The change was rejected, and the catalog is unchanged.
-    Refused(CatalogRejection),
+    #[serde(rename = "Refused")]
+    Rejected(CatalogRejection),
 }

@@ -1,12 +1,13 @@
-//! The last time that the cluster was seen running, so that a clock that jumps ahead deletes nothing.
+//! Detects a clock that jumps ahead, so that the jump does not delete data. Needs feature level 5.
 //!
-//! Routers report the time every hour. A time more than a day after the last report is a jump, or a long downtime, which looks the
-//! same. Opt-outs and audit records do not expire until an operator confirms it or the clock is corrected.
+//! Routers report the time every hour. A time more than a day after the last report is a jump, or a long downtime,
+//! which looks the same. Opt-outs and audit records do not expire until an operator confirms the time or the clock is
+//! corrected. Reports also start the catalog's undo history, which needs a timestamp.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Catalog, CatalogRejection, Decision};
-use crate::release::TENANT_ISOLATION;
+use crate::release::LEVEL_5;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -14,7 +15,8 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 const MAX_STEP_MS: u64 = DAY_MS;
 /// The longest step before the first report, measured from the last list import.
 const MAX_FIRST_STEP_MS: u64 = 366 * DAY_MS;
-/// How long opt-outs, audit records and their keys are kept after a jump is confirmed, in case that was a mistake.
+/// How long opt-outs, audit records and their encryption keys are kept after a jump is confirmed, in case that was a
+/// mistake.
 pub const GRACE_MS: u64 = 7 * DAY_MS;
 
 /// The state of clock jump detection. Times are in Unix milliseconds.
@@ -39,19 +41,19 @@ impl Catalog {
     pub fn clock_jump_from(&self, now_ms: u64) -> Option<u64> {
         let last_import_ms = || {
             let versions = self.registries.values().flat_map(|registry| registry.versions.values());
-            versions.map(|version| version.begun_ms).max().filter(|ms| *ms > 0)
+            versions.map(|version| version.started_ms).max().filter(|ms| *ms > 0)
         };
         let (last_ms, max_step_ms) = match self.clock.seen_ms {
             0 => (last_import_ms()?, MAX_FIRST_STEP_MS),
             seen_ms => (seen_ms, MAX_STEP_MS),
         };
-        (self.level >= TENANT_ISOLATION && now_ms.saturating_sub(last_ms) > max_step_ms).then_some(last_ms)
+        (self.level >= LEVEL_5 && now_ms.saturating_sub(last_ms) > max_step_ms).then_some(last_ms)
     }
 
     /// The time up to which opt-outs may expire. Nothing expires during a restore or a grace period, or while the
     /// cluster is upgrading to the feature level that detects jumps.
     pub fn trusted_ms(&self, now_ms: u64) -> u64 {
-        let is_upgrading = self.level < TENANT_ISOLATION && self.next_level().is_some();
+        let is_upgrading = self.level < LEVEL_5 && self.next_level().is_some();
         if is_upgrading || self.restoring.is_some() {
             return 0;
         }
@@ -66,16 +68,16 @@ impl Catalog {
     /// Whether reporting `now_ms` would change the catalog.
     pub fn needs_clock_report(&self, now_ms: u64) -> bool {
         let is_due = self.clock_jump_from(now_ms).is_none() && self.clock.seen_ms.abs_diff(now_ms) > HOUR_MS;
-        self.level >= TENANT_ISOLATION && self.restoring.is_none() && (is_due || self.lacks_history(now_ms))
+        self.level >= LEVEL_5 && self.restoring.is_none() && (is_due || self.history_needs_restart(now_ms))
     }
 
-    fn lacks_history(&self, now_ms: u64) -> bool {
+    fn history_needs_restart(&self, now_ms: u64) -> bool {
         self.audit.log.is_some() && self.history.needs_restart(now_ms)
     }
 
     pub(super) fn observe_clock(&mut self, now_ms: u64, confirm: bool) -> Result<Decision, CatalogRejection> {
-        self.check_level(TENANT_ISOLATION)?;
-        let (before, lacks_history) = (self.clock, self.lacks_history(now_ms));
+        self.check_level(LEVEL_5)?;
+        let (before, restart_history) = (self.clock, self.history_needs_restart(now_ms));
         if self.clock_jump_from(now_ms).is_some() {
             if confirm {
                 self.clock = ClockRecord { seen_ms: now_ms, grace_until_ms: now_ms.saturating_add(GRACE_MS) };
@@ -85,10 +87,10 @@ impl Catalog {
             let grace_until_ms = self.clock.grace_until_ms.min(now_ms.saturating_add(GRACE_MS));
             self.clock = ClockRecord { seen_ms: now_ms, grace_until_ms };
         }
-        if lacks_history {
+        if restart_history {
             self.history.restart(Some(now_ms));
         }
-        self.revision += u64::from(lacks_history || self.clock != before);
+        self.revision += u64::from(restart_history || self.clock != before);
         Ok(Decision::Done { revision: self.revision })
     }
 }
@@ -103,7 +105,7 @@ mod tests {
     const LATER: u64 = NOW + 2_200 * DAY_MS;
 
     fn catalog_after(reports: &[(u64, bool)]) -> Catalog {
-        let mut catalog = Catalog { level: TENANT_ISOLATION, ..bootstrapped() };
+        let mut catalog = Catalog { level: LEVEL_5, ..bootstrapped() };
         for &(now_ms, confirm) in reports {
             catalog.apply(Change::ObserveClock { now_ms, confirm });
         }

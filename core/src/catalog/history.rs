@@ -32,38 +32,40 @@ pub struct History {
     /// A later start time for each tenant that has had a step evicted.
     pub tenants_since_ms: BTreeMap<TenantId, u64>,
     /// Keyed by the revision that the change created.
-    pub steps: SharedMap<u64, Arc<Step>>,
+    pub steps: SharedMap<u64, Arc<HistoryStep>>,
 }
 
 /// One change of the view.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Step {
-    /// The revision that it created.
+pub struct HistoryStep {
+    /// The catalog revision that the change created.
     pub revision: u64,
     /// The time of the change, in Unix milliseconds. Never earlier than that of the previous step.
     pub at_ms: u64,
-    /// The only tenant that it affects, if there is one.
+    /// The affected tenant, or `None` if the change can affect all tenants.
     pub tenant: Option<TenantId>,
-    /// Its encoded size.
+    /// The step's encoded size, which counts toward the history's limit.
     pub bytes: u64,
-    /// The values that it replaced.
+    /// The values that the change replaced.
     pub before: Vec<PreviousValue>,
 }
 
-/// A value as it was before a step.
+/// A value as it was before a step. A `No...` variant means that the item did not exist yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each variant is named after the field that it restores")]
 pub enum PreviousValue {
     NoRegistry(RegistryId),
     Settings(RegistryId, Box<Settings>),
     Active(RegistryId, Option<VersionId>),
-    OnceCovered(RegistryId, CoverageUnion),
+    #[serde(rename = "OnceCovered")]
+    EverCovered(RegistryId, CoverageUnion),
     NotRetired(RegistryId),
     NoTenant(TenantId),
     Tenant(TenantId, Box<(ListTerms, TenantOptions)>),
     NoRule(RequestId),
     Rule(Box<Rule>),
-    Unconfirmed(bool),
+    #[serde(rename = "Unconfirmed")]
+    RestoreUnconfirmed(bool),
 }
 
 /// The parts of a catalog that a view is built from.
@@ -71,7 +73,7 @@ pub(super) struct ViewParts {
     registries: BTreeMap<RegistryId, Registry>,
     tenants: Tenants,
     rules: SharedMap<RequestId, Arc<Rule>>,
-    unconfirmed: bool,
+    restore_unconfirmed: bool,
 }
 
 /// Identifies the view of one tenant at one time: the revision of the first step to undo.
@@ -128,7 +130,7 @@ impl History {
         self.steps.values().last().map(|step| step.at_ms).max(self.since_ms).unwrap_or(0)
     }
 
-    fn push(&mut self, step: Step) {
+    fn push(&mut self, step: HistoryStep) {
         self.steps.insert(step.revision, Arc::new(step));
         let mut used: BTreeMap<Option<TenantId>, u64> = BTreeMap::new();
         self.steps.values().for_each(|step| *used.entry(step.tenant).or_default() += step.bytes);
@@ -146,7 +148,7 @@ impl History {
     }
 }
 
-impl Step {
+impl HistoryStep {
     fn affects(&self, tenant: TenantId) -> bool {
         self.tenant.is_none_or(|owner| owner == tenant)
     }
@@ -166,7 +168,7 @@ impl ViewParts {
             registries: catalog.registries.clone(),
             tenants: catalog.tenants.clone(),
             rules: catalog.rules.clone(),
-            unconfirmed: catalog.is_unconfirmed(),
+            restore_unconfirmed: catalog.is_restore_unconfirmed(),
         }
     }
 
@@ -180,12 +182,12 @@ impl ViewParts {
             if old == new {
                 continue;
             }
-            // The source and its key have no effect on a verdict.
+            // The download URL and its credentials have no effect on a verdict.
             let settings = || Box::new(Settings { fetch: None, ..old.settings.clone() });
             let covered = Some(old.ever_covered()).filter(|covered| *covered != new.ever_covered());
             previous.extend((old.settings != new.settings).then(|| PreviousValue::Settings(id, settings())));
             previous.extend((old.active != new.active).then_some(PreviousValue::Active(id, old.active)));
-            previous.extend(covered.map(|covered| PreviousValue::OnceCovered(id, covered)));
+            previous.extend(covered.map(|covered| PreviousValue::EverCovered(id, covered)));
             previous.extend((new.retired && !old.retired).then_some(PreviousValue::NotRetired(id)));
         }
         for Difference { key, before, after: current } in current.tenants.by_id().differences(self.tenants.by_id()) {
@@ -204,7 +206,8 @@ impl ViewParts {
             );
         }
         previous.extend(
-            (self.unconfirmed != current.is_unconfirmed()).then_some(PreviousValue::Unconfirmed(self.unconfirmed)),
+            (self.restore_unconfirmed != current.is_restore_unconfirmed())
+                .then_some(PreviousValue::RestoreUnconfirmed(self.restore_unconfirmed)),
         );
         previous
     }
@@ -222,8 +225,8 @@ impl Catalog {
         let (tenant, before) = (tenant.filter(|_| old == new), before.replaced_in(self));
         if !before.is_empty() {
             let at_ms = now_ms.max(self.history.latest_ms());
-            let step = Step { revision: self.revision, at_ms, tenant, bytes: 0, before };
-            self.history.push(Step { bytes: codec::encode(&step).len() as u64, ..step });
+            let step = HistoryStep { revision: self.revision, at_ms, tenant, bytes: 0, before };
+            self.history.push(HistoryStep { bytes: codec::encode(&step).len() as u64, ..step });
         }
     }
 
@@ -254,7 +257,7 @@ impl Catalog {
         };
         let mut covered: BTreeMap<RegistryId, CoverageUnion> =
             self.registries.iter().map(|(id, registry)| (*id, registry.ever_covered())).collect();
-        let (mut unconfirmed, steps) = (self.is_unconfirmed(), self.history.steps.values());
+        let (mut restore_unconfirmed, steps) = (self.is_restore_unconfirmed(), self.history.steps.values());
         let later: Vec<_> = steps.filter(|step| step.revision >= epoch.0 && step.affects(tenant)).collect();
         for replaced in later.into_iter().rev().flat_map(|step| &step.before).cloned() {
             let mut restore = |id, change: &dyn Fn(&mut Registry)| past.registries.get_mut(&id).map(change);
@@ -265,7 +268,7 @@ impl Catalog {
                 PreviousValue::Active(id, old) => drop(restore(id, &|registry| registry.active = old)),
                 PreviousValue::NotRetired(id) => drop(restore(id, &|registry| registry.retired = false)),
                 PreviousValue::NoRegistry(id) => drop(past.registries.remove(&id)),
-                PreviousValue::OnceCovered(id, old) => drop(covered.insert(id, old)),
+                PreviousValue::EverCovered(id, old) => drop(covered.insert(id, old)),
                 PreviousValue::NoTenant(id) if id == tenant => past.tenants = Tenants::default(),
                 PreviousValue::Tenant(id, old) => {
                     if let Some(new) = past.tenants.get(&id).cloned() {
@@ -275,7 +278,7 @@ impl Catalog {
                 PreviousValue::NoTenant(_) => {}
                 PreviousValue::NoRule(id) => drop(past.rules.remove(&id)),
                 PreviousValue::Rule(rule) => drop(past.rules.insert(rule.id, Arc::from(rule))),
-                PreviousValue::Unconfirmed(old) => unconfirmed = old,
+                PreviousValue::RestoreUnconfirmed(old) => restore_unconfirmed = old,
             }
         }
         let mut deleted = Vec::new();
@@ -287,7 +290,7 @@ impl Catalog {
                 deleted.extend(registry.active.map(|version| (*id, version)));
             }
         }
-        PastView { view: View { restore_unconfirmed: unconfirmed, ..View::from_previous(&past, current) }, deleted }
+        PastView { view: View { restore_unconfirmed, ..View::from_previous(&past, current) }, deleted }
     }
 }
 
@@ -298,20 +301,20 @@ mod tests {
     use crate::catalog::apply::bootstrapped;
     use crate::catalog::{Change, NewRegistry};
     use crate::registry::RegistryKind;
-    use crate::release::LEVEL;
+    use crate::release::MAX_FEATURE_LEVEL;
     use crate::rule::Pattern;
     use crate::tenant::SettingsPatch;
 
     fn catalog_with_history() -> Catalog {
-        let mut catalog = Catalog { level: LEVEL, ..bootstrapped() };
+        let mut catalog = Catalog { level: MAX_FEATURE_LEVEL, ..bootstrapped() };
         catalog.apply(Change::OpenAudit { key: "k".into() });
         catalog.apply(Change::ObserveClock { now_ms: 10, confirm: false });
         catalog
     }
 
     fn apply_at(catalog: &mut Catalog, at_ms: u64, change: Change) {
-        catalog.apply(Change::Audited { by: Actor { at_ms, ..Actor::default() }, change: Box::new(change) });
-        catalog.apply(Change::Archived { through: u64::MAX });
+        catalog.apply(Change::Audited { actor: Actor { at_ms, ..Actor::default() }, change: Box::new(change) });
+        catalog.apply(Change::TrimArchived { through: u64::MAX });
     }
 
     fn rule(id: u128, tenant: TenantId, description: &str) -> Change {
@@ -327,7 +330,7 @@ mod tests {
     #[test]
     fn each_earlier_view_is_restored_for_its_time() {
         let (mut catalog, mut views) = (catalog_with_history(), Vec::new());
-        let registry = RegistryId(catalog.next.registry + 1);
+        let registry = RegistryId(catalog.last_ids.registry + 1);
         for (change, at_ms) in [
             Change::CreateRegistry(NewRegistry::named("tx", RegistryKind::State)),
             rule(1, DEFAULT_TENANT_ID, ""),
@@ -365,7 +368,7 @@ mod tests {
         let (before, mut options) = (version_at(&catalog, 50), TenantOptions::default());
         let (jurisdiction, start) = ("US-LA".parse().unwrap(), jiff::Timestamp::UNIX_EPOCH);
         options.global_rules.closures.push(crate::policy::Closure {
-            place: jurisdiction,
+            jurisdiction,
             start,
             end: None,
             reason: "storm".into(),

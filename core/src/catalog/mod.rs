@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 pub use self::change::{Change, Decision, NewRegistry, NodeAddresses};
 pub use self::clock::ClockRecord;
 use self::history::History;
-pub use self::moves::{Move, NodeMode, PastPlan, Plan, PlanInfo, RebalanceState, RepairState};
+pub use self::moves::{FinishedPlan, Move, NodeMode, Plan, PlanInfo, RebalanceState, RepairState};
 pub use self::recoveries::{Lineage, Recoveries, Recovery, Survivor};
 pub use self::rejection::CatalogRejection;
 pub use self::restore::{PendingRestore, PredecessorClue, Predecessors, RestoreDetails, RestorePart, RestoreRecord};
@@ -58,15 +58,17 @@ pub struct Catalog {
     /// The nodes that host each shard. Empty until enough nodes have joined.
     pub shard_map: ShardMap,
     /// Rebalancing plans, node modes and node repairs.
-    pub moves: RebalanceState,
+    #[serde(rename = "moves")]
+    pub rebalance: RebalanceState,
     /// All registries, by ID.
     pub registries: BTreeMap<RegistryId, Registry>,
     /// All tenants.
     pub tenants: Tenants,
     /// All blocking rules, by ID.
     pub rules: SharedMap<RequestId, Arc<Rule>>,
-    /// Counters for ID allocation. IDs are never reused.
-    pub next: NextIds,
+    /// The last allocated ID of each type. IDs are never reused.
+    #[serde(rename = "next")]
+    pub last_ids: LastIds,
     /// The staged content of a restore in progress.
     pub restoring: Option<Box<PendingRestore>>,
     /// The completed restore, if this cluster was restored from a backup.
@@ -78,20 +80,21 @@ pub struct Catalog {
     pub level: u32,
     /// An operator's cap on the feature level.
     #[serde(default)]
-    pub level_held_at: Option<u32>,
+    #[serde(rename = "level_held_at")]
+    pub level_cap: Option<u32>,
     /// The API keys of clients.
     #[serde(default)]
     pub keys: Keys,
     /// The open audit log and the changes that are not archived yet.
     #[serde(default, skip_serializing_if = "AuditState::is_empty")]
     pub audit: AuditState,
-    /// The recent changes of the view. Kept from feature level 5.
+    /// An undo log of recent view changes. Empty below feature level 5.
     #[serde(default, skip_serializing_if = "History::is_empty")]
     pub history: History,
-    /// The last trusted time. Kept from feature level 5.
+    /// The last trusted time, used to detect clock jumps. Empty below feature level 5.
     #[serde(default, skip_serializing_if = "ClockRecord::is_empty")]
     pub clock: ClockRecord,
-    /// The clusters that this one replaces. Kept from feature level 5.
+    /// Earlier clusters whose data is awaited, restored here or abandoned. Empty below feature level 5.
     #[serde(default, skip_serializing_if = "Predecessors::is_empty")]
     pub predecessors: Predecessors,
 }
@@ -132,13 +135,13 @@ pub struct Node {
 /// The assignment of shard replicas to nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardMap {
-    /// Voters of each shard, by shard number.
+    /// The nodes that have a voting replica of each shard, indexed by shard ID.
     pub replicas: Vec<Vec<NodeId>>,
 }
 
 /// Counters for ID allocation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NextIds {
+pub struct LastIds {
     /// The last node ID allocated.
     pub node: NodeId,
     /// The last registry ID allocated.
@@ -177,7 +180,7 @@ impl Catalog {
 
 impl Node {
     /// Whether the catalog has both of the node's addresses. `false` if another node has taken one over.
-    pub fn is_reachable(&self) -> bool {
+    pub fn has_addresses(&self) -> bool {
         !self.addresses.service.is_empty() && !self.addresses.raft.is_empty()
     }
 }
@@ -190,7 +193,7 @@ impl ShardMap {
         u32::try_from(self.replicas.len()).expect("bounded by MAX_SHARDS")
     }
 
-    /// The voters of a shard.
+    /// The nodes that have a voting replica of the shard. Empty if the shard is not assigned.
     pub fn replicas(&self, shard: ShardId) -> &[NodeId] {
         self.replicas.get(shard.0 as usize).map_or(&[], Vec::as_slice)
     }

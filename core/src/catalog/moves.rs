@@ -1,4 +1,5 @@
-//! Rebalancing state in the catalog: plans that move replicas between nodes, node modes and node repairs.
+//! Rebalancing state in the catalog: plans, node modes and node repairs. Each *step* of a plan is a [`Move`] of one
+//! replica between nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use crate::ids::{NodeId, RequestId, ShardId};
 /// The maximum number of moves in a plan.
 pub const MAX_MOVES: usize = 16_384;
 /// The maximum number of finished plans to retain.
-pub const MAX_PAST_PLANS: usize = 50;
+pub const MAX_FINISHED_PLANS: usize = 50;
 /// The maximum length of a plan's reason.
 pub const MAX_PLAN_REASON_BYTES: usize = 256;
 
@@ -35,7 +36,8 @@ pub enum RepairState {
     /// The node may discard its data. The cluster no longer relies on it.
     Granted,
     /// The node has rejoined with this ID. That successor will take over its replicas.
-    Succeeded(NodeId),
+    #[serde(rename = "Succeeded")]
+    ReplacedBy(NodeId),
 }
 
 /// The transfer of one replica from one node to another.
@@ -45,7 +47,8 @@ pub struct Move {
     pub shard: ShardId,
     /// The destination node.
     pub to: NodeId,
-    /// The source node, or the ID of a replica slot that a recovery left vacant.
+    /// The source node. If the move rebuilds a replica that was lost in an unsafe quorum recovery, this is the label of
+    /// the vacant slot: the lost node's ID, or an ID that no node has.
     pub from: NodeId,
 }
 
@@ -58,18 +61,21 @@ pub struct PlanInfo {
     /// The bandwidth limit of each snapshot sender, in bytes per second. 0 means unlimited.
     pub throttle: u64,
     /// The creation time, in Unix milliseconds.
-    pub made_ms: u64,
+    #[serde(rename = "made_ms")]
+    pub created_ms: u64,
 }
 
 /// A rebalancing plan in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// The plan's ID.
+    /// The ID of the request that proposed the plan, which detects retries.
     pub id: RequestId,
     /// The plan's reason, bandwidth limit and creation time.
-    pub purpose: PlanInfo,
+    #[serde(rename = "purpose")]
+    pub info: PlanInfo,
     /// The catalog revision that adopted the plan. A node that knows about its moves has at least this revision.
-    pub since: u64,
+    #[serde(rename = "since")]
+    pub adopted_revision: u64,
     /// Unfinished moves, in starting order. Each shard runs one move at a time.
     #[serde(rename = "left")]
     pub remaining: Vec<Move>,
@@ -83,11 +89,12 @@ pub struct Plan {
 
 /// A completed or canceled plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PastPlan {
-    /// The plan's ID.
+pub struct FinishedPlan {
+    /// The ID of the request that proposed the plan, which detects retries.
     pub id: RequestId,
     /// The plan's reason, bandwidth limit and creation time.
-    pub purpose: PlanInfo,
+    #[serde(rename = "purpose")]
+    pub info: PlanInfo,
     /// The number of completed moves.
     pub done: u32,
     /// The number of moves dropped because the plan was canceled.
@@ -102,7 +109,8 @@ pub struct RebalanceState {
     /// The plan in progress.
     pub plan: Option<Plan>,
     /// Finished plans, oldest first.
-    pub past: Vec<PastPlan>,
+    #[serde(rename = "past")]
+    pub finished_plans: Vec<FinishedPlan>,
     /// Shards whose replicas have changed since the initial placement. Their Raft groups exist and must never be
     /// bootstrapped again.
     pub moved: BTreeSet<ShardId>,
@@ -118,12 +126,12 @@ pub struct RebalanceState {
 impl Catalog {
     /// The node's mode, which is `Serving` by default.
     pub fn node_mode(&self, node: NodeId) -> NodeMode {
-        self.moves.node_modes.get(&node).copied().unwrap_or_default()
+        self.rebalance.node_modes.get(&node).copied().unwrap_or_default()
     }
 
     /// The destination of the shard's current move, if it has one.
     pub fn incoming(&self, shard: ShardId) -> Option<NodeId> {
-        self.moves.plan.as_ref()?.current(shard).map(|step| step.to)
+        self.rebalance.plan.as_ref()?.current_move(shard).map(|step| step.to)
     }
 
     /// The nodes that have or are receiving a replica of the shard.
@@ -136,9 +144,9 @@ impl Catalog {
     /// The shards that have a replica on `node`, including replicas that it is receiving.
     pub fn hosted_by(&self, node: NodeId) -> Vec<ShardId> {
         let mut shards: BTreeSet<ShardId> = self.shard_map.shards_of(node).collect();
-        if let Some(plan) = &self.moves.plan {
+        if let Some(plan) = &self.rebalance.plan {
             let inbound = plan.remaining.iter().filter(|step| step.to == node);
-            shards.extend(inbound.filter(|step| plan.current(step.shard) == Some(step)).map(|step| step.shard));
+            shards.extend(inbound.filter(|step| plan.current_move(step.shard) == Some(step)).map(|step| step.shard));
         }
         shards.into_iter().collect()
     }
@@ -148,7 +156,7 @@ impl Catalog {
 
 impl Plan {
     /// The shard's move in progress, or its next move.
-    pub fn current(&self, shard: ShardId) -> Option<&Move> {
+    pub fn current_move(&self, shard: ShardId) -> Option<&Move> {
         self.remaining.iter().find(|step| step.shard == shard)
     }
 

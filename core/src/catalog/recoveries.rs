@@ -24,14 +24,14 @@ pub struct Survivor {
     pub node: NodeId,
     /// The replica's last log position when it was inspected.
     pub last: Position,
-    /// The shard's generation when the replica was inspected.
+    /// The shard's generation (its number of earlier recoveries) when the replica was inspected.
     pub generation: u64,
 }
 
 /// One recovery of one or more shards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// The recovery's ID.
+    /// The ID of the request that proposed the recovery, which detects retries.
     pub id: RequestId,
     /// The operator's explanation.
     #[serde(rename = "why")]

@@ -19,13 +19,14 @@ pub enum CatalogRejection {
         max = super::MAX_SHARDS
     )]
     #[serde(rename = "BadFounding")]
-    BadBootstrap,
+    InvalidBootstrap,
     /// The registry name is taken.
     #[error("a different registry with this name already exists")]
     NameTaken,
     /// The name is invalid.
     #[error("{0}")]
-    BadName(String),
+    #[serde(rename = "BadName")]
+    InvalidName(String),
     /// The named resource is at its limit.
     #[error("the catalog has reached its limit on {0}")]
     Full(String),
@@ -37,14 +38,15 @@ pub enum CatalogRejection {
     UnknownVersion,
     /// A version operation targeted an opt-out registry, which has no versions.
     #[error("a registry of type {0} has no versions: its entries are added and removed individually")]
-    LiveRegistry(RegistryKind),
+    #[serde(rename = "LiveRegistry")]
+    UnversionedRegistry(RegistryKind),
     /// Another version was activated after this one was started.
     #[error("another version became active during this import; import the list again")]
     Superseded,
     /// The version is still being staged.
     #[error("this version is incomplete and cannot be used for checks")]
     NotSealed,
-    /// The version is already sealed with different content.
+    /// The version is already sealed (marked complete) with different content.
     #[error("this version is already complete")]
     IsSealed,
     /// The version is the parent of a version that is being staged.
@@ -55,10 +57,12 @@ pub enum CatalogRejection {
     Retired,
     /// The registry cannot be retired, because the named tenant requires its coverage.
     #[error("tenant {0} requires this registry")]
-    Required(String),
+    #[serde(rename = "Required")]
+    RequiredByTenant(String),
     /// An opt-out registry covers no areas, so a tenant cannot require it.
     #[error("registry {0} contains opt-outs and covers no area codes, so it cannot be required")]
-    CoversNothing(String),
+    #[serde(rename = "CoversNothing")]
+    CannotBeRequired(String),
     /// The update was based on an outdated resource version.
     #[error("it was modified by another request; reload it and try again")]
     #[serde(rename = "Edited")]
@@ -81,7 +85,8 @@ pub enum CatalogRejection {
     RuleIdTaken,
     /// The rule is invalid. Routers validate rules, so this indicates a bug.
     #[error("a field of the rule is too long")]
-    BadRule,
+    #[serde(rename = "BadRule")]
+    InvalidRule,
     /// The named router has an unexpired claim to sync the registry.
     #[error("router {0} is syncing this registry")]
     Syncing(String),
@@ -90,7 +95,8 @@ pub enum CatalogRejection {
     SyncEnded,
     /// The sync claim is invalid. A correct router never proposes such a claim.
     #[error("a sync claim must end after it starts")]
-    BadClaim,
+    #[serde(rename = "BadClaim")]
+    InvalidClaim,
     /// The active version and its predecessor cannot be discarded.
     #[error("this version is active or was active a moment ago, so it cannot be discarded")]
     IsActive,
@@ -102,13 +108,15 @@ pub enum CatalogRejection {
     AlreadyPlaced,
     /// The shard map does not match the bootstrap parameters, or refers to unknown nodes.
     #[error("the shard map does not match the cluster")]
-    BadShardMap,
+    #[serde(rename = "BadShardMap")]
+    InvalidShardMap,
     /// No such node.
     #[error("there is no node {0}")]
     UnknownNode(NodeId),
     /// A serving node cannot be retired.
     #[error("node {0} is in service; drain it first")]
-    NodeServes(NodeId),
+    #[serde(rename = "NodeServes")]
+    NodeInService(NodeId),
     /// A node with replicas or pending moves cannot be retired.
     #[error("node {0} still has replicas or is part of a plan")]
     #[serde(rename = "NodeHolds")]
@@ -122,10 +130,12 @@ pub enum CatalogRejection {
     NoRepair(NodeId),
     /// A rebalancing plan is in progress.
     #[error("another plan is in progress; wait for it or cancel it")]
-    PlanUnderWay,
+    #[serde(rename = "PlanUnderWay")]
+    PlanInProgress,
     /// The plan cannot be executed.
     #[error("invalid plan: {0}")]
-    BadPlan(String),
+    #[serde(rename = "BadPlan")]
+    InvalidPlan(String),
     /// No such plan.
     #[error("no such plan")]
     UnknownPlan,
@@ -140,7 +150,8 @@ pub enum CatalogRejection {
     NoRestore,
     /// The backup's catalog is inconsistent or exceeds a limit.
     #[error("the backup's catalog is invalid: {0}")]
-    BadRestore(String),
+    #[serde(rename = "BadRestore")]
+    InvalidRestore(String),
     /// A corrupt node cannot discard its data, because the shard needs its replica.
     #[error("without node {0}, shard {1} has no quorum of undamaged replicas")]
     #[serde(rename = "Needed")]
@@ -158,7 +169,8 @@ pub enum CatalogRejection {
     NodeLost(NodeId),
     /// The recovery does not match the cluster's state.
     #[error("cannot recover: {0}")]
-    BadRecovery(String),
+    #[serde(rename = "BadRecovery")]
+    InvalidRecovery(String),
     /// No such voter.
     #[error("there is no meta voter {0}")]
     UnknownVoter(u64),
@@ -168,27 +180,31 @@ pub enum CatalogRejection {
     VoterNotReplaced(u64, String),
     /// The requested feature level is not the next one, is not supported by all nodes, or is on hold.
     #[error(
-        "the cluster's feature level remains {now}: {asked} is not the next level, a node does not support it, or \
+        "the cluster's feature level remains {current}: {requested} is not the next level, a node does not support it, or \
          the upgrade is on hold"
     )]
     #[serde(rename = "LevelStays")]
     LevelNotRaised {
         /// The cluster's current level.
-        now: u32,
+        #[serde(rename = "now")]
+        current: u32,
         /// The requested level.
-        asked: u32,
+        #[serde(rename = "asked")]
+        requested: u32,
     },
     /// The feature level can never be lowered.
     #[error("the cluster's feature level is already {0} and cannot be lowered")]
-    LevelRaised(u32),
+    #[serde(rename = "LevelRaised")]
+    LevelAlreadyRaised(u32),
     /// The node's release is too old to work with the other members.
     #[error(
-        "this node's release is too old: it supports feature level {runs}, but the cluster is at level {cluster}; \
+        "this node's release is too old: it supports feature level {supported}, but the cluster is at level {cluster}; \
          nothing was changed, start the release that the other members run"
     )]
     OldRelease {
         /// The highest feature level that the node supports.
-        runs: u32,
+        #[serde(rename = "runs")]
+        supported: u32,
         /// The cluster's current level.
         cluster: u32,
     },
@@ -200,12 +216,13 @@ pub enum CatalogRejection {
     VoterNotRemoved(u64, String),
     /// The change needs a higher feature level than the cluster has.
     #[error(
-        "this requires feature level {needed}, but the cluster is at level {now}; finish the upgrade on all \
+        "this requires feature level {needed}, but the cluster is at level {current}; finish the upgrade on all \
          members (see `dnc cluster upgrade`)"
     )]
     LevelTooLow {
         /// The cluster's current level.
-        now: u32,
+        #[serde(rename = "now")]
+        current: u32,
         /// The lowest level that supports the change.
         needed: u32,
     },
@@ -214,20 +231,24 @@ pub enum CatalogRejection {
     UnknownKey,
     /// An expired or revoked key cannot be rotated.
     #[error("this API key has expired or was revoked; create a new one")]
-    KeyEnded,
+    #[serde(rename = "KeyEnded")]
+    KeyInactive,
     /// The key record is inconsistent. A correct router never proposes such a key.
     #[error("the API key does not match its digest or the key that it replaces")]
-    BadKey,
+    #[serde(rename = "BadKey")]
+    InvalidKey,
     /// The change requires a completed restore.
     #[error("this cluster was not restored from a backup")]
     NotRestored,
     /// Strict recording requires an open audit log.
     #[error("no audit log is open: set `audit.place` and `audit.key_file` on a router")]
-    NoLog,
+    #[serde(rename = "NoLog")]
+    NoAuditLog,
     /// Only one audit log can be open at a time.
     #[error("another audit log is open")]
-    OtherLog,
-    /// The audit queue is full, and a change that cannot be recorded is not applied.
+    #[serde(rename = "OtherLog")]
+    OtherAuditLog,
+    /// The audit queue, or the tenant's share of it, is full. The change cannot be recorded, so it is not applied.
     #[error(
         "too many changes are waiting to be archived in the audit log, so nothing was changed: see `dnc audit status`"
     )]
@@ -243,7 +264,8 @@ pub enum CatalogRejection {
     WebhookNameTaken,
     /// The tenant has used up its share of the named resource.
     #[error("this tenant has used its share of the cluster's {0}; remove some that are no longer needed")]
-    ShareUsed(String),
+    #[serde(rename = "ShareUsed")]
+    QuotaExceeded(String),
     /// The cluster stays empty for a restore.
     #[error(
         "this cluster replaces another one, and accepts only opt-outs until it is restored: restore it, or start \
@@ -256,7 +278,7 @@ pub enum CatalogRejection {
 
 impl From<NameError> for CatalogRejection {
     fn from(error: NameError) -> Self {
-        CatalogRejection::BadName(error.to_string())
+        CatalogRejection::InvalidName(error.to_string())
     }
 }
 
@@ -264,63 +286,65 @@ impl Diagnose for CatalogRejection {
     fn reason(&self) -> Reason {
         match self {
             Self::NotBootstrapped => reason!("not_bootstrapped"),
-            Self::BadBootstrap => reason!("invalid_bootstrap"),
+            Self::InvalidBootstrap => reason!("invalid_bootstrap"),
             Self::NameTaken => reason!("registry_exists"),
-            Self::BadName(..) => reason!("invalid_name"),
+            Self::InvalidName(..) => reason!("invalid_name"),
             Self::Full(resource) => reason!("catalog_full", resource),
             Self::UnknownRegistry => reason!("registry_not_found"),
             Self::UnknownVersion => reason!("version_not_found"),
-            Self::LiveRegistry(..) | Self::CoversNothing(..) | Self::AlwaysEnforced => reason!("not_for_registry_type"),
+            Self::UnversionedRegistry(..) | Self::CannotBeRequired(..) | Self::AlwaysEnforced => {
+                reason!("not_for_registry_type")
+            }
             Self::Superseded => reason!("version_superseded"),
             Self::NotSealed => reason!("version_incomplete"),
             Self::IsSealed => reason!("version_complete"),
             Self::IsParent | Self::IsActive => reason!("version_in_use"),
             Self::Retired => reason!("registry_retired"),
-            Self::Required(tenant) => reason!("registry_required", tenant),
+            Self::RequiredByTenant(tenant) => reason!("registry_required", tenant),
             Self::ConcurrentChange => reason!("concurrent_change"),
             Self::UnknownTenant => reason!("tenant_not_found"),
             Self::TenantNameTaken => reason!("tenant_exists"),
             Self::OtherTenant => reason!("other_tenant"),
             Self::UnknownRule => reason!("rule_not_found"),
             Self::RuleIdTaken => reason!("rule_exists"),
-            Self::BadRule => reason!("value_too_long"),
+            Self::InvalidRule => reason!("value_too_long"),
             Self::Syncing(router) => reason!("sync_in_progress", router),
             Self::SyncEnded => reason!("sync_finished"),
-            Self::BadClaim | Self::BadShardMap | Self::BadKey => reason!("internal"),
+            Self::InvalidClaim | Self::InvalidShardMap | Self::InvalidKey => reason!("internal"),
             Self::IsDiscarded => reason!("version_discarded"),
             Self::AlreadyPlaced => reason!("shards_placed"),
             Self::UnknownNode(node) => reason!("node_not_found", node),
-            Self::NodeServes(node) => reason!("node_in_service", node),
+            Self::NodeInService(node) => reason!("node_in_service", node),
             Self::NodeHasReplicas(node) => reason!("node_has_replicas", node),
             Self::UnknownDataDir => reason!("node_not_found"),
             Self::NoRepair(node) => reason!("repair_not_found", node),
-            Self::PlanUnderWay => reason!("plan_in_progress"),
-            Self::BadPlan(..) => reason!("invalid_plan"),
+            Self::PlanInProgress => reason!("plan_in_progress"),
+            Self::InvalidPlan(..) => reason!("invalid_plan"),
             Self::UnknownPlan => reason!("plan_not_found"),
             Self::NotEmpty(..) => reason!("cluster_not_empty"),
             Self::Restoring => reason!("restore_in_progress"),
             Self::NoRestore | Self::NotRestored => reason!("restore_not_found"),
-            Self::BadRestore(..) => reason!("backup_corrupt"),
+            Self::InvalidRestore(..) => reason!("backup_corrupt"),
             Self::NeededForQuorum(node, shard) => reason!("node_needed_for_quorum", node, shard = shard.0),
             Self::DataDiscarded(node) => reason!("node_retired", node),
             Self::NodeLost(node) => reason!("node_lost", node),
-            Self::BadRecovery(..) => reason!("invalid_recovery"),
+            Self::InvalidRecovery(..) => reason!("invalid_recovery"),
             Self::UnknownVoter(voter) => reason!("voter_not_found", voter),
             Self::VoterNotReplaced(voter, _) => reason!("voter_not_replaced", voter),
-            Self::LevelNotRaised { now: level, .. } => reason!("level_not_raised", level),
-            Self::LevelRaised(level) => reason!("level_already_raised", level),
+            Self::LevelNotRaised { current: level, .. } => reason!("level_not_raised", level),
+            Self::LevelAlreadyRaised(level) => reason!("level_already_raised", level),
             Self::OldRelease { cluster: level, .. } => reason!("release_too_old", level),
             Self::VoterNotAdded(voter, _) => reason!("voter_not_added", voter),
             Self::VoterNotRemoved(voter, _) => reason!("voter_not_removed", voter),
             Self::LevelTooLow { needed: level, .. } => reason!("upgrade_required", level),
             Self::UnknownKey => reason!("key_not_found"),
-            Self::KeyEnded => reason!("key_expired"),
-            Self::NoLog => reason!("audit_off"),
-            Self::OtherLog => reason!("other_audit_log"),
+            Self::KeyInactive => reason!("key_expired"),
+            Self::NoAuditLog => reason!("audit_off"),
+            Self::OtherAuditLog => reason!("other_audit_log"),
             Self::ArchiveBehind => reason!("archive_behind"),
             Self::UnknownWebhook => reason!("webhook_not_found"),
             Self::WebhookNameTaken => reason!("webhook_exists"),
-            Self::ShareUsed(resource) => reason!("tenant_quota_exceeded", resource),
+            Self::QuotaExceeded(resource) => reason!("tenant_quota_exceeded", resource),
             Self::AwaitingRestore => reason!("awaiting_restore"),
         }
     }

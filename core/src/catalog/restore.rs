@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::NextIds;
+use super::LastIds;
 use crate::ids::{RegistryId, RequestId};
 use crate::registry::Registry;
 use crate::rule::Rule;
@@ -48,7 +48,8 @@ pub struct RestoreRecord {
     /// The source cluster's catalog revision.
     pub revision: u64,
     /// The source cluster's ID counters.
-    pub next: NextIds,
+    #[serde(rename = "next")]
+    pub last_ids: LastIds,
     /// The time at which the restore finished, in Unix milliseconds.
     pub at_ms: u64,
     /// Set until it is confirmed that the opt-outs received after the backup are present. While set, no number is
@@ -65,7 +66,7 @@ pub struct RestoreRecord {
 pub struct RestoreDetails {
     /// The full backup. [`RestoreRecord::backup`] differs from it if the change log was replayed.
     pub backup: RequestId,
-    /// Changes after this time may be missing, in milliseconds since 1970.
+    /// Changes after this time (in Unix milliseconds) may be missing.
     pub complete_through_ms: u64,
     /// The clusters that the source cluster had replaced.
     pub replaced: BTreeSet<u128>,
@@ -80,8 +81,10 @@ pub struct Predecessors {
     pub awaited: BTreeMap<u128, PredecessorClue>,
     /// Predecessors that were restored here or abandoned.
     pub replaced: BTreeSet<u128>,
-    /// The view revision at the end of the last restore.
-    pub restored_view: u64,
+    /// The catalog's `view_revision` at the end of the last restore. If that has advanced, lists, tenants or rules have
+    /// changed since.
+    #[serde(rename = "restored_view")]
+    pub restored_view_revision: u64,
 }
 
 /// How a router detected a predecessor.

@@ -28,10 +28,10 @@ pub fn serialize<S: Serializer>(additions: &[Addition], serializer: S) -> Result
     let same_group = |addition: &Addition, next: &Addition| {
         addition.registry == next.registry && addition.suppression.eq_ignoring_id(&next.suppression)
     };
-    let to_group = |run: &[Addition]| AdditionGroup {
-        registry: run[0].registry,
-        suppression: run[0].suppression.clone(),
-        entries: run.iter().map(|addition| (addition.number, addition.suppression.id)).collect(),
+    let to_group = |group: &[Addition]| AdditionGroup {
+        registry: group[0].registry,
+        suppression: group[0].suppression.clone(),
+        entries: group.iter().map(|addition| (addition.number, addition.suppression.id)).collect(),
     };
     additions.chunk_by(same_group).map(to_group).collect::<Vec<_>>().serialize(serializer)
 }

@@ -1,4 +1,5 @@
-//! The results of shard commands. A *suppression* is an opt-out.
+//! The results of shard commands. A *suppression* is an opt-out. A list version is *staged* in blocks of 10,000 phone
+//! numbers, and *sealed* when it is complete.
 
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use jiff::civil::Date;
@@ -66,7 +67,8 @@ pub enum ShardReply {
         /// The block to resume from, or `None` if the prune is complete.
         next: Option<BlockId>,
         /// The versions that still have blocks in the scanned range.
-        holding: Vec<VersionId>,
+        #[serde(rename = "holding")]
+        still_stored: Vec<VersionId>,
     },
     /// The difference between the staged blocks and the parent version.
     Staged(DiffCounts),
@@ -78,7 +80,8 @@ pub enum ShardReply {
         new: u64,
     },
     /// The command was rejected, and nothing changed.
-    Refused(ShardRejection),
+    #[serde(rename = "Refused")]
+    Rejected(ShardRejection),
     /// For each edit, in order, its difference from the parent version.
     Amended(Vec<DiffCounts>),
     /// The request ID is bound to the given content hash.
@@ -104,7 +107,7 @@ pub struct DiffCounts {
 /// The checksum and size of a sealed version in one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealSummary {
-    /// Wrapping sum of its blocks' checksums.
+    /// The wrapping sum of the checksums of the version's blocks.
     pub checksum: u64,
     /// The count of phone numbers.
     pub numbers: u64,
@@ -119,9 +122,10 @@ pub enum ShardRejection {
     /// The version was discarded.
     #[error("this version was discarded")]
     Dropped,
-    /// The staged blocks are out of order, out of range, or belong to another shard.
+    /// The staged or edited blocks are out of order, out of range, or belong to another shard.
     #[error("a run's blocks must be in order, within its range and in this shard")]
-    BadRun,
+    #[serde(rename = "BadRun")]
+    InvalidBlocks,
     /// The number's block belongs to another shard.
     #[error("this number belongs to another shard")]
     WrongShard,
@@ -133,7 +137,8 @@ pub enum ShardRejection {
     TooManyEntries(u32),
     /// The batch is empty or too large.
     #[error("a command must add 1 to {0} entries")]
-    BadBatch(u32),
+    #[serde(rename = "BadBatch")]
+    InvalidBatchSize(u32),
     /// The version cannot be dropped, because it is complete or a version being staged depends on it.
     #[error("the version is still needed and cannot be dropped")]
     #[serde(rename = "Kept")]
@@ -150,10 +155,12 @@ pub enum ShardRejection {
     TooLarge,
     /// The entry's details are not a valid Protobuf message.
     #[error("the details of an entry are malformed")]
-    BadDetails,
+    #[serde(rename = "BadDetails")]
+    InvalidDetails,
     /// An earlier command gave this version different ancestors.
     #[error("this shard started the version from different parent versions")]
-    OtherAncestry,
+    #[serde(rename = "OtherAncestry")]
+    AncestryMismatch,
     /// The version's parent is not sealed on this shard.
     #[error("the parent version is incomplete on this shard")]
     NoParent,
@@ -204,7 +211,11 @@ impl Diagnose for ShardRejection {
         match self {
             Self::Sealed => reason!("version_complete"),
             Self::Dropped => reason!("version_discarded"),
-            Self::BadRun | Self::WrongShard | Self::BadBatch(..) | Self::BadDetails | Self::OtherAncestry => {
+            Self::InvalidBlocks
+            | Self::WrongShard
+            | Self::InvalidBatchSize(..)
+            | Self::InvalidDetails
+            | Self::AncestryMismatch => {
                 reason!("internal")
             }
             Self::RequestReused => reason!("request_id_reused"),

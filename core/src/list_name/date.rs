@@ -7,7 +7,8 @@ use regex::bytes::{Captures, Regex, RegexBuilder};
 
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
-/// `Y` is a year, `M` a month's name, and `_` a separator. `swap` marks a month and day that may be in the other order.
+/// Regex templates, in which `Y` is a year, `M` a month's name and `_` a separator. The empty group `swap` marks a
+/// month and day that may be in the other order.
 const DAY_FORMATS: [&str; 7] = [
     r"Y_(?<m>\d\d?)_(?<d>\d\d?)",
     r"Y(?<m>\d\d)(?<d>\d\d)(?:\d{4}|\d{6})?",
@@ -17,10 +18,11 @@ const DAY_FORMATS: [&str; 7] = [
     r"(?<d>\d\d?)(?:st|nd|rd|th)?_?M_?Y",
     r"Y_?M_?(?<d>\d\d?)",
 ];
-/// Dates with a two-digit year. They look like times and versions too, so they count only in a name without a full year.
+/// Dates with a 2-digit year. They also look like times and versions, so they apply only if no format with a full year
+/// matches. `\x2D` is a hyphen.
 const SHORT_DAY_FORMATS: [&str; 2] =
     [r"(?<m>\d\d?)\x2D(?<d>\d\d?)\x2D(?<y>[23]\d)(?<swap>)", r"(?<d>\d\d?)_?M_?(?<y>[23]\d)"];
-/// Months, and quarters (`q`).
+/// Templates for months and quarters (group `q`).
 const PERIOD_FORMATS: [&str; 6] =
     [r"Y_(?<m>\d\d)", r"Y(?<m>\d\d)", r"(?<m>\d\d)_Y", r"M_?Y", r"Q(?<q>[1-4])_?Y", r"Y_?Q(?<q>[1-4])"];
 
@@ -33,9 +35,10 @@ static PERIOD_PATTERNS: LazyLock<[Regex; 6]> = LazyLock::new(|| PERIOD_FORMATS.m
 /// Of several dates this is the oldest, because a list must not look fresher than it is. `03-09-2026` is read in US order, unless that
 /// is invalid or after `today`.
 pub fn date_in_name(name: &str, today: Date) -> Option<Date> {
-    let short =
-        || oldest(&*SHORT_DAY_PATTERNS, name, today).filter(|date| *date <= today && period_in_name(name).is_none());
-    oldest(&*DAY_PATTERNS, name, today).or_else(short)
+    let short = || {
+        oldest_date(&*SHORT_DAY_PATTERNS, name, today).filter(|date| *date <= today && period_in_name(name).is_none())
+    };
+    oldest_date(&*DAY_PATTERNS, name, today).or_else(short)
 }
 
 /// The first and last day of the month or quarter in a name such as `litigators-2025-11.csv` or `TX_Q3_2025.zip`.
@@ -56,7 +59,7 @@ fn compile(pattern: &str) -> Regex {
     RegexBuilder::new(&delimited).unicode(false).case_insensitive(true).build().expect("a valid constant")
 }
 
-fn oldest(patterns: &[Regex], name: &str, today: Date) -> Option<Date> {
+fn oldest_date(patterns: &[Regex], name: &str, today: Date) -> Option<Date> {
     let name = super::base_name(name).as_bytes();
     patterns.iter().flat_map(|pattern| pattern.captures_iter(name)).filter_map(|captures| date(&captures, today)).min()
 }
@@ -74,7 +77,7 @@ fn date(captures: &Captures<'_>, today: Date) -> Option<Date> {
     let swapped = captures.name("swap").and_then(|_| Date::new(year, day, month).ok());
     match Date::new(year, month, day).ok() {
         Some(date) if date <= today => Some(date),
-        later => [later, swapped].into_iter().flatten().min(),
+        future_or_invalid => [future_or_invalid, swapped].into_iter().flatten().min(),
     }
 }
 

@@ -1,4 +1,5 @@
-//! The moves that improve placement without an operator: back into a zone that has returned, and optionally onto new nodes.
+//! Plans the replica moves that start without an operator: back into a failure zone that has recovered, and optionally
+//! onto new nodes.
 
 use std::collections::BTreeSet;
 
@@ -18,10 +19,13 @@ pub fn next_plan(
     auto_rebalance: bool,
     now_ms: u64,
 ) -> Option<(Goal, Vec<Move>)> {
-    let is_paused =
-        catalog.moves.past.last().is_some_and(|last| last.dropped > 0 && now_ms < last.ended_ms + CANCEL_PAUSE_MS);
-    let is_recovering = !catalog.moves.repairs.is_empty() || !catalog.recoveries.vacant.is_empty();
-    if is_paused || is_recovering || catalog.moves.plan.is_some() || catalog.restoring.is_some() {
+    let is_paused = catalog
+        .rebalance
+        .finished_plans
+        .last()
+        .is_some_and(|last| last.dropped > 0 && now_ms < last.ended_ms + CANCEL_PAUSE_MS);
+    let is_recovering = !catalog.rebalance.repairs.is_empty() || !catalog.recoveries.vacant.is_empty();
+    if is_paused || is_recovering || catalog.rebalance.plan.is_some() || catalog.restoring.is_some() {
         return None;
     }
     let unstable = catalog.nodes.keys().copied().filter(|node| !stable.contains(node)).collect();
@@ -31,7 +35,7 @@ pub fn next_plan(
     let replicas = &catalog.shard_map.replicas;
     let is_stable = |nodes: &[NodeId]| nodes.iter().all(|node| stable.contains(node));
     let mut moves = plan::across_zones(replicas, &plan_nodes);
-    moves.retain(|step| is_stable(catalog.shard_map.replicas(step.shard)));
+    moves.retain(|planned| is_stable(catalog.shard_map.replicas(planned.shard)));
     let mut goal = Goal::SpreadAcrossZones;
     if moves.is_empty() && auto_rebalance && replicas.iter().all(|nodes| is_stable(nodes)) {
         (goal, moves) = (Goal::Rebalance, plan::plan(replicas, &plan_nodes).ok()?);
@@ -51,7 +55,7 @@ pub enum Goal {
 }
 
 impl Goal {
-    /// The plan's purpose in the catalog. Release 0.3 has stored these values, so they must not change.
+    /// Returns the plan's `reason` in the catalog. Release 0.3 has stored these values, so they must not change.
     pub fn stored_name(self) -> &'static str {
         match self {
             Self::SpreadAcrossZones => "spread replicas across zones",
@@ -60,15 +64,15 @@ impl Goal {
     }
 
     /// The goal of a stored plan, if it is an automatic one.
-    pub fn from_purpose(purpose: &crate::catalog::PlanInfo) -> Option<Self> {
-        [Self::SpreadAcrossZones, Self::Rebalance].into_iter().find(|goal| goal.stored_name() == purpose.reason)
+    pub fn from_plan_info(info: &crate::catalog::PlanInfo) -> Option<Self> {
+        [Self::SpreadAcrossZones, Self::Rebalance].into_iter().find(|goal| goal.stored_name() == info.reason)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::moves::PastPlan;
+    use crate::catalog::moves::FinishedPlan;
     use crate::catalog::{BootstrapConfig, Change, NodeAddresses, PlanInfo, ShardMap};
     use crate::ids::RequestId;
 
@@ -95,33 +99,39 @@ mod tests {
         catalog
     }
 
-    fn targets(catalog: &Catalog, stable: &[NodeId], auto_rebalance: bool, now_ms: u64) -> Vec<NodeId> {
+    fn move_targets(catalog: &Catalog, stable: &[NodeId], auto_rebalance: bool, now_ms: u64) -> Vec<NodeId> {
         let moves = next_plan(catalog, &stable.iter().copied().collect(), auto_rebalance, now_ms).unwrap_or_default().1;
-        moves.iter().map(|step| step.to).collect()
+        moves.iter().map(|planned| planned.to).collect()
     }
 
     #[test]
     fn replicas_return_to_stable_zone_if_shard_is_healthy() {
         let crowded = catalog_with_replicas([1, 2, 4]);
-        assert_eq!(targets(&crowded, &[1, 2, 3, 4], false, 0), [3; 4]);
-        assert!(targets(&crowded, &[1, 2, 4], true, 0).is_empty());
-        assert!(targets(&crowded, &[1, 3, 4], true, 0).is_empty());
+        assert_eq!(move_targets(&crowded, &[1, 2, 3, 4], false, 0), [3; 4]);
+        assert!(move_targets(&crowded, &[1, 2, 4], true, 0).is_empty());
+        assert!(move_targets(&crowded, &[1, 3, 4], true, 0).is_empty());
     }
 
     #[test]
     fn a_new_node_gets_replicas_only_if_rebalancing_is_on_and_no_other_node_is_down() {
         let spread = catalog_with_replicas([1, 2, 3]);
-        assert_eq!(targets(&spread, &[1, 2, 3, 4], true, 0), [4; 2]);
-        assert!(targets(&spread, &[1, 2, 3, 4], false, 0).is_empty());
-        assert!(targets(&spread, &[1, 2, 4], true, 0).is_empty());
+        assert_eq!(move_targets(&spread, &[1, 2, 3, 4], true, 0), [4; 2]);
+        assert!(move_targets(&spread, &[1, 2, 3, 4], false, 0).is_empty());
+        assert!(move_targets(&spread, &[1, 2, 4], true, 0).is_empty());
     }
 
     #[test]
-    fn a_canceled_plan_is_not_made_again_for_an_hour() {
-        let (mut crowded, purpose) =
-            (catalog_with_replicas([1, 2, 4]), PlanInfo { reason: String::new(), throttle: 0, made_ms: 0 });
-        crowded.moves.past.push(PastPlan { id: RequestId(1), purpose, done: 0, dropped: 4, ended_ms: 10 });
-        assert!(targets(&crowded, &[1, 2, 3, 4], false, CANCEL_PAUSE_MS).is_empty());
-        assert_eq!(targets(&crowded, &[1, 2, 3, 4], false, CANCEL_PAUSE_MS + 10), [3; 4]);
+    fn cancellation_pauses_automatic_plans_for_an_hour() {
+        let (mut crowded, info) =
+            (catalog_with_replicas([1, 2, 4]), PlanInfo { reason: String::new(), throttle: 0, created_ms: 0 });
+        crowded.rebalance.finished_plans.push(FinishedPlan {
+            id: RequestId(1),
+            info,
+            done: 0,
+            dropped: 4,
+            ended_ms: 10,
+        });
+        assert!(move_targets(&crowded, &[1, 2, 3, 4], false, CANCEL_PAUSE_MS).is_empty());
+        assert_eq!(move_targets(&crowded, &[1, 2, 3, 4], false, CANCEL_PAUSE_MS + 10), [3; 4]);
     }
 }

@@ -1,8 +1,8 @@
 //! Plans replica moves to evacuate draining and lost nodes, spread each shard across zones, and balance the nodes.
 //!
-//! A plan is a pure function of the catalog and the nodes' availability, and moves as little as possible. A replica on
-//! a serving node stays there, unless its zone has two replicas of the shard while another zone has none, or its node
-//! has more than its share.
+//! A plan is a pure function of the catalog and the nodes' availability, and avoids unnecessary moves. A replica on a
+//! serving node stays there, unless moving it spreads the shard more evenly across zones, or its node has more than its
+//! share. A node's load is its number of replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -66,7 +66,7 @@ pub fn plan_nodes(catalog: &Catalog, unresponsive: &BTreeSet<NodeId>) -> Vec<Pla
         let ineligibility = match mode {
             NodeMode::Draining => Some(Ineligibility::Draining),
             NodeMode::Lost => Some(Ineligibility::Lost),
-            NodeMode::Serving if !node.is_reachable() => Some(Ineligibility::NoAddress),
+            NodeMode::Serving if !node.has_addresses() => Some(Ineligibility::NoAddress),
             NodeMode::Serving if unresponsive.contains(&node.id) => Some(Ineligibility::Unresponsive),
             NodeMode::Serving => None,
         };
@@ -86,7 +86,8 @@ pub fn plan(replicas: &[Vec<NodeId>], plan_nodes: &[PlanNode]) -> Result<Vec<Mov
     Ok(planner.moves)
 }
 
-/// Plans only the moves that fill vacant replica slots and evacuate nodes. Skips replicas that no node can accept.
+/// Plans only evacuations, skipping replicas that no node can accept. A replica slot left vacant by a shard recovery is
+/// filled the same way, as a move from a node that is lost or not in `plan_nodes`.
 pub fn fill_vacancies(slots: &[Vec<NodeId>], plan_nodes: &[PlanNode]) -> Vec<Move> {
     let mut planner = Planner::new(slots, plan_nodes);
     planner.evacuate_best_effort();
@@ -118,9 +119,9 @@ pub fn spread(replicas: &[Vec<NodeId>], plan_nodes: &[PlanNode]) -> Spread {
 /// Returns the placement that results from `moves`.
 pub fn apply_moves(replicas: &[Vec<NodeId>], moves: &[Move]) -> Vec<Vec<NodeId>> {
     let mut replicas = replicas.to_vec();
-    for step in moves {
-        if let Some(node) = replicas[step.shard.0 as usize].iter_mut().find(|node| **node == step.from) {
-            *node = step.to;
+    for planned in moves {
+        if let Some(node) = replicas[planned.shard.0 as usize].iter_mut().find(|node| **node == planned.from) {
+            *node = planned.to;
         }
     }
     replicas
@@ -269,7 +270,7 @@ impl<'a> Planner<'a> {
         *self.load.entry(to).or_default() += 1;
         let shard = ShardId(u32::try_from(shard).expect("bounded by MAX_SHARDS"));
         // Merge with an earlier move of the same replica, or cancel that move, so that no replica is copied twice.
-        match self.moves.iter().position(|step| step.shard == shard && step.to == from) {
+        match self.moves.iter().position(|planned| planned.shard == shard && planned.to == from) {
             Some(index) if self.moves[index].from == to => drop(self.moves.remove(index)),
             Some(index) => self.moves[index].to = to,
             None => self.moves.push(Move { shard, to, from }),
@@ -287,7 +288,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-// === impl Display ===
+// === impl Ineligibility ===
 
 impl fmt::Display for Ineligibility {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -367,7 +368,7 @@ mod tests {
         let replicas = vec![vec![1, 2, 3]; 16];
         let moves = plan(&replicas, &plan_nodes).expect("planning should succeed");
         assert_eq!(moves.len(), 12);
-        assert!(moves.iter().all(|step| step.to == 4));
+        assert!(moves.iter().all(|planned| planned.to == 4));
         assert_eq!(
             spread(&apply_moves(&replicas, &moves), &plan_nodes).replicas.into_values().collect::<Vec<_>>(),
             [12; 4]

@@ -30,7 +30,7 @@ pub struct ReplicaLogState {
     /// The latest membership in the log: one set of voters, or two during joint consensus.
     pub voters: Vec<BTreeSet<NodeId>>,
     /// The log position of that membership.
-    pub voters_at: Option<Position>,
+    pub membership_position: Option<Position>,
     /// The generation of the replica's Raft group, which each recovery increments.
     pub generation: u64,
 }
@@ -57,8 +57,8 @@ pub fn assess(shard: ShardId, replicas: &BTreeMap<NodeId, ReplicaProbe>, generat
     let survivors: BTreeMap<NodeId, ReplicaLogState> = replicas.iter().filter_map(log_state).collect();
     let newest = survivors
         .values()
-        .filter(|log_state| log_state.voters_at.is_some())
-        .max_by_key(|log_state| log_state.voters_at);
+        .filter(|log_state| log_state.membership_position.is_some())
+        .max_by_key(|log_state| log_state.membership_position);
     // If no survivor has a membership in its log, count all the given replicas as voters.
     let all_replicas = || vec![replicas.keys().copied().collect()];
     let configs = newest.map_or_else(all_replicas, |log_state| log_state.voters.clone());
@@ -102,7 +102,7 @@ mod tests {
             last: Some(last),
             applied: None,
             voters: voters.iter().map(|set| set.iter().copied().collect()).collect(),
-            voters_at: Some(position(1, 0)),
+            membership_position: Some(position(1, 0)),
             generation: 0,
         })
     }
@@ -196,7 +196,7 @@ mod tests {
                 last: Some(position(term, index)),
                 applied: None,
                 voters: vec![voters.clone()],
-                voters_at: Some(position(0, 0)),
+                membership_position: Some(position(0, 0)),
                 generation: 0,
             });
             let replicas: BTreeMap<NodeId, ReplicaProbe> = (1..)

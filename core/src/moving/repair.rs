@@ -31,7 +31,7 @@ pub enum RepairBlocker {
     Disabled,
     /// The concurrency limit is reached, and this other node is being replaced.
     OtherRepair(NodeId),
-    /// A plan is in progress.
+    /// A rebalancing plan is in progress.
     Plan,
     /// This shard would have no quorum of healthy replicas without the node.
     Quorum(ShardId),
@@ -49,9 +49,9 @@ pub fn next_step(
     leaders: &[ShardLeadership],
     max_concurrent: usize,
 ) -> Option<RepairStep> {
-    let repair = *catalog.moves.repairs.get(&node)?;
+    let repair = *catalog.rebalance.repairs.get(&node)?;
     let shards: Vec<ShardId> = catalog.shard_map.shards_of(node).collect();
-    let plan = catalog.moves.plan.as_ref();
+    let plan = catalog.rebalance.plan.as_ref();
     Some(match repair {
         RepairState::Waiting => match grant_blocker(catalog, node, &shards, leaders, max_concurrent) {
             Some(blocker) => RepairStep::Wait(blocker),
@@ -60,7 +60,7 @@ pub fn next_step(
         _ if plan.is_some() => RepairStep::Wait(RepairBlocker::Plan),
         _ if shards.is_empty() => RepairStep::Retire,
         RepairState::Granted => RepairStep::Wait(RepairBlocker::Successor),
-        RepairState::Succeeded(successor) => match moves_to_successor(catalog, node, successor, &shards) {
+        RepairState::ReplacedBy(successor) => match moves_to_successor(catalog, node, successor, &shards) {
             moves if moves.is_empty() => RepairStep::Wait(RepairBlocker::ManualPlan),
             moves => RepairStep::Move(moves),
         },
@@ -78,18 +78,19 @@ fn grant_blocker(
     if max_concurrent == 0 {
         return Some(RepairBlocker::Disabled);
     }
-    let repairs = &catalog.moves.repairs;
+    let repairs = &catalog.rebalance.repairs;
     let mut others = repairs.iter().filter(|(_, repair)| **repair != RepairState::Waiting).map(|(other, _)| *other);
     if let Some(last) = others.nth(max_concurrent - 1) {
         return Some(RepairBlocker::OtherRepair(last));
     }
     // After the grant, a move to this node would never finish. A move away from it needs no repair.
-    if catalog.moves.plan.is_some() {
+    if catalog.rebalance.plan.is_some() {
         return Some(RepairBlocker::Plan);
     }
     let is_safe = |shard: &ShardId| {
         let replicas: BTreeSet<NodeId> = catalog.shard_map.replicas(*shard).iter().copied().collect();
-        let eligible = leaders.iter().find(|leaders| leaders.shard == *shard).map(|leaders| &leaders.eligible);
+        let eligible =
+            leaders.iter().find(|leadership| leadership.shard == *shard).map(|leadership| &leadership.eligible);
         // Other corrupt nodes do not count: this node may have the only readable copy of the data they lost.
         let is_healthy = |other: &&NodeId| replicas.contains(other) && !repairs.contains_key(other);
         eligible.is_some_and(|eligible| eligible.iter().filter(is_healthy).count() > replicas.len() / 2)
@@ -101,7 +102,7 @@ fn grant_blocker(
 /// Returns a move from `old` to its successor `new` for each shard that the successor can accept.
 fn moves_to_successor(catalog: &Catalog, old: NodeId, new: NodeId, shards: &[ShardId]) -> Vec<Move> {
     let accepts_replicas =
-        catalog.nodes.get(&new).is_some_and(Node::is_reachable) && catalog.node_mode(new) == NodeMode::Serving;
+        catalog.nodes.get(&new).is_some_and(Node::has_addresses) && catalog.node_mode(new) == NodeMode::Serving;
     let movable = shards.iter().filter(|shard| accepts_replicas && !catalog.shard_map.replicas(**shard).contains(&new));
     movable.map(|shard| Move { shard: *shard, to: new, from: old }).collect()
 }
@@ -143,11 +144,11 @@ mod tests {
 
     fn apply(catalog: &mut Catalog, change: Change) {
         let decision = catalog.apply(change);
-        assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
+        assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
     }
 
     fn report_corruption(catalog: &mut Catalog, node: NodeId) {
-        apply(catalog, Change::ReportDamage { incarnation: u128::from(node) });
+        apply(catalog, Change::ReportCorruption { incarnation: u128::from(node) });
     }
 
     fn leaders(eligible: [&[NodeId]; 2]) -> Vec<ShardLeadership> {
@@ -194,13 +195,13 @@ mod tests {
         report_corruption(&mut catalog, 3);
         apply(&mut catalog, Change::GrantRepair { node: 3 });
         assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::Successor)));
-        apply(&mut catalog, Change::RecordSuccessor { damaged: 3, incarnation: 4 });
+        apply(&mut catalog, Change::RecordSuccessor { old_incarnation: 3, incarnation: 4 });
         let Some(RepairStep::Move(moves)) = next_step(&catalog, 3, &[], 1) else {
             panic!("expected moves to the successor")
         };
         assert_eq!(moves, [0, 1].map(|shard| Move { shard: ShardId(shard), to: 4, from: 3 }));
-        let purpose = PlanInfo { reason: "test".into(), throttle: 0, made_ms: 1 };
-        apply(&mut catalog, Change::AdoptPlan { id: RequestId(1), purpose, moves: moves.clone() });
+        let info = PlanInfo { reason: "test".into(), throttle: 0, created_ms: 1 };
+        apply(&mut catalog, Change::AdoptPlan { id: RequestId(1), info, moves: moves.clone() });
         assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::Plan)));
         for step in moves {
             apply(&mut catalog, Change::FinishMove { plan: RequestId(1), step, now_ms: 2 });
@@ -215,7 +216,7 @@ mod tests {
         let mut catalog = catalog();
         report_corruption(&mut catalog, 3);
         apply(&mut catalog, Change::GrantRepair { node: 3 });
-        apply(&mut catalog, Change::RecordSuccessor { damaged: 3, incarnation: 4 });
+        apply(&mut catalog, Change::RecordSuccessor { old_incarnation: 3, incarnation: 4 });
         apply(&mut catalog, Change::SetNodeMode { node: 4, mode: NodeMode::Draining });
         assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::ManualPlan)));
     }

@@ -13,15 +13,15 @@ use crate::ids::ShardId;
 /// leader sends the state and each node has its own bandwidth limit.
 pub fn select_moves(remaining: &[Move], groups: &BTreeMap<ShardId, GroupState>, max_concurrent: usize) -> Vec<Move> {
     let mut shards = BTreeSet::new();
-    let first_of_its_shard = |step: &&Move| shards.insert(step.shard);
+    let first_of_its_shard = |planned: &&Move| shards.insert(planned.shard);
     let (mut chosen, mut waiting): (Vec<Move>, Vec<Move>) = remaining
         .iter()
         .filter(first_of_its_shard)
-        .partition(|step| groups.get(&step.shard).is_some_and(|g| is_started(step, g)));
+        .partition(|planned| groups.get(&planned.shard).is_some_and(|g| is_started(planned, g)));
     chosen.truncate(max_concurrent);
-    let leader = |step: &Move| groups.get(&step.shard).map(|group| group.leader);
+    let leader = |planned: &Move| groups.get(&planned.shard).map(|group| group.leader);
     while chosen.len() < max_concurrent && !waiting.is_empty() {
-        let transfers = |step: &Move| chosen.iter().filter(|other| leader(other) == leader(step)).count();
+        let transfers = |planned: &Move| chosen.iter().filter(|other| leader(other) == leader(planned)).count();
         // A shard without a leader cannot make progress, so it goes last.
         let next = (0..waiting.len())
             .min_by_key(|index| (leader(&waiting[*index]).is_none(), transfers(&waiting[*index]), *index));
@@ -31,8 +31,8 @@ pub fn select_moves(remaining: &[Move], groups: &BTreeMap<ShardId, GroupState>, 
 }
 
 /// Returns whether the new replica is already a member of the group.
-fn is_started(step: &Move, group: &GroupState) -> bool {
-    group.learners.contains(&step.to) || group.voters.iter().any(|voters| voters.contains(&step.to))
+fn is_started(planned: &Move, group: &GroupState) -> bool {
+    group.learners.contains(&planned.to) || group.voters.iter().any(|voters| voters.contains(&planned.to))
 }
 
 #[cfg(test)]
@@ -59,7 +59,7 @@ mod tests {
         let remaining: Vec<Move> = (0..).zip(groups).map(|(shard, _)| shard_move(shard)).collect();
         let with_leader =
             (0..).zip(groups).filter_map(|(shard, group)| Some((ShardId(shard), group.clone()?))).collect();
-        select_moves(&remaining, &with_leader, max_concurrent).into_iter().map(|step| step.shard.0).collect()
+        select_moves(&remaining, &with_leader, max_concurrent).into_iter().map(|planned| planned.shard.0).collect()
     }
 
     #[test]

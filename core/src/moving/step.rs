@@ -34,7 +34,7 @@ pub struct GroupState {
 pub struct MoveTarget {
     /// Whether the node runs the replica, based on a catalog revision that includes this move.
     pub is_running: bool,
-    /// Whether the replica has loaded the active list versions, which it needs to serve checks.
+    /// Whether the replica has loaded the view: the active list versions, which it needs to serve checks.
     pub has_view: bool,
 }
 

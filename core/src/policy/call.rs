@@ -39,7 +39,7 @@ named_enum! {
     }
 }
 
-/// The kind of a call. `None` means unknown, so the rules for every possible value apply.
+/// The attributes of a call that rules depend on. `None` means unknown, so the rules for every possible value apply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CallProfile {
@@ -51,10 +51,10 @@ pub struct CallProfile {
     pub technology: Option<Technology>,
 }
 
-/// The kind of a call, and where the called party is.
+/// A call's profile, and where the called party is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CallOptions {
-    /// The kind of call.
+    /// The call's channel, purpose and technology.
     pub profile: CallProfile,
     /// The called party's address.
     pub address: Address,

@@ -50,9 +50,9 @@ impl ConsentRequirement<'_> {
     /// Whether a call with this consent complied.
     pub fn compliance(self, recorded: Consent) -> Compliance {
         match recorded {
-            _ if recorded >= self.required => Compliance::Met,
-            _ if recorded >= self.min_required => Compliance::Doubtful,
-            _ => Compliance::Broken,
+            _ if recorded >= self.required => Compliance::Compliant,
+            _ if recorded >= self.min_required => Compliance::Indeterminate,
+            _ => Compliance::Violated,
         }
     }
 }
@@ -72,9 +72,10 @@ impl ConsentRule {
 }
 
 impl<'a> Rulebook<'a> {
-    /// The consent that a call needs on a day. A text counts as wireless, because the grace period after a port is only for voice.
+    /// Returns the consent that a call needs on `day`. A text message always counts as sent to a wireless number,
+    /// because the grace period for numbers ported to wireless applies only to voice calls.
     pub fn consent(self, profile: CallProfile, line_type: LineType, day: Date) -> ConsentRequirement<'a> {
-        let lines: &[LineType] = match (line_type, profile.channel) {
+        let line_types: &[LineType] = match (line_type, profile.channel) {
             (LineType::Wireless, _) | (_, Some(Channel::Text)) => &[LineType::Wireless],
             (LineType::Landline, Some(Channel::Voice)) => &[LineType::Landline],
             _ => &[LineType::Wireless, LineType::Landline],
@@ -89,11 +90,12 @@ impl<'a> Rulebook<'a> {
             ConsentRequirement { required: Consent::None, citation: "", min_required: Consent::Written };
         for purpose in purposes {
             for technology in Technology::ALL.iter().filter(is_possible) {
-                for line in lines {
+                for possible_type in line_types {
                     let matches = |candidate: &ConsentRule| {
-                        (candidate.purpose, candidate.technology, candidate.line_type) == (*purpose, *technology, *line)
+                        (candidate.purpose, candidate.technology, candidate.line_type)
+                            == (*purpose, *technology, *possible_type)
                     };
-                    let rules = self.in_force(|rules| &rules.consent, |rule| rule.effective, day, matches);
+                    let rules = self.in_effect(|rules| &rules.consent, |rule| rule.effective, day, matches);
                     let rule = rules.into_iter().rev().flatten().max_by_key(|rule| rule.required);
                     requirement.min_required =
                         requirement.min_required.min(rule.map_or(Consent::None, |rule| rule.required));

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use jiff::ToSpan;
 use jiff::civil::{Date, Weekday};
 
-use crate::place::Jurisdiction;
+use crate::jurisdiction::Jurisdiction;
 
 pub(super) const TEXT: &str = include_str!("holidays.txt");
 
@@ -17,8 +17,8 @@ static ALL: LazyLock<Vec<Holiday>> = LazyLock::new(|| {
 /// A yearly holiday of a country or state.
 #[derive(Debug)]
 pub struct Holiday {
-    place: Jurisdiction,
-    day: DateRule,
+    jurisdiction: Jurisdiction,
+    date_rule: DateRule,
     offset_days: i16,
     years: RangeInclusive<i16>,
     in_even_years_only: bool,
@@ -36,17 +36,18 @@ enum DateRule {
 }
 
 impl Holiday {
-    /// Returns the holiday that falls or is observed on `day` in `place`.
-    pub fn on(place: Jurisdiction, day: Date) -> Option<&'static Self> {
-        let (before, after) = (|days: i8| day.checked_sub(days.days()).ok(), day.tomorrow().ok());
-        // The weekend days whose holidays are observed on `day`.
+    /// Returns the holiday that falls or is observed on `day` in `jurisdiction`.
+    pub fn on(jurisdiction: Jurisdiction, day: Date) -> Option<&'static Self> {
+        let (days_before, tomorrow) = (|days: i8| day.checked_sub(days.days()).ok(), day.tomorrow().ok());
+        // The weekend days whose holidays are observed on `day`. Rhode Island also observes a Saturday holiday on
+        // Monday.
         let weekend = match day.weekday() {
-            Weekday::Friday => [after, None],
-            Weekday::Monday => [before(1), before(2).filter(|_| place == Jurisdiction::RHODE_ISLAND)],
+            Weekday::Friday => [tomorrow, None],
+            Weekday::Monday => [days_before(1), days_before(2).filter(|_| jurisdiction == Jurisdiction::RHODE_ISLAND)],
             _ => [None, None],
         };
-        ALL.iter().filter(|holiday| place.is_within(holiday.place)).find(|holiday| {
-            let shifts_off_weekend = matches!(holiday.day, DateRule::Fixed { .. });
+        ALL.iter().filter(|holiday| jurisdiction.is_within(holiday.jurisdiction)).find(|holiday| {
+            let shifts_off_weekend = matches!(holiday.date_rule, DateRule::Fixed { .. });
             holiday.falls_on(day)
                 || (shifts_off_weekend && weekend.into_iter().flatten().any(|day| holiday.falls_on(day)))
         })
@@ -54,7 +55,7 @@ impl Holiday {
 
     fn falls_on(&self, day: Date) -> bool {
         let year = day.year();
-        let base = match self.day {
+        let base = match self.date_rule {
             DateRule::Fixed { month, day } => Date::new(year, month, day).ok(),
             DateRule::Nth { month, weekday, nth } => {
                 Date::new(year, month, 1).and_then(|first| first.nth_weekday_of_month(nth, weekday)).ok()
@@ -67,9 +68,9 @@ impl Holiday {
     }
 
     fn parse(row: &[&'static str]) -> Option<Self> {
-        let [place, day, offset, years, name, citation] = *row else { return None };
+        let [jurisdiction, day, offset, years, name, citation] = *row else { return None };
         let parse_or = |text: &str, default: i16| if text.is_empty() { Some(default) } else { text.parse().ok() };
-        let day = match day.split('/').collect::<Vec<_>>()[..] {
+        let date_rule = match day.split('/').collect::<Vec<_>>()[..] {
             ["easter"] => DateRule::Easter,
             [month, weekday, nth] => DateRule::Nth {
                 month: month.parse().ok()?,
@@ -82,8 +83,8 @@ impl Holiday {
         };
         let (first, last) = years.split_once('-').unwrap_or_default();
         Some(Self {
-            place: place.parse().ok()?,
-            day,
+            jurisdiction: jurisdiction.parse().ok()?,
+            date_rule,
             offset_days: parse_or(offset, 0)?,
             years: parse_or(first, i16::MIN)?..=parse_or(last, i16::MAX)?,
             in_even_years_only: years == "even",

@@ -1,4 +1,7 @@
-//! Whether the calling hours allow a call, and when that changes.
+//! Evaluates whether the calling hours allow a call, and when that changes.
+//!
+//! A window is the part of a day in which calls are allowed. A closure is a no-call (blackout) period, such as an
+//! emergency. A [`Location`] has every jurisdiction and time zone that the called party may be in.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,7 +10,7 @@ use jiff::civil::{Date, Weekday};
 use jiff::{SignedDuration, Timestamp, ToSpan};
 
 use super::{Closure, Holiday, HoursRule, Location, Rulebook, Technology, Window, Zone};
-use crate::place::Jurisdiction;
+use crate::jurisdiction::Jurisdiction;
 
 /// How far ahead to search for the next window. The windows of distant time zones may not overlap for months.
 const SEARCH_HORIZON: SignedDuration = SignedDuration::from_hours(31 * 24);
@@ -16,11 +19,11 @@ named_enum! {
     /// Whether a call that was made complied with a policy.
     Compliance, "met, doubtful or broken" {
         /// The call complied, even in the strictest case for any unknown facts.
-        Met = "met",
+        Compliant = "met",
         /// Compliance depends on unknown facts.
-        Doubtful = "doubtful",
+        Indeterminate = "doubtful",
         /// The call violated the policy, regardless of any unknown facts.
-        Broken = "broken",
+        Violated = "broken",
     }
 }
 
@@ -53,7 +56,7 @@ pub enum Restriction<'a> {
 }
 
 /// `Ok` has the end of the current window. `Err` has the restriction and the earliest time at which it may end.
-type Status<'a> = Result<Timestamp, (Restriction<'a>, Option<Timestamp>)>;
+type WindowStatus<'a> = Result<Timestamp, (Restriction<'a>, Option<Timestamp>)>;
 
 impl<'a> Rulebook<'a> {
     /// Evaluates the hours. The result is the same throughout each minute.
@@ -83,23 +86,27 @@ impl<'a> Rulebook<'a> {
         at: Timestamp,
     ) -> (Compliance, Option<Restriction<'a>>) {
         let Err((restriction, _)) = self.status(location, technology != Some(Technology::Manual), at) else {
-            return (Compliance::Met, None);
+            return (Compliance::Compliant, None);
         };
         let is_automated = technology.is_some_and(|technology| technology != Technology::Manual);
-        // An address can rebut a state's presumption of residence, so violating only that state's hours is `Doubtful`.
+        // Some states presume that a number with their area code belongs to a resident. An address can rebut that, so
+        // violating only such a state's hours is `Indeterminate`.
         let may_be_allowed = matches!(restriction, Restriction::NoRule(_))
-            || location.0.iter().any(|(place, zone)| self.status_in(*place, *zone, is_automated, at).is_ok());
-        (if may_be_allowed { Compliance::Doubtful } else { Compliance::Broken }, Some(restriction))
+            || location
+                .0
+                .iter()
+                .any(|(jurisdiction, zone)| self.status_in(*jurisdiction, *zone, is_automated, at).is_ok());
+        (if may_be_allowed { Compliance::Indeterminate } else { Compliance::Violated }, Some(restriction))
     }
 
-    /// The weekly window that is in force at a time, such as `Mon-Fri 09:00-18:00, Sat 10:00-17:00, not on holidays`.
+    /// Formats the weekly hours in effect at `at`, such as `Mon-Fri 09:00-18:00, Sat 10:00-17:00, not on holidays`.
     pub fn weekly_window(self, location: &Location, technology: Option<Technology>, at: Timestamp) -> String {
         let (mut windows, mut holidays) = ([Window::ALL_DAY; 3], Window::ALL_DAY);
         let mut is_known = !location.0.is_empty();
-        for (place, zone) in location.place_zones() {
+        for (jurisdiction, zone) in location.jurisdiction_zones() {
             let day = zone.rules().to_datetime(at).date();
-            is_known &= self.has_law(place, day);
-            for rule in self.hours_rules(place, technology != Some(Technology::Manual), day) {
+            is_known &= self.has_country_rule(jurisdiction, day);
+            for rule in self.hours_rules(jurisdiction, technology != Some(Technology::Manual), day) {
                 let rule_windows = [rule.weekdays, rule.saturday, rule.sunday];
                 windows = std::array::from_fn(|index| windows[index].intersection(rule_windows[index]));
                 holidays = holidays.intersection(rule.holidays.unwrap_or(Window::ALL_DAY));
@@ -127,26 +134,34 @@ impl<'a> Rulebook<'a> {
     /// Returns the holidays within `days` days from `first`, for each jurisdiction that has a holiday rule.
     pub fn holidays(self, first: Date, days: usize) -> Vec<(Jurisdiction, Date, &'static Holiday)> {
         let rules = self.sources().into_iter().flat_map(|(_, rules)| &rules.hours);
-        let places: BTreeSet<Jurisdiction> =
-            rules.filter(|rule| rule.holidays.is_some()).map(|rule| rule.place).collect();
-        let holidays_on = |day| places.iter().filter_map(move |place| Some((*place, day, Holiday::on(*place, day)?)));
+        let jurisdictions: BTreeSet<Jurisdiction> =
+            rules.filter(|rule| rule.holidays.is_some()).map(|rule| rule.jurisdiction).collect();
+        let holidays_on = |day| {
+            jurisdictions
+                .iter()
+                .filter_map(move |jurisdiction| Some((*jurisdiction, day, Holiday::on(*jurisdiction, day)?)))
+        };
         first.series(1.day()).take(days).flat_map(holidays_on).collect()
     }
 
-    fn status(self, location: &Location, is_automated: bool, at: Timestamp) -> Status<'a> {
+    fn status(self, location: &Location, is_automated: bool, at: Timestamp) -> WindowStatus<'a> {
         if location.0.is_empty() {
             return Err((Restriction::NoRule(None), None));
         }
-        let mut place_zones = location.place_zones();
-        place_zones.try_fold(Timestamp::MAX, |until, (place, zone)| {
-            Ok(until.min(self.status_in(place, zone, is_automated, at)?))
+        let mut jurisdiction_zones = location.jurisdiction_zones();
+        jurisdiction_zones.try_fold(Timestamp::MAX, |until, (jurisdiction, zone)| {
+            Ok(until.min(self.status_in(jurisdiction, zone, is_automated, at)?))
         })
     }
 
-    fn status_in(self, place: Jurisdiction, zone: Zone, is_automated: bool, at: Timestamp) -> Status<'a> {
+    fn status_in(self, jurisdiction: Jurisdiction, zone: Zone, is_automated: bool, at: Timestamp) -> WindowStatus<'a> {
         let mut until = Timestamp::MAX;
-        for closure in
-            self.global.closures.iter().chain(&self.own.closures).filter(|closure| place.is_within(closure.place))
+        for closure in self
+            .global
+            .closures
+            .iter()
+            .chain(&self.tenant.closures)
+            .filter(|closure| jurisdiction.is_within(closure.jurisdiction))
         {
             if at < closure.start {
                 until = until.min(closure.start);
@@ -161,11 +176,11 @@ impl<'a> Rulebook<'a> {
             zone.rules().to_timestamp(local).ok()
         };
         let tomorrow = || time(Window::ALL_DAY.end);
-        if !self.has_law(place, day) {
-            return Err((Restriction::NoRule(Some(place.country())), tomorrow()));
+        if !self.has_country_rule(jurisdiction, day) {
+            return Err((Restriction::NoRule(Some(jurisdiction.country())), tomorrow()));
         }
-        for rule in self.hours_rules(place, is_automated, day) {
-            let holiday = rule.holidays.and_then(|_| Holiday::on(place, day));
+        for rule in self.hours_rules(jurisdiction, is_automated, day) {
+            let holiday = rule.holidays.and_then(|_| Holiday::on(jurisdiction, day));
             let window = rule.window_on(day.weekday(), holiday);
             let restriction = Restriction::Window(rule, day.weekday(), holiday);
             match time(window.start).zip(time(window.end)) {
@@ -178,21 +193,36 @@ impl<'a> Rulebook<'a> {
     }
 
     /// Returns whether the country has a built-in or global rule for all calls. A tenant's own rules do not count.
-    fn has_law(self, place: Jurisdiction, day: Date) -> bool {
-        self.hours_in_force(place.country(), false, day)[0].is_some()
+    fn has_country_rule(self, jurisdiction: Jurisdiction, day: Date) -> bool {
+        self.hours_in_effect(jurisdiction.country(), false, day)[0].is_some()
     }
 
-    /// The rules that apply in a place on a day, the state's first.
-    fn hours_rules(self, place: Jurisdiction, is_automated: bool, day: Date) -> impl Iterator<Item = &'a HoursRule> {
-        let places = [Some(place).filter(|place| !place.is_country()), Some(place.country())];
-        let kinds = move |place| [(place, false), (place, true)].into_iter().take(1 + usize::from(is_automated));
-        let all = places.into_iter().flatten().flat_map(kinds);
-        all.flat_map(move |(place, automated_only)| self.hours_in_force(place, automated_only, day)).flatten()
+    /// Returns the rules that apply in `jurisdiction` on `day`, the state's first. Automated calls are subject to both
+    /// the general rules and the `automated_only` ones.
+    fn hours_rules(
+        self,
+        jurisdiction: Jurisdiction,
+        is_automated: bool,
+        day: Date,
+    ) -> impl Iterator<Item = &'a HoursRule> {
+        let jurisdictions =
+            [Some(jurisdiction).filter(|jurisdiction| !jurisdiction.is_country()), Some(jurisdiction.country())];
+        let kinds = move |jurisdiction| {
+            [(jurisdiction, false), (jurisdiction, true)].into_iter().take(1 + usize::from(is_automated))
+        };
+        let all = jurisdictions.into_iter().flatten().flat_map(kinds);
+        all.flat_map(move |(jurisdiction, automated_only)| self.hours_in_effect(jurisdiction, automated_only, day))
+            .flatten()
     }
 
-    fn hours_in_force(self, place: Jurisdiction, automated_only: bool, day: Date) -> [Option<&'a HoursRule>; 2] {
-        let matches = |rule: &HoursRule| rule.place == place && rule.automated_only == automated_only;
-        self.in_force(|rules| &rules.hours, |rule| rule.effective, day, matches)
+    fn hours_in_effect(
+        self,
+        jurisdiction: Jurisdiction,
+        automated_only: bool,
+        day: Date,
+    ) -> [Option<&'a HoursRule>; 2] {
+        let matches = |rule: &HoursRule| rule.jurisdiction == jurisdiction && rule.automated_only == automated_only;
+        self.in_effect(|rules| &rules.hours, |rule| rule.effective, day, matches)
     }
 }
 
@@ -213,11 +243,11 @@ impl Restriction<'_> {
     }
 
     /// The code of the country or state whose rule or closure applies.
-    pub fn place(&self) -> Option<String> {
+    pub fn jurisdiction(&self) -> Option<String> {
         match self {
             Self::NoRule(_) => None,
-            Self::Closure(closure) => Some(closure.place.to_string()),
-            Self::Window(rule, ..) => Some(rule.place.to_string()),
+            Self::Closure(closure) => Some(closure.jurisdiction.to_string()),
+            Self::Window(rule, ..) => Some(rule.jurisdiction.to_string()),
         }
     }
 }
@@ -227,9 +257,11 @@ impl fmt::Display for Restriction<'_> {
         match *self {
             Self::NoRule(Some(country)) => write!(f, "no calling hours are known for the country {country}"),
             Self::NoRule(None) => f.write_str("no calling hours are known for the number's country"),
-            Self::Closure(Closure { place, reason, .. }) => write!(f, "{place} is closed to calls: {reason}"),
+            Self::Closure(Closure { jurisdiction, reason, .. }) => {
+                write!(f, "{jurisdiction} is closed to calls: {reason}")
+            }
             Self::Window(rule, weekday, holiday) => {
-                let HoursRule { place, citation, .. } = rule;
+                let HoursRule { jurisdiction, citation, .. } = rule;
                 let calls = if rule.automated_only { "automated calls" } else { "calls" };
                 let day = match holiday {
                     Some(holiday) => format!(" on {}", holiday.name),
@@ -238,8 +270,8 @@ impl fmt::Display for Restriction<'_> {
                     None => " on weekdays".into(),
                 };
                 match rule.window_on(weekday, holiday) {
-                    Window::CLOSED => write!(f, "{place} allows no {calls}{day} ({citation})"),
-                    window => write!(f, "{place} allows {calls}{day} only {window} local time ({citation})"),
+                    Window::CLOSED => write!(f, "{jurisdiction} allows no {calls}{day} ({citation})"),
+                    window => write!(f, "{jurisdiction} allows {calls}{day} only {window} local time ({citation})"),
                 }
             }
         }

@@ -71,9 +71,9 @@ impl LineType {
             is_listed[file as usize] |=
                 listed_by.contains(&registry.id) && (file != LineFile::PortedToLandline || remaining.is_some());
         }
-        let [is_in_wireless_block, is_ported_in, is_ported_out] = is_listed;
+        let [is_in_wireless_block, is_ported_to_wireless, is_ported_to_landline] = is_listed;
         match days_remaining.into_iter().min().flatten() {
-            _ if is_ported_in || (is_in_wireless_block && !is_ported_out) => (Self::Wireless, None),
+            _ if is_ported_to_wireless || (is_in_wireless_block && !is_ported_to_landline) => (Self::Wireless, None),
             Some(days) => (Self::Landline, Some(days)),
             None => (Self::Unknown, None),
         }

@@ -10,8 +10,8 @@ use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 use super::call::parse_optional;
 use crate::area::Area;
 use crate::failure::InvalidField;
+use crate::jurisdiction::Jurisdiction;
 use crate::number::PhoneNumber;
-use crate::place::Jurisdiction;
 
 /// The zones in the binary, by name. The system's files are not used, so that all routers of a release agree.
 static ZONES: LazyLock<Vec<(String, OnceLock<TimeZone>)>> = LazyLock::new(|| {
@@ -76,7 +76,7 @@ pub fn parse_jurisdiction(field: &'static str, text: &str) -> Result<Jurisdictio
     let country = text
         .parse()
         .ok()
-        .filter(|place: &Jurisdiction| place.is_country())
+        .filter(|jurisdiction: &Jurisdiction| jurisdiction.is_country())
         .or_else(|| Jurisdiction::country_named(text));
     match (state, country) {
         (Some(state), Some(country)) if text.len() == 2 => Err(InvalidField::new(
@@ -116,19 +116,22 @@ impl Zone {
 }
 
 impl Location {
-    fn new(places: &[Jurisdiction], zones: &[Zone]) -> Self {
-        Self(places.iter().flat_map(|place| zones.iter().map(|zone| (*place, *zone))).collect(), None)
+    fn new(jurisdictions: &[Jurisdiction], zones: &[Zone]) -> Self {
+        Self(
+            jurisdictions.iter().flat_map(|jurisdiction| zones.iter().map(|zone| (*jurisdiction, *zone))).collect(),
+            None,
+        )
     }
 
     /// Returns each state or country whose hours apply, paired with each time zone to evaluate them in.
-    pub(super) fn place_zones(&self) -> impl Iterator<Item = (Jurisdiction, Zone)> {
+    pub(super) fn jurisdiction_zones(&self) -> impl Iterator<Item = (Jurisdiction, Zone)> {
         let presumed = self.0.iter().filter_map(move |(_, zone)| Some((self.1?, *zone)));
         self.0.iter().copied().chain(presumed)
     }
 
     /// Returns the distinct states or countries.
-    pub fn places(&self) -> BTreeSet<Jurisdiction> {
-        self.place_zones().map(|(place, _)| place).collect()
+    pub fn jurisdictions(&self) -> BTreeSet<Jurisdiction> {
+        self.jurisdiction_zones().map(|(jurisdiction, _)| jurisdiction).collect()
     }
 
     /// Returns the distinct time zones.
@@ -162,7 +165,11 @@ impl LocationId {
 
     /// Returns the location's state, if that state presumes residence from the area code.
     fn presumed_state(self) -> Option<Jurisdiction> {
-        self.location().0.iter().map(|(place, _)| *place).find(|place| TABLE.presuming_states.contains(place))
+        self.location()
+            .0
+            .iter()
+            .map(|(jurisdiction, _)| *jurisdiction)
+            .find(|jurisdiction| TABLE.presuming_states.contains(jurisdiction))
     }
 }
 
@@ -204,37 +211,45 @@ impl Address {
     }
 
     /// Returns whether there is a state or ZIP code, which overrides the location derived from the number.
-    fn has_place(&self) -> bool {
+    fn has_state_or_zip(&self) -> bool {
         self.state.is_some() || self.zip.is_some()
     }
 
     /// Whether the number has any effect on [`Address::locate`].
-    pub fn depends_on(&self, number: LocationId) -> bool {
-        !self.has_place() || number.presumed_state().is_some()
+    pub fn depends_on(&self, number_location: LocationId) -> bool {
+        !self.has_state_or_zip() || number_location.presumed_state().is_some()
     }
 
     /// Returns where the person at this address may be. If fields contradict each other, all their locations are
     /// included.
-    pub fn locate(&self, number: LocationId) -> Location {
-        let mut place_zones = self.zip.map_or_else(BTreeSet::new, |zip| zip.location().0.clone());
-        if let Some(state) = self.state.filter(|state| place_zones.iter().all(|(place, _)| place != state)) {
-            place_zones.extend(TABLE.states[&state].iter().map(|zone| (state, *zone)));
+    pub fn locate(&self, number_location: LocationId) -> Location {
+        let mut jurisdiction_zones = self.zip.map_or_else(BTreeSet::new, |zip| zip.location().0.clone());
+        if let Some(state) =
+            self.state.filter(|state| jurisdiction_zones.iter().all(|(jurisdiction, _)| jurisdiction != state))
+        {
+            jurisdiction_zones.extend(TABLE.states[&state].iter().map(|zone| (state, *zone)));
         }
-        let presumed = number
-            .presumed_state()
-            .filter(|state| self.has_place() && place_zones.iter().all(|(place, _)| place != state));
-        let base = if self.has_place() { Location(place_zones, presumed) } else { number.location().clone() };
+        let presumed = number_location.presumed_state().filter(|state| {
+            self.has_state_or_zip() && jurisdiction_zones.iter().all(|(jurisdiction, _)| jurisdiction != state)
+        });
+        let base = if self.has_state_or_zip() {
+            Location(jurisdiction_zones, presumed)
+        } else {
+            number_location.location().clone()
+        };
         let Some(zone) = self.zone else { return base };
-        let agrees =
-            |place: Jurisdiction| base.0.iter().any(|pair| pair.0 == place && pair.1.offsets() == zone.offsets());
+        let agrees = |jurisdiction: Jurisdiction| {
+            base.0.iter().any(|pair| pair.0 == jurisdiction && pair.1.offsets() == zone.offsets())
+        };
         // An offshore call center may send its own zone.
-        let is_abroad = |place: Jurisdiction| {
-            TABLE.states.keys().any(|state| state.country() == place.country())
+        let is_abroad = |jurisdiction: Jurisdiction| {
+            TABLE.states.keys().any(|state| state.country() == jurisdiction.country())
                 && TABLE.states.values().flatten().all(|base| base.offsets() != zone.offsets())
         };
-        let contradicted =
-            base.0.iter().copied().filter(|(place, _)| (self.has_place() || is_abroad(*place)) && !agrees(*place));
-        Location(base.0.iter().map(|(place, _)| (*place, zone)).chain(contradicted).collect(), presumed)
+        let contradicted = base.0.iter().copied().filter(|(jurisdiction, _)| {
+            (self.has_state_or_zip() || is_abroad(*jurisdiction)) && !agrees(*jurisdiction)
+        });
+        Location(base.0.iter().map(|(jurisdiction, _)| (*jurisdiction, zone)).chain(contradicted).collect(), presumed)
     }
 }
 

@@ -54,8 +54,8 @@ pub use self::holidays::Holiday;
 pub use self::hours::{Compliance, Hours, Restriction};
 pub use self::line_type::{LineFile, LineType};
 pub use self::location::{Address, Location, LocationId, Zone, parse_jurisdiction};
-pub use self::rules::{Closure, CustomRules, HoursRule, RuleSource, Rulebook};
-pub use self::settings::{Mode, PolicySettings};
+pub use self::rules::{Closure, HoursRule, PolicyRules, RuleSource, Rulebook};
+pub use self::settings::{PolicyMode, PolicySettings};
 pub use self::window::Window;
 
 /// The rows of a data file, split into their fields.

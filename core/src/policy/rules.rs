@@ -1,4 +1,4 @@
-//! The rules that apply to one tenant: built-in, global and its own.
+//! The calling hours and consent rules that apply to one tenant: built-in, global and its own.
 
 use std::sync::LazyLock;
 
@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 use super::{ConsentRule, Window, holidays};
 use crate::codec;
 use crate::ids::TenantId;
-use crate::place::Jurisdiction;
+use crate::jurisdiction::Jurisdiction;
 use crate::tenant::DEFAULT_TENANT_ID;
 use crate::view::View;
 
@@ -19,7 +19,7 @@ const REVIEWED_ON: &str = "2026-12-29";
 const HOURS: &str = include_str!("hours.txt");
 const CONSENT: &str = include_str!("consent.txt");
 
-static BUILT_IN: LazyLock<CustomRules> = LazyLock::new(|| CustomRules {
+static BUILT_IN: LazyLock<PolicyRules> = LazyLock::new(|| PolicyRules {
     hours: super::rows(HOURS)
         .map(|row| HoursRule::parse(&row).expect("the built-in rows are validated by tests"))
         .collect(),
@@ -29,7 +29,7 @@ static BUILT_IN: LazyLock<CustomRules> = LazyLock::new(|| CustomRules {
     closures: Vec::new(),
 });
 static BUILT_IN_HASH: LazyLock<u64> = LazyLock::new(|| xxh3_64([HOURS, CONSENT, holidays::TEXT].concat().as_bytes()));
-static NO_RULES: CustomRules = CustomRules { hours: Vec::new(), consent: Vec::new(), closures: Vec::new() };
+static NO_RULES: PolicyRules = PolicyRules { hours: Vec::new(), consent: Vec::new(), closures: Vec::new() };
 
 named_enum! {
     /// Where a rule comes from.
@@ -47,7 +47,8 @@ named_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoursRule {
     /// The country or state where the rule applies.
-    pub place: Jurisdiction,
+    #[serde(rename = "place")]
+    pub jurisdiction: Jurisdiction,
     /// The local date on which the rule takes effect, if known.
     pub effective: Option<Date>,
     /// Whether manual calls are exempt.
@@ -64,11 +65,12 @@ pub struct HoursRule {
     pub citation: String,
 }
 
-/// A period in which no calls to a jurisdiction are allowed. It starts and ends on whole minutes.
+/// A no-call (blackout) period for a jurisdiction. It starts and ends on whole minutes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Closure {
     /// The country or state that is closed.
-    pub place: Jurisdiction,
+    #[serde(rename = "place")]
+    pub jurisdiction: Jurisdiction,
     /// The start of the period (inclusive).
     pub start: Timestamp,
     /// The end of the period (exclusive), or `None` if it is indefinite.
@@ -77,10 +79,10 @@ pub struct Closure {
     pub reason: String,
 }
 
-/// The rules of one source.
+/// The rules from one [`RuleSource`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct CustomRules {
+pub struct PolicyRules {
     /// Calling hours.
     pub hours: Vec<HoursRule>,
     /// Consent requirements.
@@ -92,11 +94,11 @@ pub struct CustomRules {
 /// All rules that apply to one tenant.
 #[derive(Clone, Copy)]
 pub struct Rulebook<'a> {
-    pub(super) global: &'a CustomRules,
-    pub(super) own: &'a CustomRules,
+    pub(super) global: &'a PolicyRules,
+    pub(super) tenant: &'a PolicyRules,
 }
 
-impl CustomRules {
+impl PolicyRules {
     /// Returns whether there are no rules or closures.
     pub fn is_empty(&self) -> bool {
         *self == NO_RULES
@@ -114,13 +116,14 @@ impl HoursRule {
     }
 
     fn parse(row: &[&str]) -> Option<Self> {
-        let [place, effective, calls @ ("all" | "automated"), weekdays, saturday, sunday, holidays, citation] = *row
+        let [jurisdiction, effective, calls @ ("all" | "automated"), weekdays, saturday, sunday, holidays, citation] =
+            *row
         else {
             return None;
         };
         let window = |text| Window::parse("window", text).ok();
         Some(Self {
-            place: place.parse().ok()?,
+            jurisdiction: jurisdiction.parse().ok()?,
             effective: if effective.is_empty() { None } else { Some(effective.parse().ok()?) },
             automated_only: calls == "automated",
             weekdays: window(weekdays)?,
@@ -137,35 +140,35 @@ impl<'a> Rulebook<'a> {
     pub fn for_tenant(view: &'a View, tenant: TenantId) -> Self {
         Self {
             global: view.tenant(DEFAULT_TENANT_ID).map_or(&NO_RULES, |tenant| &tenant.options.global_rules),
-            own: view.tenant(tenant).map_or(&NO_RULES, |tenant| &tenant.options.policies.rules),
+            tenant: view.tenant(tenant).map_or(&NO_RULES, |tenant| &tenant.options.policies.rules),
         }
     }
 
     /// The rules of each source.
-    pub fn sources(self) -> [(RuleSource, &'a CustomRules); 3] {
-        [(RuleSource::BuiltIn, &BUILT_IN), (RuleSource::Global, self.global), (RuleSource::Tenant, self.own)]
+    pub fn sources(self) -> [(RuleSource, &'a PolicyRules); 3] {
+        [(RuleSource::BuiltIn, &BUILT_IN), (RuleSource::Global, self.global), (RuleSource::Tenant, self.tenant)]
     }
 
     /// The date of the built-in rules, and a hash of all rules.
     pub fn version(self) -> String {
         let mut hash = Xxh3::with_seed(*BUILT_IN_HASH);
-        [self.global, self.own].into_iter().for_each(|rules| hash.update(&codec::encode(rules)));
+        [self.global, self.tenant].into_iter().for_each(|rules| hash.update(&codec::encode(rules)));
         format!("{REVIEWED_ON}.{:08x}", hash.digest() >> 32)
     }
 
     /// Returns the matching rules in effect on `day`: the latest built-in or global rule, and the latest tenant rule.
-    pub(super) fn in_force<R>(
+    pub(super) fn in_effect<R>(
         self,
-        rules: fn(&'a CustomRules) -> &'a [R],
+        rules: fn(&'a PolicyRules) -> &'a [R],
         effective: fn(&R) -> Option<Date>,
         day: Date,
         matches: impl Fn(&R) -> bool,
     ) -> [Option<&'a R>; 2] {
         // On equal dates `max_by_key` returns the last element, so a global rule wins.
-        let latest = |sources: &[&'a CustomRules]| {
+        let latest = |sources: &[&'a PolicyRules]| {
             let all = sources.iter().flat_map(|source| rules(source));
             all.filter(|rule| matches(rule) && effective(rule) <= Some(day)).max_by_key(|rule| effective(rule))
         };
-        [latest(&[&BUILT_IN, self.global]), latest(&[self.own])]
+        [latest(&[&BUILT_IN, self.global]), latest(&[self.tenant])]
     }
 }

@@ -1,17 +1,17 @@
-//! A tenant's policy settings.
+//! A tenant's settings for the calling hours and consent policies.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CallProfile, CustomRules};
+use super::{CallProfile, PolicyRules};
 use crate::scope_name;
 use crate::tenant::TenantOptions;
 
 named_enum! {
     /// How a policy affects checks.
     #[derive(Default)]
-    Mode, "off, report or enforce" {
+    PolicyMode, "off, report or enforce" {
         /// The policy is not evaluated.
         Off = "off",
         /// Results include the policy's findings, but the verdict is unchanged.
@@ -27,15 +27,15 @@ named_enum! {
 #[serde(default)]
 pub struct PolicySettings {
     /// The mode for calling hours.
-    pub hours: Mode,
+    pub hours: PolicyMode,
     /// The mode for consent.
-    pub consent: Mode,
+    pub consent: PolicyMode,
     /// The default call profile, which a campaign or a request can override.
     pub defaults: CallProfile,
     /// Each campaign's display name and default profile, keyed by [`scope_name::key`].
     pub campaigns: BTreeMap<String, (String, CallProfile)>,
     /// The tenant's own rules and no-call periods.
-    pub rules: CustomRules,
+    pub rules: PolicyRules,
 }
 
 impl PolicySettings {

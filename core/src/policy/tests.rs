@@ -1,4 +1,7 @@
-//! Worked examples. `tests/hours/` compares the hours with a separate model on 100,000 random queries.
+//! Example-based tests of calling hours and consent. The Python suite in `tests/hours/`, at the repository root, also
+//! compares the hours with an independent model on 100,000 random queries.
+//!
+//! Times are in UTC, and addresses are `[state, ZIP code, time zone]`. A closure is a no-call (blackout) period.
 
 use jiff::Timestamp;
 use jiff::civil::date;
@@ -17,8 +20,8 @@ fn location(prefix: &str, [state, zip, zone]: [&str; 3]) -> Location {
 }
 
 /// Formats the result as `until TIME` if calls are allowed, or else `from TIME: RULE`.
-fn hours(book: Rulebook<'_>, location: &Location, at: &str) -> String {
-    match book.hours(location, None, utc(at)) {
+fn hours(rulebook: Rulebook<'_>, location: &Location, at: &str) -> String {
+    match rulebook.hours(location, None, utc(at)) {
         Hours::Open { until } => format!("until {}", until.strftime("%m-%d %H:%M")),
         Hours::Closed { next, restriction } => {
             format!("from {}: {restriction}", next.map_or("never".into(), |at| at.strftime("%m-%d %H:%M").to_string()))
@@ -26,11 +29,11 @@ fn hours(book: Rulebook<'_>, location: &Location, at: &str) -> String {
     }
 }
 
-fn rule(place: &str, window: &str) -> HoursRule {
+fn rule(jurisdiction: &str, window: &str) -> HoursRule {
     let window = Window::parse("window", window).unwrap();
-    let (place, citation) = (place.parse().unwrap(), "ours".into());
+    let (jurisdiction, citation) = (jurisdiction.parse().unwrap(), "ours".into());
     HoursRule {
-        place,
+        jurisdiction,
         effective: None,
         automated_only: false,
         weekdays: window,
@@ -43,8 +46,8 @@ fn rule(place: &str, window: &str) -> HoursRule {
 
 #[test]
 fn the_built_in_hours_follow_the_called_partys_clock_and_state() {
-    let none = CustomRules::default();
-    let book = Rulebook { global: &none, own: &none };
+    let no_rules = PolicyRules::default();
+    let rulebook = Rulebook { global: &no_rules, tenant: &no_rules };
     for (prefix, address, at, expected) in [
         ("201555", [""; 3], "2026-01-14T13:00", "until 01-15 02:00"),
         ("201555", [""; 3], "2026-01-15T01:59:59.999", "until 01-15 02:00"),
@@ -71,72 +74,85 @@ fn the_built_in_hours_follow_the_called_partys_clock_and_state() {
         ("201555", ["", "", "Asia/Kolkata"], "2026-01-15T08:00", "from 01-15 13:00"),
         ("201555", ["NJ", "", "Pacific/Honolulu"], "2026-01-15T04:00", "from 01-15 18:00"),
     ] {
-        let actual = hours(book, &location(prefix, address), at);
+        let actual = hours(rulebook, &location(prefix, address), at);
         assert!(actual.starts_with(expected), "{prefix} {address:?} {at}: {actual}");
     }
 }
 
 #[test]
-fn a_state_that_presumes_residence_from_the_area_code_applies_besides_the_address() {
-    let none = CustomRules::default();
-    let book = Rulebook { global: &none, own: &none };
+fn state_presumed_from_area_code_applies_in_addition_to_address() {
+    let no_rules = PolicyRules::default();
+    let rulebook = Rulebook { global: &no_rules, tenant: &no_rules };
     // 20:30 in New Jersey.
     let (new_jersey, at) = (["NJ", "", ""], "2026-01-15T01:30");
     for (prefix, state) in [("203555", "US-CT"), ("305555", "US-FL"), ("410555", "US-MD"), ("405555", "US-OK")] {
         let moved = location(prefix, new_jersey);
-        assert!(hours(book, &moved, at).contains(state), "{state}");
-        assert_eq!(book.hours_compliance(&moved, None, utc(at)).0, Compliance::Doubtful);
+        assert!(hours(rulebook, &moved, at).contains(state), "{state}");
+        assert_eq!(rulebook.hours_compliance(&moved, None, utc(at)).0, Compliance::Indeterminate);
     }
-    assert_eq!(hours(book, &location("617555", new_jersey), at), "until 01-15 02:00");
-    assert_eq!(hours(book, &location("305555", ["", "75201", ""]), at), "until 01-15 02:00");
+    assert_eq!(hours(rulebook, &location("617555", new_jersey), at), "until 01-15 02:00");
+    assert_eq!(hours(rulebook, &location("305555", ["", "75201", ""]), at), "until 01-15 02:00");
     // Florida allows 19:30, but that does not excuse a call to Pennsylvania.
     let pennsylvania = location("305555", ["PA", "", ""]);
-    assert_eq!(book.hours_compliance(&pennsylvania, None, utc("2026-12-16T00:30")).0, Compliance::Broken);
+    assert_eq!(rulebook.hours_compliance(&pennsylvania, None, utc("2026-12-16T00:30")).0, Compliance::Violated);
 }
 
 #[test]
-fn a_global_rule_replaces_the_law_and_a_tenants_rule_only_narrows_it() {
-    let (none, florida, at) = (CustomRules::default(), location("305555", [""; 3]), "2026-01-14T15:00");
-    let rules = |place, window| CustomRules { hours: vec![rule(place, window)], ..CustomRules::default() };
+fn global_rule_replaces_built_in_rule_and_tenant_rule_only_narrows() {
+    let (no_rules, florida, at) = (PolicyRules::default(), location("305555", [""; 3]), "2026-01-14T15:00");
+    let rules =
+        |jurisdiction, window| PolicyRules { hours: vec![rule(jurisdiction, window)], ..PolicyRules::default() };
     let (wide, narrow) = (rules("US-FL", "0-24"), rules("US", "9-17"));
-    assert_eq!(hours(Rulebook { global: &none, own: &wide }, &florida, at), "until 01-15 01:00");
-    assert_eq!(hours(Rulebook { global: &wide, own: &none }, &florida, at), "until 01-15 02:00");
-    assert_eq!(hours(Rulebook { global: &wide, own: &narrow }, &florida, at), "until 01-14 22:00");
+    assert_eq!(hours(Rulebook { global: &no_rules, tenant: &wide }, &florida, at), "until 01-15 01:00");
+    assert_eq!(hours(Rulebook { global: &wide, tenant: &no_rules }, &florida, at), "until 01-15 02:00");
+    assert_eq!(hours(Rulebook { global: &wide, tenant: &narrow }, &florida, at), "until 01-14 22:00");
     let (france, paris) = (rules("FR", "10-20"), location("+3312345", [""; 3]));
-    assert!(hours(Rulebook { global: &none, own: &france }, &paris, at).starts_with("from never"));
-    assert_eq!(hours(Rulebook { global: &france, own: &none }, &paris, at), "until 01-14 19:00");
-    assert_ne!(Rulebook { global: &none, own: &wide }.version(), Rulebook { global: &wide, own: &none }.version());
+    assert!(hours(Rulebook { global: &no_rules, tenant: &france }, &paris, at).starts_with("from never"));
+    assert_eq!(hours(Rulebook { global: &france, tenant: &no_rules }, &paris, at), "until 01-14 19:00");
+    assert_ne!(
+        Rulebook { global: &no_rules, tenant: &wide }.version(),
+        Rulebook { global: &wide, tenant: &no_rules }.version()
+    );
 }
 
 #[test]
 fn a_closure_ends_the_window_before_it_and_delays_the_next() {
-    let (place, start, end) = ("US-LA".parse().unwrap(), utc("2026-09-01T18:00"), Some(utc("2026-09-03T05:00")));
-    let closures = vec![Closure { place, start, end, reason: "hurricane".into() }];
-    let (none, closed) = (CustomRules::default(), CustomRules { closures, ..CustomRules::default() });
-    let (book, louisiana) = (Rulebook { global: &closed, own: &none }, location("504555", [""; 3]));
-    assert_eq!(hours(book, &louisiana, "2026-09-01T15:00"), "until 09-01 18:00");
-    assert_eq!(hours(book, &louisiana, "2026-09-01T18:00"), "from 09-03 13:00: US-LA is closed to calls: hurricane");
-    assert_eq!(hours(book, &location("201555", [""; 3]), "2026-09-01T18:00"), "until 09-02 01:00");
+    let (jurisdiction, start, end) = ("US-LA".parse().unwrap(), utc("2026-09-01T18:00"), Some(utc("2026-09-03T05:00")));
+    let closures = vec![Closure { jurisdiction, start, end, reason: "hurricane".into() }];
+    let (no_rules, closed) = (PolicyRules::default(), PolicyRules { closures, ..PolicyRules::default() });
+    let (rulebook, louisiana) = (Rulebook { global: &closed, tenant: &no_rules }, location("504555", [""; 3]));
+    assert_eq!(hours(rulebook, &louisiana, "2026-09-01T15:00"), "until 09-01 18:00");
+    assert_eq!(
+        hours(rulebook, &louisiana, "2026-09-01T18:00"),
+        "from 09-03 13:00: US-LA is closed to calls: hurricane"
+    );
+    assert_eq!(hours(rulebook, &location("201555", [""; 3]), "2026-09-01T18:00"), "until 09-02 01:00");
 }
 
 #[test]
-fn a_call_breaks_the_hours_only_if_no_missing_fact_could_allow_it() {
-    let none = CustomRules::default();
+fn hours_are_violated_only_if_no_unknown_fact_could_allow_the_call() {
+    let no_rules = PolicyRules::default();
     let compliance = |prefix, technology, at| {
-        Rulebook { global: &none, own: &none }.hours_compliance(&location(prefix, [""; 3]), technology, utc(at)).0
+        Rulebook { global: &no_rules, tenant: &no_rules }
+            .hours_compliance(&location(prefix, [""; 3]), technology, utc(at))
+            .0
     };
-    assert_eq!(compliance("201555", None, "2026-01-14T05:00"), Compliance::Broken);
-    assert_eq!(compliance("800555", None, "2026-01-14T15:00"), Compliance::Doubtful);
+    assert_eq!(compliance("201555", None, "2026-01-14T05:00"), Compliance::Violated);
+    assert_eq!(compliance("800555", None, "2026-01-14T15:00"), Compliance::Indeterminate);
     let saturday = [None, Some(Technology::Manual), Some(Technology::AiVoice)]
         .map(|technology| compliance("207555", technology, "2026-01-10T15:00"));
-    assert_eq!(saturday, [Compliance::Doubtful, Compliance::Met, Compliance::Broken]);
+    assert_eq!(saturday, [Compliance::Indeterminate, Compliance::Compliant, Compliance::Violated]);
 }
 
 #[test]
 fn the_weekly_window_combines_all_rules() {
-    let none = CustomRules::default();
+    let no_rules = PolicyRules::default();
     let weekly = |prefix| {
-        Rulebook { global: &none, own: &none }.weekly_window(&location(prefix, [""; 3]), None, utc("2026-12-01T00:00"))
+        Rulebook { global: &no_rules, tenant: &no_rules }.weekly_window(
+            &location(prefix, [""; 3]),
+            None,
+            utc("2026-12-01T00:00"),
+        )
     };
     assert_eq!(weekly("201555"), "daily 08:00-21:00");
     assert_eq!(weekly("401555"), "Mon-Fri 09:00-18:00, Sat 10:00-17:00, not on holidays");
@@ -151,14 +167,15 @@ fn invalid_or_ambiguous_address_is_rejected() {
         assert!(Address::parse(state, zip, zone).is_err(), "{state}{zip}{zone}");
     }
     assert!(parse_jurisdiction("place", "CA").is_err() && parse_jurisdiction("place", "LA").is_err());
-    let places = ["Canada", "us-ca", "TX", "US"].map(|text| parse_jurisdiction("place", text).unwrap().to_string());
-    assert_eq!(places, ["CA", "US-CA", "US-TX", "US"]);
+    let jurisdictions =
+        ["Canada", "us-ca", "TX", "US"].map(|text| parse_jurisdiction("place", text).unwrap().to_string());
+    assert_eq!(jurisdictions, ["CA", "US-CA", "US-TX", "US"]);
 }
 
 #[test]
-fn consent_follows_the_federal_table_and_missing_facts_take_the_strictest_reading() {
+fn consent_follows_federal_rules_and_assumes_strictest_case_if_unknown() {
     use LineType::{Landline, Unknown, Wireless};
-    let none = CustomRules::default();
+    let no_rules = PolicyRules::default();
     for ([channel, purpose, technology], line_type, expected) in [
         (["voice", "marketing", "manual"], Wireless, Consent::None),
         (["voice", "marketing", "autodialer"], Wireless, Consent::Written),
@@ -172,13 +189,14 @@ fn consent_follows_the_federal_table_and_missing_facts_take_the_strictest_readin
         (["", "", ""], Landline, Consent::Written),
     ] {
         let profile = CallProfile::parse(channel, purpose, technology).unwrap();
-        let need = Rulebook { global: &none, own: &none }.consent(profile, line_type, date(2026, 12, 1));
-        assert_eq!(need.required, expected, "{profile:?} {line_type:?}");
+        let requirement =
+            Rulebook { global: &no_rules, tenant: &no_rules }.consent(profile, line_type, date(2026, 12, 1));
+        assert_eq!(requirement.required, expected, "{profile:?} {line_type:?}");
     }
 }
 
 #[test]
-fn a_misspelled_campaign_gets_no_default_that_another_campaign_changes() {
+fn undeclared_campaign_inherits_only_defaults_that_no_campaign_overrides() {
     let profile = |technology| CallProfile::parse("voice", "", technology).unwrap();
     let mut options = TenantOptions::default();
     options.policies.defaults = profile("manual");

@@ -1,4 +1,7 @@
 //! Registries: named sources of phone numbers, with their kinds, settings, list versions and state.
+//!
+//! Each import creates an immutable version. A version is staging during the import and sealed once it is complete, and
+//! one sealed version is active.
 
 mod format;
 mod list_time;
@@ -19,12 +22,14 @@ pub use self::format::{Format, ParseFormatError};
 pub use self::list_time::ListTime;
 pub use self::objection::Objection;
 pub use self::settings::{
-    DEFAULT_KEEP_VERSIONS, FetchSettings, Guard, MAX_LIST_AGE_DAYS, ParseSettings, Schedule, SealedKey, Settings,
-    Subscription,
+    ChangeLimits, DEFAULT_KEEP_VERSIONS, FetchSettings, MAX_LIST_AGE_DAYS, ParseSettings, Schedule, SealedKey,
+    Settings, SubscriptionAccount,
 };
 pub use self::states::StateList;
-pub use self::sync::{Claim, ExpiryNotice, MAX_HISTORY, Outcome, SyncRecord, SyncState, Trigger};
-pub use self::version::{Additions, Content, Coverage, CoverageUnion, LoadReport, Source, Version, VersionState};
+pub use self::sync::{Claim, ExpiryNotice, MAX_HISTORY, SyncOutcome, SyncRecord, SyncState, SyncTrigger};
+pub use self::version::{
+    Additions, ContentSummary, Coverage, CoverageUnion, ImportReport, SourceFile, Version, VersionState,
+};
 pub use self::waiver::{MAX_WAIVERS, Waiver, prune_waivers};
 use crate::ids::{RegistryId, TenantId, VersionId};
 use crate::policy::LineFile;
@@ -170,13 +175,14 @@ impl RegistryKind {
         matches!(self, RegistryKind::Federal | RegistryKind::State)
     }
 
-    /// Returns whether lists of this kind become too old to clear a call.
+    /// Returns whether a list of this kind prevents CLEAR once it exceeds its maximum age, even if no tenant requires
+    /// it.
     pub fn can_expire(self) -> bool {
         self.is_official() || self == RegistryKind::Litigation
     }
 
     /// Whether each tenant must either subscribe to a shared registry of this kind or decline it.
-    pub fn needs_decision(self) -> bool {
+    pub fn needs_subscription_decision(self) -> bool {
         matches!(self, RegistryKind::State | RegistryKind::Litigation)
     }
 
@@ -240,7 +246,7 @@ impl RegistryState {
 
 impl Registry {
     /// Returns the ID and content summary of the active version.
-    pub fn active_version(&self) -> Option<(VersionId, &Content)> {
+    pub fn active_version(&self) -> Option<(VersionId, &ContentSummary)> {
         let id = self.active?;
         Some((id, self.versions.get(&id)?.content()?))
     }
@@ -326,8 +332,8 @@ mod tests {
         assert_eq!(check_name("tx-state_1.2"), Ok(()));
         assert_eq!(check_name(""), Err(NameError::Empty));
         assert_eq!(check_name(&"x".repeat(65)), Err(NameError::TooLong));
-        for bad in ["-x", "Federal", "a b", "a/b", "é"] {
-            assert_eq!(check_name(bad), Err(NameError::Characters), "{bad}");
+        for invalid in ["-x", "Federal", "a b", "a/b", "é"] {
+            assert_eq!(check_name(invalid), Err(NameError::Characters), "{invalid}");
         }
     }
 

@@ -19,7 +19,8 @@ pub enum Objection {
         /// The affected areas.
         areas: Vec<Area>,
         /// The date of the imported list.
-        list: Date,
+        #[serde(rename = "list")]
+        list_date: Date,
         /// The date through which the active version has data.
         #[serde(rename = "known")]
         current_through: Date,
@@ -32,9 +33,10 @@ pub enum Objection {
         #[serde(rename = "known")]
         current_through: Date,
         /// The date of the first imported change.
-        first: Date,
+        #[serde(rename = "first")]
+        first_change: Date,
     },
-    /// The import removes more numbers than the registry's guard allows.
+    /// The import removes more numbers than the registry's limit allows.
     Drops {
         /// The affected area.
         area: Option<Area>,
@@ -45,7 +47,7 @@ pub enum Objection {
         /// The count of numbers removed.
         dropped: u64,
     },
-    /// The list grows more than the registry's guard allows.
+    /// The list grows more than the registry's limit allows.
     Grows {
         /// The affected area.
         area: Option<Area>,
@@ -108,16 +110,16 @@ impl fmt::Display for Objection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scope = DisplayAreas(self.areas());
         match self {
-            Objection::Older { list, current_through, .. } => {
+            Objection::Older { list_date, current_through, .. } => {
                 write!(
                     f,
-                    "{scope}: the list is dated {list}, but the active version has data through {current_through}"
+                    "{scope}: the list is dated {list_date}, but the active version has data through {current_through}"
                 )
             }
-            Objection::Gap { current_through, first, .. } => write!(
+            Objection::Gap { current_through, first_change, .. } => write!(
                 f,
                 "{scope}: a change list may be missing, because the active version has data through {current_through} and \
-                 these changes start on {first}"
+                 these changes start on {first_change}"
             ),
             Objection::Drops { before, dropped, .. } => write!(f, "{scope}: removes {dropped} of {before} numbers"),
             Objection::Grows { before, after, .. } => write!(f, "{scope}: grows from {before} to {after} numbers"),
@@ -160,8 +162,8 @@ mod tests {
     #[test]
     fn message_names_areas_and_reason() {
         let areas: Vec<Area> = (201..213).map(|code| Area::nanp(code).expect("an area code")).collect();
-        let (list, current_through) = (date(2026, 11, 1), date(2026, 11, 9));
-        let older = |areas: &[Area]| Objection::Older { areas: areas.to_vec(), list, current_through }.to_string();
+        let (list_date, current_through) = (date(2026, 11, 1), date(2026, 11, 9));
+        let older = |areas: &[Area]| Objection::Older { areas: areas.to_vec(), list_date, current_through }.to_string();
         assert!(older(&areas[..1]).starts_with("area code 201: the list is dated 2026-11-01"));
         assert!(older(&areas).starts_with("area codes 201, 202") && older(&areas).contains("210 and 2 more"));
         assert!(older(&[]).starts_with("the whole registry"));

@@ -11,7 +11,7 @@ use crate::tenant::AreaSet;
 /// The default maximum age of a list at the time of a call: 16 CFR 310.4(b)(3)(iv).
 pub const MAX_LIST_AGE_DAYS: u16 = 31;
 
-/// The default number of sealed versions to keep, including the active one.
+/// The default number of fully imported versions to keep, including the active one.
 pub const DEFAULT_KEEP_VERSIONS: u8 = 3;
 
 /// The configurable settings of a registry.
@@ -24,10 +24,10 @@ pub struct Settings {
     pub enabled: bool,
     /// The maximum age of a list at the time of a call.
     pub max_age_days: u16,
-    /// The number of sealed versions to keep, including the active one.
+    /// The number of fully imported versions to keep, including the active one.
     pub keep_versions: u8,
     /// How much an import may change the list without being forced.
-    pub guard: Guard,
+    pub guard: ChangeLimits,
     /// How long an established business relationship overrides this registry's listings.
     pub exemption_months: RelationshipMonths,
     /// How list files are parsed.
@@ -45,14 +45,14 @@ pub struct Settings {
     #[serde(default)]
     pub waivers: Vec<Waiver>,
     /// The account under which the lists are obtained. Stored from feature level 5.
-    #[serde(default, skip_serializing_if = "Subscription::is_empty")]
-    pub subscription: Subscription,
+    #[serde(default, skip_serializing_if = "SubscriptionAccount::is_empty")]
+    pub subscription: SubscriptionAccount,
 }
 
 /// The details that 16 CFR 310.5 requires on record for each version of the National DNC Registry that is used.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Subscription {
+pub struct SubscriptionAccount {
     /// The Subscription Account Number (SAN).
     pub account: String,
     /// The company that accesses the registry.
@@ -61,16 +61,17 @@ pub struct Subscription {
     pub campaign: String,
 }
 
-impl Subscription {
+impl SubscriptionAccount {
     /// Whether nothing is set.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
-/// Limits on how much an import may change one area or the whole registry without being forced.
+/// The limits of the import guard: how much an import may change one area code or the whole registry without being
+/// forced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Guard {
+pub struct ChangeLimits {
     /// The maximum percentage of existing numbers that may be removed, or `None` for no limit. Additions do not offset
     /// removals.
     pub shrink_percent: Option<u32>,
@@ -109,11 +110,12 @@ pub struct FetchSettings {
     pub url: String,
     /// The URL for looking up one number, with `{number}` as the placeholder for its E.164 digits. May be empty.
     pub lookup_url: String,
-    /// The provider's key, encrypted.
+    /// The credential for the source, encrypted.
     pub key: Option<SealedKey>,
 }
 
-/// A provider's key encrypted with AES-256-GCM, with the registry's ID as associated data.
+/// A secret, such as a list provider's API key, encrypted with AES-256-GCM. The associated data binds it to its owner,
+/// such as a registry's ID.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealedKey {
     /// The nonce, unique to this encryption.
@@ -133,9 +135,9 @@ pub struct Schedule {
     pub time_zone: String,
 }
 
-// === impl Guard ===
+// === impl ChangeLimits ===
 
-impl Guard {
+impl ChangeLimits {
     /// Lists and areas with fewer numbers than this fluctuate too much to be checked individually.
     pub const MIN_CHECKED_SIZE: u64 = 100;
     /// This many numbers may be removed from a list of any size, unless they are its entire content.
@@ -157,9 +159,9 @@ fn exceeds_percent(change: u64, before: u64, percent: Option<u32>) -> bool {
     percent.is_some_and(|percent| u128::from(change) * 100 > u128::from(before) * u128::from(percent))
 }
 
-impl Default for Guard {
+impl Default for ChangeLimits {
     fn default() -> Self {
-        Guard { shrink_percent: Some(20), growth_percent: Some(100) }
+        ChangeLimits { shrink_percent: Some(20), growth_percent: Some(100) }
     }
 }
 
@@ -172,7 +174,7 @@ impl Default for Settings {
             enabled: true,
             max_age_days: MAX_LIST_AGE_DAYS,
             keep_versions: DEFAULT_KEEP_VERSIONS,
-            guard: Guard::default(),
+            guard: ChangeLimits::default(),
             exemption_months: RelationshipMonths::default(),
             reading: ParseSettings::default(),
             fetch: None,
@@ -180,7 +182,7 @@ impl Default for Settings {
             rate_limit: 10,
             sync_adds: false,
             waivers: Vec::new(),
-            subscription: Subscription::default(),
+            subscription: SubscriptionAccount::default(),
         }
     }
 }
@@ -216,19 +218,19 @@ mod tests {
 
     #[test]
     fn guard_rejects_changes_above_its_limits() {
-        let guard = Guard { shrink_percent: Some(20), growth_percent: Some(50) };
+        let guard = ChangeLimits { shrink_percent: Some(20), growth_percent: Some(50) };
         assert!(!guard.rejects_drop(1_000, 200) && guard.rejects_drop(1_000, 201));
         assert!(!guard.rejects_growth(1_000, 1_500) && guard.rejects_growth(1_000, 1_501));
         assert!(!guard.rejects_growth(99, 1_000) && !guard.rejects_growth(1_000, 10));
-        let unlimited = Guard { shrink_percent: None, growth_percent: None };
+        let unlimited = ChangeLimits { shrink_percent: None, growth_percent: None };
         assert!(!unlimited.rejects_drop(u64::MAX, u64::MAX) && !unlimited.rejects_growth(100, u64::MAX));
-        let all = Guard { shrink_percent: Some(100), growth_percent: None };
+        let all = ChangeLimits { shrink_percent: Some(100), growth_percent: None };
         assert!(!all.rejects_drop(5, 5));
     }
 
     #[test]
     fn short_list_may_lose_two_numbers_but_not_all() {
-        let guard = Guard::default();
+        let guard = ChangeLimits::default();
         for (before, dropped) in [(0, 0), (2, 1), (3, 1), (3, 2), (5, 2), (15, 3)] {
             assert!(!guard.rejects_drop(before, dropped), "{dropped} of {before}");
         }

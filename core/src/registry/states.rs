@@ -6,8 +6,8 @@
 
 use super::{MAX_LIST_AGE_DAYS, Registry, RegistryKind, Settings};
 use crate::exemption::RelationshipMonths;
-use crate::place::Jurisdiction;
-use crate::release::TENANT_ISOLATION;
+use crate::jurisdiction::Jurisdiction;
+use crate::release::LEVEL_5;
 
 /// The maximum age of a quarterly list: the length of the longest quarters, which start on July 1 and October 1.
 const QUARTER_DAYS: u16 = 92;
@@ -21,7 +21,7 @@ pub struct StateList {
     /// The publication schedule and its source.
     pub schedule_citation: &'static str,
     /// How many whole months an EBR overrides a listing. Zero if it does not, or if the rule is unknown.
-    pub months: RelationshipMonths,
+    pub exemption_months: RelationshipMonths,
     /// The EBR rule and its source.
     pub ebr_citation: &'static str,
 }
@@ -88,7 +88,13 @@ const fn row(
     inquiry: u8,
     ebr_citation: &'static str,
 ) -> StateList {
-    StateList { state, max_age_days, schedule_citation, months: RelationshipMonths { purchase, inquiry }, ebr_citation }
+    StateList {
+        state,
+        max_age_days,
+        schedule_citation,
+        exemption_months: RelationshipMonths { purchase, inquiry },
+        ebr_citation,
+    }
 }
 
 /// The EBR periods and the list age of a country's registry. Only the US and Canada exempt a business relationship.
@@ -133,17 +139,17 @@ impl StateList {
 impl Registry {
     /// Migrates a registry when the cluster reaches feature level `level`: replaces the US federal defaults that it was
     /// created with, unless an operator changed them. Level 1 added the rules of states, and level 5 those of other
-    /// countries. Returns whether anything changed.
-    pub fn correct_defaults(&mut self, level: u32) -> bool {
+    /// countries. If anything changed, increments `edition` (the resource version) and returns `true`.
+    pub fn migrate_defaults(&mut self, level: u32) -> bool {
         let (old, settings) = (Settings::default(), &mut self.settings);
         let before = (settings.exemption_months, settings.max_age_days);
-        let (months, max_age_days) = match (level, self.kind) {
-            (1, RegistryKind::State) => (StateList::for_settings(settings).months, old.max_age_days),
-            (TENANT_ISOLATION, RegistryKind::Federal) => country_defaults(settings),
+        let (exemption_months, max_age_days) = match (level, self.kind) {
+            (1, RegistryKind::State) => (StateList::for_settings(settings).exemption_months, old.max_age_days),
+            (LEVEL_5, RegistryKind::Federal) => country_defaults(settings),
             _ => return false,
         };
         if settings.exemption_months == old.exemption_months {
-            settings.exemption_months = months;
+            settings.exemption_months = exemption_months;
         }
         if settings.max_age_days == old.max_age_days {
             settings.max_age_days = max_age_days;
@@ -165,7 +171,9 @@ impl Settings {
     /// These settings with the list age and the EBR periods of their state or country.
     pub fn with_jurisdiction_defaults(self, kind: RegistryKind) -> Settings {
         let (exemption_months, max_age_days) = match kind {
-            RegistryKind::State => (StateList::for_settings(&self).months, StateList::for_settings(&self).max_age_days),
+            RegistryKind::State => {
+                (StateList::for_settings(&self).exemption_months, StateList::for_settings(&self).max_age_days)
+            }
             RegistryKind::Federal => country_defaults(&self),
             RegistryKind::LineType(file) => (self.exemption_months, file.max_age_days(self.max_age_days)),
             _ => return self,
@@ -231,7 +239,9 @@ mod tests {
                 row.state
             );
             assert!(row.max_age_days == MAX_LIST_AGE_DAYS || row.schedule_citation != UNKNOWN);
-            assert!(row.months == RelationshipMonths { purchase: 0, inquiry: 0 } || row.ebr_citation != UNKNOWN);
+            assert!(
+                row.exemption_months == RelationshipMonths { purchase: 0, inquiry: 0 } || row.ebr_citation != UNKNOWN
+            );
         }
     }
 }

@@ -57,9 +57,11 @@ pub struct Claim {
     /// The router's address, for display.
     pub router: String,
     /// When the sync started, in Unix milliseconds.
-    pub since_ms: u64,
+    #[serde(rename = "since_ms")]
+    pub started_ms: u64,
     /// When another router may take over, in Unix milliseconds.
-    pub until_ms: u64,
+    #[serde(rename = "until_ms")]
+    pub expires_ms: u64,
 }
 
 /// The result of one sync or import.
@@ -68,13 +70,13 @@ pub struct SyncRecord {
     /// The ID of the sync or import.
     pub sync: u128,
     /// How the run was started.
-    pub trigger: Trigger,
+    pub trigger: SyncTrigger,
     /// The start time, in Unix milliseconds.
     pub started_ms: u64,
     /// The completion time, in Unix milliseconds.
     pub completed_ms: u64,
     /// How the run finished.
-    pub outcome: Outcome,
+    pub outcome: SyncOutcome,
     /// The version that was activated, if any.
     pub version: Option<VersionId>,
     /// The count of numbers added.
@@ -89,7 +91,7 @@ pub struct SyncRecord {
 
 /// How a sync was started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Trigger {
+pub enum SyncTrigger {
     /// By the registry's schedule.
     Schedule,
     /// By a client's request.
@@ -100,7 +102,7 @@ pub enum Trigger {
 
 /// How a sync finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
+pub enum SyncOutcome {
     /// The fetched list is active.
     Done,
     /// There was nothing new.
@@ -127,7 +129,7 @@ impl SyncState {
 
     /// Returns the claim, if it has not expired at `now_ms`.
     pub fn claim_at(&self, now_ms: u64) -> Option<&Claim> {
-        self.claim.as_ref().filter(|claim| now_ms < claim.until_ms)
+        self.claim.as_ref().filter(|claim| now_ms < claim.expires_ms)
     }
 
     /// Returns the most recent result.
@@ -138,32 +140,33 @@ impl SyncState {
     /// Returns whether the latest result is a failed sync. Failed imports are ignored, because their client received
     /// the error and they changed nothing.
     pub fn is_failing(&self) -> bool {
-        let is_relevant = |record: &&SyncRecord| record.trigger != Trigger::Import || record.outcome != Outcome::Failed;
-        self.history.iter().rfind(is_relevant).is_some_and(|last| last.outcome == Outcome::Failed)
+        let is_relevant =
+            |record: &&SyncRecord| record.trigger != SyncTrigger::Import || record.outcome != SyncOutcome::Failed;
+        self.history.iter().rfind(is_relevant).is_some_and(|last| last.outcome == SyncOutcome::Failed)
     }
 }
 
-// === impl Trigger, Outcome ===
+// === impl SyncTrigger, SyncOutcome ===
 
-impl Trigger {
+impl SyncTrigger {
     /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
-            Trigger::Schedule => "schedule",
-            Trigger::Request => "request",
-            Trigger::Import => "import",
+            SyncTrigger::Schedule => "schedule",
+            SyncTrigger::Request => "request",
+            SyncTrigger::Import => "import",
         }
     }
 }
 
-impl Outcome {
+impl SyncOutcome {
     /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
-            Outcome::Done => "done",
-            Outcome::Skipped => "skipped",
-            Outcome::Failed => "failed",
-            Outcome::Held => "held",
+            SyncOutcome::Done => "done",
+            SyncOutcome::Skipped => "skipped",
+            SyncOutcome::Failed => "failed",
+            SyncOutcome::Held => "held",
         }
     }
 }
@@ -172,7 +175,7 @@ impl Outcome {
 mod tests {
     use super::*;
 
-    fn is_failing(history: &[(Trigger, Outcome)]) -> bool {
+    fn is_failing(history: &[(SyncTrigger, SyncOutcome)]) -> bool {
         let record = |&(trigger, outcome)| SyncRecord {
             sync: 0,
             trigger,
@@ -190,8 +193,9 @@ mod tests {
 
     #[test]
     fn failed_import_neither_causes_nor_hides_failing_state() {
-        let (imported, failed_import) = ((Trigger::Import, Outcome::Done), (Trigger::Import, Outcome::Failed));
-        let failed_sync = (Trigger::Schedule, Outcome::Failed);
+        let (imported, failed_import) =
+            ((SyncTrigger::Import, SyncOutcome::Done), (SyncTrigger::Import, SyncOutcome::Failed));
+        let failed_sync = (SyncTrigger::Schedule, SyncOutcome::Failed);
         assert!(!is_failing(&[imported, failed_import]) && !is_failing(&[failed_import]));
         assert!(is_failing(&[failed_sync, failed_import]));
         assert!(!is_failing(&[failed_sync, imported]));

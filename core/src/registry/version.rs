@@ -14,7 +14,7 @@ use crate::number::PhoneNumber;
 
 /// The file that a version's data for an area came from. This is legal evidence, and is kept as long as the version.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Source {
+pub struct SourceFile {
     /// The publisher's date for the list. The safe harbor period runs from this date, not from the import or the check.
     pub list_date: Date,
     /// File name, as the operator gave it.
@@ -26,7 +26,8 @@ pub struct Source {
     pub numbers: u64,
     /// The time of the last change applied on top of the full list, if any.
     #[serde(default)]
-    pub changed: Option<ListTime>,
+    #[serde(rename = "changed")]
+    pub last_change: Option<ListTime>,
 }
 
 /// The area codes that a version covers. They are declared by file names, XML tags or the operator, and never inferred
@@ -34,9 +35,9 @@ pub struct Source {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Coverage {
     /// All phone numbers.
-    Everywhere(Source),
+    Everywhere(SourceFile),
     /// These area codes (or, outside +1, countries).
-    Areas(BTreeMap<Area, Source>),
+    Areas(BTreeMap<Area, SourceFile>),
 }
 
 /// The combined coverage of several versions, without the source files.
@@ -53,15 +54,17 @@ pub struct CoverageUnion {
 pub struct Version {
     /// The version's ID.
     pub id: VersionId,
-    /// The versions that this one is derived from, newest first. A block that this version does not store is read from
-    /// the first ancestor that does.
+    /// The versions that this one is derived from, newest first. A block (10,000 consecutive numbers) that this version
+    /// does not store is read from the first ancestor that does.
     pub ancestry: Vec<VersionId>,
     /// The lifecycle state.
     pub state: VersionState,
     /// The ID of the import. It makes the request that starts the version idempotent.
-    pub load: u128,
+    #[serde(rename = "load")]
+    pub import_id: u128,
     /// When the import started, in Unix milliseconds.
-    pub begun_ms: u64,
+    #[serde(rename = "begun_ms")]
+    pub started_ms: u64,
     /// When the version was last activated, in Unix milliseconds, or 0 if it never was.
     pub activated_ms: u64,
 }
@@ -73,14 +76,14 @@ pub enum VersionState {
     /// Being imported. Checks do not use it.
     Staging,
     /// Complete on all shards. It serves checks while it is the registry's active version, and can be reactivated.
-    Sealed(Content),
+    Sealed(ContentSummary),
     /// Aborted, or older than the retained versions. Its blocks may be deleted.
     Discarded,
 }
 
 /// A summary of a sealed version's content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Content {
+pub struct ContentSummary {
     /// The areas that the version covers.
     pub coverage: Coverage,
     /// The total count of numbers.
@@ -94,7 +97,7 @@ pub struct Content {
     #[serde(default)]
     pub unconfirmed: BTreeSet<Area>,
     /// The changes that the import made.
-    pub report: LoadReport,
+    pub report: ImportReport,
     /// In a litigation registry, the manually added numbers, which later imports preserve.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub additions: Arc<Additions>,
@@ -105,7 +108,7 @@ pub type Additions = BTreeMap<PhoneNumber, bool>;
 
 /// The changes that an import made relative to the parent version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LoadReport {
+pub struct ImportReport {
     /// The count of lines or XML tags with a number, including duplicates.
     pub processed: u64,
     /// The count of numbers added.
@@ -125,18 +128,18 @@ pub struct LoadReport {
     pub objections: Option<Vec<Objection>>,
 }
 
-// === impl Content ===
+// === impl ContentSummary ===
 
-impl Content {
+impl ContentSummary {
     /// Returns the source file for `area`, or `None` if the area is not covered or is unconfirmed.
-    pub fn source(&self, area: Area) -> Option<&Source> {
+    pub fn source(&self, area: Area) -> Option<&SourceFile> {
         self.coverage.source(area).filter(|_| !self.unconfirmed.contains(&area))
     }
 }
 
-// === impl Source ===
+// === impl SourceFile ===
 
-impl Source {
+impl SourceFile {
     /// Returns the days from the list date to `today`. A list dated in the future has age 0.
     pub fn age_days(&self, today: Date) -> i64 {
         today.since(self.list_date).map_or(i64::MAX, |span| i64::from(span.get_days()).max(0))
@@ -145,7 +148,7 @@ impl Source {
     /// Returns the time through which the data is current. A full list may or may not include changes made on its own
     /// date.
     pub fn current_through(&self) -> ListTime {
-        self.changed.unwrap_or(ListTime::end_of(self.list_date))
+        self.last_change.unwrap_or(ListTime::end_of(self.list_date))
     }
 }
 
@@ -153,23 +156,23 @@ impl Source {
 
 impl Coverage {
     /// Returns the source file for `area`, or `None` if the area is not covered.
-    pub fn source(&self, area: Area) -> Option<&Source> {
+    pub fn source(&self, area: Area) -> Option<&SourceFile> {
         match self {
             Coverage::Everywhere(source) => Some(source),
             Coverage::Areas(areas) => areas.get(&area),
         }
     }
 
-    /// Returns the coverage after importing `loaded` on top of `parent`. Imported areas are replaced, and the others
-    /// are kept.
-    pub fn merge(parent: Option<&Coverage>, loaded: Coverage) -> Coverage {
-        match (parent, loaded) {
-            (Some(Coverage::Areas(before)), Coverage::Areas(loaded)) => {
+    /// Returns the coverage after applying `imported` on top of `parent`. If both list individual areas, the parent's
+    /// other areas are kept.
+    pub fn merge(parent: Option<&Coverage>, imported: Coverage) -> Coverage {
+        match (parent, imported) {
+            (Some(Coverage::Areas(before)), Coverage::Areas(imported)) => {
                 let mut areas = before.clone();
-                areas.extend(loaded);
+                areas.extend(imported);
                 Coverage::Areas(areas)
             }
-            (_, loaded) => loaded,
+            (_, imported) => imported,
         }
     }
 
@@ -211,7 +214,7 @@ impl Version {
     }
 
     /// Returns the content summary, if the version is sealed.
-    pub fn content(&self) -> Option<&Content> {
+    pub fn content(&self) -> Option<&ContentSummary> {
         match &self.state {
             VersionState::Sealed(content) => Some(content),
             VersionState::Staging | VersionState::Discarded => None,

@@ -21,7 +21,8 @@ pub struct Waiver {
     /// Areas excluded from `areas`.
     pub except: BTreeSet<Area>,
     /// The operator's justification. Never empty.
-    pub because: String,
+    #[serde(rename = "because")]
+    pub justification: String,
 }
 
 // === impl Waiver ===
@@ -35,13 +36,13 @@ impl Waiver {
     fn remove_area(&mut self, area: Area) {
         match &mut self.areas {
             AreaSet::All => _ = self.except.insert(area),
-            AreaSet::These(areas) => _ = areas.remove(&area),
+            AreaSet::Only(areas) => _ = areas.remove(&area),
         }
     }
 
     /// Returns whether no waived areas remain.
     pub fn is_empty(&self) -> bool {
-        matches!(&self.areas, AreaSet::These(areas) if areas.is_subset(&self.except))
+        matches!(&self.areas, AreaSet::Only(areas) if areas.is_subset(&self.except))
     }
 }
 

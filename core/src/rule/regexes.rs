@@ -70,7 +70,7 @@ impl Regexes {
     }
 
     /// Returns whether `tenant` has regular expression rules of its own.
-    pub fn has(&self, tenant: TenantId) -> bool {
+    pub fn has_rules_for(&self, tenant: TenantId) -> bool {
         self.0.contains_key(&Some(tenant))
     }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::exemption::Exemption;
 use crate::ids::RegistryId;
-use crate::policy::{CustomRules, PolicySettings};
+use crate::policy::{PolicyRules, PolicySettings};
 use crate::scope_name::DeclaredNames;
 use crate::suppression::{Origin, Scope};
 
@@ -36,12 +36,12 @@ pub struct TenantOptions {
     /// The settings for calling hours and consent.
     #[serde(skip_serializing_if = "PolicySettings::is_default")]
     pub policies: PolicySettings,
-    /// Only for the default tenant: the policy rules and closures of all tenants.
-    #[serde(skip_serializing_if = "CustomRules::is_empty")]
-    pub global_rules: CustomRules,
+    /// Only for the default tenant: the policy rules and no-call periods that apply to all tenants.
+    #[serde(skip_serializing_if = "PolicyRules::is_empty")]
+    pub global_rules: PolicyRules,
 }
 
-/// An exemption source whose exemptions apply only while it is imported regularly.
+/// A system that supplies exemptions, which apply only as long as its data is reimported regularly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExemptionSource {
     /// The number of days that an import is valid for.
@@ -58,7 +58,7 @@ impl TenantOptions {
 
     /// Returns whether an opt-out applies to a call. A missing or unrecognized name on either side is treated as a
     /// match.
-    pub fn applies(&self, scope: &Scope, origin: Origin, brand: Option<&str>, campaign: Option<&str>) -> bool {
+    pub fn opt_out_applies(&self, scope: &Scope, origin: Origin, brand: Option<&str>, campaign: Option<&str>) -> bool {
         let (names, opt_out_name, call_name) = match scope {
             Scope::Tenant => return true,
             Scope::Campaign(_) if origin == Origin::Consumer && self.opt_outs_across_campaigns => return true,

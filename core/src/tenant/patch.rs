@@ -17,7 +17,7 @@ const CLUSTER_WRITE: Access = Access { permission: Permission::Write, scope: Acc
 /// New values for some of a tenant's settings. They are applied together or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingsPatch {
-    /// The tenant.
+    /// The tenant to change.
     pub tenant: TenantId,
     /// If set, the patch may change the tenant only at this edition (resource version).
     pub edition: Option<u64>,
@@ -25,7 +25,7 @@ pub struct SettingsPatch {
     pub terms: Option<ListTerms>,
     /// The audit policy.
     pub audit: Option<TenantAuditPolicy>,
-    /// Rollout stages. `None` enforces the registry; registries that are not listed keep their stage.
+    /// The stages of gradual enforcement. `None` fully enforces the registry, and omitted registries keep their stage.
     pub rollout: BTreeMap<RegistryId, Option<RolloutStage>>,
     /// The other settings.
     pub options: Option<TenantOptions>,
@@ -37,8 +37,9 @@ impl SettingsPatch {
         Self { tenant, edition, terms: None, audit: None, rollout: BTreeMap::new(), options: None }
     }
 
-    /// The equivalent change below feature level 5. There is one only for a patch of a single setting that existed then.
-    pub fn single_change(&self) -> Option<Change> {
+    /// Returns the equivalent change for a cluster below feature level 5, which does not support patches. Returns
+    /// `None` unless the patch changes a single setting that such a cluster has.
+    pub fn to_legacy_change(&self) -> Option<Change> {
         let Self { tenant, edition, terms, audit, rollout, options } = self.clone();
         match (edition, terms, audit, &Vec::from_iter(rollout)[..], options) {
             (Some(edition), Some(terms), None, [], None) => Some(Change::UpdateTenant { tenant, edition, terms }),
@@ -48,8 +49,8 @@ impl SettingsPatch {
         }
     }
 
-    /// Whether the patch does nothing but enforce registries at the gate.
-    pub fn only_enforces(&self) -> bool {
+    /// Returns whether the patch only ends rollouts, so that their registries are fully enforced.
+    pub fn only_ends_rollouts(&self) -> bool {
         let Self { tenant: _, edition: _, terms, audit, rollout, options } = self;
         terms.is_none() && audit.is_none() && options.is_none() && rollout.values().all(Option::is_none)
     }
@@ -79,8 +80,8 @@ impl ListTerms {
     pub fn is_looser_than(&self, before: &ListTerms) -> bool {
         let drops_subscription = match (&self.subscriptions, &before.subscriptions) {
             (Subscriptions::Everything, _) => false,
-            (Subscriptions::These(_), Subscriptions::Everything) => true,
-            (Subscriptions::These(after), Subscriptions::These(before)) => lacks_any(after, before),
+            (Subscriptions::Only(_), Subscriptions::Everything) => true,
+            (Subscriptions::Only(after), Subscriptions::Only(before)) => lacks_any(after, before),
         };
         drops_subscription
             || (before.requires.federal && !self.requires.federal)
@@ -91,7 +92,7 @@ impl ListTerms {
 fn lacks_any(after: &BTreeMap<RegistryId, AreaSet>, before: &BTreeMap<RegistryId, AreaSet>) -> bool {
     before.iter().any(|(registry, before)| match (after.get(registry), before) {
         (Some(AreaSet::All), _) => false,
-        (Some(AreaSet::These(after)), AreaSet::These(before)) => !before.is_subset(after),
+        (Some(AreaSet::Only(after)), AreaSet::Only(before)) => !before.is_subset(after),
         _ => true,
     })
 }

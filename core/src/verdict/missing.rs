@@ -6,7 +6,7 @@ use dnc_diagnostic::{Diagnostic, reason};
 use jiff::civil::Date;
 
 use crate::number::PhoneNumber;
-use crate::registry::{RegistryKind, Source};
+use crate::registry::{RegistryKind, SourceFile};
 use crate::tenant::Tenant;
 use crate::view::{ListAvailability, RegistryCoverage, View, ViewRegistry};
 
@@ -103,7 +103,7 @@ impl<'a> CoverageCheck<'a> {
         } else if let Some((waiver, unwaived)) = registry.coverage.waiver(self.number.area())
             && self.fault(registry, unwaived).is_some()
         {
-            let (name, justification) = (&registry.name, &waiver.because);
+            let (name, justification) = (&registry.name, &waiver.justification);
             self.waivers.push(reason!("waiver", registry = name).message(format!(
                 "registry {name} has no current list for this area code, which is waived: {justification}"
             )));
@@ -177,7 +177,8 @@ impl<'a> CoverageCheck<'a> {
         }
     }
 
-    /// Reports missing federal coverage against the registry that comes closest to providing it, if there is one.
+    /// Reports missing federal coverage against the registry that comes closest to providing it (the lowest rank
+    /// below), if there is one.
     #[cold]
     fn require_federal(&mut self) {
         let eligible = |registry: &&ViewRegistry| {
@@ -215,7 +216,7 @@ impl<'a> CoverageCheck<'a> {
     }
 
     #[inline]
-    fn age_fault(&self, registry: &ViewRegistry, source: &Source) -> Option<ListFault> {
+    fn age_fault(&self, registry: &ViewRegistry, source: &SourceFile) -> Option<ListFault> {
         if source.list_date > self.today {
             return Some(ListFault::Future { list_date: source.list_date });
         }

@@ -24,8 +24,8 @@ fn area(text: &str) -> Area {
     text.parse().expect("an area")
 }
 
-fn source(list_date: Date) -> Source {
-    Source { list_date, file: "2026-11-9_201_x.txt".into(), sha256: [7; 32], numbers: 3, changed: None }
+fn source(list_date: Date) -> SourceFile {
+    SourceFile { list_date, file: "2026-11-9_201_x.txt".into(), sha256: [7; 32], numbers: 3, last_change: None }
 }
 
 fn one_area(code: &str, list_date: Date) -> Coverage {
@@ -66,7 +66,7 @@ fn consent() -> Exemption {
     Exemption {
         id: RequestId(8),
         tenant: DEFAULT_TENANT_ID,
-        basis: Basis::Consent,
+        basis: Basis::WrittenConsent,
         since: date(2026, 1, 1),
         expires_ms: Some(1_000),
         details: Vec::new(),
@@ -212,9 +212,9 @@ fn tenant_uses_only_subscribed_or_owned_lists() {
     let evaluation = check_as_other(&view);
     assert_eq!(evaluation.verdict, Verdict::Unknown(Cause::NotCovered));
     assert!(evaluation.evidence.is_empty());
-    let areas = AreaSet::These(BTreeSet::from([area("202")]));
+    let areas = AreaSet::Only(BTreeSet::from([area("202")]));
     let subscribed_to = |areas| ListTerms {
-        subscriptions: Subscriptions::These(BTreeMap::from([(FEDERAL, areas)])),
+        subscriptions: Subscriptions::Only(BTreeMap::from([(FEDERAL, areas)])),
         ..ListTerms::default()
     };
     view.tenants = tenants(ListTerms::everything(), subscribed_to(areas));
@@ -258,7 +258,7 @@ fn required_lists_must_cover_the_number_and_be_current() {
     assert_eq!(requires(false, &[]), Verdict::Clear);
     assert_eq!(requires(true, &[(INTERNAL, AreaSet::All)]), Verdict::Unknown(Cause::NotCovered));
     assert_eq!(requires(true, &[(RegistryId(50), AreaSet::All)]), Verdict::Unknown(Cause::NotCovered));
-    let elsewhere = AreaSet::These(BTreeSet::from([area("202")]));
+    let elsewhere = AreaSet::Only(BTreeSet::from([area("202")]));
     assert_eq!(requires(true, &[(RegistryId(50), elsewhere)]), Verdict::Clear);
     // An expired partner list matters only if the tenant requires it.
     view.registries[3].max_age_days = 5;
@@ -308,7 +308,7 @@ fn exemption_overrides_federal_listing_and_is_reported() {
     let findings = Findings { lists: vec![FEDERAL], exemptions: vec![consent()], ..no_findings() };
     let evaluation = check_number("2015550155", &findings, &view(), TODAY);
     assert_eq!(evaluation.verdict, Verdict::Clear);
-    assert_eq!(evaluation.exemption, Some((RequestId(8), Basis::Consent)));
+    assert_eq!(evaluation.exemption, Some((RequestId(8), Basis::WrittenConsent)));
     assert!(evaluation.evidence[0].listed && evaluation.evidence[0].overridden);
     // Another tenant's exemption does not apply, and neither does an expired one.
     let foreign = Exemption { tenant: OTHER_TENANT, ..consent() };
@@ -369,7 +369,8 @@ fn rollout_allows_only_otherwise_clear_numbers() {
     use crate::gate::{GateOutcome, decide_call};
     let mut view = view();
     let shadow = "shadow".parse().expect("a stage");
-    // The catalog rejects rollouts of the last two, but the gate must not rely on that.
+    // In the shadow stage, the call gate allows calls that the registry would block. The catalog rejects such rollouts
+    // for litigation and internal registries, but the gate must not rely on that.
     let rollout = [FEDERAL, LITIGATION, INTERNAL].map(|registry| (registry, shadow)).into();
     view.tenants.insert(Tenant { rollout, ..Tenant::new(DEFAULT_TENANT_ID, "default", ListTerms::everything()) });
     let gate = |text: &str, findings: &Findings, view: &View, today| {
@@ -405,7 +406,7 @@ fn express_consent_overrides_no_listing_and_a_brands_consent_counts_only_for_tha
         let evaluation = evaluate(number("2015550155"), findings, &view(), &scope, time_on(TODAY));
         (evaluation.verdict, evaluation.consent)
     };
-    let for_basis = |ground| result(&listed(Exemption { basis: ground, since: TODAY, ..consent() }), None);
+    let for_basis = |basis| result(&listed(Exemption { basis, since: TODAY, ..consent() }), None);
     assert_eq!(for_basis(Basis::ExpressConsent), (Verdict::Listed, Consent::Express));
     assert_eq!(for_basis(Basis::Purchase), (Verdict::Clear, Consent::None));
     // The brand is Protobuf field 9 of the details.
@@ -419,9 +420,9 @@ fn express_consent_overrides_no_listing_and_a_brands_consent_counts_only_for_tha
 #[test]
 fn landline_needs_three_current_files_and_verdict_is_unaffected() {
     use crate::policy::LineFile::{PortedToLandline, PortedToWireless, WirelessBlocks};
-    let [blocks, ported_in, ported_out] = [5, 6, 7].map(RegistryId);
+    let [blocks, to_wireless, to_landline] = [5, 6, 7].map(RegistryId);
     let mut view = view();
-    for (id, file) in [(blocks, WirelessBlocks), (ported_in, PortedToWireless), (ported_out, PortedToLandline)] {
+    for (id, file) in [(blocks, WirelessBlocks), (to_wireless, PortedToWireless), (to_landline, PortedToLandline)] {
         view.registries.push(registry(
             id,
             RegistryKind::LineType(file),
@@ -437,8 +438,8 @@ fn landline_needs_three_current_files_and_verdict_is_unaffected() {
     for (lists, fresh, stale) in [
         (vec![], LineType::Landline, LineType::Unknown),
         (vec![blocks], LineType::Wireless, LineType::Wireless),
-        (vec![blocks, ported_out], LineType::Landline, LineType::Wireless),
-        (vec![ported_in, ported_out], LineType::Wireless, LineType::Wireless),
+        (vec![blocks, to_landline], LineType::Landline, LineType::Wireless),
+        (vec![to_wireless, to_landline], LineType::Wireless, LineType::Wireless),
     ] {
         assert_eq!([24, 25].map(|day| line_type_of(&view, &lists, day)), [fresh, stale], "{lists:?}");
     }

@@ -7,7 +7,7 @@
 
 use super::areas::AreaBitSet;
 use crate::area::Area;
-use crate::place::Jurisdiction;
+use crate::jurisdiction::Jurisdiction;
 use crate::policy::LineFile;
 use crate::registry::{Coverage, CoverageUnion, Registry, RegistryKind, Settings, Waiver};
 

@@ -1,14 +1,18 @@
 //! Applies random sequences of changes to the catalog, and verifies its invariants after each one.
 //!
-//! A simple model of shard storage runs alongside, tracking which list version wrote each block and which blocks are
-//! pruned. The contents of every retained version must be unaffected by later changes.
+//! A simple model of shard storage runs alongside, tracking which list version wrote each block (a range of phone
+//! numbers) and which blocks are pruned. The contents of every retained version must be unaffected by later changes.
+//!
+//! To seal a version is to mark it complete. The view is the part of the catalog that checks use. An `edition` is a
+//! resource version for optimistic concurrency.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry, NodeAddresses};
 use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::registry::{
-    Claim, Content, Coverage, LoadReport, Outcome, RegistryKind, Settings, Source, SyncRecord, Trigger, VersionState,
+    Claim, ContentSummary, Coverage, ImportReport, RegistryKind, Settings, SourceFile, SyncOutcome, SyncRecord,
+    SyncTrigger, VersionState,
 };
 use dnc_core::rule::{Pattern, Rule};
 use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
@@ -20,21 +24,22 @@ use proptest::prelude::*;
 /// The number of blocks per registry in the model.
 const BLOCKS: u8 = 3;
 
-/// A random operation. The `u8` fields select an existing object, or occasionally a nonexistent one.
+/// A random operation. Most `u8` fields select an existing object, or occasionally a nonexistent one. An `edition` of 2
+/// selects an outdated one.
 #[derive(Clone, Debug)]
 enum Op {
     Register(u8),
     CreateRegistry { name: u8, kind: u8, owner: u8 },
     UpdateRegistry { registry: u8, edition: u8, keep: u8, enabled: bool },
     Retire(u8),
-    StartVersion { registry: u8, load: u8 },
+    StartVersion { registry: u8, import_id: u8 },
     Stage { registry: u8, version: u8, block: u8 },
     Seal { registry: u8, version: u8, numbers: u8 },
     Activate { registry: u8, version: u8, from_current: bool },
     Preload { registry: u8, version: Option<u8> },
     Discard { registry: u8, version: u8 },
     Prune(u8),
-    Forget,
+    RemoveDiscarded,
     CreateTenant { name: u8, terms: u8 },
     UpdateTenant { tenant: u8, edition: u8, terms: u8 },
     AddRule { id: u8, area: u8, tenant: u8 },
@@ -46,7 +51,7 @@ enum Op {
 
 fn op() -> impl Strategy<Value = Op> {
     let versions = prop_oneof![
-        6 => (0..4u8, any::<u8>()).prop_map(|(registry, load)| Op::StartVersion { registry, load }),
+        6 => (0..4u8, any::<u8>()).prop_map(|(registry, import_id)| Op::StartVersion { registry, import_id }),
         6 => (0..4u8, any::<u8>(), 0..BLOCKS)
             .prop_map(|(registry, version, block)| Op::Stage { registry, version, block }),
         8 => (0..4u8, any::<u8>(), 0..3u8)
@@ -57,7 +62,7 @@ fn op() -> impl Strategy<Value = Op> {
             .prop_map(|(registry, version)| Op::Preload { registry, version }),
         2 => (0..4u8, any::<u8>()).prop_map(|(registry, version)| Op::Discard { registry, version }),
         3 => (0..4u8).prop_map(Op::Prune),
-        3 => Just(Op::Forget),
+        3 => Just(Op::RemoveDiscarded),
     ];
     let rest = prop_oneof![
         1 => (0..3u8).prop_map(Op::Register),
@@ -105,7 +110,7 @@ impl Harness {
         for (name, kind) in [("a", RegistryKind::Federal), ("b", RegistryKind::State), ("c", RegistryKind::Internal)] {
             catalog.apply(Change::CreateRegistry(NewRegistry::named(name, kind)));
         }
-        let max_ids = (catalog.next.registry, catalog.next.version, catalog.next.tenant);
+        let max_ids = (catalog.last_ids.registry, catalog.last_ids.version, catalog.last_ids.tenant);
         Harness { catalog, store: BTreeMap::new(), expected: BTreeMap::new(), last_prune: None, max_ids, writes: 0 }
     }
 
@@ -116,12 +121,12 @@ impl Harness {
 
     /// Maps a selector to one of the registry's versions, or occasionally to an arbitrary ID.
     fn version(&self, registry: RegistryId, selector: u8) -> VersionId {
-        let own = self.catalog.registries.get(&registry).map(|r| r.versions.keys().copied().collect::<Vec<_>>());
-        let own = own.unwrap_or_default();
-        if own.is_empty() || selector > 250 {
+        let versions = self.catalog.registries.get(&registry).map(|r| r.versions.keys().copied().collect::<Vec<_>>());
+        let versions = versions.unwrap_or_default();
+        if versions.is_empty() || selector > 250 {
             VersionId(u64::from(selector))
         } else {
-            own[usize::from(selector) % own.len()]
+            versions[usize::from(selector) % versions.len()]
         }
     }
 
@@ -152,8 +157,8 @@ impl Harness {
                 }
             }
             Op::Retire(registry) => Change::RetireRegistry { registry: self.registry(registry) },
-            Op::StartVersion { registry, load } => {
-                Change::BeginVersion { registry: self.registry(registry), load: load.into(), now_ms: 1 }
+            Op::StartVersion { registry, import_id } => {
+                Change::BeginVersion { registry: self.registry(registry), import_id: import_id.into(), now_ms: 1 }
             }
             Op::Seal { registry, version, numbers } => {
                 let registry = self.registry(registry);
@@ -172,9 +177,9 @@ impl Harness {
                 let registry = self.registry(registry);
                 Change::Discard { registry, version: self.version(registry, version) }
             }
-            Op::Forget => {
-                let (registry, versions, holding) = self.last_prune.clone()?;
-                Change::Forget { registry, versions, holding }
+            Op::RemoveDiscarded => {
+                let (registry, versions, still_stored) = self.last_prune.clone()?;
+                Change::RemoveDiscarded { registry, versions, still_stored }
             }
             Op::CreateTenant { name, terms } => Change::CreateTenant {
                 name: ["default", "t", "u", "No Name"][usize::from(name)].into(),
@@ -203,18 +208,18 @@ impl Harness {
                 claim: Claim {
                     sync: sync.into(),
                     router: String::new(),
-                    since_ms: since.into(),
-                    until_ms: u64::from(since) + 5,
+                    started_ms: since.into(),
+                    expires_ms: u64::from(since) + 5,
                 },
             },
             Op::EndSync { registry, sync, next } => Change::EndSync {
                 registry: self.registry(registry),
                 record: SyncRecord {
                     sync: sync.into(),
-                    trigger: Trigger::Request,
+                    trigger: SyncTrigger::Request,
                     started_ms: 0,
                     completed_ms: 1,
-                    outcome: Outcome::Done,
+                    outcome: SyncOutcome::Done,
                     version: None,
                     added: 0,
                     removed: 0,
@@ -249,7 +254,7 @@ impl Harness {
         let decision = self.catalog.apply(change.clone());
         let after = &self.catalog;
         // A rejected or no-op change leaves the catalog untouched. Any other change increments the revision by 1.
-        if matches!(decision, Decision::Refused(_)) || after.revision == before.revision {
+        if matches!(decision, Decision::Rejected(_)) || after.revision == before.revision {
             assert_eq!(after, &before, "{change:?} {decision:?}");
         } else {
             assert_eq!(after.revision, before.revision + 1);
@@ -264,7 +269,7 @@ impl Harness {
         let mut retried = after.clone();
         let retry_decision = retried.apply(change.clone());
         assert_eq!(&retried, after, "{change:?} {retry_decision:?}");
-        if !matches!(retry_decision, Decision::Refused(_)) {
+        if !matches!(retry_decision, Decision::Rejected(_)) {
             assert_eq!(retry_decision, decision, "{change:?}");
         }
         match (change, &decision) {
@@ -310,9 +315,9 @@ impl Harness {
         let discarded = entry.versions.values().filter(|v| v.state == VersionState::Discarded).map(|v| v.id);
         let ancestors = entry.versions.values().flat_map(|v| v.ancestry.iter().copied());
         let examined: BTreeSet<VersionId> = discarded.chain(ancestors).collect();
-        let holding = self.store.keys().filter(|key| key.0 == registry).map(|key| key.1);
-        let holding = holding.filter(|id| examined.contains(id)).collect();
-        self.last_prune = Some((registry, examined, holding));
+        let still_stored = self.store.keys().filter(|key| key.0 == registry).map(|key| key.1);
+        let still_stored = still_stored.filter(|id| examined.contains(id)).collect();
+        self.last_prune = Some((registry, examined, still_stored));
     }
 
     /// Returns the storage key that version `id` reads `block` from, which may belong to an ancestor.
@@ -379,22 +384,22 @@ impl Harness {
     }
 }
 
-fn content(numbers: u8) -> Content {
-    let source = Source {
+fn content(numbers: u8) -> ContentSummary {
+    let source = SourceFile {
         list_date: date(2026, 1, 1),
         file: "f".into(),
         sha256: [0; 32],
         numbers: u64::from(numbers),
-        changed: None,
+        last_change: None,
     };
-    Content {
+    ContentSummary {
         coverage: Coverage::Everywhere(source),
         numbers: numbers.into(),
         by_area: BTreeMap::new(),
         checksum: 0,
         additions: Default::default(),
         unconfirmed: BTreeSet::new(),
-        report: LoadReport::default(),
+        report: ImportReport::default(),
     }
 }
 
@@ -403,7 +408,7 @@ fn terms(selector: u8) -> ListTerms {
     match selector {
         0 => ListTerms::everything(),
         1 => ListTerms::default(),
-        2 => ListTerms { subscriptions: Subscriptions::These(registry(4)), ..ListTerms::default() },
+        2 => ListTerms { subscriptions: Subscriptions::Only(registry(4)), ..ListTerms::default() },
         n => ListTerms {
             requires: RequiredCoverage { federal: true, registries: registry(n.into()) },
             ..ListTerms::default()

@@ -1,6 +1,8 @@
 //! Tests that a registry must keep covering the area codes that it once covered or is required to cover, unless they
 //! are waived. After any ordinary administrative action, a number is CLEAR only if every such registry has a current
 //! list for it.
+//!
+//! `dncl` is Canada's national list. An `edition` is the resource version of a registry or tenant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +11,7 @@ use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry}
 use dnc_core::ids::{RegistryId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::{
-    Content, Coverage, CoverageUnion, LoadReport, RegistryKind, Settings, Source, VersionState, Waiver,
+    ContentSummary, Coverage, CoverageUnion, ImportReport, RegistryKind, Settings, SourceFile, VersionState, Waiver,
 };
 use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
 use dnc_core::verdict::{CallScope, Cause, CheckTime, Evaluation, Findings, ListFault, Verdict, evaluate};
@@ -28,7 +30,7 @@ const STALE: Verdict = Verdict::Unknown(Cause::Stale);
 /// A catalog with helpers for administrative actions.
 struct Fixture {
     catalog: Catalog,
-    loads: u128,
+    last_import_id: u128,
     /// The count of numbers per area code in the next loaded list, regardless of its declared coverage.
     numbers_by_area: BTreeMap<Area, u64>,
     /// Area codes that are empty in the next loaded list, without an operator's confirmation that this is expected.
@@ -43,8 +45,8 @@ fn areas(codes: &[&str]) -> BTreeSet<Area> {
     codes.iter().map(|code| area(code)).collect()
 }
 
-fn source(list_date: Date, file: u128) -> Source {
-    Source { list_date, file: file.to_string(), sha256: [0; 32], numbers: 1, changed: None }
+fn source(list_date: Date, file: u128) -> SourceFile {
+    SourceFile { list_date, file: file.to_string(), sha256: [0; 32], numbers: 1, last_change: None }
 }
 
 fn evaluate_unlisted(view: &View, number: &str) -> Evaluation {
@@ -63,7 +65,7 @@ impl Fixture {
     fn new() -> Fixture {
         let mut fixture = Fixture {
             catalog: Catalog::default(),
-            loads: 0,
+            last_import_id: 0,
             numbers_by_area: BTreeMap::new(),
             unconfirmed: BTreeSet::new(),
         };
@@ -77,7 +79,7 @@ impl Fixture {
 
     fn apply(&mut self, change: Change) -> Decision {
         let decision = self.catalog.apply(change);
-        assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
+        assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
         decision
     }
 
@@ -93,25 +95,25 @@ impl Fixture {
     /// Loads and activates a list for `codes`, merged with the existing coverage. Empty `codes` means that it covers
     /// everything.
     fn load(&mut self, name: &str, codes: &[&str], list_date: Date) -> VersionId {
-        self.loads += 1;
-        let (registry, load) = (self.id(name), self.loads);
-        let Decision::Version { id: version, .. } = self.apply(Change::BeginVersion { registry, load, now_ms: 5 })
+        self.last_import_id += 1;
+        let (registry, import_id) = (self.id(name), self.last_import_id);
+        let Decision::Version { id: version, .. } = self.apply(Change::BeginVersion { registry, import_id, now_ms: 5 })
         else {
             panic!("expected a new version");
         };
         let loaded = match codes {
-            [] => Coverage::Everywhere(source(list_date, load)),
-            codes => Coverage::Areas(codes.iter().map(|code| (area(code), source(list_date, load))).collect()),
+            [] => Coverage::Everywhere(source(list_date, import_id)),
+            codes => Coverage::Areas(codes.iter().map(|code| (area(code), source(list_date, import_id))).collect()),
         };
         let before = self.catalog.registries[&registry].active_version().map(|(_, content)| &content.coverage);
-        let content = Content {
+        let content = ContentSummary {
             coverage: Coverage::merge(before, loaded),
             numbers: 1,
             by_area: self.numbers_by_area.clone(),
             checksum: 0,
             additions: Default::default(),
             unconfirmed: self.unconfirmed.clone(),
-            report: LoadReport::default(),
+            report: ImportReport::default(),
         };
         self.apply(Change::SealVersion { registry, version, content });
         self.activate(name, version);
@@ -133,7 +135,7 @@ impl Fixture {
     }
 
     fn waive(&mut self, name: &str, areas: AreaSet) {
-        let waiver = Waiver { areas, except: BTreeSet::new(), because: "no calls there".into() };
+        let waiver = Waiver { areas, except: BTreeSet::new(), justification: "no calls there".into() };
         self.update_settings(name, |settings| settings.waivers.push(waiver));
     }
 
@@ -227,7 +229,7 @@ fn coverage_lost_by_rollback_is_missing_until_waived() {
         fixture.catalog.registries[&id].versions.values().filter(|version| version.state != VersionState::Discarded);
     assert!(retained.filter_map(|version| version.content()).all(|content| content.coverage.area_count() == Some(1)));
     assert_eq!(fixture.verdict(DALLAS), NOT_COVERED);
-    fixture.waive("partners", AreaSet::These(areas(&["214", "512"])));
+    fixture.waive("partners", AreaSet::Only(areas(&["214", "512"])));
     assert_eq!(fixture.verdict(DALLAS), Verdict::Clear);
 }
 
@@ -259,7 +261,7 @@ fn disabled_registry_is_required_for_numbers_outside_its_jurisdiction() {
     assert_eq!(fixture.missing(NEW_JERSEY), [("tx".into(), ListFault::Disabled)]);
     fixture.update_settings("litigators", |settings| settings.enabled = false);
     assert_eq!(fixture.missing(VANCOUVER), [("litigators".into(), ListFault::Disabled)]);
-    fixture.waive("tx", AreaSet::These(areas(&["201"])));
+    fixture.waive("tx", AreaSet::Only(areas(&["201"])));
     fixture.retire("litigators");
     assert_eq!((fixture.verdict(NEW_JERSEY), fixture.verdict(VANCOUVER)), (Verdict::Clear, Verdict::Clear));
 }
@@ -384,7 +386,8 @@ fn any_action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// A list version. For each of [`NUMBERS`], `parts` has the load that covers it and whether that load is fresh.
+/// A list version. For each of [`NUMBERS`], `parts` has the ID of the import that covers it, and whether that import is
+/// fresh.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct ListModel {
     everywhere: bool,
@@ -446,7 +449,7 @@ fn perform(fixture: &mut Fixture, models: &mut [RegistryModel], action: Action) 
         Action::Load { codes, fresh, .. } => {
             let area_codes: Vec<&str> = codes.iter().map(|index| CODES[*index]).collect();
             let version = fixture.load(name, &area_codes, if fresh { FRESH } else { EXPIRED });
-            let part = Some((fixture.loads, fresh));
+            let part = Some((fixture.last_import_id, fresh));
             let list = match codes.as_slice() {
                 [] => ListModel { everywhere: true, parts: [part; 4] },
                 codes => {
@@ -474,7 +477,7 @@ fn perform(fixture: &mut Fixture, models: &mut [RegistryModel], action: Action) 
         }
         Action::Waive { codes, .. } => {
             let area_codes: Vec<&str> = codes.iter().map(|index| CODES[*index]).collect();
-            fixture.waive(name, if codes.is_empty() { AreaSet::All } else { AreaSet::These(areas(&area_codes)) });
+            fixture.waive(name, if codes.is_empty() { AreaSet::All } else { AreaSet::Only(areas(&area_codes)) });
             (0..4)
                 .filter(|index| codes.is_empty() || codes.contains(index))
                 .for_each(|index| model.waived[index] = true);

@@ -84,7 +84,8 @@ fn invalid_input_returns_specific_error() {
     }
 }
 
-/// Both start with 2 to 9. An area code's second digit is not 9, and an exchange does not end in 11.
+/// Area codes and exchanges start with 2 to 9. An area code's second digit is not 9, and an exchange does not end
+/// in 11.
 #[test]
 fn area_codes_and_exchanges_follow_nanp_rules() {
     for code in 0..1_000 {
@@ -187,7 +188,10 @@ proptest! {
 fn text_formats_every_digit_group_at_every_position() {
     for (first, group) in (7..15).flat_map(|zeros| (0..10_000).map(move |group| (4 * 10_u64.pow(zeros), group))) {
         let digits = first + group * 1_000_100_010_001 % (first / 4);
-        assert_eq!(PhoneNumber::from_u64(digits).expect("a number").text().as_str(), format!("+{digits}"));
+        assert_eq!(
+            PhoneNumber::from_u64(digits).expect("the number should be valid").text().as_str(),
+            format!("+{digits}")
+        );
     }
 }
 

@@ -1,14 +1,14 @@
 //! Tests that a catalog restore is atomic: no part takes effect until the restore finishes, and the result matches the
-//! original.
+//! original. The tests compare views, the part of the catalog that checks use.
 
 use std::collections::BTreeSet;
 
 use dnc_core::catalog::{
-    BootstrapConfig, Catalog, CatalogRejection, Change, Decision, NewRegistry, NextIds, NodeAddresses, RestorePart,
+    BootstrapConfig, Catalog, CatalogRejection, Change, Decision, LastIds, NewRegistry, NodeAddresses, RestorePart,
     RestoreRecord,
 };
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::registry::{Content, Coverage, LoadReport, RegistryKind, Source};
+use dnc_core::registry::{ContentSummary, Coverage, ImportReport, RegistryKind, SourceFile};
 use dnc_core::rule::{Pattern, Rule};
 use dnc_core::tenant::ListTerms;
 use dnc_core::view::View;
@@ -25,7 +25,7 @@ fn bootstrapped() -> Catalog {
 
 fn apply_ok(catalog: &mut Catalog, change: Change) {
     let decision = catalog.apply(change);
-    assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
+    assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
 }
 
 /// A catalog with a tenant, registries and a rule. Its active list version has a parent version.
@@ -35,22 +35,28 @@ fn populated() -> Catalog {
     apply_ok(&mut catalog, Change::CreateRegistry(NewRegistry::named("federal", RegistryKind::Federal)));
     apply_ok(&mut catalog, Change::CreateRegistry(NewRegistry::named("internal", RegistryKind::Internal)));
     let registry = catalog.registry_named("federal").unwrap().id;
-    for load in 1..3 {
+    for import_id in 1..3 {
         let from = catalog.active(registry);
-        let Decision::Version { id: version, .. } = catalog.apply(Change::BeginVersion { registry, load, now_ms: 5 })
+        let Decision::Version { id: version, .. } =
+            catalog.apply(Change::BeginVersion { registry, import_id, now_ms: 5 })
         else {
             panic!("expected a new version");
         };
-        let source =
-            Source { list_date: date(2026, 11, 9), file: "a.txt".into(), sha256: [3; 32], numbers: 5, changed: None };
-        let content = Content {
+        let source = SourceFile {
+            list_date: date(2026, 11, 9),
+            file: "a.txt".into(),
+            sha256: [3; 32],
+            numbers: 5,
+            last_change: None,
+        };
+        let content = ContentSummary {
             coverage: Coverage::Everywhere(source),
             numbers: 5,
             by_area: Default::default(),
             checksum: 9,
             additions: Default::default(),
             unconfirmed: BTreeSet::new(),
-            report: LoadReport::default(),
+            report: ImportReport::default(),
         };
         apply_ok(&mut catalog, Change::SealVersion { registry, version, content });
         apply_ok(&mut catalog, Change::Activate { registry, version, from, now_ms: 6 });
@@ -85,8 +91,8 @@ fn backup_parts(catalog: &Catalog) -> Vec<RestorePart> {
         .collect()
 }
 
-fn restore_record(next: NextIds) -> RestoreRecord {
-    RestoreRecord { backup: BACKUP, cluster: 9, revision: 50, next, at_ms: 7, unconfirmed: true, details: None }
+fn restore_record(last_ids: LastIds) -> RestoreRecord {
+    RestoreRecord { backup: BACKUP, cluster: 9, revision: 50, last_ids, at_ms: 7, unconfirmed: true, details: None }
 }
 
 #[test]
@@ -111,24 +117,24 @@ fn restore_is_atomic_and_reproduces_the_view() {
         Change::RegisterNode { incarnation: 5, addresses, zone: String::new(), release: Default::default() },
     );
     // Like node registration, node repair is allowed during a restore.
-    new.apply(Change::ReportDamage { incarnation: 5 });
+    new.apply(Change::ReportCorruption { incarnation: 5 });
     apply_ok(&mut new, Change::GrantRepair { node: 1 });
     let addresses = NodeAddresses { service: "b:1".into(), raft: "b:2".into() };
     new.apply(Change::RegisterNode { incarnation: 6, addresses, zone: String::new(), release: Default::default() });
-    apply_ok(&mut new, Change::RecordSuccessor { damaged: 5, incarnation: 6 });
+    apply_ok(&mut new, Change::RecordSuccessor { old_incarnation: 5, incarnation: 6 });
     let other = new.apply(Change::CreateRegistry(NewRegistry::named("x", RegistryKind::State)));
-    assert_eq!(other, Decision::Refused(CatalogRejection::Restoring));
+    assert_eq!(other, Decision::Rejected(CatalogRejection::Restoring));
     assert_eq!(
         new.apply(Change::BeginRestore { backup: RequestId(1) }),
-        Decision::Refused(CatalogRejection::Restoring)
+        Decision::Rejected(CatalogRejection::Restoring)
     );
-    apply_ok(&mut new, Change::FinishRestore(restore_record(old.next)));
+    apply_ok(&mut new, Change::FinishRestore(restore_record(old.last_ids)));
     let revision = new.revision;
     assert_eq!(View { revision, restore_unconfirmed: true, ..View::from_catalog(&old) }, View::from_catalog(&new));
-    assert_eq!((new.next.registry, new.next.version, new.next.tenant), (2, 2, 2));
-    assert_eq!((new.next.node, new.nodes.len()), (2, 2));
+    assert_eq!((new.last_ids.registry, new.last_ids.version, new.last_ids.tenant), (2, 2, 2));
+    assert_eq!((new.last_ids.node, new.nodes.len()), (2, 2));
     // Retries change nothing.
-    apply_ok(&mut new, Change::FinishRestore(restore_record(old.next)));
+    apply_ok(&mut new, Change::FinishRestore(restore_record(old.last_ids)));
     apply_ok(&mut new, Change::BeginRestore { backup: BACKUP });
     assert_eq!((new.revision, new.restoring.is_some()), (revision, false));
     // The view matches fully once an operator confirms that the opt-outs since the backup have been resent.
@@ -136,7 +142,7 @@ fn restore_is_atomic_and_reproduces_the_view() {
         apply_ok(&mut new, Change::ConfirmRestore);
         assert_eq!(View { revision: revision + 1, ..View::from_catalog(&old) }, View::from_catalog(&new));
     }
-    assert_eq!(bootstrapped().apply(Change::ConfirmRestore), Decision::Refused(CatalogRejection::NotRestored));
+    assert_eq!(bootstrapped().apply(Change::ConfirmRestore), Decision::Rejected(CatalogRejection::NotRestored));
 }
 
 #[test]
@@ -161,7 +167,7 @@ fn non_empty_cluster_rejects_restore() {
     add_case(Change::AddRule(Rule { tenant: None, ..rule() }));
     for mut catalog in non_empty {
         let decision = catalog.apply(Change::BeginRestore { backup: BACKUP });
-        assert!(matches!(decision, Decision::Refused(CatalogRejection::NotEmpty(_))), "{decision:?}");
+        assert!(matches!(decision, Decision::Rejected(CatalogRejection::NotEmpty(_))), "{decision:?}");
     }
 }
 
@@ -171,20 +177,21 @@ fn invalid_restore_is_rejected() {
     let mut new = bootstrapped();
     let part = RestorePart::Rule(rule());
     let early = new.apply(Change::RestorePart { backup: BACKUP, part: part.clone() });
-    assert_eq!(early, Decision::Refused(CatalogRejection::NoRestore));
+    assert_eq!(early, Decision::Rejected(CatalogRejection::NoRestore));
     apply_ok(&mut new, Change::BeginRestore { backup: BACKUP });
     let other = new.apply(Change::RestorePart { backup: RequestId(1), part });
-    assert_eq!(other, Decision::Refused(CatalogRejection::NoRestore));
+    assert_eq!(other, Decision::Rejected(CatalogRejection::NoRestore));
     let with_history = RestorePart::Registry(Box::new(old.registry_named("federal").unwrap().clone()));
     let decision = new.apply(Change::RestorePart { backup: BACKUP, part: with_history });
-    assert!(matches!(decision, Decision::Refused(CatalogRejection::BadRestore(_))), "{decision:?}");
+    assert!(matches!(decision, Decision::Rejected(CatalogRejection::InvalidRestore(_))), "{decision:?}");
     // Reject ID counters that would reuse restored IDs.
     for part in backup_parts(&old) {
         apply_ok(&mut new, Change::RestorePart { backup: BACKUP, part });
     }
-    for next in [NextIds::default(), NextIds { version: 1, ..old.next }, NextIds { tenant: 1, ..old.next }] {
-        let decision = new.apply(Change::FinishRestore(restore_record(next)));
-        assert!(matches!(decision, Decision::Refused(CatalogRejection::BadRestore(_))), "{decision:?}");
+    for last_ids in [LastIds::default(), LastIds { version: 1, ..old.last_ids }, LastIds { tenant: 1, ..old.last_ids }]
+    {
+        let decision = new.apply(Change::FinishRestore(restore_record(last_ids)));
+        assert!(matches!(decision, Decision::Rejected(CatalogRejection::InvalidRestore(_))), "{decision:?}");
     }
-    apply_ok(&mut new, Change::FinishRestore(restore_record(old.next)));
+    apply_ok(&mut new, Change::FinishRestore(restore_record(old.last_ids)));
 }

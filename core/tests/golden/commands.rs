@@ -1,9 +1,10 @@
-//! Golden test values: one of each shard command variant, and the types that only shards store.
+//! Golden test values: one of each shard command variant, and the types that only shards store. The values are
+//! arbitrary, but they and their order must match the golden files.
 
 use std::collections::BTreeMap;
 
 use dnc_core::block::{Block, BlockBuilder, BlockId};
-use dnc_core::cell::{Cell, CellName};
+use dnc_core::cell::{CellName, CoordinationCell};
 use dnc_core::command::{Addition, Attribution, BlockEdit, BlockRun, ShardCommand};
 use dnc_core::counts::Counts;
 use dnc_core::ids::{Position, RequestId, VersionId};
@@ -39,7 +40,7 @@ pub fn counts() -> Counts {
 fn block(lines: u16) -> Block {
     let mut builder = BlockBuilder::new();
     for line in 0..lines {
-        builder.insert(line * 3).expect("a line");
+        builder.insert(line * 3).expect("the line should be below 10,000");
     }
     builder.build()
 }
@@ -58,7 +59,7 @@ pub fn commands() -> Vec<ShardCommand> {
         ShardCommand::Grant { number, exemption: exemption(), force: false },
         ShardCommand::Revoke { request, number, tenant, exemptions: vec![RequestId(5)], removal: removal() },
         ShardCommand::Sweep { now_ms: 9, limit: 500 },
-        ShardCommand::Count { request, tenant, day, counts: Box::new(counts()) },
+        ShardCommand::AddCounts { request, tenant, day, counts: Box::new(counts()) },
         ShardCommand::Stage {
             registry,
             version,
@@ -86,18 +87,18 @@ pub fn commands() -> Vec<ShardCommand> {
                 Record::Counts { tenant, day, counts: Box::new(counts()) },
             ],
         },
-        ShardCommand::Claim { request, content: 1 << 97 },
-        ShardCommand::Unclaim { request },
+        ShardCommand::ClaimRequest { request, content: 1 << 97 },
+        ShardCommand::UnclaimRequest { request },
         ShardCommand::GrantMany { grants: vec![(number, exemption())], restore_withdrawn: false },
         ShardCommand::RevokeMany { tenant, exemptions: vec![(number, RequestId(5))], removal: removal() },
         ShardCommand::Erase { number, tenant, dry_run: false },
         ShardCommand::Attributed {
-            by: Attribution { actor: actor(), is_audited: true },
+            attribution: Attribution { actor: actor(), is_audited: true },
             command: Box::new(ShardCommand::Suppress(addition())),
         },
-        ShardCommand::Record { batch: vec![1, 2], capacity: 9 },
-        ShardCommand::Trim { through: Position { term: 2, index: 9 } },
-        ShardCommand::SetCell(CellName::AuditHead, Cell { version: 3, bytes: vec![1, 2] }),
+        ShardCommand::AppendAudit { batch: vec![1, 2], capacity: 9 },
+        ShardCommand::TrimJournal { through: Position { term: 2, index: 9 } },
+        ShardCommand::SetCell(CellName::AuditHead, CoordinationCell { version: 3, bytes: vec![1, 2] }),
         ShardCommand::Publish(feed_entry(number)),
         ShardCommand::Level5(Box::new(ShardCommand::GrantMany {
             grants: vec![(number, exemption())],

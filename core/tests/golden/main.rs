@@ -49,7 +49,7 @@ fn all_cases() -> BTreeMap<String, Golden> {
         commands::commands()
             .into_iter()
             .zip(1..)
-            .map(|(change, index)| (format!("command-{index:02}"), golden(change))),
+            .map(|(command, index)| (format!("command-{index:02}"), golden(command))),
     );
     cases
 }
@@ -60,11 +60,11 @@ fn golden_dir() -> PathBuf {
 
 /// Parses a golden file into the bytes of each named value.
 fn read_golden_file(path: &Path) -> BTreeMap<String, Vec<u8>> {
-    let text = std::fs::read_to_string(path).expect("a file of golden bytes");
+    let text = std::fs::read_to_string(path).expect("the golden file should be readable");
     let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).expect("ASCII"), 16).expect("hexadecimal");
     text.lines()
         .map(|line| {
-            let (name, digits) = line.split_once(' ').expect("a name and bytes");
+            let (name, digits) = line.split_once(' ').expect("each line should have a name and hex bytes");
             (name.to_owned(), digits.as_bytes().chunks(2).map(byte).collect())
         })
         .collect()
@@ -77,7 +77,7 @@ fn encodings_match_golden_file() {
         let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         let lines =
             all_cases().iter().map(|(name, golden)| format!("{name} {}\n", hex(&golden.bytes))).collect::<String>();
-        std::fs::write(&path, lines).expect("written");
+        std::fs::write(&path, lines).expect("write the golden file");
     }
     let expected = read_golden_file(&path);
     for (name, golden) in all_cases() {
@@ -94,14 +94,14 @@ fn encodings_match_golden_file() {
 fn released_encodings_decode_to_the_same_values() {
     let cases = all_cases();
     let mut files = 0;
-    for entry in std::fs::read_dir(golden_dir()).expect("the golden directory") {
-        let path = entry.expect("an entry").path();
+    for entry in std::fs::read_dir(golden_dir()).expect("list the golden directory") {
+        let path = entry.expect("read a directory entry").path();
         if path.extension().is_none_or(|extension| extension != "txt") {
             continue;
         }
         files += 1;
         for (name, bytes) in read_golden_file(&path) {
-            let result = (cases.get(&name).expect("a value of that name").decodes_to_value)(&bytes);
+            let result = (cases.get(&name).expect("each stored name should have a test case").decodes_to_value)(&bytes);
             assert!(matches!(result, Ok(true)), "{name} of {}: {result:?}", path.display());
         }
     }

@@ -1,4 +1,5 @@
-//! Golden test values for each type and variant that the catalog stores, with their fields populated.
+//! Golden test values for each type and variant that the catalog stores, with their fields populated. The values are
+//! arbitrary, but they and the order of the changes must match the golden files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use dnc_core::access::{KeyId, KeyRecord, Keys, Role};
 use dnc_core::area::Area;
 use dnc_core::audit::{Actor, AuditState, OpenLog, RecordingMode, TenantAuditPolicy, UnarchivedChange};
 use dnc_core::catalog::{
-    BootstrapConfig, Catalog, Change, Lineage, Move, NewRegistry, NextIds, Node, NodeAddresses, NodeMode, PastPlan,
+    BootstrapConfig, Catalog, Change, FinishedPlan, LastIds, Lineage, Move, NewRegistry, Node, NodeAddresses, NodeMode,
     PendingRestore, Plan, PlanInfo, RebalanceState, Recoveries, Recovery, RepairState, RestorePart, RestoreRecord,
     ShardMap, Survivor,
 };
@@ -17,8 +18,9 @@ use dnc_core::ids::{Position, RegistryId, RequestId, ShardId, TenantId, VersionI
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::Format;
 use dnc_core::registry::{
-    Claim, Content, Coverage, CoverageUnion, FetchSettings, Guard, LoadReport, Outcome, ParseSettings, Registry,
-    RegistryKind, Schedule, SealedKey, Settings, Source, SyncRecord, SyncState, Trigger, Version, VersionState, Waiver,
+    ChangeLimits, Claim, ContentSummary, Coverage, CoverageUnion, FetchSettings, ImportReport, ParseSettings, Registry,
+    RegistryKind, Schedule, SealedKey, Settings, SourceFile, SyncOutcome, SyncRecord, SyncState, SyncTrigger, Version,
+    VersionState, Waiver,
 };
 use dnc_core::release::Release;
 use dnc_core::rule::{Pattern, Rule};
@@ -31,11 +33,11 @@ pub const REGISTRY: RegistryId = RegistryId(7);
 pub const TENANT: TenantId = TenantId(3);
 
 fn area(text: &str) -> Area {
-    text.parse().expect("an area")
+    text.parse().expect("valid area code")
 }
 
 pub fn number() -> PhoneNumber {
-    PhoneNumber::from_u64(12_015_550_100).expect("a number")
+    PhoneNumber::from_u64(12_015_550_100).expect("valid phone number")
 }
 
 fn addresses() -> NodeAddresses {
@@ -47,7 +49,7 @@ fn bootstrap_config() -> BootstrapConfig {
 }
 
 fn plan_info() -> PlanInfo {
-    PlanInfo { reason: "drain node 3".into(), throttle: 20_000_000, made_ms: 1_800_000_000_000 }
+    PlanInfo { reason: "drain node 3".into(), throttle: 20_000_000, created_ms: 1_800_000_000_000 }
 }
 
 fn replica_move() -> Move {
@@ -69,7 +71,7 @@ fn settings() -> Settings {
         enabled: true,
         max_age_days: 31,
         keep_versions: 3,
-        guard: Guard { shrink_percent: Some(10), growth_percent: None },
+        guard: ChangeLimits { shrink_percent: Some(10), growth_percent: None },
         exemption_months: RelationshipMonths { purchase: 12, inquiry: 3 },
         reading: ParseSettings {
             format: Some(Format::FtcFlat),
@@ -92,12 +94,18 @@ fn settings() -> Settings {
     }
 }
 
-fn source() -> Source {
-    Source { list_date: date(2026, 11, 9), file: "201.txt".into(), sha256: [255; 32], numbers: 5, changed: None }
+fn source() -> SourceFile {
+    SourceFile {
+        list_date: date(2026, 11, 9),
+        file: "201.txt".into(),
+        sha256: [255; 32],
+        numbers: 5,
+        last_change: None,
+    }
 }
 
-fn content(coverage: Coverage) -> Content {
-    let report = LoadReport {
+fn content(coverage: Coverage) -> ContentSummary {
+    let report = ImportReport {
         processed: 9,
         added: 5,
         dropped: 1,
@@ -107,7 +115,7 @@ fn content(coverage: Coverage) -> Content {
         forced: true,
         objections: None,
     };
-    Content {
+    ContentSummary {
         coverage,
         numbers: 5,
         by_area: BTreeMap::from([(area("201"), 5)]),
@@ -119,16 +127,16 @@ fn content(coverage: Coverage) -> Content {
 }
 
 fn claim() -> Claim {
-    Claim { sync: 1 << 100, router: "r:7480".into(), since_ms: 1, until_ms: 5 }
+    Claim { sync: 1 << 100, router: "r:7480".into(), started_ms: 1, expires_ms: 5 }
 }
 
 fn sync_record() -> SyncRecord {
     SyncRecord {
         sync: u128::MAX,
-        trigger: Trigger::Schedule,
+        trigger: SyncTrigger::Schedule,
         started_ms: 1,
         completed_ms: 2,
-        outcome: Outcome::Held,
+        outcome: SyncOutcome::Held,
         version: Some(VersionId(9)),
         added: 5,
         removed: 4,
@@ -142,8 +150,8 @@ fn registry() -> Registry {
         id: VersionId(id),
         ancestry: vec![VersionId(8)],
         state,
-        load: u128::MAX,
-        begun_ms: 5,
+        import_id: u128::MAX,
+        started_ms: 5,
         activated_ms: 6,
     };
     let everywhere = content(Coverage::Everywhere(source()));
@@ -180,9 +188,9 @@ fn registry() -> Registry {
 
 fn terms() -> ListTerms {
     let areas_by_registry =
-        BTreeMap::from([(REGISTRY, AreaSet::These(BTreeSet::from([area("201")]))), (RegistryId(8), AreaSet::All)]);
+        BTreeMap::from([(REGISTRY, AreaSet::Only(BTreeSet::from([area("201")]))), (RegistryId(8), AreaSet::All)]);
     ListTerms {
-        subscriptions: Subscriptions::These(areas_by_registry.clone()),
+        subscriptions: Subscriptions::Only(areas_by_registry.clone()),
         requires: RequiredCoverage { federal: true, registries: areas_by_registry },
     }
 }
@@ -212,8 +220,8 @@ fn rules() -> SharedMap<RequestId, Arc<Rule>> {
     (1..).zip(patterns).map(|(id, pattern)| (RequestId(id), Arc::new(rule(id, pattern)))).collect()
 }
 
-fn next_ids() -> NextIds {
-    NextIds { node: 300, registry: 8, version: 11, tenant: 3 }
+fn last_ids() -> LastIds {
+    LastIds { node: 300, registry: 8, version: 11, tenant: 3 }
 }
 
 fn restore_record() -> RestoreRecord {
@@ -221,7 +229,7 @@ fn restore_record() -> RestoreRecord {
         backup: RequestId(6),
         cluster: 7,
         revision: 8,
-        next: next_ids(),
+        last_ids: last_ids(),
         at_ms: 9,
         unconfirmed: false,
         details: None,
@@ -233,23 +241,23 @@ pub fn catalog() -> Catalog {
         Node { id: 300, incarnation: u128::MAX, addresses: addresses(), zone: "b".into(), release: Release::default() };
     let plan = Plan {
         id: RequestId(5),
-        purpose: plan_info(),
-        since: 40,
+        info: plan_info(),
+        adopted_revision: 40,
         remaining: vec![replica_move()],
         done: 1,
         dropped: 2,
         cancelled: true,
     };
-    let past = PastPlan { id: RequestId(4), purpose: plan_info(), done: 3, dropped: 0, ended_ms: 8 };
-    let moves = RebalanceState {
+    let finished_plan = FinishedPlan { id: RequestId(4), info: plan_info(), done: 3, dropped: 0, ended_ms: 8 };
+    let rebalance = RebalanceState {
         plan: Some(plan),
-        past: vec![past],
+        finished_plans: vec![finished_plan],
         moved: BTreeSet::from([ShardId(1)]),
         node_modes: BTreeMap::from([(1, NodeMode::Serving), (2, NodeMode::Draining), (3, NodeMode::Lost)]),
         repairs: BTreeMap::from([
             (1, RepairState::Waiting),
             (2, RepairState::Granted),
-            (3, RepairState::Succeeded(300)),
+            (3, RepairState::ReplacedBy(300)),
         ]),
     };
     let recovery = Recovery {
@@ -266,11 +274,11 @@ pub fn catalog() -> Catalog {
         bootstrap: Some(bootstrap_config()),
         nodes: BTreeMap::from([(300, node)]),
         shard_map: shard_map(),
-        moves,
+        rebalance,
         registries: BTreeMap::from([(REGISTRY, registry())]),
         tenants: [tenant()].into_iter().collect(),
         rules: rules(),
-        next: next_ids(),
+        last_ids: last_ids(),
         restoring: Some(Box::new(PendingRestore {
             backup: RequestId(6),
             tenants: [tenant()].into_iter().collect(),
@@ -290,10 +298,10 @@ pub fn catalog() -> Catalog {
 /// Extends [`catalog_2`] with the fields added at feature level 4.
 pub fn catalog_4() -> Catalog {
     let unarchived =
-        UnarchivedChange { revision: 41, by: Some(actor()), tenant: Some(TENANT), change: Change::ConfirmRestore };
+        UnarchivedChange { revision: 41, actor: Some(actor()), tenant: Some(TENANT), change: Change::ConfirmRestore };
     let audit = AuditState {
-        log: Some(OpenLog { key: "log+1+k".into(), since: 40 }),
-        waiting: [(41, Arc::new(unarchived))].into_iter().collect(),
+        log: Some(OpenLog { key: "log+1+k".into(), opened_revision: 40 }),
+        unarchived: [(41, Arc::new(unarchived))].into_iter().collect(),
     };
     let rollout = "shadow".parse().into_iter().map(|stage| (RegistryId(1), stage)).collect();
     let tenant =
@@ -311,8 +319,8 @@ fn webhook(is_outbound: bool) -> Box<Webhook> {
             options: Default::default(),
             url: "https://crm.example/".into(),
             filter: EventFilter { event_types, phone_patterns, providers, severities },
-            from: "AQ".into(),
-            previous: Some((secret.clone(), 7)),
+            start_cursor: "AQ".into(),
+            previous_secret: Some((secret.clone(), 7)),
             paused: Some("gone".into()),
         }),
         false => Direction::Inbound(Inbound {
@@ -365,7 +373,8 @@ fn audit_policy() -> TenantAuditPolicy {
 
 /// Extends [`catalog_1`] with the fields added at feature level 2.
 pub fn catalog_2() -> Catalog {
-    let keys = Keys { revision: 40, all: [(KeyId(9), Arc::new(key()))].into_iter().collect(), inherited: Vec::new() };
+    let keys =
+        Keys { revision: 40, all: [(KeyId(9), Arc::new(key()))].into_iter().collect(), inherited_secrets: Vec::new() };
     Catalog { level: 2, keys, ..catalog_1() }
 }
 
@@ -385,12 +394,13 @@ fn key() -> KeyRecord {
 
 /// Extends [`catalog`] with the fields added at feature level 1.
 pub fn catalog_1() -> Catalog {
-    let mut catalog = Catalog { level: 1, level_held_at: Some(2), ..catalog() };
+    let mut catalog = Catalog { level: 1, level_cap: Some(2), ..catalog() };
     catalog.nodes.values_mut().for_each(|node| node.release = release());
     for registry in catalog.registries.values_mut() {
         registry.discarded_coverage = CoverageUnion { everywhere: true, areas: BTreeSet::from([area("202")]) };
-        let waiver = |areas| Waiver { areas, except: BTreeSet::from([area("201")]), because: "no calls there".into() };
-        registry.settings.waivers = vec![waiver(AreaSet::All), waiver(AreaSet::These(BTreeSet::from([area("+44")])))];
+        let waiver =
+            |areas| Waiver { areas, except: BTreeSet::from([area("201")]), justification: "no calls there".into() };
+        registry.settings.waivers = vec![waiver(AreaSet::All), waiver(AreaSet::Only(BTreeSet::from([area("+44")])))];
     }
     catalog
 }
@@ -413,13 +423,13 @@ pub fn changes() -> Vec<Change> {
         Change::PlaceShards(shard_map()),
         Change::SetNodeMode { node: 3, mode: NodeMode::Draining },
         Change::RetireNode { node: 3 },
-        Change::AdoptPlan { id: RequestId(5), purpose: plan_info(), moves: vec![replica_move()] },
+        Change::AdoptPlan { id: RequestId(5), info: plan_info(), moves: vec![replica_move()] },
         Change::FinishMove { plan: RequestId(5), step: replica_move(), now_ms },
         Change::DropMove { plan: RequestId(5), step: replica_move(), now_ms },
         Change::CancelPlan { id: RequestId(5) },
-        Change::ReportDamage { incarnation: 7 },
+        Change::ReportCorruption { incarnation: 7 },
         Change::GrantRepair { node: 3 },
-        Change::RecordSuccessor { damaged: 7, incarnation: 8 },
+        Change::RecordSuccessor { old_incarnation: 7, incarnation: 8 },
         Change::CreateRegistry(NewRegistry {
             name: "tx".into(),
             kind: RegistryKind::State,
@@ -429,12 +439,16 @@ pub fn changes() -> Vec<Change> {
         }),
         Change::UpdateRegistry { registry, edition: 2, settings: settings() },
         Change::RetireRegistry { registry },
-        Change::BeginVersion { registry, load: 1 << 70, now_ms },
+        Change::BeginVersion { registry, import_id: 1 << 70, now_ms },
         Change::SealVersion { registry, version, content: content(Coverage::Everywhere(source())) },
         Change::Activate { registry, version, from: Some(VersionId(8)), now_ms },
         Change::Preload { registry, version: None },
         Change::Discard { registry, version },
-        Change::Forget { registry, versions: BTreeSet::from([version]), holding: BTreeSet::from([VersionId(8)]) },
+        Change::RemoveDiscarded {
+            registry,
+            versions: BTreeSet::from([version]),
+            still_stored: BTreeSet::from([VersionId(8)]),
+        },
         Change::CreateTenant { name: "acme".into(), terms: ListTerms::everything() },
         Change::UpdateTenant { tenant: TENANT, edition: 4, terms: terms() },
         Change::AddRule(rule(9, Pattern::Prefix(201_555))),
@@ -459,15 +473,15 @@ pub fn changes() -> Vec<Change> {
         Change::RegisterNode { incarnation: 7, addresses: addresses(), zone: zone(), release: release() },
         Change::Announce { node: 3, incarnation: 7, addresses: addresses(), zone: zone(), release: release() },
         Change::RaiseLevel { to: 1 },
-        Change::HoldLevel { at: Some(1) },
+        Change::HoldLevel { cap: Some(1) },
         Change::FinishRestore(RestoreRecord { unconfirmed: true, ..restore_record() }),
         Change::ConfirmRestore,
         Change::CreateKey(key()),
-        Change::RotateKey { key: KeyId(9), ends_ms: 7, successor: key() },
+        Change::RotateKey { key: KeyId(9), expires_ms: 7, successor: key() },
         Change::RevokeKey { key: KeyId(9), now_ms: 8 },
-        Change::Audited { by: actor(), change: Box::new(Change::CloseAudit) },
+        Change::Audited { actor: actor(), change: Box::new(Change::CloseAudit) },
         Change::OpenAudit { key: "log+1+k".into() },
-        Change::Archived { through: 40 },
+        Change::TrimArchived { through: 40 },
         Change::SetAuditPolicy { tenant: TENANT, edition: 4, policy: audit_policy() },
         Change::SetRollout { tenant: TENANT, registry: RegistryId(1), stage: "10".parse().ok() },
         Change::SetWebhook { tenant: TENANT, name: "crm".into(), webhook: webhook(true) },
@@ -493,7 +507,7 @@ pub fn changes() -> Vec<Change> {
             }),
             ..restore_record()
         }),
-        Change::NoteExpiry {
+        Change::RecordExpiryNotice {
             registry,
             notice: dnc_core::registry::ExpiryNotice {
                 version,
@@ -526,13 +540,14 @@ fn options() -> dnc_core::tenant::TenantOptions {
 
 fn policies() -> dnc_core::policy::PolicySettings {
     use dnc_core::policy::*;
-    let (jurisdiction, effective) = ("US-LA".parse().expect("a state"), Some(jiff::civil::date(2026, 12, 1)));
-    let (window, holidays) = (Window::parse("window", "9-20").expect("a window"), Some(Window::CLOSED));
-    let defaults = CallProfile::parse("text", "informational", "ai_voice").expect("a profile");
+    let (jurisdiction, effective) =
+        ("US-LA".parse().expect("valid jurisdiction"), Some(jiff::civil::date(2026, 12, 1)));
+    let (window, holidays) = (Window::parse("window", "9-20").expect("valid calling hours"), Some(Window::CLOSED));
+    let defaults = CallProfile::parse("text", "informational", "ai_voice").expect("valid call profile");
     let (purpose, technology, line_type) = (Purpose::Marketing, Technology::Autodialer, LineType::Landline);
-    let rules = CustomRules {
+    let rules = PolicyRules {
         hours: vec![HoursRule {
-            place: jurisdiction,
+            jurisdiction,
             effective,
             automated_only: true,
             weekdays: window,
@@ -549,13 +564,8 @@ fn policies() -> dnc_core::policy::PolicySettings {
             required: Consent::Written,
             citation: "b".into(),
         }],
-        closures: vec![Closure {
-            place: jurisdiction,
-            start: jiff::Timestamp::UNIX_EPOCH,
-            end: None,
-            reason: "storm".into(),
-        }],
+        closures: vec![Closure { jurisdiction, start: jiff::Timestamp::UNIX_EPOCH, end: None, reason: "storm".into() }],
     };
     let campaigns = [("fall".into(), ("Fall".into(), defaults))].into();
-    PolicySettings { hours: Mode::Enforce, consent: Mode::Off, defaults, campaigns, rules }
+    PolicySettings { hours: PolicyMode::Enforce, consent: PolicyMode::Off, defaults, campaigns, rules }
 }

@@ -125,7 +125,7 @@ impl Hosting {
     }
 
     /// The shards whose local replica has failed and is not running.
-    pub fn failed(&self) -> Vec<ShardId> {
+    pub fn failed_shards(&self) -> Vec<ShardId> {
         let slots = self.inner.slots.read();
         slots.iter().filter(|(_, slot)| slot.replica.is_none() && slot.failures > 0).map(|(shard, _)| *shard).collect()
     }
@@ -133,8 +133,8 @@ impl Hosting {
     /// Until the node stops, starts the replicas that the catalog places on this node, deletes the others, and keeps
     /// the list versions that checks may need in memory.
     ///
-    /// `ready` becomes true once at least one replica runs, and every replica that checks may need either runs or has
-    /// failed repeatedly (see [`Self::failed`]).
+    /// `ready` becomes true once every replica that checks may need either runs or has failed repeatedly (see
+    /// [`Self::failed_shards`]). If there are any such replicas, at least one must be running.
     pub async fn reconcile_loop(
         self,
         host: Host,
@@ -182,7 +182,7 @@ impl Hosting {
             reconciler
                 .supervisor
                 .host
-                .throttle_snapshots(snapshot.catalog.moves.plan.as_ref().map_or(0, |plan| plan.purpose.throttle));
+                .throttle_snapshots(snapshot.catalog.rebalance.plan.as_ref().map_or(0, |plan| plan.info.throttle));
             residency.update(&self, &snapshot.catalog).await;
             let needed: Vec<ShardId> = snapshot.catalog.shard_map.shards_of(node).collect();
             if !was_ready && !snapshot.catalog.shard_map.replicas.is_empty() && self.is_ready(&needed) {
@@ -232,30 +232,30 @@ impl Hosting {
 
     /// Resets the failure count of a replica that has run for a while.
     fn mark_healthy(&self, shard: ShardId) {
-        let failed = {
+        let failures = {
             let mut slots = self.inner.slots.write();
             let slot = slots.entry(shard).or_default();
             slot.last_error.clear();
             std::mem::take(&mut slot.failures)
         };
-        if failed > 0 {
-            tracing::info!(shard = shard.0, failed, "replica is running again");
+        if failures > 0 {
+            tracing::info!(shard = shard.0, failed = failures, "replica is running again");
         }
     }
 
     /// Stops routing requests to a failed replica. Repeated failures with the same reason are logged as an error only
     /// once.
-    fn mark_failed(&self, shard: ShardId, why: String) {
+    fn mark_failed(&self, shard: ShardId, reason: String) {
         self.update_slots(|slots| {
             let slot = slots.entry(shard).or_default();
             slot.clear();
             slot.failures = slot.failures.saturating_add(1);
             let failures = slot.failures;
-            if slot.last_error == why {
-                tracing::debug!(shard = shard.0, failures, why, "replica failed again");
+            if slot.last_error == reason {
+                tracing::debug!(shard = shard.0, failures, why = reason, "replica failed again");
             } else {
-                tracing::error!(shard = shard.0, failures, why, "replica failed; it will be restarted");
-                slot.last_error = why;
+                tracing::error!(shard = shard.0, failures, why = reason, "replica failed; it will be restarted");
+                slot.last_error = reason;
             }
         });
     }
@@ -265,6 +265,7 @@ impl Hosting {
 
 impl Reconciler {
     /// Starts the replicas in `hosted`, and stops and deletes those that are no longer placed on this node.
+    /// `dnc_planted` injects a bug in chaos test builds only.
     async fn reconcile(&mut self, catalog: &Catalog, hosted: &[ShardId]) -> Result<(), ReconcileError> {
         let placements = match &mut self.placements {
             Some(placements) => placements,
@@ -279,7 +280,7 @@ impl Reconciler {
             self.supervised.values().for_each(|supervised| supervised.cancel.cancel());
             return Ok(());
         }
-        let plan_revision = catalog.moves.plan.as_ref().map_or(0, |plan| plan.since);
+        let plan_revision = catalog.rebalance.plan.as_ref().map_or(0, |plan| plan.adopted_revision);
         for shard in hosted {
             let min_revision = if catalog.incoming(*shard) == Some(self.supervisor.node) { plan_revision } else { 0 };
             if placements.revision(*shard).is_none_or(|placed| placed < min_revision) {
@@ -295,7 +296,7 @@ impl Reconciler {
         }
         let removed: Vec<ShardId> =
             placements.placed_before(catalog.revision).filter(|shard| !hosted.contains(shard)).collect();
-        if dnc_planted::is(Bug::RemovedReplicaStays) {
+        if dnc_planted::is_bug_enabled(Bug::RemovedReplicaStays) {
             return Ok(());
         }
         for shard in removed {
@@ -324,13 +325,13 @@ impl Reconciler {
 
     /// Handles the exit of a supervisor task. Either it was canceled, or it panicked and the next pass starts another.
     fn on_task_exit(&mut self, exit: Result<(Id, ()), JoinError>) {
-        let (id, why) = match exit {
+        let (id, reason) = match exit {
             Ok((id, ())) => (id, None),
             Err(error) => (error.id(), Some(error.to_string())),
         };
         let supervised = self.supervised.remove(&id);
-        if let (Some(supervised), Some(why)) = (supervised, why) {
-            tracing::error!(shard = supervised.shard.0, why, "replica task exited");
+        if let (Some(supervised), Some(reason)) = (supervised, reason) {
+            tracing::error!(shard = supervised.shard.0, why = reason, "replica task exited");
         }
     }
 }

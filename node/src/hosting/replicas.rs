@@ -50,7 +50,7 @@ impl RunningReplicas {
         RunningReplicas(replicas)
     }
 
-    /// The replica of a shard.
+    /// Returns `None` if no replica of `shard` is running on this node.
     #[inline]
     pub fn get(&self, shard: ShardId) -> Option<&Replica> {
         self.0.get(shard.0 as usize)?.as_ref()

@@ -43,8 +43,8 @@ impl Residency {
         // Loading versions takes disk and CPU time, so keep it off the threads that serve checks.
         let task = tokio::task::spawn_blocking(move || {
             let update_replica = |replica: super::Replica| {
-                let outcome = replica.shard.set_wanted_versions(wanted.clone());
-                Some((replica.shard.id(), error_chain(&outcome.err()?)))
+                let result = replica.shard.set_wanted_versions(wanted.clone());
+                Some((replica.shard.id(), error_chain(&result.err()?)))
             };
             replicas.into_iter().filter_map(update_replica).collect::<BTreeMap<_, _>>()
         });
@@ -56,9 +56,9 @@ impl Residency {
                 return;
             }
         };
-        for (shard, why) in &errors {
-            if self.errors.get(shard) != Some(why) {
-                tracing::error!(shard = shard.0, why, "failed to load list versions into memory");
+        for (shard, error) in &errors {
+            if self.errors.get(shard) != Some(error) {
+                tracing::error!(shard = shard.0, why = error, "failed to load list versions into memory");
             }
         }
         self.last_update = Some(state);
@@ -68,8 +68,8 @@ impl Residency {
 }
 
 /// The versions that checks may need. For each registry, these are the active version, the previous one, one that is
-/// about to be reactivated, and the newest sealed (complete) version that has never been active. The last may be
-/// activated at any moment, and shares most of its blocks with the others.
+/// about to be reactivated, any that are being imported, and the newest sealed (complete) version that has never been
+/// active. The last may be activated at any moment, and shares most of its blocks with the others.
 pub fn wanted_versions(catalog: &Catalog) -> WantedVersions {
     let mut required = BTreeSet::new();
     let mut idle = BTreeSet::new();

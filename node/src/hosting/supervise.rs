@@ -1,4 +1,7 @@
 //! Starts a replica, monitors it, and restarts it after a failure.
+//!
+//! A shard that has permanently lost its quorum can be *recovered* from one surviving replica. Each recovery starts a
+//! new *generation* of the shard's Raft group.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -22,10 +25,10 @@ use crate::shard::Shard;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Delays before a failed replica is restarted.
-const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_secs(1), Duration::from_secs(60));
+const RETRY: RetryPolicy = RetryPolicy::without_jitter(Duration::from_secs(1), Duration::from_secs(60));
 
 /// The delay between attempts to initialize a new group.
-const INITIALIZE_PAUSE: Duration = Duration::from_secs(1);
+const INITIALIZE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A replica counts as healthy after running for this long.
 const HEALTHY_AFTER: Duration = Duration::from_secs(30);
@@ -116,14 +119,14 @@ impl Supervisor {
     async fn bootstrap_group(&self, group: &Group, shard: ShardId) -> Infallible {
         let catalog = &self.cache.get().catalog;
         let voters: BTreeSet<NodeId> = catalog.shard_map.replicas(shard).iter().copied().collect();
-        let has_group = catalog.moves.moved.contains(&shard) || group.generation() > 0;
+        let has_group = catalog.rebalance.moved.contains(&shard) || group.generation() > 0;
         let is_initial_voter = !has_group && voters.contains(&self.node);
         let mut warned = false;
         while is_initial_voter && let Err(error) = group.initialize(voters.clone()).await {
             if !std::mem::replace(&mut warned, true) {
                 tracing::warn!(shard = shard.0, %error, "failed to initialize the shard's Raft group; retrying");
             }
-            sleep(INITIALIZE_PAUSE).await;
+            sleep(INITIALIZE_RETRY_DELAY).await;
         }
         self.hosting.mark_initialized(shard);
         std::future::pending().await

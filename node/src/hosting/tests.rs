@@ -8,7 +8,7 @@ use super::*;
 use crate::shard::ShardError;
 use crate::testing::{NODE, TIMEOUT, catalog, host, wait_until};
 
-/// A Raft host with a running reconcile loop, wired as in a real node.
+/// A Raft host with a running reconcile loop, wired as in a real node. It hosts 2 shards.
 struct TestNode {
     host: Host,
     hosting: Hosting,
@@ -37,7 +37,7 @@ impl TestNode {
 
     /// Writes an undecodable command, which stops the replica when it is applied.
     async fn break_replica(&self, shard: u32) {
-        let group = self.hosting.replica(ShardId(shard)).expect("runs").group;
+        let group = self.hosting.replica(ShardId(shard)).expect("the replica is running").group;
         assert!(group.write(vec![255, 1, 2], TIMEOUT).await.is_err());
     }
 }
@@ -47,11 +47,11 @@ async fn failed_replica_restarts_without_blocking_others() {
     let dir = tempfile::tempdir().expect("temp dir");
     let node = TestNode::start(dir.path()).await;
     wait_until("the node is ready", || *node.ready.borrow()).await;
-    wait_until("both lead", || node.leads(0) && node.leads(1)).await;
-    assert_eq!(node.hosting.failed(), []);
-    let first = node.hosting.replica(ShardId(0)).expect("runs");
+    wait_until("both replicas are leaders", || node.leads(0) && node.leads(1)).await;
+    assert_eq!(node.hosting.failed_shards(), []);
+    let first = node.hosting.replica(ShardId(0)).expect("the replica is running");
 
-    // A cleanly stopped replica is restarted with its state intact.
+    // A cleanly stopped replica is restarted with its state intact. A barrier command only stores a catalog revision.
     let barrier = codec::encode(&ShardCommand::Barrier { revision: 1 });
     first.group.write(barrier.clone(), TIMEOUT).await.expect("written");
     node.host.stop_group(group_id(ShardId(0))).await.expect("stops");
@@ -60,16 +60,16 @@ async fn failed_replica_restarts_without_blocking_others() {
     })
     .await;
     wait_until("the replica leads", || node.leads(0)).await;
-    let restarted = node.hosting.replica(ShardId(0)).expect("runs");
-    assert_eq!(restarted.shard.barrier(), 1);
+    let restarted = node.hosting.replica(ShardId(0)).expect("the replica is running");
+    assert_eq!(restarted.shard.barrier_revision(), 1);
     assert!(restarted.is_serving());
     assert!(!first.is_serving(), "reads from the old replica must be discarded");
     drop(restarted);
 
     // A broken replica keeps failing, while the other one still serves requests.
     node.break_replica(0).await;
-    wait_until("the failure is detected", || node.hosting.failed() == [ShardId(0)]).await;
-    let other = node.hosting.replica(ShardId(1)).expect("runs");
+    wait_until("the failure is detected", || node.hosting.failed_shards() == [ShardId(0)]).await;
+    let other = node.hosting.replica(ShardId(1)).expect("the replica is running");
     other.group.write(barrier, TIMEOUT).await.expect("written");
     // A replica handle keeps the store open.
     drop((first, other));
@@ -84,12 +84,15 @@ async fn failed_replica_restarts_without_blocking_others() {
     let lookup = |replica: Replica| replica.shard.lookup(&[number], None, 0);
     wait_until("the node is ready anyway", || {
         let result = node.hosting.replica(ShardId(0)).map(lookup);
-        assert!(matches!(result, None | Some(Err(ShardError::Unreadable(_) | ShardError::Starting))), "{result:?}");
+        assert!(
+            matches!(result, None | Some(Err(ShardError::UnreadableEntry(_) | ShardError::Starting))),
+            "{result:?}"
+        );
         *node.ready.borrow()
     })
     .await;
-    wait_until("the replica is reported as failed", || node.hosting.failed() == [ShardId(0)]).await;
-    wait_until("the other leads", || node.leads(1)).await;
+    wait_until("the replica is reported as failed", || node.hosting.failed_shards() == [ShardId(0)]).await;
+    wait_until("the other replica is the leader", || node.leads(1)).await;
     node.stop().await;
 }
 
@@ -103,6 +106,6 @@ fn node_with_placed_replicas_is_not_ready_until_one_runs() {
         hosting.mark_failed(ShardId(0), "damaged".into());
         hosting.mark_failed(ShardId(1), "damaged".into());
     }
-    assert!(!hosting.is_ready(&placed), "none runs");
-    assert_eq!(hosting.failed(), placed);
+    assert!(!hosting.is_ready(&placed), "no replica is running");
+    assert_eq!(hosting.failed_shards(), placed);
 }

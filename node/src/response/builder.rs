@@ -2,6 +2,9 @@
 //!
 //! A *plain* result comes from a leader under its lease and has only list hits. It is sent as a flag instead of a
 //! per-shard message.
+//!
+//! In the generated types, `Standing` is a replica's Raft status, `ShardAnswer` is a shard's result, `NoAnswer` is the
+//! reason why it has none, and `LiveHit` is a suppression (opt-out) of the number at index `at`.
 
 use dnc_core::bits::Bits;
 use dnc_core::codec;
@@ -67,7 +70,7 @@ impl ResponseBuilder {
         }
     }
 
-    /// Builds the response. `view` is the revision of the node's newest view of the active lists.
+    /// Builds the response. `view` is the catalog revision of the node's newest set of active lists.
     pub fn build(self, node: NodeId, view: u64) -> wire::NodeCheckResponse {
         let listed = self.listed.into_iter();
         wire::NodeCheckResponse {
@@ -79,7 +82,8 @@ impl ResponseBuilder {
         }
     }
 
-    /// Whether the list hits are all that the router needs from this shard.
+    /// Whether the list hits are all that the router needs from this shard. The router must be up to date: it knows the
+    /// shard's generation (count of forced recoveries) and the catalog revision that the shard requires (`barrier`).
     fn is_plain(&self, query: &ShardCheck, status: &wire::Standing, hits: &LookupResult) -> bool {
         self.accepts_leases
             && status.leased
@@ -103,8 +107,8 @@ impl ResponseBuilder {
     }
 
     fn enforce_size_limit(&mut self, result: wire::ShardAnswer) -> wire::ShardAnswer {
-        let live = result.live_hits.iter().map(|hit| hit.finding.len());
-        let bytes: usize = live.chain(result.exempt_hits.iter().map(|hit| hit.exemption.len())).sum();
+        let suppressions = result.live_hits.iter().map(|hit| hit.finding.len());
+        let bytes: usize = suppressions.chain(result.exempt_hits.iter().map(|hit| hit.exemption.len())).sum();
         if self.hit_bytes + bytes > MAX_HIT_BYTES {
             return encode_failure(ShardId(result.shard), wire::NoAnswer::TooMuch);
         }
@@ -115,15 +119,15 @@ impl ResponseBuilder {
 
 /// Encodes a replica's lookup result, with its status before the lookup.
 fn encode_result(id: ShardId, status: wire::Standing, hits: LookupResult) -> wire::ShardAnswer {
-    let to_u32 = |to_u32: usize| u32::try_from(to_u32).expect("the request size is bounded");
-    let live = hits.suppressions.into_iter();
+    let to_u32 = |index: usize| u32::try_from(index).expect("the request size is bounded");
+    let suppressions = hits.suppressions.into_iter();
     let exemptions = hits.exemptions.into_iter();
     wire::ShardAnswer {
         shard: id.0,
         no_answer: wire::NoAnswer::Unspecified.into(),
         standing: Some(status),
         has_view: hits.lists.is_some(),
-        live_hits: live
+        live_hits: suppressions
             .map(|hit| wire::LiveHit { at: to_u32(hit.index), finding: codec::encode(&hit.finding) })
             .collect(),
         exempt_hits: exemptions
@@ -144,7 +148,7 @@ mod tests {
     use dnc_core::verdict::OptOutFinding;
 
     use super::*;
-    use crate::shard::{ListHits, LiveHit};
+    use crate::shard::{ListHits, SuppressionHit};
 
     /// A request for 2 numbers in each of 2 shards of generation 1, from a router at revision 5.
     fn request(accepts_leases: bool) -> wire::NodeCheckRequest {
@@ -190,7 +194,8 @@ mod tests {
         };
         let add_suppression = |_: &mut wire::Standing, hits: &mut LookupResult| {
             let suppression = Suppression::new(RequestId(1), TenantId(1), Origin::Consumer, 0);
-            hits.suppressions.push(LiveHit { index: 0, finding: OptOutFinding::new(RegistryId(2), &suppression) });
+            hits.suppressions
+                .push(SuppressionHit { index: 0, finding: OptOutFinding::new(RegistryId(2), &suppression) });
         };
         let cases = [
             with(add_suppression),
@@ -213,7 +218,8 @@ mod tests {
             let (status, mut hits) = plain_result();
             let mut suppression = Suppression::new(RequestId(1), TenantId(1), Origin::Consumer, 0);
             suppression.scope = dnc_core::suppression::Scope::Campaign("c".repeat(MAX_HIT_BYTES / 2));
-            hits.suppressions.push(LiveHit { index: 0, finding: OptOutFinding::new(RegistryId(2), &suppression) });
+            hits.suppressions
+                .push(SuppressionHit { index: 0, finding: OptOutFinding::new(RegistryId(2), &suppression) });
             Ok((status, hits))
         };
         let actual = response(true, [large_result(), large_result()]);

@@ -1,10 +1,13 @@
 //! Serves checks: looks up numbers in the local replicas and reports each replica's log position. Checks arrive over
 //! gRPC and on dedicated connections (check channels).
+//!
+//! A request names a *view*: the list versions that are active at one catalog revision. In the generated types,
+//! `Standing` is a replica's Raft status, and `NoAnswer` is the reason why a shard has no result.
 
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
 
-use dnc_consensus::{ClockReading, ClusterId, Tail};
+use dnc_consensus::{ClockReading, ClusterId, LogTail};
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::view::View;
@@ -116,14 +119,15 @@ impl Service {
         let Some(replica) = running.get(ShardId(query.shard)) else {
             return Ok(PendingShard { query, progress: Err(wire::NoAnswer::NotHere) });
         };
-        // Read the log position before the data. The router's read rule relies on the data being at least as new.
+        // Read the log position before the data. The router picks a response by its position, so the data must be at
+        // least as new.
         let raft = replica.group.summary(context.received_at);
         let tail = match context.accepts_leases && raft.has_lease {
             // A lease read needs no quorum, so the router does not need the membership.
-            true => Tail { last: replica.group.last(), ..Tail::default() },
+            true => LogTail { last: replica.group.last_position(), ..LogTail::default() },
             false => replica.group.tail(),
         };
-        let status = response::replica_status(&tail, raft, replica.shard.barrier(), context.accepts_leases);
+        let status = response::replica_status(&tail, raft, replica.shard.barrier_revision(), context.accepts_leases);
         let progress =
             match replica.shard.start_lookup(&numbers[query.numbers.clone()], context.view, context.received_ms) {
                 Ok(lookup) => Ok((replica, status, lookup)),
@@ -133,17 +137,17 @@ impl Service {
                 }
                 Err(ShardError::Starting) => Err(wire::NoAnswer::Starting),
                 // Already logged when the entry was appended.
-                Err(ShardError::Unreadable(_)) => Err(wire::NoAnswer::Damaged),
+                Err(ShardError::UnreadableEntry(_)) => Err(wire::NoAnswer::Damaged),
                 Err(error) => {
                     metrics::counter!("dnc_node_damaged_answers_total").increment(1);
                     // Log exponentially less often, because every check hits this error.
-                    let times = self.corrupt_reads.fetch_add(1, Ordering::Relaxed) + 1;
-                    if times.is_power_of_two() {
+                    let occurrences = self.corrupt_reads.fetch_add(1, Ordering::Relaxed) + 1;
+                    if occurrences.is_power_of_two() {
                         tracing::error!(
                             shard = replica.shard.id().0,
                             node = self.identity.node,
                             %error,
-                            times,
+                            times = occurrences,
                             "failed to serve a check"
                         );
                     }

@@ -251,7 +251,7 @@ impl NodeService for Service {
     ) -> Result<Response<wire::OfferCatalogResponse>, Status> {
         self.authorize(&request)?;
         self.cache.offer_encoded(&request.into_inner().catalog).map_err(|error| match error {
-            OfferError::Unreadable(error) => Status::invalid_argument(format!("failed to decode the catalog: {error}")),
+            OfferError::Decode(error) => Status::invalid_argument(format!("failed to decode the catalog: {error}")),
             error => Status::failed_precondition(error.to_string()),
         })?;
         Ok(Response::new(wire::OfferCatalogResponse { revision: self.cache.get().catalog.revision }))

@@ -23,11 +23,11 @@ pub(super) const MAX_CONCURRENT_SCANS: usize = 8;
 /// all apply committed entries.
 async fn wait_for_feed(shard: &Arc<Shard>, topic: Topic, after: u64, timeout: Duration) {
     let mut updates = shard.watch_feeds();
-    let is_caught_up = || {
+    let has_no_new_events = || {
         let shard = Arc::clone(shard);
         tokio::task::spawn_blocking(move || shard.feed_end(topic).is_ok_and(|end| end == after))
     };
-    let waiting = async { while is_caught_up().await.unwrap_or(false) && updates.changed().await.is_ok() {} };
+    let waiting = async { while has_no_new_events().await.unwrap_or(false) && updates.changed().await.is_ok() {} };
     let _ = tokio::time::timeout(timeout, waiting).await;
 }
 

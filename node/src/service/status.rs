@@ -1,4 +1,7 @@
 //! Replica status, used by imports, operators, the expiry sweeper and tests that compare replicas.
+//!
+//! The `Warm` RPC only reports memory usage. In the generated types, `ailment` is a disk problem, `has_view` means that
+//! all active lists are in memory, and `filter_*` describe the Bloom filter.
 
 use dnc_core::ids::{RegistryId, VersionId};
 use dnc_proto::internal as wire;
@@ -28,14 +31,14 @@ impl Service {
         request: wire::ReplicasRequest,
     ) -> Result<wire::ReplicasResponse, Status> {
         let replicas = self.hosting.all();
-        let checksums = request.checksums;
+        let with_checksums = request.checksums;
         let (hosting, snapshot) = (self.hosting.clone(), self.cache.get());
         let status = move |replica: &Replica| {
             Ok(wire::Replica {
                 group: Some(describe_group(replica)),
                 placed: hosting.placed_revision(replica.shard.id()),
                 has_view: response::has_active_versions(&replica.shard, &snapshot.catalog),
-                ..replica_status(replica, checksums)?
+                ..replica_status(replica, with_checksums)?
             })
         };
         let replicas = self.read_all(replicas, status).await?;
@@ -44,7 +47,7 @@ impl Service {
             replicas,
             revision: self.cache.get().catalog.revision,
             now_ms: clock::now_ms().unwrap_or(0),
-            failed: self.hosting.failed().into_iter().map(|shard| shard.0).collect(),
+            failed: self.hosting.failed_shards().into_iter().map(|shard| shard.0).collect(),
             ailment: self.disk.problem().unwrap_or_default(),
             certificate_ends_ms: self.tls.expires_at_ms(),
         })
@@ -72,9 +75,9 @@ impl Service {
                 Status::internal(format!("failed to read the replica of shard {}: {error}", replica.shard.id()))
             };
             let read = |replica: &Replica| {
-                let read = read(replica).map_err(|error| to_status(replica, error));
+                let result = read(replica).map_err(|error| to_status(replica, error));
                 // Skip a replica that has moved away, because it may have been read while it was being deleted.
-                replica.is_serving().then_some(read)
+                replica.is_serving().then_some(result)
             };
             replicas.iter().filter_map(read).collect()
         });
@@ -82,9 +85,9 @@ impl Service {
     }
 }
 
-fn replica_status(replica: &Replica, checksum: bool) -> Result<wire::Replica, ShardError> {
+fn replica_status(replica: &Replica, with_checksum: bool) -> Result<wire::Replica, ShardError> {
     let status = replica.group.status();
-    let checksum = if checksum { replica.shard.checksum()? } else { 0 };
+    let checksum = if with_checksum { replica.shard.checksum()? } else { 0 };
     let stats = replica.shard.stats();
     Ok(wire::Replica {
         shard: replica.shard.id().0,
@@ -100,7 +103,7 @@ fn replica_status(replica: &Replica, checksum: bool) -> Result<wire::Replica, Sh
         due_ms: replica.shard.next_sweep_ms()?.unwrap_or(0),
         filter_numbers: stats.filter.numbers,
         filter_capacity: stats.filter.capacity,
-        filter_false_positives: stats.filter.false_positives,
+        filter_false_positives: stats.filter.false_positive_rate,
         filter_misses: stats.filter_misses,
         filter_hits: stats.filter_hits,
         filter_false_hits: stats.filter_false_hits,

@@ -1,4 +1,6 @@
 //! Tests of the node's RPCs, against replicas that are leaders.
+//!
+//! In a check response, `live_hits` are suppressions (opt-outs), and `NoAnswer::Unspecified` means success.
 
 use dnc_consensus::Host;
 use dnc_core::command::{Addition, ShardCommand, ShardReply};
@@ -97,7 +99,7 @@ async fn writes_appear_in_checks_searches_and_counts() {
     let exemption = |id, expires_ms| Exemption {
         id: RequestId(id),
         tenant: TenantId(1),
-        basis: Basis::Consent,
+        basis: Basis::WrittenConsent,
         since: jiff::civil::date(2026, 1, 1),
         expires_ms,
         granted_ms: 0,
@@ -112,19 +114,19 @@ async fn writes_appear_in_checks_searches_and_counts() {
     let findings: Vec<OptOutFinding> =
         result.live_hits.iter().map(|hit| codec::decode(&hit.finding).expect("a finding")).collect();
     assert_eq!(findings, [OptOutFinding::new(RegistryId(2), &suppression)]);
-    let exempt: Vec<Exemption> =
+    let exemptions_found: Vec<Exemption> =
         result.exempt_hits.iter().map(|hit| codec::decode(&hit.exemption).expect("an exemption")).collect();
     // Exemption 3 has expired according to this node's clock.
-    assert_eq!(exempt, [Exemption { details: Vec::new(), ..exemption(2, None) }]);
+    assert_eq!(exemptions_found, [Exemption { details: Vec::new(), ..exemption(2, None) }]);
 
-    let by = SearchIndex::Number { first: number.to_u64(), last: number.to_u64() };
-    let search = SuppressionSearch { tenant: TenantId(1), by, registry: None, after: None, limit: 10 };
+    let index = SearchIndex::Number { first: number.to_u64(), last: number.to_u64() };
+    let search = SuppressionSearch { tenant: TenantId(1), index, registry: None, after: None, limit: 10 };
     let page = node.query(0, &ShardQuery::Search(search.clone())).await.expect("a response");
     let QueryResponse::Entries { entries, more: false } = page else { panic!("{page:?}") };
     assert_eq!(entries.iter().map(|entry| &entry.suppression).collect::<Vec<_>>(), [&suppression]);
     assert_eq!(
-        node.query(0, &ShardQuery::Live).await.expect("a response"),
-        QueryResponse::Live(vec![(RegistryId(2), TenantId(1), 1)])
+        node.query(0, &ShardQuery::ActiveCounts).await.expect("a response"),
+        QueryResponse::ActiveCounts(vec![(RegistryId(2), TenantId(1), 1)])
     );
 
     let status = node.service.handle_replicas(wire::ReplicasRequest { checksums: true }).await.expect("status");
@@ -154,14 +156,14 @@ async fn writes_appear_in_checks_searches_and_counts() {
     let mut too_many = wire::NodeCheckRequest::default();
     too_many.push_shard(0, 0, [number.to_u64(); wire::NodeCheckRequest::MAX_NUMBERS + 1].into_iter());
     let truncated = wire::NodeCheckRequest { numbers: vec![1; 12], ..check_request(0, number) };
-    for bad in [too_many, truncated] {
-        assert_eq!(node.service.handle_check(bad).expect_err("invalid request").code(), Code::InvalidArgument);
+    for invalid in [too_many, truncated] {
+        assert_eq!(node.service.handle_check(invalid).expect_err("invalid request").code(), Code::InvalidArgument);
     }
     let exemptions = ShardQuery::Exemptions { tenant: TenantId(1), number: other_shard_number };
     assert_eq!(node.query(0, &exemptions).await.expect_err("wrong shard").code(), Code::InvalidArgument);
-    let bad_position = ShardQuery::Search(SuppressionSearch { after: Some(vec![1]), ..search });
-    assert_eq!(node.query(0, &bad_position).await.expect_err("invalid position").code(), Code::InvalidArgument);
-    assert_eq!(node.query(9, &ShardQuery::Live).await.expect_err("shard not hosted").code(), Code::NotFound);
+    let invalid_position = ShardQuery::Search(SuppressionSearch { after: Some(vec![1]), ..search });
+    assert_eq!(node.query(0, &invalid_position).await.expect_err("invalid position").code(), Code::InvalidArgument);
+    assert_eq!(node.query(9, &ShardQuery::ActiveCounts).await.expect_err("shard not hosted").code(), Code::NotFound);
     node.stop().await;
 }
 
@@ -194,11 +196,15 @@ async fn rejected_write_is_not_applied() {
     let node = TestNode::start().await;
     let revision = node.service.cache.get().catalog.revision;
     node.write(0, &ShardCommand::Barrier { revision }).await.expect("known revision");
-    // A barrier for a future revision would make every check wait for a catalog that does not exist.
+    // A barrier sets the minimum catalog revision for checks. A future revision would make every check wait for a
+    // catalog that does not exist.
     let error = node.write(0, &ShardCommand::Barrier { revision: revision + 1 }).await.expect_err("unknown revision");
     assert_eq!(error.code(), Code::InvalidArgument);
     assert!(error.message().contains("catalog"), "{}", error.message());
-    assert_eq!(node.service.hosting.replica(ShardId(0)).expect("runs").shard.barrier(), revision);
+    assert_eq!(
+        node.service.hosting.replica(ShardId(0)).expect("the replica is running").shard.barrier_revision(),
+        revision
+    );
 
     let write = |command: Vec<u8>| wire::ShardWriteRequest { shard: 0, command, limit_ms: 1_000, generation: 0 };
     let unreadable = node.service.handle_write(write(vec![255, 1])).await.expect_err("unreadable");
@@ -215,7 +221,7 @@ async fn rejected_write_is_not_applied() {
     let large = ShardCommand::Unsuppress { request, number, registry, tenant, entries, removal };
     assert_eq!(node.write(0, &large).await.expect_err("too large").code(), Code::InvalidArgument);
 
-    let replica = node.service.hosting.replica(ShardId(0)).expect("runs");
+    let replica = node.service.hosting.replica(ShardId(0)).expect("the replica is running");
     node.stop.cancel();
     node.host.stop_group(replica.group.id()).await.expect("stops");
     let stopped = node.write(0, &ShardCommand::Barrier { revision }).await.expect_err("stopped");

@@ -12,7 +12,8 @@ use tonic::Status;
 
 use super::{MAX_TIMEOUT, Service};
 
-/// How long a barrier waits for its catalog revision, which is usually about to arrive.
+/// How long a barrier command, which sets the minimum catalog revision for checks, waits for that revision. It is
+/// usually about to arrive.
 const CATALOG_WAIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 // === impl Service ===

@@ -59,7 +59,7 @@ pub struct FilterStats {
     /// How many numbers the filter is sized for.
     pub capacity: u64,
     /// The estimated false positive rate.
-    pub false_positives: f64,
+    pub false_positive_rate: f64,
     /// The size in bytes.
     pub bytes: u64,
 }
@@ -67,10 +67,11 @@ pub struct FilterStats {
 // === impl Bloom ===
 
 impl Bloom {
-    /// Creates a filter that contains `numbers`, with capacity for twice as many.
+    /// Creates a filter that contains `numbers`, with capacity for twice as many. `dnc_planted` injects bugs in chaos
+    /// test builds only.
     pub fn new(numbers: &[PhoneNumber]) -> Bloom {
         let bloom = Bloom::empty(numbers.len());
-        if !dnc_planted::is(Bug::FilterNotFilled) {
+        if !dnc_planted::is_bug_enabled(Bug::FilterNotFilled) {
             numbers.iter().for_each(|number| bloom.insert(*number));
         }
         bloom
@@ -111,7 +112,7 @@ impl Bloom {
     fn insert(&self, number: PhoneNumber) {
         // Load the growing filter first. If it has just become the current one, the last insert below reaches it.
         let growing = self.growing.load();
-        if let Some(next) = growing.as_ref().filter(|_| !dnc_planted::is(Bug::FilterMissesAdds)) {
+        if let Some(next) = growing.as_ref().filter(|_| !dnc_planted::is_bug_enabled(Bug::FilterMissesAdds)) {
             next.insert(number);
         }
         self.current.load().insert(number);
@@ -150,7 +151,7 @@ impl Bloom {
         FilterStats {
             numbers: numbers as u64,
             capacity: current.capacity as u64,
-            false_positives: current.filter.expected_false_pos(numbers),
+            false_positive_rate: current.filter.expected_false_pos(numbers),
             bytes: current.filter.num_bits() as u64 / 8,
         }
     }
@@ -235,22 +236,22 @@ mod tests {
         let bloom = Bloom::empty(0);
         assert!(bloom.current().is_empty());
         let mut growth = None;
-        let mut grew = 0;
+        let mut growth_count = 0;
         for i in 0..100_000 {
             bloom.insert(number(i));
             if growth.is_none() {
-                growth = bloom.start_growth().map(|g| (g, i));
+                growth = bloom.start_growth().map(|filter| (filter, i));
             }
             // Simulate a slow background fill that finishes 1,000 inserts later.
-            if growth.as_ref().is_some_and(|(_, since)| i > since + 1_000) {
-                let (g, since) = growth.take().expect("checked");
-                (0..=since).for_each(|i| g.insert(number(i)));
-                bloom.finish_growth(g);
-                grew += 1;
+            if growth.as_ref().is_some_and(|(_, start_index)| i > start_index + 1_000) {
+                let (filter, start_index) = growth.take().expect("growth is in progress");
+                (0..=start_index).for_each(|i| filter.insert(number(i)));
+                bloom.finish_growth(filter);
+                growth_count += 1;
             }
             assert!(!bloom.current().is_empty() && bloom.may_contain(number(i)));
         }
-        assert!(grew >= 2, "grew {grew} times");
+        assert!(growth_count >= 2, "grew {growth_count} times");
         assert!((0..100_000).all(|i| bloom.may_contain(number(i))));
     }
 
@@ -264,7 +265,7 @@ mod tests {
         let stats = bloom.stats();
         assert_eq!(stats.capacity, 100_000);
         assert!(stats.numbers > 99_900 && stats.numbers <= 100_000, "{stats:?}");
-        assert!((0.00005..0.0002).contains(&stats.false_positives), "{stats:?}");
+        assert!((0.00005..0.0002).contains(&stats.false_positive_rate), "{stats:?}");
     }
 
     #[test]

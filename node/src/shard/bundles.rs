@@ -2,7 +2,8 @@
 //! file do. Each index has one key for the whole bundle, and the members' common fields are stored once, because the
 //! store's cost depends on keys and bytes.
 //!
-//! An entry leaves its bundle before it is changed or removed. From then on, it has its own record and index keys.
+//! An entry leaves its bundle before it is changed or removed. From then on, it has its own record and index keys. An
+//! entry's *position* is its sort key in an index: timestamp, number, registry and ID.
 
 use std::ops::ControlFlow;
 use std::vec;
@@ -144,12 +145,12 @@ impl<'v> BundleCursor<'v> {
         BundleCursor { view, prefix, from: Some(from.to_vec()), last_ms, buffered: Vec::new().into_iter() }
     }
 
-    /// Returns the next position, unless it is at or after `limit`.
-    pub fn next_before(&mut self, limit: Option<&[u8]>) -> Result<Option<Vec<u8>>, ShardError> {
+    /// Returns the next position, unless it is at or after `upper_bound`.
+    pub fn next_before(&mut self, upper_bound: Option<&[u8]>) -> Result<Option<Vec<u8>>, ShardError> {
         if self.buffered.as_slice().is_empty() {
             self.buffered = self.read_next_positions()?.into_iter();
         }
-        let is_before = |position: &Vec<u8>| limit.is_none_or(|limit| position.as_slice() < limit);
+        let is_before = |position: &Vec<u8>| upper_bound.is_none_or(|upper_bound| position.as_slice() < upper_bound);
         Ok(if self.buffered.as_slice().first().is_some_and(is_before) { self.buffered.next() } else { None })
     }
 
@@ -176,7 +177,7 @@ impl<'v> BundleCursor<'v> {
         let time = &from[..from.len().min(size_of::<u64>())];
         let start = [self.prefix, time].concat();
         try_scan(
-            |each| self.view.scan_from(self.prefix, &start, each),
+            |visit| self.view.scan_from(self.prefix, &start, visit),
             |key, _| {
                 let (ms, id) = BundleId::parse_index_suffix(&key[self.prefix.len()..])?;
                 if ms > self.last_ms || found.as_ref().is_some_and(|(first, _)| ms != *first) {

@@ -1,4 +1,5 @@
-//! The recent changes of opt-outs and exemptions, with their content ([`dnc_core::changes`]).
+//! Reads the recent changes of opt-outs and exemptions ([`dnc_core::changes`]). The shard's change feed, a numbered
+//! event log, stores only their keys, so their content comes from the current records.
 
 use dnc_consensus::{Keyspace, ReadView};
 use dnc_core::changes::{ChangeGroup, ChangeKind, ChangePage, EntryChange};
@@ -16,7 +17,7 @@ const MAX_PAGE_BYTES: usize = 1 << 20;
 /// Returns a page of the changes after feed position `after`.
 pub fn page(state: &Keyspace, after: u64) -> Result<ChangePage, ShardError> {
     let feed = feed::page(state, Topic::Changes, Some(after), 0)?;
-    let mut page = ChangePage { from: after.max(feed.begin).min(feed.end), ..ChangePage::default() };
+    let mut page = ChangePage { from: after.max(feed.start).min(feed.end), ..ChangePage::default() };
     // Taken after the feed was read, so it contains every entry that the feed refers to.
     let view = state.read_view();
     let mut bytes = 0;
@@ -54,7 +55,7 @@ fn current_record(
         None => read(Table::Exemptions, ExemptionKey { number, tenant, id }.record_key())?,
         Some(registry) => {
             let entry_key = SuppressionKey { number, registry, tenant, id };
-            match read(Table::Standing, entry_key.record_key(keys::ACTIVE))? {
+            match read(Table::Active, entry_key.record_key(keys::ACTIVE))? {
                 None => read(Table::Removed, entry_key.record_key(keys::REMOVED))?,
                 active => active,
             }

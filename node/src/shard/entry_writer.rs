@@ -1,11 +1,12 @@
 //! Writes changes to suppressions (opt-outs) and exemptions. A change updates all of an entry's keys atomically.
 //!
-//! New suppressions with equal indexed fields are grouped into *bundles*, which share their index keys.
+//! New suppressions with equal indexed fields are grouped into *bundles*, which share their index keys. Changes are
+//! also appended to the shard's *feeds* (event logs): one for opt-out subscribers, and one for the backup change log.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_consensus::{Keyspace, MachineError, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace, MachineError};
 use dnc_core::changes::{ChangeGroup, ChangeKind};
 use dnc_core::codec;
 use dnc_core::command::Attribution;
@@ -27,7 +28,7 @@ use super::{ShardError, feed};
 
 /// Buffers one command's changes to suppressions and exemptions until they are committed.
 pub struct EntryWriter<'d, 't> {
-    tx: &'d mut Transition<'t>,
+    tx: &'d mut ApplyTransaction<'t>,
     /// Pending writes. `None` deletes the key.
     writes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// New suppressions.
@@ -47,12 +48,12 @@ pub struct EntryWriter<'d, 't> {
     /// The audit records, if the command is audited.
     audit: Option<AuditBuffer>,
     rules: ApplyRules,
-    /// The pending entry for the opt-out event feed, and that feed's size limit. `None` if the command has no
-    /// timestamp.
-    events: Option<(FeedEntry, u64)>,
-    /// The suppressions that have ended, until they are added to `events`.
+    /// The pending entry for the opt-out feed, and that feed's size limit in bytes. `None` if the command has no
+    /// attribution (issuer and time).
+    opt_out_feed: Option<(FeedEntry, u64)>,
+    /// The suppressions that have ended, until they are added to `opt_out_feed`.
     removed: Vec<(SuppressionKey, OptOutChange)>,
-    /// Like `events`, for the feed of changes, from feature level 5.
+    /// Like `opt_out_feed`, for the feed of changes, from feature level 5.
     change_feed: Option<(FeedEntry, u64)>,
 }
 
@@ -61,7 +62,7 @@ pub struct EntryWriter<'d, 't> {
 impl<'d, 't> EntryWriter<'d, 't> {
     /// Creates an empty writer. `shard_count` determines the size limit of this shard's feeds.
     pub fn new(
-        tx: &'d mut Transition<'t>,
+        tx: &'d mut ApplyTransaction<'t>,
         (attribution, rules): (Option<Attribution>, ApplyRules),
         shard_count: u32,
     ) -> EntryWriter<'d, 't> {
@@ -81,7 +82,7 @@ impl<'d, 't> EntryWriter<'d, 't> {
             index_updates: Vec::new(),
             active_numbers: Vec::new(),
             ended_numbers: Vec::new(),
-            events: feed(Topic::OptOuts),
+            opt_out_feed: feed(Topic::OptOuts),
             removed: Vec::new(),
             change_feed: feed(Topic::Changes).filter(|_| rules >= ApplyRules::Level5),
             audit: attribution
@@ -103,7 +104,7 @@ impl<'d, 't> EntryWriter<'d, 't> {
     }
 
     /// The underlying transaction, for the command's other writes.
-    pub fn tx(&mut self) -> &mut Transition<'t> {
+    pub fn tx(&mut self) -> &mut ApplyTransaction<'t> {
         self.tx
     }
 
@@ -130,7 +131,7 @@ impl<'d, 't> EntryWriter<'d, 't> {
 
     /// Adds an event about a suppression to the opt-out feed.
     fn publish(&mut self, entry_key: SuppressionKey, suppression: &Suppression, state: OptOutState) {
-        if let Some((entry, _)) = &mut self.events {
+        if let Some((entry, _)) = &mut self.opt_out_feed {
             let Suppression { scope, origin, expires_ms, .. } = suppression;
             let SuppressionKey { number, registry, tenant, id } = entry_key;
             let change = OptOutChange {
@@ -153,13 +154,13 @@ impl<'d, 't> EntryWriter<'d, 't> {
 
     /// Adds the events for ended suppressions, each stating whether its number still has others after this command.
     fn publish_removals(&mut self, loaded: &LoadedState) {
-        let Some((entry, _)) = self.events.as_mut().filter(|_| !self.removed.is_empty()) else { return };
+        let Some((entry, _)) = self.opt_out_feed.as_mut().filter(|_| !self.removed.is_empty()) else { return };
         let removed_keys: BTreeSet<SuppressionKey> = self.removed.iter().map(|(entry_key, _)| *entry_key).collect();
         let added_numbers: BTreeSet<_> =
             self.added.iter().map(|(entry_key, _)| (entry_key.number, entry_key.tenant)).collect();
         for (SuppressionKey { number, tenant, id, .. }, change) in self.removed.drain(..) {
             let others_remain = added_numbers.contains(&(number, tenant))
-                || loaded.suppressions(number, tenant, None).iter().any(|other| !removed_keys.contains(other));
+                || loaded.suppression_keys(number, tenant, None).iter().any(|other| !removed_keys.contains(other));
             entry.add_opt_out(OptOutChange { others_remain: Some(others_remain), ..change }, number, id);
         }
     }
@@ -181,11 +182,11 @@ impl<'d, 't> EntryWriter<'d, 't> {
         self.log_change(ChangeKind::Active, EntryKey::Suppression(entry_key));
         self.publish(entry_key, &suppression, OptOutState::Added);
         let rules = self.rules;
-        let is_review = || {
+        let needs_review = || {
             suppression.origin == Origin::Company
                 && suppression_details(&suppression).is_ok_and(|details| details.reason == REVIEW_REASON)
         };
-        if rules >= ApplyRules::Level5 && is_review() {
+        if rules >= ApplyRules::Level5 && needs_review() {
             self.publish(entry_key, &suppression, OptOutState::NeedsReview);
         }
         self.audit(entry_key.tenant, entry_key.number, Some(entry_key.id), || {
@@ -211,7 +212,9 @@ impl<'d, 't> EntryWriter<'d, 't> {
         suppression: Suppression,
         removal: Removal,
     ) -> Result<(), ShardError> {
-        self.audit(entry_key.tenant, entry_key.number, Some(entry_key.id), || JournalEvent::Released(removal.clone()));
+        self.audit(entry_key.tenant, entry_key.number, Some(entry_key.id), || {
+            JournalEvent::Unsuppressed(removal.clone())
+        });
         self.publish(
             entry_key,
             &suppression,
@@ -273,14 +276,14 @@ impl<'d, 't> EntryWriter<'d, 't> {
         before: &Suppression,
         after: &Suppression,
     ) -> Result<(), ShardError> {
-        let [before, new] = [
+        let [old_keys, new_keys] = [
             IndexedFields::from_suppression(before)?.entry_keys(entry_key),
             IndexedFields::from_suppression(after)?.entry_keys(entry_key),
         ];
         if self.leave_bundle(entry_key)? {
-            new.into_iter().for_each(|key| self.put(key, Vec::new()));
+            new_keys.into_iter().for_each(|key| self.put(key, Vec::new()));
         } else {
-            for (before, new) in before.into_iter().zip(new).filter(|(before, new)| before != new) {
+            for (before, new) in old_keys.into_iter().zip(new_keys).filter(|(before, new)| before != new) {
                 self.delete(before);
                 self.put(new, Vec::new());
             }
@@ -297,8 +300,8 @@ impl<'d, 't> EntryWriter<'d, 't> {
         };
         let members = match self.shrunk_bundles.entry(id) {
             Entry::Occupied(occupied) => occupied.into_mut(),
-            Entry::Vacant(new) => {
-                new.insert(Members(self.tx.state().get(&id.members_key())?.ok_or(ShardError::Inconsistent)?))
+            Entry::Vacant(vacant) => {
+                vacant.insert(Members(self.tx.state().get(&id.members_key())?.ok_or(ShardError::Inconsistent)?))
             }
         };
         members.remove(entry_key);
@@ -312,7 +315,7 @@ impl<'d, 't> EntryWriter<'d, 't> {
         for run in added.chunk_by(|(_, first), (_, next)| first.eq_ignoring_id(next)) {
             groups.entry(IndexedFields::from_suppression(&run[0].1)?).or_default().extend(run);
         }
-        let (mut part, mut bundles_per_timestamp) = (0, BTreeMap::new());
+        let (mut ordinal, mut bundles_per_timestamp) = (0, BTreeMap::new());
         for (fields, mut entries) in groups {
             entries.sort_unstable_by_key(|(entry_key, _)| *entry_key);
             let mut chunk_size = 1;
@@ -320,7 +323,7 @@ impl<'d, 't> EntryWriter<'d, 't> {
                 let bundle_count =
                     match bundles_per_timestamp.entry((fields.tenant, fields.added_ms, fields.verified_ms)) {
                         Entry::Occupied(occupied) => occupied.into_mut(),
-                        Entry::Vacant(new) => new.insert(fields.count_bundles(self.tx.state())?),
+                        Entry::Vacant(vacant) => vacant.insert(fields.count_bundles(self.tx.state())?),
                     };
                 if *bundle_count < MAX_BUNDLES_PER_TIMESTAMP {
                     *bundle_count += entries.len().div_ceil(MAX_MEMBERS);
@@ -332,8 +335,8 @@ impl<'d, 't> EntryWriter<'d, 't> {
                     fields.entry_keys(*entry_key).into_iter().for_each(|key| self.put(key, Vec::new()));
                     self.put(entry_key.record_key(keys::ACTIVE), codec::encode(&EntryValue::Own(suppression.clone())));
                 } else {
-                    let id = BundleId(self.tx.at().index, part);
-                    part += 1;
+                    let id = BundleId(self.tx.position().index, ordinal);
+                    ordinal += 1;
                     fields.bundle_keys(id).into_iter().for_each(|key| self.put(key, Vec::new()));
                     self.write_bundle(id, chunk)?;
                 }
@@ -398,7 +401,9 @@ impl<'d, 't> EntryWriter<'d, 't> {
 
     /// Ends an active exemption and keeps its record.
     pub fn end_exemption(&mut self, entry_key: ExemptionKey, exemption: Exemption, removal: Removal) {
-        self.audit(entry_key.tenant, entry_key.number, Some(entry_key.id), || JournalEvent::Ended(removal.clone()));
+        self.audit(entry_key.tenant, entry_key.number, Some(entry_key.id), || {
+            JournalEvent::ExemptionEnded(removal.clone())
+        });
         if let Some(expires_ms) = exemption.expires_ms {
             self.delete(entry_key.expiry_key(expires_ms));
         }
@@ -423,7 +428,8 @@ impl<'d, 't> EntryWriter<'d, 't> {
         if let Some(audit) = self.audit.take() {
             audit.write(self.tx)?;
         }
-        for (topic, pending) in [(Topic::Changes, self.change_feed.take()), (Topic::OptOuts, self.events.take())] {
+        for (topic, pending) in [(Topic::Changes, self.change_feed.take()), (Topic::OptOuts, self.opt_out_feed.take())]
+        {
             if let Some((entry, max_bytes)) = pending {
                 feed::append(self.tx, topic, &entry, max_bytes)?;
             }
@@ -445,7 +451,7 @@ impl<'d, 't> EntryWriter<'d, 't> {
         let write = || {
             self.tx.commit()?;
             let mut index = loaded.index.write();
-            self.index_updates.into_iter().for_each(|change| index.apply(change));
+            self.index_updates.into_iter().for_each(|update| index.apply(update));
             Ok(())
         };
         loaded

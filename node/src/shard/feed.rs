@@ -3,7 +3,7 @@
 
 use std::ops::ControlFlow;
 
-use dnc_consensus::{Keyspace, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace};
 use dnc_core::codec;
 use dnc_core::feed::{FeedEntry, FeedPage, RETENTION_MS, Topic};
 use dnc_core::ids::TenantId;
@@ -24,7 +24,8 @@ const MAX_EXPIRED_PER_APPEND: usize = 16;
 #[derive(Default, Serialize, Deserialize)]
 struct Extent {
     /// Scans start here, to skip the tombstones of deleted entries.
-    begin: u64,
+    #[serde(rename = "begin")]
+    start: u64,
     end: u64,
     bytes: u64,
     /// The time of the oldest entry. While it is recent and the feed is within its size limit, an append reads no
@@ -39,7 +40,12 @@ struct EntryTimestamp {
 }
 
 /// Appends an entry, and deletes the oldest ones that exceed `max_bytes` or the retention period.
-pub fn append(tx: &mut Transition<'_>, topic: Topic, entry: &FeedEntry, max_bytes: u64) -> Result<(), ShardError> {
+pub fn append(
+    tx: &mut ApplyTransaction<'_>,
+    topic: Topic,
+    entry: &FeedEntry,
+    max_bytes: u64,
+) -> Result<(), ShardError> {
     let events = entry.event_count();
     if events == 0 {
         return Ok(());
@@ -51,13 +57,13 @@ pub fn append(tx: &mut Transition<'_>, topic: Topic, entry: &FeedEntry, max_byte
     let mut evicted = Vec::new();
     if extent.bytes > max_bytes || is_old(extent.oldest_ms) {
         extent.oldest_ms = entry.at_ms;
-        scan_from(tx.state(), &keys::feed(topic), &keys::feed_entry(topic, extent.begin + 1), |key, value| {
+        scan_from(tx.state(), &keys::feed(topic), &keys::feed_entry(topic, extent.start + 1), |key, value| {
             let EntryTimestamp { at_ms } = codec::decode(value)?;
             if extent.bytes <= max_bytes && (!is_old(at_ms) || evicted.len() >= MAX_EXPIRED_PER_APPEND) {
                 extent.oldest_ms = at_ms;
                 return Ok(ControlFlow::Break(()));
             }
-            extent.begin = keys::parse_feed_entry(key)?;
+            extent.start = keys::parse_feed_entry(key)?;
             extent.bytes = extent.bytes.checked_sub(value.len() as u64).ok_or(ShardError::Inconsistent)?;
             evicted.push(key.to_vec());
             Ok(ControlFlow::Continue(()))
@@ -69,17 +75,18 @@ pub fn append(tx: &mut Transition<'_>, topic: Topic, entry: &FeedEntry, max_byte
     Ok(())
 }
 
-/// Returns the entries after position `after`. If it is `None`, returns only the feed's range.
-pub fn page(state: &Keyspace, topic: Topic, after: Option<u64>, barrier: u64) -> Result<FeedPage, ShardError> {
-    let Extent { begin, end, .. } = read_or_default(state, &keys::feed_extent(topic))?;
-    let mut page = FeedPage { begin, end, entries: Vec::new(), barrier };
-    let Some(after) = after.map(|after| after.max(begin)).filter(|after| *after < end) else { return Ok(page) };
+/// Returns the entries after position `after`. If it is `None`, returns only the feed's range. `barrier_revision`, the
+/// shard's minimum catalog revision, is only copied into the page.
+pub fn page(state: &Keyspace, topic: Topic, after: Option<u64>, barrier_revision: u64) -> Result<FeedPage, ShardError> {
+    let Extent { start, end, .. } = read_or_default(state, &keys::feed_extent(topic))?;
+    let mut page = FeedPage { start, end, entries: Vec::new(), barrier_revision };
+    let Some(after) = after.map(|after| after.max(start)).filter(|after| *after < end) else { return Ok(page) };
     scan_from(state, &keys::feed(topic), &keys::feed_entry(topic, after + 1), |key, value| {
         let (position, entry): (u64, FeedEntry) = (keys::parse_feed_entry(key)?, codec::decode(value)?);
         // Entries may be appended and deleted during the scan.
         let entry_start = position.checked_sub(entry.event_count()).ok_or(ShardError::Inconsistent)?;
         if page.entries.is_empty() && entry_start > after {
-            page.begin = entry_start;
+            page.start = entry_start;
         }
         page.end = page.end.max(position);
         page.entries.push((position, entry));
@@ -92,7 +99,8 @@ pub fn page(state: &Keyspace, topic: Topic, after: Option<u64>, barrier: u64) ->
     Ok(page)
 }
 
-/// Returns a number's opt-out events up to `through`, which is the position of a new opt-out's feed entry.
+/// Returns a number's opt-out events up to `through`, which is the position of a new opt-out's feed entry. Decodes only
+/// entries that contain the number's encoded bytes (without the codec's version byte).
 pub fn events_for_number(
     loaded: &LoadedState,
     tenant: TenantId,
@@ -100,13 +108,13 @@ pub fn events_for_number(
     through: u64,
 ) -> Result<FeedPage, ShardError> {
     let (state, topic) = (&loaded.state, Topic::OptOuts);
-    let Extent { begin, end, .. } = read_or_default(state, &keys::feed_extent(topic))?;
+    let Extent { start, end, .. } = read_or_default(state, &keys::feed_extent(topic))?;
     // A number's first opt-out has no earlier events. A concurrently removed entry enters the Bloom filter of ended
     // entries before it leaves the index.
-    let is_first = loaded.suppressions(number, tenant, None).len() == 1 && !loaded.may_have_ended_entries(number);
+    let is_first = loaded.suppression_keys(number, tenant, None).len() == 1 && !loaded.may_have_ended_entries(number);
     let (encoded, mut entries) = (codec::encode(&number), Vec::new());
     let finder = memchr::memmem::Finder::new(&encoded[1..]);
-    let first = if is_first { through } else { begin + 1 };
+    let first = if is_first { through } else { start + 1 };
     scan_from(state, &keys::feed(topic), &keys::feed_entry(topic, first), |key, value| {
         let position = keys::parse_feed_entry(key)?;
         if position > through {
@@ -121,5 +129,5 @@ pub fn events_for_number(
             Ok(ControlFlow::Continue(()))
         }
     })?;
-    Ok(FeedPage { begin, end, entries, barrier: 0 })
+    Ok(FeedPage { start, end, entries, barrier_revision: 0 })
 }

@@ -9,7 +9,7 @@ use dnc_core::codec;
 use dnc_core::exemption::Exemption;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::past::{NumberHistory, PastPage, PastQuery};
+use dnc_core::number_history::{HistoryPage, HistoryQuery, NumberHistory};
 use dnc_core::suppression::{Removal, Suppression};
 
 use super::keys::{self, SuppressionKey};
@@ -23,17 +23,18 @@ use super::{Shard, ShardError, scan};
 const MAX_PAGE_ENTRIES: usize = 10_000;
 
 impl Shard {
-    pub(super) fn history(&self, loaded: &LoadedState, query: &PastQuery) -> Result<PastPage, ShardError> {
-        let mut page = PastPage { revision: self.barrier.load(Ordering::Acquire), ..PastPage::default() };
-        let mut entries = 0;
+    pub(super) fn history(&self, loaded: &LoadedState, query: &HistoryQuery) -> Result<HistoryPage, ShardError> {
+        let mut page =
+            HistoryPage { revision: self.barrier_revision.load(Ordering::Acquire), ..HistoryPage::default() };
+        let mut entry_count = 0;
         for &number in &query.numbers {
             if !self.owns(number) {
                 return Err(ShardError::WrongShard);
             }
             let history = read_entries(loaded, query.tenant, number)?;
-            entries += history.opt_outs.len() + history.exemptions.len();
+            entry_count += history.opt_outs.len() + history.exemptions.len();
             page.numbers.push(history);
-            if entries >= MAX_PAGE_ENTRIES {
+            if entry_count >= MAX_PAGE_ENTRIES {
                 break;
             }
         }
@@ -77,7 +78,7 @@ fn read_entries(loaded: &LoadedState, tenant: TenantId, number: PhoneNumber) -> 
     })?;
     scan(state, &keys::exemptions(tenant, number), |_, value| {
         let (exemption, removal): StoredExemption = codec::decode_stored(value)?;
-        let details = exemption.check_details();
+        let details = exemption.details_for_checks();
         history.exemptions.push((Exemption { details, ..exemption }, removal.map(strip_text)));
         Ok(())
     })?;
@@ -85,7 +86,7 @@ fn read_entries(loaded: &LoadedState, tenant: TenantId, number: PhoneNumber) -> 
 }
 
 /// Returns the indexes of the `numbers` that an on-disk version contains, or `None` if the version has been deleted.
-/// Reads only the blocks of those numbers.
+/// Reads only the blocks (ranges of 10,000) of those numbers.
 fn stored_listings(
     state: &Keyspace,
     key: VersionKey,
@@ -97,16 +98,16 @@ fn stored_listings(
     let (lineage, mut by_block) = (lineage(key.1, &ancestry), BTreeMap::<BlockId, Vec<usize>>::new());
     numbers.iter().enumerate().for_each(|(index, number)| by_block.entry(number.block()).or_default().push(index));
     let mut listed = Vec::new();
-    for (id, positions) in by_block {
+    for (id, indexes) in by_block {
         let mut block = Block::default();
-        // Keys are ordered by version, so the newest block in the lineage comes last.
+        // Keys are ordered by version, so the newest block in the lineage (the version and its ancestors) comes last.
         scan(state, &keys::block_versions(key.0, id), |block_key, value| {
             if lineage.contains(&keys::parse_block(block_key)?.1) {
                 block = Block::from_bytes(value)?;
             }
             Ok(())
         })?;
-        listed.extend(positions.into_iter().filter(|index| block.contains(numbers[*index].line())));
+        listed.extend(indexes.into_iter().filter(|index| block.contains(numbers[*index].line())));
     }
     // A version is marked as dropped before its first block is deleted.
     Ok(sealed_meta()?.map(|_| listed))

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use dnc_consensus::{Keyspace, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace};
 use dnc_core::audit::Actor;
 use dnc_core::codec;
 use dnc_core::exemption::{Basis, Exemption};
@@ -37,18 +37,18 @@ pub fn bytes(state: &Keyspace) -> Result<u64, ShardError> {
 }
 
 /// Adds the entry of the command that is being applied.
-pub fn append(tx: &mut Transition<'_>, entry: &JournalEntry) -> Result<(), ShardError> {
+pub fn append(tx: &mut ApplyTransaction<'_>, entry: &JournalEntry) -> Result<(), ShardError> {
     let mut extent: Extent = read_or_default(tx.state(), &[keys::JOURNAL_EXTENT])?;
     let value = codec::encode(entry);
     extent.bytes += value.len() as u64;
-    tx.put(&keys::journal(Position { term: tx.at().term, index: tx.at().index }), &value);
+    tx.put(&keys::journal(Position { term: tx.position().term, index: tx.position().index }), &value);
     tx.put(&[keys::JOURNAL_EXTENT], &codec::encode(&extent));
     Ok(())
 }
 
 /// Deletes the entries up to and including `through`, but only if that entry exists. After a recovery without a quorum
 /// it may not, and then the earlier entries may differ from those that were archived.
-pub fn trim(tx: &mut Transition<'_>, through: Position) -> Result<(), ShardError> {
+pub fn trim(tx: &mut ApplyTransaction<'_>, through: Position) -> Result<(), ShardError> {
     let mut extent: Extent = read_or_default(tx.state(), &[keys::JOURNAL_EXTENT])?;
     let (last, mut archived) = (keys::journal(through), Vec::new());
     scan_entries(tx.state(), &extent, |key, value| {
@@ -112,7 +112,7 @@ pub fn suppressed_event(registry: RegistryId, suppression: &Suppression, rules: 
     }
 }
 
-/// The audit event for a new exemption.
+/// The audit event for a new exemption. Written consent requires all 4 fields below, and other bases only the first 2.
 pub fn granted_event(exemption: &Exemption, rules: ApplyRules) -> JournalEvent {
     let details = exemption_details(exemption).unwrap_or_default();
     let required = [
@@ -121,10 +121,10 @@ pub fn granted_event(exemption: &Exemption, rules: ApplyRules) -> JournalEvent {
         ("consent_request", &details.consent_request),
         ("proof", &details.proof),
     ];
-    let count = if exemption.basis == Basis::Consent { required.len() } else { 2 };
+    let required_count = if exemption.basis == Basis::WrittenConsent { required.len() } else { 2 };
     JournalEvent::Granted {
-        exemption: Exemption { id: RequestId(0), details: exemption.brand_details(), ..*exemption },
-        missing: missing_fields(rules, required.into_iter().take(count)),
+        exemption: Exemption { id: RequestId(0), details: exemption.details_for_audit(), ..*exemption },
+        missing: missing_fields(rules, required.into_iter().take(required_count)),
         granted_by: details.granted_by,
         proof_sha256: details.proof_sha256,
     }
@@ -154,10 +154,10 @@ impl AuditBuffer {
     }
 
     /// Appends the records in the same transaction as the changes that they describe.
-    pub fn write(self, tx: &mut Transition<'_>) -> Result<(), ShardError> {
+    pub fn write(self, tx: &mut ApplyTransaction<'_>) -> Result<(), ShardError> {
         if self.changes.is_empty() {
             return Ok(());
         }
-        append(tx, &JournalEntry::Changes { by: self.actor, changes: self.changes })
+        append(tx, &JournalEntry::Changes { actor: self.actor, changes: self.changes })
     }
 }

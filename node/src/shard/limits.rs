@@ -48,7 +48,7 @@ fn check_details<M: Message + Default>(bytes: &[u8]) -> Result<(), ShardRejectio
     if bytes.len() > MAX_DETAILS_BYTES {
         return Err(ShardRejection::TooLarge);
     }
-    M::decode(bytes).map(drop).map_err(|_| ShardRejection::BadDetails)
+    M::decode(bytes).map(drop).map_err(|_| ShardRejection::InvalidDetails)
 }
 
 /// Checks the length of a removal's text fields.
@@ -169,22 +169,22 @@ mod tests {
         assert_eq!((check_suppression(&largest), check_removal(&removal)), (Ok(()), Ok(())));
         assert!(codec::encode(&(&largest, &removal)).len() < PAIR_BYTES_MAX / 64);
 
-        let exempt = Exemption {
+        let exemption = Exemption {
             id: RequestId(u128::MAX),
             tenant: TenantId(u32::MAX),
-            basis: Basis::Consent,
+            basis: Basis::WrittenConsent,
             since: jiff::civil::date(9_999, 12, 31),
             expires_ms: Some(u64::MAX),
             granted_ms: u64::MAX,
             details: details(MAX_DETAILS_BYTES),
         };
-        assert_eq!(check_exemption(&exempt), Ok(()));
-        assert!(codec::encode(&(&exempt, Some(&removal))).len() < PAIR_BYTES_MAX / 64);
+        assert_eq!(check_exemption(&exemption), Ok(()));
+        assert!(codec::encode(&(&exemption, Some(&removal))).len() < PAIR_BYTES_MAX / 64);
 
         let ancestry = vec![VersionId(u64::MAX); MAX_VERSIONS];
         assert_eq!(check_versions(&ancestry), Ok(()));
-        let seal = SealSummary { checksum: u64::MAX, numbers: u64::MAX };
-        let meta = VersionMeta { ancestry, state: VersionPhase::Sealed(seal) };
+        let summary = SealSummary { checksum: u64::MAX, numbers: u64::MAX };
+        let meta = VersionMeta { ancestry, state: VersionPhase::Sealed(summary) };
         assert!(codec::encode(&meta).len() < PAIR_BYTES_MAX / 4);
 
         let labels = (0..MAX_LABELS).map(|i| (format!("{i:0>MAX_LABEL_BYTES$}"), MAX_SUM)).collect::<BTreeMap<_, _>>();
@@ -198,7 +198,7 @@ mod tests {
         let long = Suppression { details: details(MAX_DETAILS_BYTES + 1), ..largest() };
         assert_eq!(check_suppression(&long), Err(ShardRejection::TooLarge));
         let malformed = Suppression { details: vec![255], ..largest() };
-        assert_eq!(check_suppression(&malformed), Err(ShardRejection::BadDetails));
+        assert_eq!(check_suppression(&malformed), Err(ShardRejection::InvalidDetails));
         let scope = Suppression { scope: Scope::Campaign("x".repeat(MAX_TEXT_BYTES + 1)), ..largest() };
         assert_eq!(check_suppression(&scope), Err(ShardRejection::TooLarge));
         assert_eq!(
@@ -210,21 +210,21 @@ mod tests {
 
     #[test]
     fn counter_overflow_and_excess_labels_are_rejected() {
-        let day = Counts { checks: MAX_SUM, ..Counts::default() };
+        let totals = Counts { checks: MAX_SUM, ..Counts::default() };
         let mut increments = Counts { checks: MAX_INCREMENT, ..Counts::default() };
-        assert_eq!(check_increments(&day, &increments), Ok(()));
+        assert_eq!(check_increments(&totals, &increments), Ok(()));
         increments.micros = MAX_INCREMENT + 1;
-        assert_eq!(check_increments(&day, &increments), Err(ShardRejection::TooLarge));
+        assert_eq!(check_increments(&totals, &increments), Err(ShardRejection::TooLarge));
         let over = Counts { listed: MAX_SUM + 1, ..Counts::default() };
         assert_eq!(check_increments(&over, &Counts::default()), Err(ShardRejection::TooLarge));
         let labels = (0..=MAX_LABELS).map(|i| (i.to_string(), 1)).collect();
         assert_eq!(
-            check_increments(&day, &Counts { reasons: labels, ..Counts::default() }),
+            check_increments(&totals, &Counts { reasons: labels, ..Counts::default() }),
             Err(ShardRejection::TooLarge)
         );
         let label = BTreeMap::from([("x".repeat(MAX_LABEL_BYTES + 1), 1)]);
         assert_eq!(
-            check_increments(&day, &Counts { unknown: label, ..Counts::default() }),
+            check_increments(&totals, &Counts { unknown: label, ..Counts::default() }),
             Err(ShardRejection::TooLarge)
         );
     }

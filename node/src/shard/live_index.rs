@@ -104,13 +104,13 @@ impl LiveIndex {
         }
     }
 
-    /// The count of active suppressions.
-    pub fn suppressions(&self) -> u64 {
+    /// Active suppressions across all tenants and registries.
+    pub fn suppression_count(&self) -> u64 {
         self.shared.suppressions
     }
 
-    /// The count of active exemptions.
-    pub fn exemptions(&self) -> u64 {
+    /// Active exemptions across all tenants.
+    pub fn exemption_count(&self) -> u64 {
         self.shared.exemptions
     }
 
@@ -154,7 +154,7 @@ impl Effect {
     /// The effect of an exemption.
     pub fn from_exemption(exemption: &Exemption) -> Effect {
         let Exemption { tenant, basis, since, expires_ms, id: _, granted_ms: _, details: _ } = *exemption;
-        Effect::Exemption { tenant, basis, since, expires_ms, details: exemption.check_details().into() }
+        Effect::Exemption { tenant, basis, since, expires_ms, details: exemption.details_for_checks().into() }
     }
 
     fn entry_key(&self, number: PhoneNumber, id: RequestId) -> EntryKey {
@@ -237,7 +237,7 @@ mod tests {
         } else {
             Effect::Exemption {
                 tenant,
-                basis: Basis::Consent,
+                basis: Basis::WrittenConsent,
                 since: Date::ZERO,
                 expires_ms: Some(rng.below(40)),
                 details: [].into(),
@@ -257,7 +257,10 @@ mod tests {
             assert_eq!(index.numbers(Some(number)).collect::<Vec<_>>(), numbers);
         }
         let suppressions = model.keys().filter(|key| matches!(key, EntryKey::Suppression(_))).count() as u64;
-        assert_eq!((index.suppressions(), index.exemptions()), (suppressions, model.len() as u64 - suppressions));
+        assert_eq!(
+            (index.suppression_count(), index.exemption_count()),
+            (suppressions, model.len() as u64 - suppressions)
+        );
         assert_eq!(index.shared.distinct.len(), model.values().collect::<BTreeSet<_>>().len());
     }
 

@@ -25,7 +25,7 @@ const GROWTH_BATCH: usize = 1_024;
 pub struct LoadedState {
     /// The replicated state. It stays readable while it is held, even if another state is loaded.
     pub state: Keyspace,
-    /// The active suppressions and exemptions. A command updates this atomically, right after the state.
+    /// The active suppressions and exemptions. A command updates this under one write lock, right after the state.
     pub index: RwLock<LiveIndex>,
     /// The numbers that may have an active entry. Used by checks.
     pub active_filter: Bloom,
@@ -54,8 +54,8 @@ impl LoadedState {
         let index = index.build();
         let mut numbers: Vec<_> = index.numbers(None).collect();
         numbers.dedup();
-        let (active_filter, ended) = (Bloom::new(&numbers), Bloom::new(&ended));
-        Ok(LoadedState { state: state.clone(), index: RwLock::new(index), active_filter, ended_filter: ended })
+        let (active_filter, ended_filter) = (Bloom::new(&numbers), Bloom::new(&ended));
+        Ok(LoadedState { state: state.clone(), index: RwLock::new(index), active_filter, ended_filter })
     }
 
     /// Whether the entry exists and is active.
@@ -77,7 +77,7 @@ impl LoadedState {
     }
 
     /// The keys of a tenant's active suppressions for a number, in one registry or in all.
-    pub fn suppressions(
+    pub fn suppression_keys(
         &self,
         number: PhoneNumber,
         tenant: TenantId,
@@ -106,7 +106,7 @@ impl LoadedState {
     }
 
     /// The keys of a tenant's active exemptions for a number.
-    pub fn exemptions(&self, number: PhoneNumber, tenant: TenantId) -> Vec<ExemptionKey> {
+    pub fn exemption_keys(&self, number: PhoneNumber, tenant: TenantId) -> Vec<ExemptionKey> {
         let select = |entry_key| match entry_key {
             EntryKey::Exemption(entry_key) if entry_key.tenant == tenant => Some(entry_key),
             _ => None,

@@ -1,8 +1,11 @@
 //! The hot path: looks up numbers in a replica's lists, suppressions (opt-outs) and exemptions.
 //!
-//! The caller reads the replica's log position first. The lookup then reads the overlay (unapplied log entries), and
+//! The caller reads the replica's log position first. The lookup then reads the overlay (the log's unapplied tail), and
 //! then the live index (applied entries). This order finds every entry up to that position, because an entry is in the
 //! index before it leaves the overlay.
+//!
+//! A *view* names the list versions that are active at one catalog revision. `dnc_planted` injects a bug in chaos test
+//! builds only.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
@@ -33,9 +36,9 @@ pub struct LookupResult {
     /// The hits of each list that has any. `None` if a list version in the view is not in memory on this replica.
     pub lists: Option<Vec<ListHits>>,
     /// Suppressions that are active, or will be once the log is applied.
-    pub suppressions: Vec<LiveHit>,
+    pub suppressions: Vec<SuppressionHit>,
     /// Active exemptions that have not expired and that no unapplied log entry revokes.
-    pub exemptions: Vec<ExemptHit>,
+    pub exemptions: Vec<ExemptionHit>,
 }
 
 /// A lookup that has not read the lists yet.
@@ -59,7 +62,7 @@ pub struct ListHits {
 
 /// A suppression of a number.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LiveHit {
+pub struct SuppressionHit {
     /// Index of the number in the request.
     pub index: usize,
     /// The fields of the suppression that affect the verdict.
@@ -68,7 +71,7 @@ pub struct LiveHit {
 
 /// An exemption of a number.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ExemptHit {
+pub struct ExemptionHit {
     /// Index of the number in the request.
     pub index: usize,
     /// The fields that affect the verdict, without free text or the grant time.
@@ -125,7 +128,7 @@ impl Shard {
             }
         }
         let mut result = LookupResult::default();
-        let tail = match dnc_planted::is(Bug::IgnoreLogTail) {
+        let tail = match dnc_planted::is_bug_enabled(Bug::IgnoreLogTail) {
             true => TailEffects::default(),
             false => self.read_tail(numbers, &mut result.suppressions)?,
         };
@@ -151,14 +154,15 @@ impl Shard {
         Ok(PendingLookup { numbers, result, versions, probes })
     }
 
-    /// The highest catalog revision announced by a barrier command in the log, whether applied or not.
-    pub fn barrier(&self) -> u64 {
-        self.barrier.load(Ordering::Acquire)
+    /// The minimum catalog revision for checks: the highest one in any `Barrier` command in the log, whether applied or
+    /// not.
+    pub fn barrier_revision(&self) -> u64 {
+        self.barrier_revision.load(Ordering::Acquire)
     }
 
     /// The checksum and size of a list version in this shard, if it is complete and in memory.
-    pub fn resident_seal(&self, registry: RegistryId, version: VersionId) -> Option<SealSummary> {
-        self.versions.resident((registry, version)).map(|version| version.seal())
+    pub fn resident_summary(&self, registry: RegistryId, version: VersionId) -> Option<SealSummary> {
+        self.versions.resident((registry, version)).map(|version| version.summary())
     }
 
     /// Sets which complete list versions must be in memory.
@@ -167,9 +171,9 @@ impl Shard {
         self.versions.set_wanted(loaded.as_ref().map(|loaded| &loaded.state), wanted)
     }
 
-    fn read_tail(&self, numbers: &[PhoneNumber], hits: &mut Vec<LiveHit>) -> Result<TailEffects, ShardError> {
+    fn read_tail(&self, numbers: &[PhoneNumber], hits: &mut Vec<SuppressionHit>) -> Result<TailEffects, ShardError> {
         if let Some(log_index) = self.overlay.first_unreadable() {
-            return Err(ShardError::Unreadable(log_index));
+            return Err(ShardError::UnreadableEntry(log_index));
         }
         let mut tail = TailEffects::default();
         self.overlay.find(numbers, |index, pending| match pending {
@@ -179,7 +183,7 @@ impl Shard {
                 }
                 // The same request may be in the log more than once.
                 if tail.suppressions.insert((index, finding.registry, finding.tenant, finding.id)) {
-                    hits.push(LiveHit { index, finding: finding.clone() });
+                    hits.push(SuppressionHit { index, finding: finding.clone() });
                 }
             }
             PendingEffect::Revoked(tenant) => {
@@ -223,14 +227,14 @@ fn read_active(
             Effect::Suppression { registry, tenant, ref scope, origin } => {
                 if !tail.suppressions.contains(&(index, registry, tenant, id)) {
                     let finding = OptOutFinding { registry, id, tenant, scope: scope.clone(), origin };
-                    result.suppressions.push(LiveHit { index, finding });
+                    result.suppressions.push(SuppressionHit { index, finding });
                 }
             }
             Effect::Exemption { tenant, basis, since, expires_ms, ref details } => {
                 let details = details.to_vec();
                 let exemption = Exemption { id, tenant, basis, since, expires_ms, granted_ms: 0, details };
                 if !tail.revoked.contains(&(index, tenant)) && !exemption.has_expired(now_ms) {
-                    result.exemptions.push(ExemptHit { index, exemption });
+                    result.exemptions.push(ExemptionHit { index, exemption });
                 }
             }
         }

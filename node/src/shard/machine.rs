@@ -3,12 +3,15 @@
 //! Applying a command writes its changes atomically with the applied position, and only then updates the in-memory
 //! state. After that, the entry leaves the overlay of unapplied entries. So a reader always finds a new opt-out in at
 //! least one of the two.
+//!
+//! A *barrier* command raises the minimum catalog revision for checks. `dnc_planted` injects a bug in chaos test builds
+//! only.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use dnc_consensus::{Keyspace, LogPosition, MachineError, StateMachine, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace, LogPosition, MachineError, StateMachine};
 use dnc_core::codec;
 use dnc_core::command::{Addition, ShardCommand};
 use dnc_core::number::PhoneNumber;
@@ -27,10 +30,10 @@ impl StateMachine for Shard {
         catch_panic(|| Ok(self.load_all(state)?))
     }
 
-    fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
+    fn apply(&self, command: &[u8], tx: &mut ApplyTransaction<'_>) -> Result<Vec<u8>, MachineError> {
         catch_panic(|| {
-            // An undecodable committed command is corrupt or from a newer release. Continuing would make the replicas
-            // diverge.
+            // Only release 0.1 wrote codec 3. An undecodable committed command is corrupt or from a newer release, and
+            // continuing would make the replicas diverge.
             let rules = if codec::is_codec3(command) { ApplyRules::Level0 } else { ApplyRules::Level4 };
             let command: ShardCommand = codec::decode_stored(command).map_err(ShardError::from)?;
             Ok(codec::encode(&self.execute(command, rules, tx)?))
@@ -47,7 +50,7 @@ impl StateMachine for Shard {
                 exemptions.into_iter().map(|(number, _)| (number, PendingEffect::Revoked(tenant))).collect()
             }
             Ok(ShardCommand::Barrier { revision }) => {
-                self.barrier.fetch_max(revision, Ordering::AcqRel);
+                self.barrier_revision.fetch_max(revision, Ordering::AcqRel);
                 return;
             }
             Ok(_) => return,
@@ -90,11 +93,11 @@ impl Shard {
             let _ = requests.insert(keys::parse_request(key)?, codec::decode_stored(value)?);
             Ok(())
         })?;
-        if dnc_planted::is(Bug::RequestsNotReloaded) {
+        if dnc_planted::is_bug_enabled(Bug::RequestsNotReloaded) {
             requests = RecentRequests::default();
         }
         if let Some(revision) = records::read(state, &[keys::BARRIER])? {
-            self.barrier.fetch_max(revision, Ordering::AcqRel);
+            self.barrier_revision.fetch_max(revision, Ordering::AcqRel);
         }
         self.versions.load(state)?;
         *self.requests.lock() = requests;

@@ -2,7 +2,7 @@
 //!
 //! [`machine`] consumes the Raft log, and [`apply`] executes its commands. [`lookup`] is the hot path. It reads the
 //! overlay (log entries that are not applied yet), the live index (active opt-outs and exemptions) behind its Bloom
-//! filter, and the in-memory lists. The read rule depends on the order of these reads; do not change it without reading
+//! filter, and the in-memory lists. Quorum reads are correct only if the overlay is read before the index: see
 //! docs/adr/0002. [`query`] serves all other reads, and [`keys`] defines the storage layout. Nothing in this module
 //! sends messages, knows about other replicas, or reads a clock except to enforce deadlines.
 
@@ -50,7 +50,7 @@ use tokio::sync::watch;
 pub use self::bloom::FilterStats;
 pub use self::limits::{MAX_ENTRIES_PER_NUMBER, MAX_TENANT_ENTRIES};
 use self::loaded::LoadedState;
-pub use self::lookup::{ExemptHit, ListHits, LiveHit, LookupResult, PendingLookup};
+pub use self::lookup::{ExemptionHit, ListHits, LookupResult, PendingLookup, SuppressionHit};
 use self::overlay::Overlay;
 use self::requests::RecentRequests;
 pub use self::resident::ResidentVersion;
@@ -69,7 +69,7 @@ pub enum ShardError {
     WrongShard,
     /// The unapplied log entry at this index cannot be decoded. It could contain an opt-out.
     #[error("failed to decode log entry {0}")]
-    Unreadable(u64),
+    UnreadableEntry(u64),
     /// Reading from the store failed.
     #[error("failed to read the replica's state")]
     Store(#[from] dnc_consensus::StoreError),
@@ -82,15 +82,15 @@ pub enum ShardError {
     /// A stored list block is malformed.
     #[error("failed to decode a stored block")]
     Block(#[from] dnc_core::block::BlockError),
-    /// A stored list version does not match the checksum that it was sealed with.
+    /// A stored list version does not match the checksum recorded when it was sealed (completed).
     #[error("version {1} of registry {0} does not match its checksum")]
-    Checksum(RegistryId, VersionId),
+    ChecksumMismatch(RegistryId, VersionId),
     /// A version that should be complete is not.
     #[error("version {1} of registry {0} is not complete on this replica")]
     NotSealed(RegistryId, VersionId),
     /// A stored key of this length is malformed.
     #[error("stored key of {0} bytes is malformed")]
-    Key(usize),
+    MalformedKey(usize),
     /// Records are inconsistent with their indexes or counts.
     #[error("stored records do not match their indexes")]
     Inconsistent,
@@ -121,8 +121,9 @@ pub struct Shard {
     versions: Versions,
     /// Recently applied requests, for detecting retries.
     requests: Mutex<RecentRequests>,
-    /// The highest catalog revision announced by a barrier command in the log, whether applied or not.
-    barrier: AtomicU64,
+    /// The minimum catalog revision for checks: the highest one in any `Barrier` command in the log, whether applied or
+    /// not.
+    barrier_revision: AtomicU64,
     filter_counters: FilterCounters,
     /// The issuer, if known, and the rules of the command being applied. Commands are applied one at a time.
     attribution: Mutex<(Option<Attribution>, apply::ApplyRules)>,
@@ -155,7 +156,7 @@ impl Shard {
             overlay: Overlay::default(),
             versions: Versions::default(),
             requests: Mutex::new(RecentRequests::default()),
-            barrier: AtomicU64::new(0),
+            barrier_revision: AtomicU64::new(0),
             filter_counters: FilterCounters::default(),
             attribution: Mutex::new((None, apply::ApplyRules::Level0)),
             feeds_may_grow: AtomicBool::new(false),
@@ -163,7 +164,7 @@ impl Shard {
         })
     }
 
-    /// The shard's ID.
+    /// The shard that this replica belongs to.
     pub fn id(&self) -> ShardId {
         self.id
     }
@@ -179,7 +180,7 @@ impl Shard {
     }
 
     /// The most recently loaded state, which stays readable while the `Arc` is held.
-    fn loaded(&self) -> Result<Arc<LoadedState>, ShardError> {
+    fn loaded_state(&self) -> Result<Arc<LoadedState>, ShardError> {
         self.loaded.load_full().ok_or(ShardError::Starting)
     }
 }
@@ -220,12 +221,12 @@ fn try_scan(
     run_scan: impl FnOnce(Visitor<'_>) -> Result<(), dnc_consensus::StoreError>,
     mut visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, ShardError>,
 ) -> Result<(), ShardError> {
-    let mut outcome = Ok(());
+    let mut result = Ok(());
     run_scan(&mut |key, value| {
         visit(key, value).unwrap_or_else(|error| {
-            outcome = Err(error);
+            result = Err(error);
             ControlFlow::Break(())
         })
     })?;
-    outcome
+    result
 }

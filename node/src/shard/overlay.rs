@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 
 /// The effects of unapplied log entries, by log index and by number.
 pub struct Overlay {
-    tail: RwLock<Tail>,
+    tail: RwLock<UnappliedEntries>,
     /// How many log entries the overlay contains. It is nearly always 0, and then a check takes no lock.
     len: AtomicUsize,
     /// The index of the first undecodable entry, or [`ALL_READABLE`].
@@ -23,7 +23,7 @@ pub struct Overlay {
 }
 
 #[derive(Default)]
-struct Tail {
+struct UnappliedEntries {
     /// The log indexes, ascending, each with its numbers.
     order: VecDeque<(u64, Vec<PhoneNumber>)>,
     by_number: HashMap<PhoneNumber, Vec<(u64, PendingEffect)>>,
@@ -124,17 +124,17 @@ impl Overlay {
     }
 }
 
-// === impl Tail ===
+// === impl UnappliedEntries ===
 
-impl Tail {
+impl UnappliedEntries {
     fn truncate(&mut self, after_index: u64) {
         while let Some((index, numbers)) = self.order.pop_back_if(|(index, _)| *index > after_index) {
             self.remove_effects(index, &numbers);
         }
     }
 
-    fn drop_applied(&mut self, upto: u64) {
-        while let Some((index, numbers)) = self.order.pop_front_if(|(index, _)| *index <= upto) {
+    fn drop_applied(&mut self, through_index: u64) {
+        while let Some((index, numbers)) = self.order.pop_front_if(|(index, _)| *index <= through_index) {
             self.remove_effects(index, &numbers);
         }
         if self.order.is_empty() {
@@ -164,8 +164,8 @@ mod tests {
 
     use super::*;
 
-    fn number(line: u64) -> PhoneNumber {
-        PhoneNumber::from_u64(12_015_550_000 + line).expect("a number")
+    fn number(offset: u64) -> PhoneNumber {
+        PhoneNumber::from_u64(12_015_550_000 + offset).expect("a number")
     }
 
     fn suppressed(id: u64) -> PendingEffect {
@@ -230,12 +230,12 @@ mod tests {
             let overlay = Overlay::default();
             let mut model: Vec<(u64, u64)> = Vec::new();
             let (mut last, mut applied) = (0, 0);
-            for (op, line, count) in steps {
+            for (op, offset, count) in steps {
                 match op {
                     0..6 => {
                         last += 1;
-                        overlay.add(last, vec![(number(line), suppressed(last))]);
-                        model.push((last, line));
+                        overlay.add(last, vec![(number(offset), suppressed(last))]);
+                        model.push((last, offset));
                     }
                     6..8 => {
                         applied = (applied + count).min(last);

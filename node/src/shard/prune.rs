@@ -1,4 +1,4 @@
-//! Decides which list versions and blocks can be pruned. No I/O.
+//! Decides which list versions and blocks (ranges of 10,000 numbers) can be pruned. No I/O.
 //!
 //! A version reads each block from the newest version in its *lineage* (itself and its ancestors) that stored the
 //! block. So a stored block is needed only if it is the newest in the lineage of a retained version.

@@ -1,5 +1,8 @@
 //! Serves all shard reads other than checks. The caller must ensure that this replica is the leader and has applied all
 //! acknowledged writes. [`search`] finds suppressions.
+//!
+//! A *feed* is an event log, the *journal* is the queue of unarchived audit records, and a *cell* is a value that
+//! routers use to coordinate.
 
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
@@ -30,12 +33,12 @@ pub(super) const MAX_SCANNED: u64 = 20_000;
 impl Shard {
     /// The position of the last applied event in a feed. Blocks on disk I/O.
     pub fn feed_end(&self, topic: Topic) -> Result<u64, ShardError> {
-        Ok(feed::page(&self.loaded()?.state, topic, None, 0)?.end)
+        Ok(feed::page(&self.loaded_state()?.state, topic, None, 0)?.end)
     }
 
     /// Runs a query. Searches time out at `deadline`. Blocks on disk I/O.
     pub fn query(&self, query: &ShardQuery, deadline: Instant) -> Result<QueryResponse, ShardError> {
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         let state = &loaded.state;
         match query {
             ShardQuery::Search(search) => search::page(state, search, deadline),
@@ -43,12 +46,12 @@ impl Shard {
             ShardQuery::Exemptions { .. } => Err(ShardError::WrongShard),
             ShardQuery::SearchExemptions(search) => search_exemptions::page(state, search, deadline),
             ShardQuery::ExemptTenants(number) => Ok(QueryResponse::Tenants(loaded.exempt_tenants(*number))),
-            ShardQuery::Past(query) => self.history(&loaded, query).map(QueryResponse::Past),
+            ShardQuery::NumberHistory(query) => self.history(&loaded, query).map(QueryResponse::NumberHistory),
             ShardQuery::Changes { after } => changes::page(state, *after).map(QueryResponse::Changes),
             ShardQuery::NumberEvents { tenant, number, through } => {
                 feed::events_for_number(&loaded, *tenant, *number, *through).map(QueryResponse::Feed)
             }
-            ShardQuery::Live => active_counts(state),
+            ShardQuery::ActiveCounts => active_counts(state),
             ShardQuery::Counts { tenant, first, last } => daily_counts(state, *tenant, *first, *last),
             ShardQuery::Table { table, after } => tables::page(state, *table, after.as_deref()),
             ShardQuery::Blocks { registry, version, from } => {
@@ -57,7 +60,8 @@ impl Shard {
             ShardQuery::Journal => journal::page(state).map(QueryResponse::Journal),
             ShardQuery::Cell(name) => read_or_default(state, &keys::cell(*name)).map(QueryResponse::Cell),
             ShardQuery::Feed { topic, after, .. } => {
-                feed::page(state, *topic, *after, self.barrier.load(Ordering::Acquire)).map(QueryResponse::Feed)
+                feed::page(state, *topic, *after, self.barrier_revision.load(Ordering::Acquire))
+                    .map(QueryResponse::Feed)
             }
         }
     }
@@ -91,7 +95,7 @@ fn active_counts(state: &Keyspace) -> Result<QueryResponse, ShardError> {
         Ok(())
     })?;
     totals.retain(|(_, _, count)| *count > 0);
-    Ok(QueryResponse::Live(totals))
+    Ok(QueryResponse::ActiveCounts(totals))
 }
 
 fn daily_counts(

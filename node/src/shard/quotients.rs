@@ -66,22 +66,23 @@ pub struct ProbeResults {
 // === impl QuotientTable ===
 
 impl QuotientTable {
-    /// Builds a table from `blocks`, which must be in ascending order and contain `count` numbers in total. Returns
-    /// `None` if there are too few numbers for tags to be unique, or if they are too far apart.
+    /// Builds a table from `blocks`, which must be in ascending order and contain `count` numbers in total. A block
+    /// covers 10,000 numbers, and stores the last four digits (the *line*) of each listed one. Returns `None` if there
+    /// are too few numbers for tags to be unique, or if they are too far apart.
     pub fn new<'a, B>(count: u64, blocks: B) -> Option<QuotientTable>
     where
         B: DoubleEndedIterator<Item = (BlockId, &'a Block)> + Clone,
     {
-        let buckets = usize::try_from(count).ok()? / AVERAGE_LOAD;
+        let bucket_count = usize::try_from(count).ok()? / AVERAGE_LOAD;
         let (first, last) = (blocks.clone().next()?.0.0, blocks.clone().next_back()?.0.0);
-        if buckets < MIN_BUCKETS || last - first >= DOMAIN / u64::from(LINES) {
+        if bucket_count < MIN_BUCKETS || last - first >= DOMAIN / u64::from(LINES) {
             return None;
         }
         let base = first.checked_mul(u64::from(LINES))?;
         let mut table = QuotientTable {
             base,
-            bucket_count: buckets,
-            buckets: (0..=buckets).map(|bucket| Bucket::empty(bucket, buckets)).collect(),
+            bucket_count,
+            buckets: (0..=bucket_count).map(|bucket| Bucket::empty(bucket, bucket_count)).collect(),
         };
         for (BlockId(id), block) in blocks {
             for line in block.iter() {
@@ -200,12 +201,14 @@ mod tests {
             .chunk_by(|a, b| a / 10_000 == b / 10_000)
             .map(|numbers| {
                 let mut builder = BlockBuilder::new();
-                numbers.iter().for_each(|number| builder.insert((number % 10_000) as u16).expect("a line"));
+                numbers.iter().for_each(|number| {
+                    builder.insert((number % 10_000) as u16).expect("the last four digits of a number")
+                });
                 (BlockId(numbers[0] / 10_000), builder.build())
             })
             .collect();
-        let quotients = QuotientTable::new(all.len() as u64, blocks.iter().map(|(id, block)| (*id, block)));
-        (listed, quotients)
+        let table = QuotientTable::new(all.len() as u64, blocks.iter().map(|(id, block)| (*id, block)));
+        (listed, table)
     }
 
     /// The inverse of [`scatter`].
@@ -230,8 +233,8 @@ mod tests {
             seed in any::<u64>(), first in prop_oneof![Just(1_201_200u64), Just(44_207_946), Just(49_301_234_567)],
             blocks in 100..700_000u64, numbers in MIN_BUCKETS * AVERAGE_LOAD..30_000,
         ) {
-            let (listed, quotients) = random_table(seed, first, blocks, numbers);
-            let (quotients, base) = (quotients.expect("enough numbers within range"), first * 10_000);
+            let (listed, table) = random_table(seed, first, blocks, numbers);
+            let (table, base) = (table.expect("enough numbers within range"), first * 10_000);
             // Probe each listed number, its neighbor, numbers with the same tag, and out-of-range numbers.
             let similar = |number: u64| {
                 let hash = scatter(number - base);
@@ -243,8 +246,8 @@ mod tests {
             let mut fallbacks = 0;
             for chunk in queried.chunks(CHUNK_LEN) {
                 let mut probes = Vec::new();
-                quotients.prefetch(chunk, &mut probes);
-                let ProbeResults { present, uncertain } = quotients.look_up(&probes);
+                table.prefetch(chunk, &mut probes);
+                let ProbeResults { present, uncertain } = table.look_up(&probes);
                 prop_assert_eq!(present & uncertain, 0);
                 fallbacks += uncertain.count_ones() as usize;
                 for (index, number) in chunk.iter().enumerate() {

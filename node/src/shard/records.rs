@@ -49,7 +49,7 @@ pub type StoredExemption = (Exemption, Option<Removal>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryState {
     /// The entry never existed.
-    Unknown,
+    Absent,
     /// The entry is in effect.
     Active,
     /// The entry was removed or has ended.
@@ -100,7 +100,7 @@ pub fn read_suppression(state: &Keyspace, entry_key: SuppressionKey) -> Result<O
     Ok(Some(decode_suppression(&key, &value, |key| state.get(key))?.1))
 }
 
-/// Whether a suppression is active, removed or unknown.
+/// Whether a suppression is active, removed or absent.
 pub fn suppression_state(loaded: &LoadedState, entry_key: SuppressionKey) -> Result<EntryState, ShardError> {
     Ok(suppression_states(loaded, &[entry_key])?[0])
 }
@@ -116,18 +116,18 @@ pub fn suppression_states(loaded: &LoadedState, entry_keys: &[SuppressionKey]) -
     let state = |entry_key: &SuppressionKey| match loaded.is_active(EntryKey::Suppression(*entry_key)) {
         true => EntryState::Active,
         false if removed.contains(entry_key) => EntryState::Removed,
-        false => EntryState::Unknown,
+        false => EntryState::Absent,
     };
     Ok(entry_keys.iter().map(state).collect())
 }
 
-/// Whether an exemption is active, ended or unknown.
+/// Whether an exemption is active, ended or absent.
 pub fn exemption_state(loaded: &LoadedState, entry_key: ExemptionKey) -> Result<EntryState, ShardError> {
     if loaded.is_active(EntryKey::Exemption(entry_key)) {
         return Ok(EntryState::Active);
     }
     let ended = loaded.may_have_ended_entries(entry_key.number) && loaded.state.get(&entry_key.record_key())?.is_some();
-    Ok(if ended { EntryState::Removed } else { EntryState::Unknown })
+    Ok(if ended { EntryState::Removed } else { EntryState::Absent })
 }
 
 /// Reads and decodes a value written by any release.

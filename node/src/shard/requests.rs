@@ -15,25 +15,28 @@ pub const MAX_REQUESTS: usize = 65_536;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint(u64);
 
-/// The kind of a request, which is part of its fingerprint. `Release` is the removal of a suppression.
+/// The kind of a request, which is part of its fingerprint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub enum RequestKind {
     Suppress,
     SuppressMany,
-    Release,
+    #[serde(rename = "Release")]
+    Unsuppress,
     Verify,
     Grant,
     Revoke,
-    Count,
+    #[serde(rename = "Count")]
+    AddCounts,
     Claim,
 }
 
 /// The result of a request, with the count of affected entries where there is one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
+pub enum AppliedOutcome {
     Suppressed,
     SuppressedMany(u64),
-    Released(u64),
+    #[serde(rename = "Released")]
+    Unsuppressed(u64),
     Verified(u64),
     Granted,
     Revoked(u64),
@@ -41,12 +44,13 @@ pub enum Outcome {
     Claimed,
 }
 
-/// The stored record of an applied request. `subject` is the fingerprint of its content.
+/// The stored record of an applied request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedRequest {
     pub request: RequestId,
-    pub subject: Fingerprint,
-    pub outcome: Outcome,
+    #[serde(rename = "subject")]
+    pub fingerprint: Fingerprint,
+    pub outcome: AppliedOutcome,
 }
 
 impl StoredType for AppliedRequest {
@@ -59,7 +63,7 @@ pub enum RequestStatus {
     /// The ID is not in the cache.
     New,
     /// The same request was already applied.
-    Applied(Outcome),
+    Applied(AppliedOutcome),
     /// A different request used this ID.
     Conflict,
 }
@@ -68,7 +72,7 @@ pub enum RequestStatus {
 #[derive(Default)]
 pub struct RecentRequests {
     order: VecDeque<(u64, RequestId)>,
-    by_id: HashMap<RequestId, (Fingerprint, Outcome)>,
+    by_id: HashMap<RequestId, (Fingerprint, AppliedOutcome)>,
 }
 
 // === impl Fingerprint ===
@@ -80,20 +84,20 @@ impl Fingerprint {
     }
 }
 
-// === impl Outcome ===
+// === impl AppliedOutcome ===
 
-impl Outcome {
+impl AppliedOutcome {
     /// The reply to the request.
-    pub fn reply(self, request: RequestId) -> ShardReply {
+    pub fn to_reply(self, request: RequestId) -> ShardReply {
         match self {
-            Outcome::Suppressed => ShardReply::Suppressed { id: request, exemptions_ended: 0 },
-            Outcome::SuppressedMany(added) => ShardReply::SuppressedMany { added, exemptions_ended: Vec::new() },
-            Outcome::Released(removed) => ShardReply::Unsuppressed { removed },
-            Outcome::Verified(entries) => ShardReply::Verified { entries },
-            Outcome::Granted => ShardReply::Granted { id: request },
-            Outcome::Revoked(removed) => ShardReply::Revoked { removed },
-            Outcome::Counted => ShardReply::Done,
-            Outcome::Claimed => ShardReply::Claimed { first: false },
+            AppliedOutcome::Suppressed => ShardReply::Suppressed { id: request, exemptions_ended: 0 },
+            AppliedOutcome::SuppressedMany(added) => ShardReply::SuppressedMany { added, exemptions_ended: Vec::new() },
+            AppliedOutcome::Unsuppressed(removed) => ShardReply::Unsuppressed { removed },
+            AppliedOutcome::Verified(entries) => ShardReply::Verified { entries },
+            AppliedOutcome::Granted => ShardReply::Granted { id: request },
+            AppliedOutcome::Revoked(removed) => ShardReply::Revoked { removed },
+            AppliedOutcome::Counted => ShardReply::Done,
+            AppliedOutcome::Claimed => ShardReply::Claimed { first: false },
         }
     }
 }
@@ -113,7 +117,7 @@ impl RecentRequests {
     /// Adds a request. If that evicts the oldest one, returns the evicted request's log index.
     pub fn insert(&mut self, index: u64, applied: AppliedRequest) -> Option<u64> {
         self.order.push_back((index, applied.request));
-        self.by_id.insert(applied.request, (applied.subject, applied.outcome));
+        self.by_id.insert(applied.request, (applied.fingerprint, applied.outcome));
         if self.order.len() <= MAX_REQUESTS {
             return None;
         }
@@ -137,8 +141,8 @@ mod tests {
     fn applied_request(id: u128) -> AppliedRequest {
         AppliedRequest {
             request: RequestId(id),
-            subject: Fingerprint::new(RequestKind::Release, &7),
-            outcome: Outcome::Released(3),
+            fingerprint: Fingerprint::new(RequestKind::Unsuppress, &7),
+            outcome: AppliedOutcome::Unsuppressed(3),
         }
     }
 
@@ -149,18 +153,21 @@ mod tests {
             assert_eq!(requests.insert(index, applied_request(index.into())), None);
         }
         assert_eq!(requests.insert(1 << 40, applied_request(1 << 40)), Some(0));
-        let fingerprint = applied_request(0).subject;
+        let fingerprint = applied_request(0).fingerprint;
         assert_eq!(requests.status(RequestId(0), fingerprint), RequestStatus::New);
-        assert_eq!(requests.status(RequestId(1), fingerprint), RequestStatus::Applied(Outcome::Released(3)));
+        assert_eq!(requests.status(RequestId(1), fingerprint), RequestStatus::Applied(AppliedOutcome::Unsuppressed(3)));
     }
 
     #[test]
     fn reused_id_with_other_content_is_a_conflict() {
         let mut requests = RecentRequests::default();
         requests.insert(1, applied_request(7));
-        let same = requests.status(RequestId(7), Fingerprint::new(RequestKind::Release, &7));
-        assert_eq!(same, RequestStatus::Applied(Outcome::Released(3)));
-        assert_eq!(requests.status(RequestId(7), Fingerprint::new(RequestKind::Release, &8)), RequestStatus::Conflict);
+        let same = requests.status(RequestId(7), Fingerprint::new(RequestKind::Unsuppress, &7));
+        assert_eq!(same, RequestStatus::Applied(AppliedOutcome::Unsuppressed(3)));
+        assert_eq!(
+            requests.status(RequestId(7), Fingerprint::new(RequestKind::Unsuppress, &8)),
+            RequestStatus::Conflict
+        );
         assert_eq!(requests.status(RequestId(7), Fingerprint::new(RequestKind::Verify, &7)), RequestStatus::Conflict);
     }
 }

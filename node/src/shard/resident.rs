@@ -22,7 +22,7 @@ pub struct ResidentVersion {
     /// The block IDs in ascending order, for range queries.
     sorted_ids: Vec<BlockId>,
     /// A faster hash index of the same numbers. It is built only for sparse lists, which fit in memory twice.
-    quotients: Option<QuotientTable>,
+    quotient_table: Option<QuotientTable>,
     totals: Totals,
 }
 
@@ -73,19 +73,19 @@ impl ResidentVersion {
     fn assemble(blocks: Blocks, sorted_ids: Vec<BlockId>, totals: Totals) -> ResidentVersion {
         let sparse = totals.numbers <= sorted_ids.len() as u64 * SPARSE_THRESHOLD;
         let sorted = sorted_ids.iter().map(|id| (*id, &blocks[id]));
-        let quotients = if sparse { QuotientTable::new(totals.numbers, sorted) } else { None };
-        ResidentVersion { blocks, sorted_ids, quotients, totals }
+        let quotient_table = if sparse { QuotientTable::new(totals.numbers, sorted) } else { None };
+        ResidentVersion { blocks, sorted_ids, quotient_table, totals }
     }
 
     /// Allocates a buffer for the probes of `count` numbers.
     pub fn probe_buffer(&self, count: usize) -> Vec<Probe> {
-        Vec::with_capacity(if self.quotients.is_some() { count } else { 0 })
+        Vec::with_capacity(if self.quotient_table.is_some() { count } else { 0 })
     }
 
     /// Appends a probe for each number and prefetches its bucket. Does nothing if there is no quotient table.
     #[inline]
     pub fn prefetch(&self, numbers: &[PhoneNumber], probes: &mut Vec<Probe>) {
-        self.quotients.iter().for_each(|quotients| quotients.prefetch(numbers, probes));
+        self.quotient_table.iter().for_each(|quotient_table| quotient_table.prefetch(numbers, probes));
     }
 
     /// Returns one bit per number, which is set if the list contains it.
@@ -97,13 +97,13 @@ impl ResidentVersion {
 
     /// Like [`Self::lookup`], using the probes from [`Self::prefetch`].
     pub fn lookup_probed(&self, numbers: &[PhoneNumber], probes: &[Probe]) -> Bits {
-        let Some(quotients) = &self.quotients else {
+        let Some(quotient_table) = &self.quotient_table else {
             return Bits::from_chunks(numbers, |chunk| self.lookup_in_blocks(chunk));
         };
         assert_eq!(probes.len(), numbers.len(), "each number has a probe");
         let mut probes = probes.chunks(CHUNK_LEN);
         Bits::from_chunks(numbers, |chunk| {
-            let ProbeResults { present, uncertain } = quotients.look_up(probes.next().unwrap_or_default());
+            let ProbeResults { present, uncertain } = quotient_table.look_up(probes.next().unwrap_or_default());
             ones(uncertain)
                 .filter(|index| self.contains(chunk[*index]))
                 .fold(present, |present, index| present | 1 << index)
@@ -153,7 +153,7 @@ impl ResidentVersion {
     }
 
     /// The checksum and the count of numbers, for comparing replicas.
-    pub fn seal(&self) -> SealSummary {
+    pub fn summary(&self) -> SealSummary {
         SealSummary { checksum: self.totals.checksum, numbers: self.totals.numbers }
     }
 
@@ -248,7 +248,7 @@ mod tests {
     fn block(lines: &[u16]) -> Block {
         let mut builder = BlockBuilder::default();
         for line in lines {
-            builder.insert(*line).expect("a line");
+            builder.insert(*line).expect("the last four digits of a number");
         }
         builder.build()
     }
@@ -284,7 +284,7 @@ mod tests {
         let changes: Vec<_> = (1_201_000..1_201_300).map(|id| (BlockId(id), block(&lines(id + 1, id % 70)))).collect();
         let after = before.with_changes(changes.iter().map(|(id, block)| (id, block)));
         for resident in [before, after] {
-            assert!(resident.quotients.is_some());
+            assert!(resident.quotient_table.is_some());
             let listed = resident
                 .sorted_ids
                 .iter()
@@ -294,7 +294,7 @@ mod tests {
             let mismatches =
                 (0..queried.len()).filter(|index| present.get(*index) != resident.contains(queried[*index]));
             assert_eq!(mismatches.count(), 0);
-            assert!(present.ones().count() as u64 >= resident.seal().numbers);
+            assert!(present.ones().count() as u64 >= resident.summary().numbers);
         }
     }
 
@@ -311,10 +311,10 @@ mod tests {
         assert_eq!(before.lookup(&queried).ones().collect::<Vec<_>>(), [0, 3]);
         assert_eq!(after.lookup(&queried).ones().collect::<Vec<_>>(), [2, 3]);
         assert_eq!(after.range(BlockId(1_201_556), BlockId(1_201_999)), [BlockId(1_201_558)]);
-        assert_eq!(after.seal().numbers, 3);
-        assert_ne!(after.seal(), before.seal());
+        assert_eq!(after.summary().numbers, 3);
+        assert_ne!(after.summary(), before.summary());
         let same = ResidentVersion::new([(BlockId(1_201_558), block(&[9])), (BlockId(1_201_555), block(&[101, 100]))]);
-        assert_eq!(same.seal(), after.seal());
+        assert_eq!(same.summary(), after.summary());
     }
 
     type Model = BTreeMap<u64, BTreeSet<u16>>;

@@ -1,8 +1,9 @@
 //! Paginated searches for suppressions (opt-outs) by their indexed fields.
 //!
-//! A search scans an index from a given position, with limits on the entries returned, their bytes, and the index keys
-//! scanned. If it stops early with results, it reports that there may be more, and the client resumes after the last
-//! entry's position. It never reports the end without reaching it: finding nothing before the deadline is an error.
+//! A search scans an index from a given position (an entry's sort key), with limits on the entries returned, their
+//! bytes, and the index keys scanned. If it stops early with results, it reports that there may be more, and the client
+//! resumes after the last entry's position. It never reports the end without reaching it: finding nothing before the
+//! deadline is an error.
 
 use std::ops::ControlFlow;
 use std::time::Instant;
@@ -47,7 +48,7 @@ pub fn page(state: &Keyspace, search: &SuppressionSearch, deadline: Instant) -> 
     let Some(scan) = IndexScan::for_search(search) else {
         return Ok(QueryResponse::Entries { entries, more });
     };
-    let start = scan.start(&search.by, search.after.as_deref())?;
+    let start = scan.start_position(&search.index, search.after.as_deref())?;
     let (mut scanned, mut bytes) = (0, 0);
     let view = state.read_view();
     scan.for_each_position(&view, &start, |position, value| {
@@ -105,21 +106,21 @@ fn load_record(
 
 impl IndexScan<'_> {
     fn for_search(search: &SuppressionSearch) -> Option<IndexScan<'_>> {
-        let SuppressionSearch { tenant, by, .. } = search;
-        let unbundled = |index, table, from: u64, until: u64| IndexScan {
-            prefix: keys::index(index, *tenant, None),
+        let SuppressionSearch { tenant, index, .. } = search;
+        let unbundled = |index_table, table, from: u64, until: u64| IndexScan {
+            prefix: keys::index(index_table, *tenant, None),
             bundles: None,
             first: from.to_be_bytes().to_vec(),
             last: until.to_be_bytes().to_vec(),
             table,
             text_filter: TextFilter::Any,
         };
-        let bundled = |index, text: Option<&str>, from, until| IndexScan {
-            prefix: keys::index(index, *tenant, text.map(hash_text)),
-            bundles: Some((keys::bundles(index, *tenant, text.map(hash_text)), until)),
-            ..unbundled(index, keys::ACTIVE, from, until)
+        let bundled = |index_table, text: Option<&str>, from, until| IndexScan {
+            prefix: keys::index(index_table, *tenant, text.map(hash_text)),
+            bundles: Some((keys::bundles(index_table, *tenant, text.map(hash_text)), until)),
+            ..unbundled(index_table, keys::ACTIVE, from, until)
         };
-        Some(match by {
+        Some(match index {
             SearchIndex::Number { first, last } => unbundled(keys::ACTIVE, keys::ACTIVE, *first, *last),
             SearchIndex::Removed { from_ms, until_ms } => {
                 unbundled(keys::BY_REMOVED_TIME, keys::REMOVED, *from_ms, *until_ms)
@@ -140,10 +141,10 @@ impl IndexScan<'_> {
     }
 
     /// The position at which the scan starts.
-    fn start(&self, by: &SearchIndex, after: Option<&[u8]>) -> Result<Vec<u8>, ShardError> {
+    fn start_position(&self, index: &SearchIndex, after: Option<&[u8]>) -> Result<Vec<u8>, ShardError> {
         let Some(after) = after else { return Ok(self.first.clone()) };
         let position = IndexPosition::parse(after).map_err(|_| ShardError::InvalidPosition)?;
-        if position.ms.is_none() != matches!(by, SearchIndex::Number { .. }) {
+        if position.ms.is_none() != matches!(index, SearchIndex::Number { .. }) {
             return Err(ShardError::InvalidPosition);
         }
         // The smallest position after `after`.

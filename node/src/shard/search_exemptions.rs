@@ -1,5 +1,5 @@
-//! Paginated searches for a tenant's exemptions. They are ordered only by number, so filtering by source or basis scans
-//! and skips the others.
+//! Paginated searches for a tenant's exemptions. They are ordered only by number, so filtering by source (the file or
+//! system that supplied them) or basis (purchase, inquiry or consent) scans and skips the others.
 
 use std::ops::ControlFlow;
 use std::time::Instant;
@@ -40,7 +40,7 @@ pub fn page(state: &Keyspace, search: &ExemptionSearch, deadline: Instant) -> Re
             }
         }
         let (exemption, removal): StoredExemption = codec::decode_stored(value)?;
-        if removal.is_some() != search.ended || !matches_filters(search, &exemption)? {
+        if removal.is_some() != search.revoked || !matches_filters(search, &exemption)? {
             return Ok(ControlFlow::Continue(()));
         }
         if found.len() == limit || bytes >= MAX_RESPONSE_BYTES {
@@ -55,7 +55,7 @@ pub fn page(state: &Keyspace, search: &ExemptionSearch, deadline: Instant) -> Re
 }
 
 fn matches_filters(search: &ExemptionSearch, exemption: &Exemption) -> Result<bool, ShardError> {
-    if search.ground.is_some_and(|basis| basis != exemption.basis) {
+    if search.basis.is_some_and(|basis| basis != exemption.basis) {
         return Ok(false);
     }
     Ok(match &search.source {

@@ -1,6 +1,9 @@
-//! Compares imported list data with the parent version, to find the blocks to write and to count the changes. No I/O.
+//! Compares imported list data with the parent version (a `ResidentVersion`, in memory), to find the blocks to write
+//! and to count the changes. No I/O.
 //!
-//! A *block* covers 10,000 consecutive numbers, and a *run* is the full content of a range of blocks.
+//! A *block* covers 10,000 consecutive numbers, and a *line* is a number's last four digits. A full list arrives as
+//! *runs*, each the whole content of a range of blocks. A change list arrives as *edits*. *Staged* blocks are those
+//! that the import has written so far.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +46,7 @@ pub fn check_run(run: &BlockRun, shard: ShardId, shard_count: u32) -> Result<(),
     let is_valid = run.blocks.iter().all(|(id, block)| {
         (run.first..=run.last).contains(id) && id.shard(shard_count) == shard.0 && !block.is_empty()
     });
-    if in_order && is_valid && run.first <= run.last { Ok(()) } else { Err(ShardRejection::BadRun) }
+    if in_order && is_valid && run.first <= run.last { Ok(()) } else { Err(ShardRejection::InvalidBlocks) }
 }
 
 /// Rejects edits unless their blocks are sorted and owned by this shard, and no number is both added and dropped.
@@ -51,15 +54,15 @@ pub fn check_edits(edits: &[BlockEdit], shard: ShardId, shard_count: u32) -> Res
     let in_order = edits.windows(2).all(|pair| pair[0].block < pair[1].block);
     let is_valid =
         edits.iter().all(|edit| edit.block.shard(shard_count) == shard.0 && edit.add.diff(&edit.drop).unchanged == 0);
-    if in_order && is_valid { Ok(()) } else { Err(ShardRejection::BadRun) }
+    if in_order && is_valid { Ok(()) } else { Err(ShardRejection::InvalidBlocks) }
 }
 
 /// Compares a run with the same range of the parent version. The run replaces anything staged earlier in that range.
-pub fn compare(run: BlockRun, parent: &ResidentVersion, staged: &Blocks) -> (Difference, DiffCounts) {
+pub fn diff_run(run: BlockRun, parent: &ResidentVersion, staged: &Blocks) -> (Difference, DiffCounts) {
     let empty = Block::default();
     let mut difference = Difference::default();
-    let mut changed = DiffCounts::default();
-    let mut record = |id, new| changed += difference.record(id, parent.block(id).unwrap_or(&empty), new);
+    let mut counts = DiffCounts::default();
+    let mut record = |id, new| counts += difference.record(id, parent.block(id).unwrap_or(&empty), new);
     let stored: BTreeSet<BlockId> = parent
         .range(run.first, run.last)
         .iter()
@@ -75,12 +78,12 @@ pub fn compare(run: BlockRun, parent: &ResidentVersion, staged: &Blocks) -> (Dif
         record(id, new);
     }
     existing.for_each(|deleted| record(deleted, empty.clone()));
-    (difference, changed)
+    (difference, counts)
 }
 
 /// Applies each edit to its staged block, or else to the parent's. Returns counts for each edit in order. They are
 /// relative to the parent, so a retry returns the same counts.
-pub fn amend(edits: &[BlockEdit], parent: &ResidentVersion, staged: &Blocks) -> (Difference, Vec<DiffCounts>) {
+pub fn apply_edits(edits: &[BlockEdit], parent: &ResidentVersion, staged: &Blocks) -> (Difference, Vec<DiffCounts>) {
     let empty = Block::default();
     let mut difference = Difference::default();
     let mut counts = Vec::with_capacity(edits.len());
@@ -107,7 +110,7 @@ mod tests {
     fn block(lines: &BTreeSet<u16>) -> Block {
         let mut builder = BlockBuilder::default();
         for line in lines {
-            builder.insert(*line).expect("a line");
+            builder.insert(*line).expect("the last four digits of a number");
         }
         builder.build()
     }
@@ -139,7 +142,7 @@ mod tests {
             let resident = ResidentVersion::new(blocks(&parent));
             // An earlier attempt had staged something else.
             let mut staged: Blocks = before.iter().map(|(id, lines)| (BlockId(*id), block(lines))).collect();
-            let (difference, actual_counts) = compare(run, &resident, &staged);
+            let (difference, actual_counts) = diff_run(run, &resident, &staged);
             apply_difference(&mut staged, &difference);
             let result = resident.with_changes(staged.iter());
 
@@ -147,7 +150,7 @@ mod tests {
             expected.extend(before.clone());
             expected.retain(|id, _| !within(id));
             expected.extend(imported.iter().filter(|(id, _)| within(id)).map(|(i, l)| (*i, l.clone())));
-            prop_assert_eq!(result.seal(), ResidentVersion::new(blocks(&expected)).seal());
+            prop_assert_eq!(result.summary(), ResidentVersion::new(blocks(&expected)).summary());
 
             let numbers_in = |m: &Model| -> BTreeSet<(u64, u16)> {
                 numbers(m).into_iter().filter(|(id, _)| within(id)).collect()
@@ -171,9 +174,9 @@ mod tests {
                 })
                 .collect();
             prop_assert_eq!(check_edits(&edits, ShardId(0), 1), Ok(()));
-            let (difference, counts) = amend(&edits, &resident, &staged);
+            let (difference, counts) = apply_edits(&edits, &resident, &staged);
             apply_difference(&mut staged, &difference);
-            let retry = amend(&edits, &resident, &staged);
+            let retry = apply_edits(&edits, &resident, &staged);
             prop_assert_eq!(&retry, &(difference, counts.clone()));
 
             let mut expected = parent.clone();
@@ -183,7 +186,7 @@ mod tests {
                 expected.insert(*id, edited);
             }
             let result = resident.with_changes(staged.iter());
-            prop_assert_eq!(result.seal(), ResidentVersion::new(blocks(&expected)).seal());
+            prop_assert_eq!(result.summary(), ResidentVersion::new(blocks(&expected)).summary());
             let numbers_in = |m: &Model, block_id: u64| -> BTreeSet<(u64, u16)> {
                 numbers(m).into_iter().filter(|(id, _)| *id == block_id).collect()
             };
@@ -213,16 +216,16 @@ mod tests {
         let (one, both) = (block(&BTreeSet::from([1])), block(&BTreeSet::from([1, 2])));
         let edit = |block, add: &Block, drop: &Block| BlockEdit { block, add: add.clone(), drop: drop.clone() };
         let none = Block::default();
-        let ok = [edit(ids[0], &one, &none), edit(ids[1], &none, &both)];
-        assert_eq!(check_edits(&ok, ShardId(2), 4), Ok(()));
-        assert_eq!(check_edits(&ok, ShardId(1), 4), Err(ShardRejection::BadRun));
-        let bad = [
+        let valid = [edit(ids[0], &one, &none), edit(ids[1], &none, &both)];
+        assert_eq!(check_edits(&valid, ShardId(2), 4), Ok(()));
+        assert_eq!(check_edits(&valid, ShardId(1), 4), Err(ShardRejection::InvalidBlocks));
+        let invalid = [
             vec![edit(ids[1], &one, &none), edit(ids[0], &one, &none)],
             vec![edit(ids[0], &one, &none), edit(ids[0], &one, &none)],
             vec![edit(ids[0], &one, &both)],
         ];
-        for edits in bad {
-            assert_eq!(check_edits(&edits, ShardId(2), 4), Err(ShardRejection::BadRun));
+        for edits in invalid {
+            assert_eq!(check_edits(&edits, ShardId(2), 4), Err(ShardRejection::InvalidBlocks));
         }
     }
 
@@ -232,18 +235,18 @@ mod tests {
         let owned_ids = (0u64..).map(BlockId).filter(|id| id.shard(4) == 2);
         let ids: Vec<BlockId> = owned_ids.take(3).collect();
         let run = |blocks: Vec<(BlockId, Block)>| BlockRun { first: ids[0], last: ids[1], blocks };
-        let ok = run(vec![(ids[0], block(&lines)), (ids[1], block(&lines))]);
-        assert_eq!(check_run(&ok, ShardId(2), 4), Ok(()));
-        let bad = [
+        let valid = run(vec![(ids[0], block(&lines)), (ids[1], block(&lines))]);
+        assert_eq!(check_run(&valid, ShardId(2), 4), Ok(()));
+        let invalid = [
             run(vec![(ids[1], block(&lines)), (ids[0], block(&lines))]),
             run(vec![(ids[0], block(&lines)), (ids[0], block(&lines))]),
             run(vec![(ids[2], block(&lines))]),
             run(vec![(ids[0], Block::default())]),
             BlockRun { first: BlockId(5), last: BlockId(4), blocks: vec![] },
         ];
-        for run in bad {
-            assert_eq!(check_run(&run, ShardId(2), 4), Err(ShardRejection::BadRun));
+        for run in invalid {
+            assert_eq!(check_run(&run, ShardId(2), 4), Err(ShardRejection::InvalidBlocks));
         }
-        assert_eq!(check_run(&ok, ShardId(1), 4), Err(ShardRejection::BadRun));
+        assert_eq!(check_run(&valid, ShardId(1), 4), Err(ShardRejection::InvalidBlocks));
     }
 }

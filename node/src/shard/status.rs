@@ -15,7 +15,7 @@ pub struct ReplicaStats {
     pub suppressions: u64,
     /// Active exemptions.
     pub exemptions: u64,
-    /// List blocks in memory. A shared block counts once per version.
+    /// List blocks (ranges of 10,000 numbers) in memory. A shared block counts once per version.
     pub resident_blocks: u64,
     /// The size of those blocks.
     pub resident_bytes: u64,
@@ -66,10 +66,10 @@ impl Shard {
         }
     }
 
-    /// When the next sweep is due, in Unix milliseconds: the earliest expiry of a suppression or exemption. A sweep is
-    /// due immediately while some exemptions have not been reconciled with opt-outs.
+    /// When the next expiry sweep is due, in Unix milliseconds: the earliest expiry of a suppression or exemption.
+    /// Returns 1 (immediately) while some exemptions have not been reconciled with opt-outs.
     pub fn next_sweep_ms(&self) -> Result<Option<u64>, ShardError> {
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         if first_unreconciled(&loaded.state)?.is_some() {
             return Ok(Some(1));
         }
@@ -84,16 +84,20 @@ impl Shard {
     /// Returns the size of the index of active entries. It is fully loaded at startup, and is all that checks read
     /// besides the in-memory lists.
     pub fn index_stats(&self) -> Result<IndexStats, ShardError> {
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         let index = loaded.index.read();
-        Ok(IndexStats { suppressions: index.suppressions(), exemptions: index.exemptions(), bytes: index.bytes() })
+        Ok(IndexStats {
+            suppressions: index.suppression_count(),
+            exemptions: index.exemption_count(),
+            bytes: index.bytes(),
+        })
     }
 
     /// A checksum of the replicated state. It is equal on replicas that applied the same entries, even with different
     /// releases. Blocks on disk I/O.
     pub fn checksum(&self) -> Result<u64, ShardError> {
         let mut sum = 0u64;
-        scan_uncached(&self.loaded()?.state, b"", |key, value| {
+        scan_uncached(&self.loaded_state()?.state, b"", |key, value| {
             if key.first() == Some(&keys::LEGACY) {
                 return Ok(());
             }

@@ -32,7 +32,7 @@ pub fn page(state: &Keyspace, table: Table, after: Option<&[u8]>) -> Result<Quer
     };
     let (mut records, mut bytes) = (Vec::new(), 0);
     let (mut last, mut next) = (None, None);
-    // Read each entry and its bundle's shared record from one snapshot.
+    // An entry may refer to a record that it shares with others (its bundle), so read both from one snapshot.
     let view = state.read_view();
     let read = |visit: Visitor<'_>| view.scan_from(&prefix, &start, visit);
     try_scan(read, |key, value| {
@@ -55,7 +55,7 @@ pub fn page(state: &Keyspace, table: Table, after: Option<&[u8]>) -> Result<Quer
 /// Decodes a key-value pair of `table`.
 pub fn decode_record(view: &ReadView<'_>, table: Table, key: &[u8], value: &[u8]) -> Result<Record, ShardError> {
     Ok(match table {
-        Table::Standing => {
+        Table::Active => {
             let (SuppressionKey { number, registry, .. }, suppression) =
                 decode_suppression(key, value, |key| view.get(key))?;
             Record::Suppression { number, registry, suppression, removal: None }
@@ -97,7 +97,7 @@ pub fn normalize_value<'v>(key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>,
     }
 }
 
-/// Returns a page of a version's blocks, starting at `from`.
+/// Returns a page of a version's blocks (ranges of 10,000 numbers), starting at `from`.
 pub fn blocks(version: &ResidentVersion, from: BlockId) -> QueryResponse {
     let (mut blocks, mut bytes, mut next) = (Vec::new(), 0, None);
     for id in version.range(from, BlockId(u64::MAX)) {

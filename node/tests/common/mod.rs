@@ -31,7 +31,7 @@ impl Peers for NoPeers {
 
 /// Counts the list hits in a lookup result. A number counts once per list that contains it.
 pub fn count_list_hits(result: &LookupResult) -> usize {
-    result.lists.as_ref().expect("resident").iter().map(|hits| hits.numbers.ones().count()).sum()
+    result.lists.as_ref().expect("the lists are in memory").iter().map(|hits| hits.numbers.ones().count()).sum()
 }
 
 /// One replica that is its group's only voter.

@@ -1,4 +1,6 @@
 //! Tests that bundling (sharing index keys among similar suppressions of one command) is invisible to searches.
+//!
+//! `codec3` is the log format of release 0.1, in which `SuppressMany` is variant 1.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -11,7 +13,7 @@ use dnc_core::query::{SearchIndex, SuppressionSearch};
 use dnc_core::suppression::Suppression;
 
 use crate::common::{TIMEOUT, TestReplica};
-use crate::fixtures::{INTERNAL, TENANT, addition, details, number, remove_suppressions, suppressed_many};
+use crate::fixtures::{INTERNAL, TENANT, addition, details, number, remove_suppressions, suppressed_many_reply};
 use crate::opt_outs::legacy_addition;
 use crate::searches::all_pages;
 
@@ -31,16 +33,16 @@ async fn suppress_batch(replica: &TestReplica, first: u64, added_ms: u64) {
         request: RequestId((1 << 64) + u128::from(first)),
         additions: additions.collect(),
     };
-    assert_eq!(replica.write(command).await, suppressed_many(BATCH_SIZE));
+    assert_eq!(replica.write(command).await, suppressed_many_reply(BATCH_SIZE));
 }
 
 /// Returns the timestamp and number of each search result, in index order.
 fn search_index(
     replica: &TestReplica,
-    by: &SearchIndex,
+    index: &SearchIndex,
     time: impl Fn(&Suppression) -> u64,
 ) -> Vec<(u64, PhoneNumber)> {
-    let search = SuppressionSearch { tenant: TENANT, by: by.clone(), registry: None, after: None, limit: 17 };
+    let search = SuppressionSearch { tenant: TENANT, index: index.clone(), registry: None, after: None, limit: 17 };
     all_pages(replica, search).iter().map(|entry| (time(&entry.suppression), entry.number)).collect()
 }
 
@@ -66,29 +68,30 @@ async fn search_returns_bundled_entries_individually() {
     for i in all().filter(erased) {
         replica.write(ShardCommand::Erase { number: number(i), tenant: TENANT, dry_run: false }).await;
     }
-    let expect = |filter: &dyn Fn(&u64) -> bool, time: &dyn Fn(u64) -> u64| -> Vec<(u64, PhoneNumber)> {
+    let expected = |filter: &dyn Fn(&u64) -> bool, time: &dyn Fn(u64) -> u64| -> Vec<(u64, PhoneNumber)> {
         let sorted: BTreeSet<_> = all().filter(|i| !removed(i) && filter(i)).map(|i| (time(i), number(i))).collect();
         sorted.into_iter().collect()
     };
     let by_added = SearchIndex::Added { from_ms: 0, until_ms: 9 };
-    assert_eq!(search_index(&replica, &by_added, |entry| entry.added_ms), expect(&|_| true, &added));
+    assert_eq!(search_index(&replica, &by_added, |entry| entry.added_ms), expected(&|_| true, &added));
     let later = SearchIndex::Added { from_ms: 6, until_ms: 9 };
-    assert_eq!(search_index(&replica, &later, |entry| entry.added_ms), expect(&|i| added(*i) == 6, &added));
+    assert_eq!(search_index(&replica, &later, |entry| entry.added_ms), expected(&|i| added(*i) == 6, &added));
     let by_reason = SearchIndex::Reason { reason: "asked".into(), from_ms: 0, until_ms: 9 };
-    assert_eq!(search_index(&replica, &by_reason, |entry| entry.added_ms), expect(&|i| !erased(i), &added));
+    assert_eq!(search_index(&replica, &by_reason, |entry| entry.added_ms), expected(&|i| !erased(i), &added));
     let by_author = SearchIndex::AddedBy { added_by: "agent".into(), from_ms: 0, until_ms: 9 };
-    assert_eq!(search_index(&replica, &by_author, |entry| entry.added_ms), expect(&|i| !erased(i), &added));
-    let old = SearchIndex::NotVerifiedSince { since_ms: 9 };
-    assert_eq!(search_index(&replica, &old, |entry| entry.verified_ms), expect(&|i| !verified(i), &added));
-    let all_old = SearchIndex::NotVerifiedSince { since_ms: 10 };
+    assert_eq!(search_index(&replica, &by_author, |entry| entry.added_ms), expected(&|i| !erased(i), &added));
+    let unverified = SearchIndex::NotVerifiedSince { since_ms: 9 };
+    assert_eq!(search_index(&replica, &unverified, |entry| entry.verified_ms), expected(&|i| !verified(i), &added));
+    let by_verified = SearchIndex::NotVerifiedSince { since_ms: 10 };
     let verified_ms = |i| if verified(&i) { 9 } else { added(i) };
-    assert_eq!(search_index(&replica, &all_old, |entry| entry.verified_ms), expect(&|_| true, &verified_ms));
-    let other_tenant = SuppressionSearch { tenant: TenantId(9), by: by_added, registry: None, after: None, limit: 9 };
+    assert_eq!(search_index(&replica, &by_verified, |entry| entry.verified_ms), expected(&|_| true, &verified_ms));
+    let other_tenant =
+        SuppressionSearch { tenant: TenantId(9), index: by_added, registry: None, after: None, limit: 9 };
     assert_eq!(all_pages(&replica, other_tenant), []);
     replica.stop().await;
 }
 
-/// Counts the bundles stored in a replica.
+/// Counts the bundles stored in a replica. Each has one key with the prefix `M`.
 fn count_bundles(replica: &TestReplica) -> usize {
     let mut count = 0;
     let visit = |_: &[u8], _: &[u8]| {

@@ -1,4 +1,6 @@
 //! Tests that erasure deletes personal details but keeps the times of opt-outs and removals.
+//!
+//! The integer arguments of the fixtures are a test number's index, a request ID and the IDs of the targeted entries.
 
 use std::ops::ControlFlow;
 
@@ -37,10 +39,12 @@ fn detailed_opt_out(id: u128, tenant: TenantId, added_ms: u64) -> ShardCommand {
     ShardCommand::Suppress(Addition { suppression, ..addition(1, id) })
 }
 
-fn search_entries(replica: &TestReplica, tenant: TenantId, by: SearchIndex) -> Vec<(Suppression, Option<Removal>)> {
-    let search = SuppressionSearch { tenant, by, registry: None, after: None, limit: 10 };
+fn search_entries(replica: &TestReplica, tenant: TenantId, index: SearchIndex) -> Vec<(Suppression, Option<Removal>)> {
+    let search = SuppressionSearch { tenant, index, registry: None, after: None, limit: 10 };
     match replica.query(&ShardQuery::Search(search)) {
-        QueryResponse::Entries { entries, .. } => entries.into_iter().map(|e| (e.suppression, e.removal)).collect(),
+        QueryResponse::Entries { entries, .. } => {
+            entries.into_iter().map(|entry| (entry.suppression, entry.removal)).collect()
+        }
         other => panic!("{other:?}"),
     }
 }
@@ -71,9 +75,9 @@ async fn erasure_deletes_details_and_keeps_opt_out() {
         opt_outs: 1,
         removed_opt_outs: 1,
         ended_exemptions: 1,
-        standing_opt_outs: 1,
-        standing_exemptions: 0,
-        past: 2,
+        active_opt_outs: 1,
+        active_exemptions: 0,
+        inactive_entries: 2,
     };
     assert_eq!(replica.write(erase(true)).await, ShardReply::Erased(expected));
     assert_eq!(replica.write(erase(false)).await, ShardReply::Erased(expected), "the dry run changed nothing");
@@ -96,8 +100,8 @@ async fn erasure_deletes_details_and_keeps_opt_out() {
             ),
             (0, 1)
         );
-        let by = SearchIndex::AddedBy { added_by: "agent".into(), from_ms: 0, until_ms: u64::MAX };
-        assert!(search_entries(&replica, TENANT, by).is_empty());
+        let by_author = SearchIndex::AddedBy { added_by: "agent".into(), from_ms: 0, until_ms: u64::MAX };
+        assert!(search_entries(&replica, TENANT, by_author).is_empty());
         let removed = search_entries(&replica, TENANT, SearchIndex::Removed { from_ms: 0, until_ms: u64::MAX });
         let (redacted, removal) = &removed[0];
         assert_eq!((removed.len(), redacted.id, redacted.added_ms), (1, RequestId(2), JULY_MS));
@@ -132,14 +136,14 @@ async fn ended_entries_stay_ended_after_erasure() {
     replica.write(erase(false)).await;
 
     for _ in 0..2 {
-        let ended = ShardReply::Refused(ShardRejection::EntryRemoved);
+        let ended = ShardReply::Rejected(ShardRejection::EntryRemoved);
         assert_eq!(
             replica.write(detailed_opt_out(1, TENANT, JUNE_MS)).await,
             ended,
             "a retry of a removed opt-out is rejected"
         );
         assert_eq!(replica.write(grant(1, dated(3, date(2026, 6, 2)))).await, ended);
-        let revoked = ShardReply::Refused(ShardRejection::Revoked(date(2026, 7, 1)));
+        let revoked = ShardReply::Rejected(ShardRejection::Revoked(date(2026, 7, 1)));
         assert_eq!(replica.write(grant(1, dated(5, date(2026, 7, 1)))).await, revoked);
         assert!(replica.shard.lookup(&[number], None, 0).expect("lookup").suppressions.is_empty());
         replica.reload();
@@ -162,7 +166,7 @@ async fn revoking_erased_exemption_ends_its_replacement() {
     let omitted = Removal { request: None, reason: "left out".into(), removed_by: "Ann".into(), removed_ms: 9 };
     let targets = vec![(number(1), RequestId(1))];
     replica.write(ShardCommand::RevokeMany { tenant: TENANT, exemptions: targets, removal: omitted }).await;
-    let erased = ErasureCounts { ended_exemptions: 1, past: 1, ..ErasureCounts::default() };
+    let erased = ErasureCounts { ended_exemptions: 1, inactive_entries: 1, ..ErasureCounts::default() };
     assert_eq!(replica.write(erase(false)).await, ShardReply::Erased(erased));
     let (redacted, removal) = &exemptions(&replica)[0];
     assert!(!String::from_utf8_lossy(&redacted.details).contains("Ann"));
@@ -172,7 +176,8 @@ async fn revoking_erased_exemption_ends_its_replacement() {
     for later_purchase in [purchase(2, 6), purchase(3, 7)] {
         replica.write(ShardCommand::GrantMany { grants: vec![later_purchase], restore_withdrawn: false }).await;
     }
-    let erased = ErasureCounts { ended_exemptions: 1, past: 2, standing_exemptions: 1, ..ErasureCounts::default() };
+    let erased =
+        ErasureCounts { ended_exemptions: 1, inactive_entries: 2, active_exemptions: 1, ..ErasureCounts::default() };
     assert_eq!(replica.write(erase(false)).await, ShardReply::Erased(erased), "an active exemption keeps its proof");
     assert_eq!(replica.write(revoke(1, 5, &[2])).await, ShardReply::Revoked { removed: 1 });
     replica.stop().await;

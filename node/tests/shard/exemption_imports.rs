@@ -1,4 +1,7 @@
 //! Tests of exemption batches, as they come from recurring imports of customer files.
+//!
+//! "shop", "fair" and "web" are sources: the systems that supply the files. A removal without a request ID is a
+//! *withdrawal* by a file, and one with an ID is a manual revocation.
 
 use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_core::exemption::{Basis, Exemption};
@@ -22,7 +25,7 @@ fn purchase(id: u128, since: Date, source: &str) -> Exemption {
 async fn import(replica: &TestReplica, grants: Vec<(u64, Exemption)>) -> Vec<Result<u128, ShardRejection>> {
     let grants = grants.into_iter().map(|(i, exemption)| (number(i), exemption)).collect();
     match replica.write(ShardCommand::GrantMany { grants, restore_withdrawn: false }).await {
-        ShardReply::GrantedMany(outcomes) => outcomes.into_iter().map(|outcome| outcome.map(|id| id.0)).collect(),
+        ShardReply::GrantedMany(results) => results.into_iter().map(|result| result.map(|id| id.0)).collect(),
         other => panic!("{other:?}"),
     }
 }
@@ -53,7 +56,7 @@ async fn latest_date_per_source_wins_and_revocations_persist() {
     replica.write(grant(1, exemption(6))).await;
     assert_eq!(active_ids(&replica, 1), [2, 5, 6]);
 
-    // An exemption that a file omitted can be granted again.
+    // Below feature level 5, an exemption that a file omitted can be granted again.
     let revoke_many = |id, removal| {
         let exemptions = vec![(number(1), RequestId(id)), (number(1), RequestId(99))];
         ShardCommand::RevokeMany { tenant: TENANT, exemptions, removal }
@@ -68,7 +71,7 @@ async fn latest_date_per_source_wins_and_revocations_persist() {
     );
     assert_eq!(import(&replica, vec![(1, purchase(8, june, "shop"))]).await, [Ok(8)]);
 
-    // A manual revocation blocks every new exemption dated on or before it, from any source.
+    // A manual revocation, here on June 15, blocks every new exemption dated on or before it, from any source.
     let day = date(2026, 6, 15);
     let exemptions = vec![(number(1), RequestId(8))];
     let removal = removal(10, 1_781_481_600_000);
@@ -76,11 +79,11 @@ async fn latest_date_per_source_wins_and_revocations_persist() {
     let reimport = vec![(1, purchase(11, day, "web")), (1, purchase(12, may, "fair")), (1, purchase(13, july, "shop"))];
     assert_eq!(import(&replica, reimport).await, [Err(ShardRejection::Revoked(day)), Ok(5), Ok(13)]);
     let grant_one = |id, force| ShardCommand::Grant { number: number(1), exemption: purchase(id, day, ""), force };
-    assert_eq!(replica.write(grant_one(18, false)).await, ShardReply::Refused(ShardRejection::Revoked(day)));
+    assert_eq!(replica.write(grant_one(18, false)).await, ShardReply::Rejected(ShardRejection::Revoked(day)));
     assert_eq!(replica.write(grant_one(19, true)).await, ShardReply::Granted { id: RequestId(19) });
     assert_eq!(active_ids(&replica, 1), [5, 6, 13, 19]);
 
-    // An opt-out ends all exemptions and blocks those dated on or before it.
+    // An opt-out, here on July 1, ends all exemptions and blocks those dated on or before it.
     let opt_out = Suppression { added_ms: 1_782_864_000_000, ..suppression(14) };
     replica
         .write(ShardCommand::Suppress(dnc_core::command::Addition { suppression: opt_out, ..addition(1, 14) }))
@@ -116,7 +119,7 @@ async fn revocation_ends_replacements_and_blocks_earlier_dates() {
         removal: removal(request, noon),
     };
     let is_revoked_on =
-        |since| move |outcome: &Result<u128, ShardRejection>| *outcome == Err(ShardRejection::Revoked(since));
+        |since| move |result: &Result<u128, ShardRejection>| *result == Err(ShardRejection::Revoked(since));
 
     // The revocations use IDs that were read before the file superseded them.
     for i in [1, 2] {
@@ -142,7 +145,7 @@ async fn revocation_ends_replacements_and_blocks_earlier_dates() {
         assert_eq!(import(&replica, vec![(i, purchase(id + 2, july, "web"))]).await, [Ok(id + 2)]);
     }
     assert_eq!(import(&replica, vec![(5, purchase(5_000, june, "shop"))]).await, [Ok(5_000)]);
-    assert_eq!(replica.write(revoke(5, 5_000, &[7])).await, ShardReply::Refused(ShardRejection::RequestReused));
+    assert_eq!(replica.write(revoke(5, 5_000, &[7])).await, ShardReply::Rejected(ShardRejection::RequestReused));
     replica.stop().await;
 }
 
@@ -170,10 +173,10 @@ async fn search_returns_exemptions_in_number_order() {
     let grants = (0..12).map(|i| (i, purchase(u128::from(i) + 1, date(2026, 5, 1), source_for(i)))).collect();
     assert!(import(&replica, grants).await.iter().all(Result::is_ok));
     replica.write(revoke(5, 50, &[6])).await;
-    let search = |source: Option<&str>, ended, after, limit| {
+    let search = |source: Option<&str>, revoked, after, limit| {
         let source = source.map(str::to_owned);
         let search =
-            ExemptionSearch { tenant: TENANT, first: 0, last: u64::MAX, source, ground: None, ended, after, limit };
+            ExemptionSearch { tenant: TENANT, first: 0, last: u64::MAX, source, basis: None, revoked, after, limit };
         match replica.query(&ShardQuery::SearchExemptions(search)) {
             QueryResponse::FoundExemptions { found, more } => (found, more),
             other => panic!("{other:?}"),
@@ -185,8 +188,8 @@ async fn search_returns_exemptions_in_number_order() {
     assert_eq!((rest.len(), more), (2, false));
     let all: Vec<_> = first.iter().chain(&rest).map(|found| found.number).collect();
     assert!(all.is_sorted() && !all.contains(&number(5)) && !all.contains(&number(3)), "{all:?}");
-    let (ended, _) = search(None, true, None, 5);
-    assert_eq!(ended.iter().map(|found| found.number).collect::<Vec<_>>(), [number(5)]);
+    let (revoked, _) = search(None, true, None, 5);
+    assert_eq!(revoked.iter().map(|found| found.number).collect::<Vec<_>>(), [number(5)]);
     replica.stop().await;
 }
 

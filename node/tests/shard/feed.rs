@@ -1,4 +1,7 @@
-//! Tests that event feeds record each change once and in order, until newer entries evict it.
+//! Tests that a shard's feeds (numbered event logs) record each change once and in order, until newer entries evict it.
+//!
+//! The integer arguments of the fixtures are a test number's index, a request ID and the IDs of the targeted entries.
+//! Only commands at feature level 5 write to the change feed.
 
 use dnc_core::audit::Actor;
 use dnc_core::changes::{ChangeKind, EntryChange};
@@ -12,7 +15,7 @@ use crate::fixtures::{remove_suppressions, suppress};
 
 fn issued_at(at_ms: u64, command: ShardCommand) -> ShardCommand {
     let attribution = Attribution { actor: Actor { at_ms, ..Actor::default() }, is_audited: false };
-    ShardCommand::Attributed { by: attribution, command: Box::new(command) }
+    ShardCommand::Attributed { attribution, command: Box::new(command) }
 }
 
 fn page(replica: &TestReplica, topic: Topic, after: u64) -> FeedPage {
@@ -45,7 +48,7 @@ async fn unaudited_change_is_in_feed_once_until_it_expires() {
     assert_eq!(replica.query(&ShardQuery::Journal), QueryResponse::Journal(Default::default()));
     replica.write(issued_at(RETENTION_MS + 2, suppress(2, 4))).await;
     let later = page(&replica, Topic::OptOuts, 0);
-    assert_eq!((later.begin, later.end), (1, 3));
+    assert_eq!((later.start, later.end), (1, 3));
     assert_eq!(events(later), [removed, (3, OptOutState::Added, RequestId(4))]);
     replica.stop().await;
 }
@@ -79,7 +82,9 @@ async fn change_feed_returns_entry_state_after_each_change() {
         replica.write(ShardCommand::Level5(Box::new(command))).await;
     }
     let changes = |after| {
-        let QueryResponse::Changes(page) = replica.query(&ShardQuery::Changes { after }) else { panic!("no changes") };
+        let QueryResponse::Changes(page) = replica.query(&ShardQuery::Changes { after }) else {
+            panic!("expected a page of changes")
+        };
         let summarize = |mut change: EntryChange| {
             (change.at_ms, change.kind, change.record.removal_mut().is_some_and(|removal| removal.is_some()))
         };
@@ -88,6 +93,6 @@ async fn change_feed_returns_entry_state_after_each_change() {
     let (added, removed) = ((2, ChangeKind::Active, false), (4, ChangeKind::Ended, true));
     assert_eq!(changes(0), (0, vec![added, removed], false));
     assert_eq!(changes(1), (1, vec![removed], false));
-    assert_eq!(changes(9), (2, Vec::new(), false), "a position that the feed never had is not accepted");
+    assert_eq!(changes(9), (2, Vec::new(), false), "a position past the end of the feed is clamped");
     replica.stop().await;
 }

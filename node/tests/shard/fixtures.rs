@@ -1,4 +1,8 @@
-//! Builders for minimal test commands and records.
+//! Builders for minimal test commands and records. `i` is the index of a test number, and `id` and `request` are
+//! request IDs.
+//!
+//! A list version is *staged* in blocks of 10,000 numbers, and then *sealed* (completed). Its `ancestry` is the
+//! versions that it derives from, newest first.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +12,7 @@ use dnc_core::command::{Addition, BlockRun, ShardCommand, ShardReply};
 use dnc_core::exemption::{Basis, Exemption};
 use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::registry::{Coverage, RegistryKind, Settings, Source};
+use dnc_core::registry::{Coverage, RegistryKind, Settings, SourceFile};
 use dnc_core::suppression::{Origin, Removal, Suppression};
 use dnc_core::tenant::Tenants;
 use dnc_core::view::{ActiveVersion, View, ViewRegistry};
@@ -50,11 +54,11 @@ pub fn suppress(i: u64, id: u128) -> ShardCommand {
 }
 
 /// The expected reply to a suppression that ends no exemptions.
-pub fn suppressed(id: u128) -> ShardReply {
+pub fn suppressed_reply(id: u128) -> ShardReply {
     ShardReply::Suppressed { id: RequestId(id), exemptions_ended: 0 }
 }
 
-pub fn suppressed_many(added: u64) -> ShardReply {
+pub fn suppressed_many_reply(added: u64) -> ShardReply {
     ShardReply::SuppressedMany { added, exemptions_ended: Vec::new() }
 }
 
@@ -77,7 +81,7 @@ pub fn exemption(id: u128) -> Exemption {
     Exemption {
         id: RequestId(id),
         tenant: TENANT,
-        basis: Basis::Consent,
+        basis: Basis::WrittenConsent,
         since: date(2026, 1, 31),
         expires_ms: None,
         granted_ms: 3,
@@ -90,7 +94,7 @@ pub fn grant(i: u64, exemption: Exemption) -> ShardCommand {
 }
 
 /// Strips the fields that a check does not return.
-pub fn stripped(exemption: &Exemption) -> Exemption {
+pub fn without_details(exemption: &Exemption) -> Exemption {
     Exemption { details: Vec::new(), granted_ms: 0, ..exemption.clone() }
 }
 
@@ -105,10 +109,10 @@ pub fn revoke(i: u64, request: u128, exemptions: &[u128]) -> ShardCommand {
 }
 
 /// A run (the full content of a block range) that covers area code 201 and contains exactly `numbers`.
-pub fn run(numbers: &BTreeSet<PhoneNumber>) -> BlockRun {
+pub fn block_run(numbers: &BTreeSet<PhoneNumber>) -> BlockRun {
     let mut blocks = BlockSetBuilder::new();
     for number in numbers {
-        blocks.insert(*number).expect("few blocks");
+        blocks.insert(*number).expect("within the block limit");
     }
     BlockRun { first: BlockId(1_201_000), last: BlockId(1_201_999), blocks: blocks.into_sorted() }
 }
@@ -118,7 +122,7 @@ pub fn stage(version: u64, ancestry: &[u64], numbers: &BTreeSet<PhoneNumber>) ->
         registry: FEDERAL,
         version: VersionId(version),
         ancestry: ancestry.iter().copied().map(VersionId).collect(),
-        run: run(numbers),
+        run: block_run(numbers),
     }
 }
 
@@ -139,9 +143,10 @@ pub fn prune(keep: &[u64]) -> ShardCommand {
     }
 }
 
-/// A view in which `version` is the active version of the federal list.
+/// A view (the catalog data that checks use) in which `version` is the active version of the federal list.
 pub fn view(version: Option<VersionId>) -> View {
-    let source = Source { list_date: date(2026, 11, 9), file: "f".into(), sha256: [0; 32], numbers: 0, changed: None };
+    let source =
+        SourceFile { list_date: date(2026, 11, 9), file: "f".into(), sha256: [0; 32], numbers: 0, last_change: None };
     View {
         revision: version.map_or(1, |version| version.0 + 1),
         registries: vec![ViewRegistry::with_first_list(
@@ -161,7 +166,7 @@ pub fn view(version: Option<VersionId>) -> View {
 pub fn audited(command: ShardCommand) -> ShardCommand {
     let actor = dnc_core::audit::Actor { key: "ops".into(), ..Default::default() };
     ShardCommand::Attributed {
-        by: dnc_core::command::Attribution { actor, is_audited: true },
+        attribution: dnc_core::command::Attribution { actor, is_audited: true },
         command: Box::new(command),
     }
 }

@@ -1,7 +1,10 @@
-//! Tests that the audit journal records each change once and keeps it until it is trimmed.
+//! Tests that the journal (a shard's queue of unarchived audit records) records each change once and keeps it until it
+//! is trimmed, and that a coordination cell is updated by compare-and-swap.
+//!
+//! The integer arguments of the fixtures are a test number's index, a request ID and the IDs of the targeted entries.
 
 use dnc_core::audit::Actor;
-use dnc_core::cell::{Cell, CellName};
+use dnc_core::cell::{CellName, CoordinationCell};
 use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::Position;
 use dnc_core::journal::{JournalEntry, JournalEvent};
@@ -33,7 +36,7 @@ async fn journal_records_changes_and_side_effects_but_not_retries() {
     crate::common::wait_until("the log is applied", || journal(&replica).len() == 3).await;
     let mut events = Vec::new();
     for (_, entry) in journal(&replica) {
-        let JournalEntry::Changes { by: Actor { key, .. }, changes } = entry else { panic!("{entry:?}") };
+        let JournalEntry::Changes { actor: Actor { key, .. }, changes } = entry else { panic!("{entry:?}") };
         assert!(
             key == "ops" && changes.iter().all(|group| group.entries.len() == 1 && group.entries[0].0 == number(1))
         );
@@ -43,8 +46,8 @@ async fn journal_records_changes_and_side_effects_but_not_retries() {
     assert!(
         matches!(
             events[..],
-            [Granted { .. }, Ended(_), Suppressed { .. }, Released(_)]
-                | [Granted { .. }, Suppressed { .. }, Ended(_), Released(_)]
+            [Granted { .. }, ExemptionEnded(_), Suppressed { .. }, Unsuppressed(_)]
+                | [Granted { .. }, Suppressed { .. }, ExemptionEnded(_), Unsuppressed(_)]
         ),
         "{events:?}"
     );
@@ -55,15 +58,15 @@ async fn journal_records_changes_and_side_effects_but_not_retries() {
 async fn full_journal_accepts_opt_outs_but_rejects_batches_until_trimmed() {
     let dir = tempfile::tempdir().expect("temp dir");
     let replica = TestReplica::start(dir.path()).await;
-    let record = || ShardCommand::Record { batch: vec![7; 100], capacity: 100 };
-    assert_eq!(replica.write(record()).await, ShardReply::Done);
-    assert_eq!(replica.write(record()).await, ShardReply::Refused(ShardRejection::JournalFull));
+    let append_batch = || ShardCommand::AppendAudit { batch: vec![7; 100], capacity: 100 };
+    assert_eq!(replica.write(append_batch()).await, ShardReply::Done);
+    assert_eq!(replica.write(append_batch()).await, ShardReply::Rejected(ShardRejection::JournalFull));
     replica.write(audited(suppress(1, 1))).await;
     let through = journal(&replica)[1].0;
-    replica.write(ShardCommand::Trim { through: Position { term: through.term + 1, ..through } }).await;
+    replica.write(ShardCommand::TrimJournal { through: Position { term: through.term + 1, ..through } }).await;
     assert_eq!(journal(&replica).len(), 2, "a position from another term must not trim the journal");
-    replica.write(ShardCommand::Trim { through }).await;
-    assert_eq!((replica.write(record()).await, journal(&replica).len()), (ShardReply::Done, 1));
+    replica.write(ShardCommand::TrimJournal { through }).await;
+    assert_eq!((replica.write(append_batch()).await, journal(&replica).len()), (ShardReply::Done, 1));
     replica.stop().await;
 }
 
@@ -71,8 +74,8 @@ async fn full_journal_accepts_opt_outs_but_rejects_batches_until_trimmed() {
 async fn first_of_two_conflicting_audit_head_updates_wins() {
     let dir = tempfile::tempdir().expect("temp dir");
     let replica = TestReplica::start(dir.path()).await;
-    let head = |version, byte| Cell { version, bytes: vec![byte] };
-    let conflict = || ShardReply::Refused(ShardRejection::ConcurrentChange);
+    let head = |version, byte| CoordinationCell { version, bytes: vec![byte] };
+    let conflict = || ShardReply::Rejected(ShardRejection::ConcurrentChange);
     for (head, reply) in [
         (head(1, 1), ShardReply::Done),
         (head(1, 2), conflict()),

@@ -9,7 +9,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::view::View;
 
 use crate::common::TestReplica;
-use crate::fixtures::{run, view};
+use crate::fixtures::{block_run, view};
 
 const VERSION: VersionId = VersionId(1);
 
@@ -21,7 +21,8 @@ fn exchanges() -> impl Iterator<Item = u64> {
     (200..1_000).filter(|exchange| exchange % 100 != 11)
 }
 
-/// 20 numbers per exchange, which is both large and sparse enough for a quotient table.
+/// 20 numbers per exchange (the 3 digits after the area code, except N11), which is both large and sparse enough for a
+/// quotient table.
 fn sparse() -> BTreeSet<PhoneNumber> {
     exchanges()
         .flat_map(|exchange| (0..20).map(move |i| in_area_201(exchange, (exchange + i * 487) % 10_000)))
@@ -34,7 +35,7 @@ fn dense() -> BTreeSet<PhoneNumber> {
 }
 
 async fn import(replica: &TestReplica, registry: RegistryId, list: &BTreeSet<PhoneNumber>) {
-    replica.write(ShardCommand::Stage { registry, version: VERSION, ancestry: Vec::new(), run: run(list) }).await;
+    replica.write(ShardCommand::Stage { registry, version: VERSION, ancestry: Vec::new(), run: block_run(list) }).await;
     let sealed = replica.write(ShardCommand::Seal { registry, version: VERSION, ancestry: Vec::new() }).await;
     assert!(matches!(sealed, ShardReply::Sealed(_)), "{sealed:?}");
 }
@@ -59,8 +60,12 @@ async fn batch_lookup_is_correct_for_sparse_and_dense_lists() {
         for (registry, list) in registries.into_iter().zip(lists) {
             import(&replica, registry, list).await;
         }
-        let results =
-            replica.shard.lookup(&queried, Some(&view_with(registries)), 0).expect("lookup").lists.expect("resident");
+        let results = replica
+            .shard
+            .lookup(&queried, Some(&view_with(registries)), 0)
+            .expect("lookup")
+            .lists
+            .expect("the lists are in memory");
         assert_eq!(results.iter().map(|hits| hits.registry).collect::<Vec<_>>(), registries);
         for (hits, list) in results.iter().zip(lists) {
             let expected: Vec<_> = queried

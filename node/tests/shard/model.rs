@@ -1,4 +1,7 @@
 //! A reference model of a shard, made of plain maps without indexes, pagination or caches.
+//!
+//! An opt-out here is a suppression that the consumer requested. A list version is *staged* during its import, and then
+//! *sealed* (completed). Reason and note strings must equal those that the real shard stores.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,20 +24,20 @@ pub struct Model {
     pub removed: BTreeMap<SuppressionKey, (Suppression, Removal)>,
     pub exemptions: BTreeMap<(PhoneNumber, TenantId, RequestId), (Exemption, Option<Removal>)>,
     pub counts: BTreeMap<(Date, TenantId), Counts>,
-    pub versions: BTreeMap<VersionId, Version>,
+    pub versions: BTreeMap<VersionId, ModelVersion>,
     /// The content fingerprint and reply of each applied request.
     requests: BTreeMap<RequestId, (String, ShardReply)>,
 }
 
 #[derive(Clone, Debug)]
-pub struct Version {
+pub struct ModelVersion {
     pub ancestry: Vec<VersionId>,
     pub content: BTreeSet<PhoneNumber>,
-    pub state: State,
+    pub state: VersionState,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum VersionState {
     Staging,
     Sealed,
     Dropped,
@@ -46,11 +49,11 @@ impl Model {
     /// Applies a command and returns the expected reply. `Prune` and `Seal` are not supported, because their replies
     /// depend on blocks, which the model does not have.
     pub fn apply(&mut self, command: &ShardCommand) -> ShardReply {
-        self.try_apply(command).unwrap_or_else(ShardReply::Refused)
+        self.try_apply(command).unwrap_or_else(ShardReply::Rejected)
     }
 
-    pub fn sealed(&self) -> Vec<VersionId> {
-        let sealed = self.versions.iter().filter(|(_, version)| version.state == State::Sealed);
+    pub fn sealed_versions(&self) -> Vec<VersionId> {
+        let sealed = self.versions.iter().filter(|(_, version)| version.state == VersionState::Sealed);
         sealed.map(|(id, _)| *id).collect()
     }
 
@@ -66,15 +69,17 @@ impl Model {
             }
             ShardCommand::SuppressMany { request, additions } => {
                 if additions.is_empty() {
-                    return Err(ShardRejection::BadBatch(500));
+                    return Err(ShardRejection::InvalidBatchSize(500));
                 }
                 let keys: Vec<SuppressionKey> = additions.iter().map(suppression_key).collect();
                 let ids: BTreeSet<RequestId> = keys.iter().map(|key| key.3).collect();
                 if ids.len() < keys.len() {
                     return Err(ShardRejection::RequestReused);
                 }
-                let fingerprint =
-                    format!("many {:?}", keys.iter().map(|n| (n.0.to_u64(), n.1, n.2, n.3)).collect::<Vec<_>>());
+                let fingerprint = format!(
+                    "many {:?}",
+                    keys.iter().map(|key| (key.0.to_u64(), key.1, key.2, key.3)).collect::<Vec<_>>()
+                );
                 let previous = self.previous_reply(*request, &fingerprint)?;
                 let mut next = self.clone();
                 let mut added = 0;
@@ -115,7 +120,7 @@ impl Model {
                 }
                 let mut entries = 0;
                 for (_, suppression) in
-                    self.active.iter_mut().filter(|(n, _)| (n.0, n.1, n.2) == (*number, *registry, *tenant))
+                    self.active.iter_mut().filter(|(key, _)| (key.0, key.1, key.2) == (*number, *registry, *tenant))
                 {
                     suppression.verified_ms = suppression.verified_ms.max(*verified_ms);
                     entries += 1;
@@ -162,7 +167,7 @@ impl Model {
                     let placeholder = Exemption {
                         id: *request,
                         tenant: *tenant,
-                        basis: Basis::Consent,
+                        basis: Basis::WrittenConsent,
                         since: day,
                         expires_ms: None,
                         granted_ms: removal.removed_ms,
@@ -173,7 +178,7 @@ impl Model {
                 self.record_request(*request, fingerprint, ShardReply::Revoked { removed })
             }
             ShardCommand::Sweep { now_ms, limit } => Ok(self.sweep(*now_ms, *limit as usize)),
-            ShardCommand::Count { request, tenant, day, counts } => {
+            ShardCommand::AddCounts { request, tenant, day, counts } => {
                 let fingerprint = format!("count {tenant} {day} {counts:?}");
                 if let Some(reply) = self.previous_reply(*request, &fingerprint)? {
                     return Ok(reply);
@@ -190,34 +195,35 @@ impl Model {
                 Ok(ShardReply::Staged(count_changes(&old, &new, within)))
             }
             ShardCommand::Amend { version, ancestry, edits, .. } => {
-                let apply_edits = |content: &mut _| edits.iter().for_each(|edit| amend(content, edit));
+                let apply_edits = |content: &mut _| edits.iter().for_each(|edit| apply_edit(content, edit));
                 let (old, new) = self.update_staged(*version, ancestry, apply_edits)?;
                 let counts = edits.iter().map(|edit| count_changes(&old, &new, |number| number.block() == edit.block));
                 Ok(ShardReply::Amended(counts.collect()))
             }
             ShardCommand::Drop { version, .. } => {
-                let is_staging_child =
-                    |other: &Version| other.state == State::Staging && other.ancestry.first() == Some(version);
+                let is_staging_child = |other: &ModelVersion| {
+                    other.state == VersionState::Staging && other.ancestry.first() == Some(version)
+                };
                 let state = self.versions.get(version).map(|version| version.state);
-                if state == Some(State::Sealed) && self.versions.values().any(is_staging_child) {
+                if state == Some(VersionState::Sealed) && self.versions.values().any(is_staging_child) {
                     return Err(ShardRejection::VersionInUse);
                 }
-                let dropped = Version { ancestry: vec![], content: BTreeSet::new(), state: State::Dropped };
+                let dropped = ModelVersion { ancestry: vec![], content: BTreeSet::new(), state: VersionState::Dropped };
                 self.versions.insert(*version, dropped);
                 Ok(ShardReply::Done)
             }
             ShardCommand::GrantMany { .. }
             | ShardCommand::RevokeMany { .. }
-            | ShardCommand::Claim { .. }
-            | ShardCommand::Unclaim { .. }
+            | ShardCommand::ClaimRequest { .. }
+            | ShardCommand::UnclaimRequest { .. }
             | ShardCommand::Seal { .. }
             | ShardCommand::Prune { .. }
             | ShardCommand::Barrier { .. }
             | ShardCommand::Restore { .. }
             | ShardCommand::Attributed { .. }
             | ShardCommand::Level5(_)
-            | ShardCommand::Record { .. }
-            | ShardCommand::Trim { .. }
+            | ShardCommand::AppendAudit { .. }
+            | ShardCommand::TrimJournal { .. }
             | ShardCommand::SetCell(..)
             | ShardCommand::Publish(_)
             | ShardCommand::Erase { .. } => panic!("the model does not support this command"),
@@ -249,10 +255,10 @@ impl Model {
         if self.removed.contains_key(&key) {
             return Err(ShardRejection::EntryRemoved);
         }
-        let new = !self.active.contains_key(&key);
+        let is_new = !self.active.contains_key(&key);
         let suppression = &addition.suppression;
         self.active.entry(key).or_insert_with(|| suppression.clone());
-        if new && suppression.origin == Origin::Consumer {
+        if is_new && suppression.origin == Origin::Consumer {
             let details = SuppressionDetails::decode(suppression.details.as_slice()).expect("details");
             for ((number, tenant, _), (exemption, ended)) in &mut self.exemptions {
                 if (*number, *tenant) == (key.0, key.2) && ended.is_none() {
@@ -265,7 +271,7 @@ impl Model {
                 }
             }
         }
-        Ok(new)
+        Ok(is_new)
     }
 
     /// How many exemptions an opt-out ended.
@@ -305,14 +311,17 @@ impl Model {
 
     fn sweep(&mut self, now_ms: u64, limit: usize) -> ShardReply {
         // For the same time and number, suppressions sort before exemptions.
-        let suppressions = self.active.iter().map(|(key, s)| (s.expires_ms, key.0, 0, key.1.0, key.2, key.3));
+        let suppressions =
+            self.active.iter().map(|(key, suppression)| (suppression.expires_ms, key.0, 0, key.1.0, key.2, key.3));
         let exemptions = self
             .exemptions
             .iter()
             .filter(|(_, (_, ended))| ended.is_none())
-            .map(|(key, (e, _))| (e.expires_ms, key.0, 1, 0, key.1, key.2));
-        let mut due: Vec<_> =
-            suppressions.chain(exemptions).filter(|d| d.0.is_some_and(|expires_ms| expires_ms <= now_ms)).collect();
+            .map(|(key, (exemption, _))| (exemption.expires_ms, key.0, 1, 0, key.1, key.2));
+        let mut due: Vec<_> = suppressions
+            .chain(exemptions)
+            .filter(|entry| entry.0.is_some_and(|expires_ms| expires_ms <= now_ms))
+            .collect();
         due.sort();
         let more = due.len() > limit;
         due.truncate(limit);
@@ -337,22 +346,22 @@ impl Model {
     ) -> Result<(BTreeSet<PhoneNumber>, BTreeSet<PhoneNumber>), ShardRejection> {
         let parent = match ancestry.first() {
             Some(parent) => match self.versions.get(parent) {
-                Some(parent) if parent.state == State::Sealed => parent.content.clone(),
+                Some(parent) if parent.state == VersionState::Sealed => parent.content.clone(),
                 _ if self.versions.contains_key(&version) => BTreeSet::new(),
                 _ => return Err(ShardRejection::NoParent),
             },
             None => BTreeSet::new(),
         };
-        let staged = self.versions.entry(version).or_insert_with(|| Version {
+        let staged = self.versions.entry(version).or_insert_with(|| ModelVersion {
             ancestry: ancestry.to_vec(),
             content: parent.clone(),
-            state: State::Staging,
+            state: VersionState::Staging,
         });
         match staged.state {
-            State::Dropped => return Err(ShardRejection::Dropped),
-            _ if staged.ancestry != ancestry => return Err(ShardRejection::OtherAncestry),
-            State::Sealed => return Err(ShardRejection::Sealed),
-            State::Staging => {}
+            VersionState::Dropped => return Err(ShardRejection::Dropped),
+            _ if staged.ancestry != ancestry => return Err(ShardRejection::AncestryMismatch),
+            VersionState::Sealed => return Err(ShardRejection::Sealed),
+            VersionState::Staging => {}
         }
         change(&mut staged.content);
         Ok((parent, staged.content.clone()))
@@ -380,7 +389,7 @@ fn numbers_of(run: &BlockRun) -> impl Iterator<Item = PhoneNumber> + '_ {
     run.blocks.iter().flat_map(|(id, block)| block.iter().map(|line| id.number(line).expect("a number")))
 }
 
-fn amend(content: &mut BTreeSet<PhoneNumber>, edit: &BlockEdit) {
+fn apply_edit(content: &mut BTreeSet<PhoneNumber>, edit: &BlockEdit) {
     let numbers = |block: &dnc_core::block::Block| {
         block.iter().map(|line| edit.block.number(line).expect("a number")).collect::<Vec<_>>()
     };

@@ -1,4 +1,6 @@
-//! Tests of how opt-outs end exemptions, and of claims on request IDs.
+//! Tests of how consumer opt-outs end exemptions, and of claims, which reserve a request ID for one content hash.
+//!
+//! The integer arguments of the fixtures are a test number's index, a request ID and the IDs of the targeted entries.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +17,7 @@ use serde::Serialize;
 use crate::common::{TIMEOUT, TestReplica};
 use crate::fixtures::{
     INTERNAL, TENANT, addition, details, exemption, grant, number, removal, remove_suppressions, revoke, suppress,
-    suppressed, suppression,
+    suppressed_reply, suppression,
 };
 
 /// An opt-out for one brand, added at `added_ms`.
@@ -60,9 +62,9 @@ async fn backdated_opt_out_keeps_later_exemptions_from_level_5() {
     assert_eq!(active_ids(&replica, 1), [11]);
     replica.write(grant(1, dated(12, date(2026, 3, 1)))).await;
     assert_eq!(active_ids(&replica, 1), [11, 12]);
-    let rejected = ShardReply::Refused(ShardRejection::OptedOut(date(2026, 1, 1)));
+    let rejected = ShardReply::Rejected(ShardRejection::OptedOut(date(2026, 1, 1)));
     assert_eq!(replica.write(grant(1, dated(13, date(2025, 12, 1)))).await, rejected);
-    // Before level 5, a replica must reach the same state as one that does not know the field.
+    // Before feature level 5, a replica must reach the same state as one that does not know `requested_ms`.
     replica.write(backdated(2, 9)).await;
     assert!(active_ids(&replica, 2).is_empty());
 }
@@ -71,15 +73,15 @@ async fn backdated_opt_out_keeps_later_exemptions_from_level_5() {
 async fn opt_out_permanently_ends_earlier_exemptions() {
     let dir = tempfile::tempdir().expect("temp dir");
     let replica = TestReplica::start(dir.path()).await;
-    let other_tenants = Exemption { tenant: TenantId(7), ..exemption(3) };
-    for granted in [exemption(1), exemption(2), other_tenants] {
+    let other_tenant_exemption = Exemption { tenant: TenantId(7), ..exemption(3) };
+    for granted in [exemption(1), exemption(2), other_tenant_exemption] {
         replica.write(grant(1, granted)).await;
     }
     // A suppression added by the company is not a consumer's request, so it ends no exemptions.
     let by_company = Suppression { origin: Origin::Company, ..suppression(8) };
     assert_eq!(
         replica.write(ShardCommand::Suppress(Addition { suppression: by_company, ..addition(1, 8) })).await,
-        suppressed(8)
+        suppressed_reply(8)
     );
     assert_eq!(active_ids(&replica, 1), [1, 2, 3]);
 
@@ -105,7 +107,7 @@ async fn opt_out_permanently_ends_earlier_exemptions() {
     replica.write(remove_suppressions(1, 10, &[9])).await;
     assert_eq!(active_ids(&replica, 1), [3]);
     let dated = |id, since| Exemption { since, ..exemption(id) };
-    let rejected = ShardReply::Refused(ShardRejection::OptedOut(date(2026, 6, 1)));
+    let rejected = ShardReply::Rejected(ShardRejection::OptedOut(date(2026, 6, 1)));
     for since in [date(2026, 1, 31), date(2026, 6, 1)] {
         assert_eq!(replica.write(grant(1, dated(11, since))).await, rejected);
     }
@@ -116,11 +118,12 @@ async fn opt_out_permanently_ends_earlier_exemptions() {
     replica.stop().await;
 }
 
-/// A grant in the log format of release 0.1, which encoded fields by position.
+/// A grant in the log format of release 0.1, which encoded fields by position. The first integer is the command's
+/// variant.
 fn legacy_grant(i: u64, id: u128, granted_ms: u64) -> Vec<u8> {
     let details = ("form", "", "", "agent");
     let since = date(2026, 1, 31);
-    codec3::encode(&(4u32, number(i), (id, TENANT, Basis::Consent, since, None::<u64>, details, granted_ms)))
+    codec3::encode(&(4u32, number(i), (id, TENANT, Basis::WrittenConsent, since, None::<u64>, details, granted_ms)))
 }
 
 pub fn legacy_addition(i: u64, id: u128, added_ms: u64) -> impl Serialize {
@@ -132,7 +135,7 @@ fn legacy_suppress(i: u64, id: u128, added_ms: u64) -> Vec<u8> {
     codec3::encode(&(0u32, legacy_addition(i, id, added_ms)))
 }
 
-/// Sweeps, one exemption at a time, until nothing is due.
+/// Runs the expiry sweep, one exemption at a time, until nothing is due. Returns how many entries ended.
 async fn sweep(replica: &TestReplica) -> u64 {
     let mut total = 0;
     loop {
@@ -170,10 +173,10 @@ async fn sweep_ends_exemptions_that_legacy_opt_outs_left_active() {
     replica.write(remove_suppressions(2, 20, &[12])).await;
     // The state matches that of replicas that applied these entries before the upgrade.
     assert_eq!([1, 2, 3, 4].map(|i| active_ids(&replica, i)), [[1], [2], [3], [4]]);
-    assert_eq!(replica.shard.next_sweep_ms().expect("due"), Some(1));
+    assert_eq!(replica.shard.next_sweep_ms().expect("read the next sweep time"), Some(1));
     assert_eq!(sweep(&replica).await, 2);
     assert_eq!([1, 2, 3, 4].map(|i| active_ids(&replica, i)), [vec![], vec![], vec![3], vec![4]]);
-    assert_eq!(replica.shard.next_sweep_ms().expect("due"), None);
+    assert_eq!(replica.shard.next_sweep_ms().expect("read the next sweep time"), None);
     assert_eq!(
         history(&replica, 2, TENANT)[0].1.as_ref().expect("the exemption should have ended").request,
         Some(RequestId(12))
@@ -213,16 +216,16 @@ async fn legacy_revocation_ends_only_specified_exemptions() {
 async fn claim_binds_request_id_to_content_until_unclaimed() {
     let dir = tempfile::tempdir().expect("temp dir");
     let replica = TestReplica::start(dir.path()).await;
-    let claim = |content| ShardCommand::Claim { request: RequestId(1), content };
+    let claim = |content| ShardCommand::ClaimRequest { request: RequestId(1), content };
     assert_eq!(replica.write(claim(7)).await, ShardReply::Claimed { first: true });
     assert_eq!(replica.write(claim(7)).await, ShardReply::Claimed { first: false });
     replica.stop().await;
     let replica = TestReplica::start(dir.path()).await;
-    assert_eq!(replica.write(claim(8)).await, ShardReply::Refused(ShardRejection::RequestReused));
+    assert_eq!(replica.write(claim(8)).await, ShardReply::Rejected(ShardRejection::RequestReused));
     for _ in 0..2 {
-        assert_eq!(replica.write(ShardCommand::Unclaim { request: RequestId(1) }).await, ShardReply::Done);
+        assert_eq!(replica.write(ShardCommand::UnclaimRequest { request: RequestId(1) }).await, ShardReply::Done);
     }
     assert_eq!(replica.write(claim(8)).await, ShardReply::Claimed { first: true });
-    assert_eq!(replica.write(suppress(1, 2)).await, suppressed(2));
+    assert_eq!(replica.write(suppress(1, 2)).await, suppressed_reply(2));
     replica.stop().await;
 }

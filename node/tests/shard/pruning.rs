@@ -1,4 +1,7 @@
 //! Tests that pruning old list versions on a real replica leaves the retained ones intact.
+//!
+//! A version stores only the blocks (ranges of 10,000 numbers) that differ from its parent. `stage` imports a version
+//! and `seal` completes it. Both take its ID and its ancestors, newest first.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +11,7 @@ use dnc_core::ids::VersionId;
 
 use crate::common::TestReplica;
 use crate::fixtures::{FEDERAL, number, prune, seal, stage, view};
-use crate::model::{Model, State};
+use crate::model::{Model, VersionState};
 
 /// Prunes page by page, as a real client does, and checks which versions were retained and dropped.
 pub async fn prune_to(
@@ -18,7 +21,7 @@ pub async fn prune_to(
     limit: u32,
     sent: &mut Vec<ShardCommand>,
 ) {
-    let seals: Vec<_> = keep.iter().map(|version| replica.shard.resident_seal(FEDERAL, *version)).collect();
+    let summaries: Vec<_> = keep.iter().map(|version| replica.shard.resident_summary(FEDERAL, *version)).collect();
     let mut from = BlockId(0);
     loop {
         let keep = keep.iter().copied().collect();
@@ -32,27 +35,30 @@ pub async fn prune_to(
         assert!(next > from || from == BlockId(0));
         from = next;
     }
-    let seals_after: Vec<_> = keep.iter().map(|version| replica.shard.resident_seal(FEDERAL, *version)).collect();
-    assert_eq!(seals_after, seals);
+    let summaries_after: Vec<_> =
+        keep.iter().map(|version| replica.shard.resident_summary(FEDERAL, *version)).collect();
+    assert_eq!(summaries_after, summaries);
 
     let (oldest, newest) = (keep.first().copied(), keep.last().copied());
     let parents: BTreeSet<VersionId> = model
         .versions
         .values()
-        .filter(|version| version.state == State::Staging)
+        .filter(|version| version.state == VersionState::Staging)
         .filter_map(|version| version.ancestry.first().copied())
         .collect();
     for (id, version) in &mut model.versions {
         let is_retained = keep.contains(id) || parents.contains(id) || Some(*id) > newest;
-        if version.state == State::Sealed && !is_retained {
-            assert_eq!(replica.shard.resident_seal(FEDERAL, *id), None);
-            version.state = State::Dropped;
+        if version.state == VersionState::Sealed && !is_retained {
+            assert_eq!(replica.shard.resident_summary(FEDERAL, *id), None);
+            version.state = VersionState::Dropped;
         }
     }
     // A version whose metadata was purged is rejected like one that is marked as dropped.
-    if let Some(purged) = model.versions.iter().find(|(id, v)| v.state == State::Dropped && Some(**id) < oldest) {
+    if let Some(purged) =
+        model.versions.iter().find(|(id, version)| version.state == VersionState::Dropped && Some(**id) < oldest)
+    {
         let command = stage(purged.0.0, &[], &BTreeSet::new());
-        assert_eq!(replica.write(command.clone()).await, ShardReply::Refused(ShardRejection::Dropped));
+        assert_eq!(replica.write(command.clone()).await, ShardReply::Rejected(ShardRejection::Dropped));
         sent.push(command);
     }
 }
@@ -69,10 +75,10 @@ async fn prune_reports_referenced_versions_and_resumes() {
     }
     // Version 2 stores only the one block that differs. Version 3 restores that block to the content of version 1.
     let reply = replica.write(prune(&[3])).await;
-    assert_eq!(reply, ShardReply::Pruned { deleted: 2, next: None, holding: vec![VersionId(1)] });
+    assert_eq!(reply, ShardReply::Pruned { deleted: 2, next: None, still_stored: vec![VersionId(1)] });
     assert_eq!(
         replica.write(prune(&[3])).await,
-        ShardReply::Pruned { deleted: 0, next: None, holding: vec![VersionId(1)] }
+        ShardReply::Pruned { deleted: 0, next: None, still_stored: vec![VersionId(1)] }
     );
     replica.reload();
     let numbers: Vec<_> = (0..24).map(number).collect();
@@ -82,8 +88,8 @@ async fn prune_reports_referenced_versions_and_resumes() {
 
     // The catalog now knows that version 1 is the only ancestor with blocks, and omits version 2.
     let none = BTreeSet::new();
-    let rejected = |rejection| ShardReply::Refused(rejection);
-    assert_eq!(replica.write(stage(4, &[3, 9], &none)).await, rejected(ShardRejection::OtherAncestry));
+    let rejected = |rejection| ShardReply::Rejected(rejection);
+    assert_eq!(replica.write(stage(4, &[3, 9], &none)).await, rejected(ShardRejection::AncestryMismatch));
     assert_eq!(replica.write(stage(4, &[2, 1], &none)).await, rejected(ShardRejection::NoParent));
     assert_eq!(replica.write(stage(2, &[1], &none)).await, rejected(ShardRejection::Dropped));
     replica.write(stage(4, &[3, 1], &fewer)).await;
@@ -95,11 +101,11 @@ async fn prune_reports_referenced_versions_and_resumes() {
         panic!("expected a second page")
     };
     assert_eq!(next, number(3).block());
-    let ShardReply::Pruned { deleted, next: None, holding: still_referenced } = replica.write(page(next)).await else {
+    let ShardReply::Pruned { deleted, next: None, still_stored } = replica.write(page(next)).await else {
         panic!("expected the last page")
     };
     // Version 4 has its own copy of the last block, so the copy of version 3 is no longer needed.
-    assert_eq!((deleted, still_referenced), (1, vec![]));
+    assert_eq!((deleted, still_stored), (1, vec![]));
     replica.reload();
     let result = replica.shard.lookup(&numbers, Some(&view(Some(VersionId(4)))), 0).expect("lookup");
     assert_eq!(crate::common::count_list_hits(&result), 23);
@@ -116,20 +122,23 @@ async fn parent_of_staging_version_is_retained() {
     replica.write(seal(1, &[])).await;
     replica.write(stage(2, &[1], &fewer)).await;
     let drop_version = |version| ShardCommand::Drop { registry: FEDERAL, version: VersionId(version) };
-    assert_eq!(replica.write(drop_version(1)).await, ShardReply::Refused(ShardRejection::VersionInUse));
+    assert_eq!(replica.write(drop_version(1)).await, ShardReply::Rejected(ShardRejection::VersionInUse));
     replica.write(stage(3, &[1], &fewer)).await;
     replica.write(seal(3, &[1])).await;
     replica.write(prune(&[3])).await;
     replica.reload();
-    assert!(replica.shard.resident_seal(FEDERAL, VersionId(1)).is_some());
-    assert!(matches!(replica.write(seal(2, &[1])).await, ShardReply::Sealed(seal) if seal.numbers == 20));
+    assert!(replica.shard.resident_summary(FEDERAL, VersionId(1)).is_some());
+    assert!(matches!(replica.write(seal(2, &[1])).await, ShardReply::Sealed(summary) if summary.numbers == 20));
     // Version 1 can be dropped now, and its blocks stay readable for its descendants.
     assert_eq!(replica.write(drop_version(1)).await, ShardReply::Done);
-    assert_eq!(replica.shard.resident_seal(FEDERAL, VersionId(1)), None);
+    assert_eq!(replica.shard.resident_summary(FEDERAL, VersionId(1)), None);
     replica.write(prune(&[2, 3])).await;
     replica.reload();
     for version in [2, 3] {
-        assert_eq!(replica.shard.resident_seal(FEDERAL, VersionId(version)).map(|seal| seal.numbers), Some(20));
+        assert_eq!(
+            replica.shard.resident_summary(FEDERAL, VersionId(version)).map(|summary| summary.numbers),
+            Some(20)
+        );
     }
     replica.stop().await;
 }

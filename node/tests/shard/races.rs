@@ -1,11 +1,14 @@
 //! Tests of lookups that run concurrently with log appends, applies and state reloads. The *overlay* makes unapplied
 //! log entries visible to lookups.
+//!
+//! The integer arguments of the entry fixtures are a test number's index, a request ID and the IDs of the targeted
+//! entries. `stage` and `seal` import and complete a list version.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-use dnc_consensus::{Keyspace, LogPosition, MachineError, StateMachine, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace, LogPosition, MachineError, StateMachine};
 use dnc_core::codec;
 use dnc_core::command::{Addition, ShardCommand, ShardReply};
 use dnc_core::ids::{RequestId, ShardId, TenantId};
@@ -14,8 +17,8 @@ use dnc_node::shard::{Shard, ShardError};
 
 use crate::common::{TIMEOUT, TestReplica, wait_until};
 use crate::fixtures::{
-    INTERNAL, addition, audited, exemption, grant, number, numbers, removal, revoke, seal, stage, stripped, suppress,
-    suppression, view,
+    INTERNAL, addition, audited, exemption, grant, number, numbers, removal, revoke, seal, stage, suppress,
+    suppression, view, without_details,
 };
 
 /// Wraps a replica's state machine so that a test can pause it around each apply.
@@ -58,7 +61,7 @@ impl StateMachine for PausableMachine {
         self.shard.load(state)
     }
 
-    fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
+    fn apply(&self, command: &[u8], tx: &mut ApplyTransaction<'_>) -> Result<Vec<u8>, MachineError> {
         self.wait_while_paused(0);
         let reply = self.shard.apply(command, tx);
         self.wait_while_paused(1);
@@ -135,12 +138,12 @@ async fn lookup_fails_while_log_has_undecodable_entry() {
     let dir = tempfile::tempdir().expect("temp dir");
     let replica = TestReplica::start(dir.path()).await;
     replica.write(suppress(1, 1)).await;
-    let last = replica.group.tail().last.expect("a log");
+    let last = replica.group.tail().last.expect("the log is not empty");
     let next = LogPosition { term: last.term, index: last.index + 1 };
     // Simulate an entry from a newer release, without writing it to the real log.
     replica.shard.appended(next, &[255, 1, 2, 3]);
     let result = replica.shard.lookup(&[number(1)], None, 0);
-    assert!(matches!(result, Err(ShardError::Unreadable(index)) if index == next.index));
+    assert!(matches!(result, Err(ShardError::UnreadableEntry(index)) if index == next.index));
     replica.shard.truncated(last.index);
     assert_eq!(visible_ids(&replica.shard), (vec![RequestId(1)], vec![]));
     replica.stop().await;
@@ -175,7 +178,7 @@ async fn concurrent_lookups_see_all_acknowledged_writes() {
                     assert_eq!(crate::common::count_list_hits(&result), 24);
                     assert_eq!(
                         result.exemptions.iter().map(|hit| &hit.exemption).collect::<Vec<_>>(),
-                        [&stripped(&exemption(1 << 64))]
+                        [&without_details(&exemption(1 << 64))]
                     );
                     lookups += 1;
                 }

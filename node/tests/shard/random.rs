@@ -1,5 +1,7 @@
 //! A model-based test. After any sequence of random operations and reloads, a replica's lookups, searches, counts and
 //! list versions must match the model's.
+//!
+//! A list version is *staged* in blocks of 10,000 numbers, and then *sealed* (completed).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +16,8 @@ use jiff::civil::date;
 use proptest::prelude::*;
 
 use crate::common::TestReplica;
-use crate::fixtures::{FEDERAL, INTERNAL, details, exemption, number, prune, removal, run, seal};
-use crate::model::{Model, State, Version};
+use crate::fixtures::{FEDERAL, INTERNAL, block_run, details, exemption, number, prune, removal, seal};
+use crate::model::{Model, ModelVersion, VersionState};
 use crate::{pruning, restoring, searches};
 
 #[derive(Clone, Debug)]
@@ -31,7 +33,7 @@ enum Op {
     Grant(u64, u32, Option<u64>, bool, bool),
     Revoke(u64, u32),
     Sweep(u64, u32),
-    Count(u32, i8, u64),
+    AddCounts(u32, i8, u64),
     /// Resends the Nth most recent command with a new timestamp.
     Retry(usize),
     /// Derives a list version from the active one, by staging full ranges or, if the flag is set, edits.
@@ -100,20 +102,20 @@ fn make_similar(mut specs: Vec<SuppressionSpec>) -> Vec<SuppressionSpec> {
 
 fn op() -> impl Strategy<Value = Op> {
     let list = proptest::collection::vec(proptest::collection::btree_set(0u64..16, 0..8), 1..4);
-    let end = prop_oneof![1 => Just(ImportOutcome::Staging), 1 => Just(ImportOutcome::Dropped), 4 => Just(ImportOutcome::Active)];
+    let outcome = prop_oneof![1 => Just(ImportOutcome::Staging), 1 => Just(ImportOutcome::Dropped), 4 => Just(ImportOutcome::Active)];
     prop_oneof![
         6 => suppression_spec().prop_map(Op::Suppress),
         2 => proptest::collection::vec(suppression_spec(), 0..6).prop_map(Op::SuppressMany),
         3 => proptest::collection::vec(suppression_spec(), 2..6).prop_map(|specs| Op::SuppressMany(make_similar(specs))),
-        4 => (0u64..10, 0u32..2, 0u32..2, any::<bool>()).prop_map(|(n, r, t, all)| Op::Remove(n, r, t, all)),
-        2 => (0u64..10, 0u32..2, 0u32..2, 0u64..40).prop_map(|(n, r, t, ms)| Op::Verify(n, r, t, ms)),
+        4 => (0u64..10, 0u32..2, 0u32..2, any::<bool>()).prop_map(|(number_index, registry, tenant, all)| Op::Remove(number_index, registry, tenant, all)),
+        2 => (0u64..10, 0u32..2, 0u32..2, 0u64..40).prop_map(|(number_index, registry, tenant, ms)| Op::Verify(number_index, registry, tenant, ms)),
         3 => (0u64..10, 0u32..2, proptest::option::of(0u64..40), any::<bool>(), any::<bool>())
-            .prop_map(|(n, t, end, old, force)| Op::Grant(n, t, end, old, force)),
-        2 => (0u64..10, 0u32..2).prop_map(|(n, t)| Op::Revoke(n, t)),
+            .prop_map(|(number_index, tenant, outcome, backdated, force)| Op::Grant(number_index, tenant, outcome, backdated, force)),
+        2 => (0u64..10, 0u32..2).prop_map(|(number_index, tenant)| Op::Revoke(number_index, tenant)),
         2 => (0u64..40, 1u32..6).prop_map(|(now, limit)| Op::Sweep(now, limit)),
-        2 => (0u32..2, 1i8..4, 1u64..9).prop_map(|(t, day, checks)| Op::Count(t, day, checks)),
+        2 => (0u32..2, 1i8..4, 1u64..9).prop_map(|(tenant, day, checks)| Op::AddCounts(tenant, day, checks)),
         4 => (1usize..12).prop_map(Op::Retry),
-        4 => (list, any::<bool>(), end).prop_map(|(list, edits, end)| Op::Import(list, edits, end)),
+        4 => (list, any::<bool>(), outcome).prop_map(|(list, edits, outcome)| Op::Import(list, edits, outcome)),
         1 => (0usize..5).prop_map(Op::Rollback),
         1 => (0usize..5).prop_map(Op::Drop),
         2 => (0usize..4, 1u32..4).prop_map(|(keep, limit)| Op::Prune(keep, limit)),
@@ -133,7 +135,7 @@ struct Harness {
 
 fn block(lines: &BTreeSet<u16>) -> Block {
     let mut builder = BlockBuilder::new();
-    lines.iter().for_each(|line| builder.insert(*line).expect("a line"));
+    lines.iter().for_each(|line| builder.insert(*line).expect("the last four digits of a number"));
     builder.build()
 }
 
@@ -186,8 +188,8 @@ impl Harness {
                 let additions: Vec<_> = specs.iter().map(|spec| self.addition(spec)).collect();
                 self.send(ShardCommand::SuppressMany { request, additions }).await;
             }
-            Op::Remove(n, registry, tenant, all) => {
-                let (number, registry) = (number(n), RegistryId(INTERNAL.0 + registry));
+            Op::Remove(number_index, registry, tenant, all) => {
+                let (number, registry) = (number(number_index), RegistryId(INTERNAL.0 + registry));
                 let tenant = TenantId(1 + tenant);
                 let is_target =
                     |key: &&crate::model::SuppressionKey| (key.0, key.1, key.2) == (number, registry, tenant);
@@ -196,34 +198,41 @@ impl Harness {
                     entries.pop();
                 }
                 let request = self.new_id();
-                let removal = removal(request.0, n + 10);
+                let removal = removal(request.0, number_index + 10);
                 self.send(ShardCommand::Unsuppress { request, number, registry, tenant, entries, removal }).await;
             }
-            Op::Verify(n, registry, tenant, verified_ms) => {
+            Op::Verify(number_index, registry, tenant, verified_ms) => {
                 let (registry, tenant) = (RegistryId(INTERNAL.0 + registry), TenantId(1 + tenant));
                 let request = self.new_id();
-                self.send(ShardCommand::Verify { request, number: number(n), registry, tenant, verified_ms }).await;
+                self.send(ShardCommand::Verify {
+                    request,
+                    number: number(number_index),
+                    registry,
+                    tenant,
+                    verified_ms,
+                })
+                .await;
             }
-            Op::Grant(n, tenant, expires_ms, old, force) => {
+            Op::Grant(number_index, tenant, expires_ms, backdated, force) => {
                 let granted = exemption(self.new_id().0);
-                let since = if old { date(1970, 1, 1) } else { granted.since };
+                let since = if backdated { date(1970, 1, 1) } else { granted.since };
                 let exemption = Exemption { tenant: TenantId(1 + tenant), since, expires_ms, ..granted };
-                self.send(ShardCommand::Grant { number: number(n), exemption, force }).await;
+                self.send(ShardCommand::Grant { number: number(number_index), exemption, force }).await;
             }
-            Op::Revoke(n, tenant) => {
-                let (number, tenant) = (number(n), TenantId(1 + tenant));
+            Op::Revoke(number_index, tenant) => {
+                let (number, tenant) = (number(number_index), TenantId(1 + tenant));
                 let keys = self.model.exemptions.keys().filter(|key| (key.0, key.1) == (number, tenant));
                 let exemptions: Vec<RequestId> = keys.map(|key| key.2).collect();
                 let request = self.new_id();
-                let removal = removal(request.0, n + 20);
+                let removal = removal(request.0, number_index + 20);
                 self.send(ShardCommand::Revoke { request, number, tenant, exemptions, removal }).await;
             }
             Op::Sweep(now_ms, limit) => drop(self.send(ShardCommand::Sweep { now_ms, limit }).await),
-            Op::Count(tenant, day, checks) => {
+            Op::AddCounts(tenant, day, checks) => {
                 let reasons = BTreeMap::from([(TEXTS[1].to_owned(), checks)]);
                 let counts = Box::new(Counts { checks, reasons, ..Counts::default() });
                 let (request, tenant, day) = (self.new_id(), TenantId(1 + tenant), date(2026, 11, day));
-                self.send(ShardCommand::Count { request, tenant, day, counts }).await;
+                self.send(ShardCommand::AddCounts { request, tenant, day, counts }).await;
             }
             Op::Retry(age) => {
                 let Some(index) = self.sent.len().checked_sub(age) else { return };
@@ -234,7 +243,9 @@ impl Harness {
                 }
             }
             Op::Import(list, edits, outcome) => self.import(list, edits, outcome).await,
-            Op::Rollback(index) => self.active = self.model.sealed().into_iter().rev().nth(index).or(self.active),
+            Op::Rollback(index) => {
+                self.active = self.model.sealed_versions().into_iter().rev().nth(index).or(self.active)
+            }
             Op::Drop(index) => {
                 let versions: Vec<VersionId> = self.model.versions.keys().copied().collect();
                 if let Some(version) =
@@ -244,7 +255,7 @@ impl Harness {
                 }
             }
             Op::Prune(newest, limit) => {
-                let sealed = self.model.sealed();
+                let sealed = self.model.sealed_versions();
                 let keep = sealed.into_iter().rev().take(newest).chain(self.active).collect();
                 pruning::prune_to(&self.replica, &mut self.model, &keep, limit, &mut self.sent).await;
             }
@@ -272,7 +283,7 @@ impl Harness {
                     registry: FEDERAL,
                     version,
                     ancestry: ancestry.clone(),
-                    run: run(&numbers(indexes)),
+                    run: block_run(&numbers(indexes)),
                 }
             };
             self.send(command).await;
@@ -285,9 +296,9 @@ impl Harness {
                 let command = seal(version.0, &ids);
                 let reply = self.replica.write(command.clone()).await;
                 let ShardReply::Sealed(sealed) = reply else { panic!("{reply:?}") };
-                let Version { content, state, .. } = self.model.versions.get_mut(&version).expect("staged");
+                let ModelVersion { content, state, .. } = self.model.versions.get_mut(&version).expect("staged");
                 assert_eq!(sealed.numbers, content.len() as u64);
-                *state = State::Sealed;
+                *state = VersionState::Sealed;
                 assert_eq!(self.replica.write(command.clone()).await, ShardReply::Sealed(sealed));
                 self.sent.extend([command.clone(), command]);
                 self.active = Some(version);
@@ -297,14 +308,14 @@ impl Harness {
 }
 
 /// Returns edits that add all of `new` and drop the rest of `old`.
-fn edits_between(old: &BTreeSet<PhoneNumber>, new: &BTreeSet<PhoneNumber>) -> Vec<BlockEdit> {
+fn edits_between(backdated: &BTreeSet<PhoneNumber>, new: &BTreeSet<PhoneNumber>) -> Vec<BlockEdit> {
     let lines = |numbers: &BTreeSet<PhoneNumber>, id: BlockId| -> BTreeSet<u16> {
         numbers.iter().filter(|number| number.block() == id).map(|number| number.line()).collect()
     };
-    let blocks: BTreeSet<BlockId> = old.union(new).map(|number| number.block()).collect();
+    let blocks: BTreeSet<BlockId> = backdated.union(new).map(|number| number.block()).collect();
     let edit = |id| {
-        let (old, new) = (lines(old, id), lines(new, id));
-        BlockEdit { block: id, add: block(&new), drop: block(&(&old - &new)) }
+        let (backdated, new) = (lines(backdated, id), lines(new, id));
+        BlockEdit { block: id, add: block(&new), drop: block(&(&backdated - &new)) }
     };
     blocks.into_iter().map(edit).collect()
 }
@@ -320,7 +331,7 @@ fn as_retry(command: ShardCommand) -> ShardCommand {
             removal.removed_ms += 1;
             ShardCommand::Unsuppress { request, number, registry, tenant, entries: vec![], removal }
         }
-        // The model has no blocks, so it cannot seal or prune.
+        // The model has no blocks, so it cannot seal or prune. Drop a nonexistent version instead.
         ShardCommand::Seal { .. } | ShardCommand::Prune { .. } => {
             ShardCommand::Drop { registry: FEDERAL, version: VersionId(1 << 40) }
         }
@@ -350,24 +361,24 @@ proptest! {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("runtime");
         runtime.block_on(async {
             let dir = tempfile::tempdir().expect("temp dir");
-            let mut run = Harness::start(dir.path()).await;
+            let mut harness = Harness::start(dir.path()).await;
             for (step, op) in ops.into_iter().enumerate() {
-                run.step(op).await;
+                harness.step(op).await;
                 if step % 8 == 0 {
-                    searches::compare(&run.replica, &run.model, step as u64, &params);
+                    searches::assert_matches_model(&harness.replica, &harness.model, step as u64, &params);
                 }
             }
-            searches::compare(&run.replica, &run.model, 40, &params);
-            let checksum = run.replica.shard.checksum().expect("checksum");
-            run.replica.reload();
-            searches::compare(&run.replica, &run.model, 20, &params);
-            prop_assert_eq!(run.replica.shard.checksum().expect("checksum"), checksum);
+            searches::assert_matches_model(&harness.replica, &harness.model, 40, &params);
+            let checksum = harness.replica.shard.checksum().expect("checksum");
+            harness.replica.reload();
+            searches::assert_matches_model(&harness.replica, &harness.model, 20, &params);
+            prop_assert_eq!(harness.replica.shard.checksum().expect("checksum"), checksum);
             let dir = tempfile::tempdir().expect("temp dir");
-            let copy = restoring::restore_copy(&run.replica, &run.model.sealed(), dir.path()).await;
-            searches::compare_content(&copy, &run.model, 20, &params);
+            let copy = restoring::restore_copy(&harness.replica, &harness.model.sealed_versions(), dir.path()).await;
+            searches::assert_content_matches_model(&copy, &harness.model, 20, &params);
             copy.stop().await;
-            run.replica.stop().await;
-            replay(&run.sent, checksum).await;
+            harness.replica.stop().await;
+            replay(&harness.sent, checksum).await;
             Ok(())
         })?;
     }
@@ -379,7 +390,7 @@ async fn pruning_empty_registry_changes_nothing() {
     let replica = TestReplica::start(dir.path()).await;
     let before = replica.shard.checksum().expect("checksum");
     let reply = replica.write(prune(&[])).await;
-    assert_eq!(reply, ShardReply::Pruned { deleted: 0, next: None, holding: vec![] });
+    assert_eq!(reply, ShardReply::Pruned { deleted: 0, next: None, still_stored: vec![] });
     assert_eq!(replica.shard.checksum().expect("checksum"), before);
     replica.stop().await;
 }

@@ -1,4 +1,7 @@
 //! Tests that invalid commands are rejected and change nothing.
+//!
+//! `stage` imports a list version and `seal` completes it. Both take its ID and its ancestors, newest first. The
+//! integer arguments of the other fixtures are a test number's index, a request ID and the IDs of the targeted entries.
 
 use std::collections::BTreeSet;
 
@@ -13,12 +16,12 @@ use jiff::civil::date;
 
 use crate::common::TestReplica;
 use crate::fixtures::{
-    FEDERAL, TENANT, addition, details, exemption, grant, number, removal, remove_suppressions, revoke, run, seal,
-    stage, suppress, suppressed, suppressed_many, suppression,
+    FEDERAL, TENANT, addition, block_run, details, exemption, grant, number, removal, remove_suppressions, revoke,
+    seal, stage, suppress, suppressed_many_reply, suppressed_reply, suppression,
 };
 
 fn rejected(rejection: ShardRejection) -> ShardReply {
-    ShardReply::Refused(rejection)
+    ShardReply::Rejected(rejection)
 }
 
 /// Asserts that each command is rejected with `rejection` and leaves the state unchanged.
@@ -41,14 +44,14 @@ async fn invalid_list_commands_are_rejected() {
     let dir = tempfile::tempdir().expect("temp dir");
     let replica = TestReplica::start(dir.path()).await;
     let list: BTreeSet<_> = (0..8).map(number).collect();
-    let mut unordered = run(&list);
+    let mut unordered = block_run(&list);
     unordered.blocks.reverse();
     let unordered = ShardCommand::Stage { registry: FEDERAL, version: VersionId(1), ancestry: vec![], run: unordered };
-    let block = run(&list).blocks[0].1.clone();
+    let block = block_run(&list).blocks[0].1.clone();
     let add_and_drop = BlockEdit { block: BlockId(1_201_555), add: block.clone(), drop: block };
     let amend =
         ShardCommand::Amend { registry: FEDERAL, version: VersionId(1), ancestry: vec![], edits: vec![add_and_drop] };
-    assert_rejected(&replica, ShardRejection::BadRun, vec![unordered, amend]).await;
+    assert_rejected(&replica, ShardRejection::InvalidBlocks, vec![unordered, amend]).await;
     // The parent version is not sealed in this shard.
     assert_rejected(&replica, ShardRejection::NoParent, vec![stage(2, &[1], &list), seal(2, &[1])]).await;
     let long: Vec<u64> = (0..20_000).rev().collect();
@@ -61,19 +64,19 @@ async fn invalid_list_commands_are_rejected() {
     replica.write(seal(1, &[])).await;
     replica.write(stage(5, &[1], &list)).await;
     assert_rejected(&replica, ShardRejection::Sealed, vec![stage(1, &[], &list)]).await;
-    let bad_ancestry = [stage(5, &[], &list), seal(5, &[4, 1]), stage(6, &[1, 9], &list), stage(1, &[7], &list)];
-    assert_rejected(&replica, ShardRejection::OtherAncestry, bad_ancestry.to_vec()).await;
+    let invalid_ancestry = [stage(5, &[], &list), seal(5, &[4, 1]), stage(6, &[1, 9], &list), stage(1, &[7], &list)];
+    assert_rejected(&replica, ShardRejection::AncestryMismatch, invalid_ancestry.to_vec()).await;
     // A version's ID must be greater than its parent's.
     replica.write(stage(9, &[], &list)).await;
     replica.write(seal(9, &[])).await;
-    assert_rejected(&replica, ShardRejection::OtherAncestry, vec![stage(8, &[9], &list)]).await;
+    assert_rejected(&replica, ShardRejection::AncestryMismatch, vec![stage(8, &[9], &list)]).await;
 
     // Version 5 inherits blocks from version 1, so a child whose ancestry omits version 1 could not be reloaded.
     let longer_list: BTreeSet<_> = (0..9).map(number).collect();
     replica.write(stage(5, &[1], &longer_list)).await;
     assert!(matches!(replica.write(seal(5, &[1])).await, ShardReply::Sealed(_)));
     replica.write(stage(10, &[5], &list)).await;
-    assert_rejected(&replica, ShardRejection::OtherAncestry, vec![seal(10, &[5])]).await;
+    assert_rejected(&replica, ShardRejection::AncestryMismatch, vec![seal(10, &[5])]).await;
 
     // A dropped version accepts no further commands.
     let drop_version = ShardCommand::Drop { registry: FEDERAL, version: VersionId(3) };
@@ -114,7 +117,7 @@ async fn oversized_commands_are_rejected() {
             exemptions: vec![],
             removal: large_removal,
         },
-        ShardCommand::Count {
+        ShardCommand::AddCounts {
             request: RequestId(64),
             tenant: TENANT,
             day: date(2026, 11, 9),
@@ -134,8 +137,13 @@ async fn oversized_commands_are_rejected() {
     assert_rejected(&replica, ShardRejection::TooLarge, commands).await;
     let batch = (0..=MAX_BATCH as u64).map(|i| addition(i % 24, 100 + u128::from(i))).collect();
     let suppress_many = |additions| ShardCommand::SuppressMany { request: RequestId(68), additions };
-    let limit = u32::try_from(MAX_BATCH).expect("small");
-    assert_rejected(&replica, ShardRejection::BadBatch(limit), vec![suppress_many(batch), suppress_many(vec![])]).await;
+    let limit = u32::try_from(MAX_BATCH).expect("fits in u32");
+    assert_rejected(
+        &replica,
+        ShardRejection::InvalidBatchSize(limit),
+        vec![suppress_many(batch), suppress_many(vec![])],
+    )
+    .await;
     assert_rejected(&replica, ShardRejection::RequestReused, vec![suppress_many(vec![addition(1, 7), addition(2, 7)])])
         .await;
     replica.stop().await;
@@ -149,10 +157,10 @@ async fn entry_over_limit_is_rejected_and_number_stays_suppressed() {
     let additions = |from: u128, to: u128| (from..to).map(|id| addition(1, id)).collect::<Vec<_>>();
     let suppress_many = |request, additions| ShardCommand::SuppressMany { request: RequestId(request), additions };
     let one_too_many = suppress_many(1_000, additions(1, max + 2));
-    let limit = u32::try_from(MAX_TENANT_ENTRIES).expect("small");
+    let limit = u32::try_from(MAX_TENANT_ENTRIES).expect("fits in u32");
     assert_rejected(&replica, ShardRejection::TooManyEntries(limit), vec![one_too_many]).await;
-    assert_eq!(replica.write(suppress_many(1_001, additions(1, max))).await, suppressed_many(63));
-    assert_eq!(replica.write(suppress(1, 2_000)).await, suppressed(2_000));
+    assert_eq!(replica.write(suppress_many(1_001, additions(1, max))).await, suppressed_many_reply(63));
+    assert_eq!(replica.write(suppress(1, 2_000)).await, suppressed_reply(2_000));
     assert_rejected(
         &replica,
         ShardRejection::TooManyEntries(limit),
@@ -160,8 +168,8 @@ async fn entry_over_limit_is_rejected_and_number_stays_suppressed() {
     )
     .await;
     // A retry does not count against the limit, and each number has its own limit.
-    assert_eq!(replica.write(suppress(1, 5)).await, suppressed(5));
-    assert_eq!(replica.write(suppress(2, 2_002)).await, suppressed(2_002));
+    assert_eq!(replica.write(suppress(1, 5)).await, suppressed_reply(5));
+    assert_eq!(replica.write(suppress(2, 2_002)).await, suppressed_reply(2_002));
     assert_eq!(replica.shard.lookup(&[number(1)], None, 0).expect("lookup").suppressions.len(), MAX_TENANT_ENTRIES);
     for id in 0..max {
         replica.write(grant(3, exemption(5_000 + id))).await;
@@ -179,7 +187,7 @@ async fn retry_is_rejected_after_its_entry_was_removed() {
         ShardCommand::SuppressMany { request: RequestId(9), additions: vec![addition(1, 1), addition(2, 2)] };
     replica.write(suppress_many.clone()).await;
     replica.write(suppress(3, 3)).await;
-    assert_eq!(replica.write(suppress_many.clone()).await, suppressed_many(2));
+    assert_eq!(replica.write(suppress_many.clone()).await, suppressed_many_reply(2));
     replica.write(remove_suppressions(1, 10, &[1])).await;
     replica.write(remove_suppressions(3, 11, &[3])).await;
     replica.write(grant(4, exemption(4))).await;

@@ -1,17 +1,21 @@
 //! Tests that a replica's state survives a restart.
+//!
+//! `stage` imports a list version and `seal` completes it. Both take its ID and its ancestors, newest first. The
+//! integer arguments of the other fixtures are a test number's index, a request ID and the IDs of the targeted entries.
+//! A barrier sets the minimum catalog revision for checks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use dnc_consensus::{Keyspace, LogPosition, MachineError, StateMachine, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace, LogPosition, MachineError, StateMachine};
 use dnc_core::command::{DiffCounts, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::{ShardId, VersionId};
 use dnc_node::shard::Shard;
 
 use crate::common::{TIMEOUT, TestReplica};
 use crate::fixtures::{
-    FEDERAL, exemption, grant, number, numbers, prune, remove_suppressions, revoke, seal, stage, suppress, suppressed,
-    view,
+    FEDERAL, exemption, grant, number, numbers, prune, remove_suppressions, revoke, seal, stage, suppress,
+    suppressed_reply, view,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -48,9 +52,9 @@ async fn a_restart_changes_nothing() {
     assert_eq!((after.suppressions.len(), after.exemptions.len()), (9, 3));
     assert_eq!(crate::common::count_list_hits(&after), 20);
     // The import resumes. Staging again counts changes against the parent and creates no duplicates.
-    let changed = DiffCounts { added: 4, dropped: 4, unchanged: 16 };
-    assert_eq!(replica.write(stage(3, &[2, 1], &listed)).await, ShardReply::Staged(changed));
-    assert!(matches!(replica.write(seal(3, &[2, 1])).await, ShardReply::Sealed(seal) if seal.numbers == 20));
+    let counts = DiffCounts { added: 4, dropped: 4, unchanged: 16 };
+    assert_eq!(replica.write(stage(3, &[2, 1], &listed)).await, ShardReply::Staged(counts));
+    assert!(matches!(replica.write(seal(3, &[2, 1])).await, ShardReply::Sealed(summary) if summary.numbers == 20));
     replica.stop().await;
 }
 
@@ -64,9 +68,9 @@ async fn retried_import_replaces_interrupted_attempt() {
     replica.write(stage(1, &[], &first)).await;
     replica.stop().await;
     let replica = TestReplica::start(dir.path()).await;
-    let changed = DiffCounts { added: 1, dropped: 0, unchanged: 0 };
-    assert_eq!(replica.write(stage(1, &[], &second)).await, ShardReply::Staged(changed));
-    assert!(matches!(replica.write(seal(1, &[])).await, ShardReply::Sealed(seal) if seal.numbers == 1));
+    let counts = DiffCounts { added: 1, dropped: 0, unchanged: 0 };
+    assert_eq!(replica.write(stage(1, &[], &second)).await, ShardReply::Staged(counts));
+    assert!(matches!(replica.write(seal(1, &[])).await, ShardReply::Sealed(summary) if summary.numbers == 1));
     replica.stop().await;
 }
 
@@ -74,15 +78,18 @@ async fn retried_import_replaces_interrupted_attempt() {
 async fn request_deduplication_survives_restart() {
     let dir = tempfile::tempdir().expect("temp dir");
     let replica = TestReplica::start(dir.path()).await;
-    assert_eq!(replica.write(suppress(1, 1)).await, suppressed(1));
-    assert_eq!(replica.write(suppress(2, 1)).await, ShardReply::Refused(ShardRejection::RequestReused));
+    assert_eq!(replica.write(suppress(1, 1)).await, suppressed_reply(1));
+    assert_eq!(replica.write(suppress(2, 1)).await, ShardReply::Rejected(ShardRejection::RequestReused));
     assert_eq!(replica.write(remove_suppressions(1, 2, &[1])).await, ShardReply::Unsuppressed { removed: 1 });
     replica.stop().await;
     let replica = TestReplica::start(dir.path()).await;
-    assert_eq!(replica.write(suppress(2, 1)).await, ShardReply::Refused(ShardRejection::RequestReused));
-    assert_eq!(replica.write(remove_suppressions(2, 2, &[])).await, ShardReply::Refused(ShardRejection::RequestReused));
+    assert_eq!(replica.write(suppress(2, 1)).await, ShardReply::Rejected(ShardRejection::RequestReused));
+    assert_eq!(
+        replica.write(remove_suppressions(2, 2, &[])).await,
+        ShardReply::Rejected(ShardRejection::RequestReused)
+    );
     assert_eq!(replica.write(remove_suppressions(1, 2, &[])).await, ShardReply::Unsuppressed { removed: 1 });
-    assert_eq!(replica.write(suppress(1, 1)).await, ShardReply::Refused(ShardRejection::EntryRemoved));
+    assert_eq!(replica.write(suppress(1, 1)).await, ShardReply::Rejected(ShardRejection::EntryRemoved));
     replica.stop().await;
 }
 
@@ -92,15 +99,16 @@ async fn highest_barrier_revision_survives_restart() {
     let replica = TestReplica::start(dir.path()).await;
     replica.write(ShardCommand::Barrier { revision: 9 }).await;
     replica.write(ShardCommand::Barrier { revision: 4 }).await;
-    assert_eq!(replica.shard.barrier(), 9);
+    assert_eq!(replica.shard.barrier_revision(), 9);
     replica.stop().await;
     let replica = TestReplica::start(dir.path()).await;
-    assert_eq!(replica.shard.barrier(), 9);
-    assert_eq!(replica.shard.resident_seal(FEDERAL, VersionId(1)), None);
+    assert_eq!(replica.shard.barrier_revision(), 9);
+    assert_eq!(replica.shard.resident_summary(FEDERAL, VersionId(1)), None);
     replica.stop().await;
 }
 
-/// Stores each command as a key.
+/// Stores each command as a key, to create the table of release 0.1 (prefix `n`). The bare prefix marks that table as
+/// deleted.
 struct RawKeys;
 
 impl StateMachine for RawKeys {
@@ -108,7 +116,7 @@ impl StateMachine for RawKeys {
         Ok(())
     }
 
-    fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
+    fn apply(&self, command: &[u8], tx: &mut ApplyTransaction<'_>) -> Result<Vec<u8>, MachineError> {
         tx.put(command, &[]);
         Ok(Vec::new())
     }

@@ -28,13 +28,13 @@ pub fn export_table(replica: &TestReplica, table: Table) -> Vec<Record> {
     }
 }
 
-/// Restores the entries and `sealed` list versions of `replica` into a new replica. The copied versions have no
-/// ancestors.
+/// Restores the entries and `sealed` (complete) list versions of `replica` into a new replica. Records and blocks are
+/// sent twice, as in a retry. The copied versions have no ancestors.
 pub async fn restore_copy(replica: &TestReplica, sealed: &[VersionId], dir: &std::path::Path) -> TestReplica {
     let copy = TestReplica::start(dir).await;
     for _ in 0..2 {
-        for kind in Table::ALL.into_iter().rev() {
-            for records in export_table(replica, kind).chunks(MAX_BATCH) {
+        for table in Table::ALL.into_iter().rev() {
+            for records in export_table(replica, table).chunks(MAX_BATCH) {
                 let reply = copy.write(ShardCommand::Restore { records: records.to_vec() }).await;
                 assert!(matches!(reply, ShardReply::Restored { .. }), "{reply:?}");
             }
@@ -76,13 +76,13 @@ async fn removal_wins_regardless_of_restore_order() {
             replica.write(ShardCommand::Restore { records: vec![record] }).await;
         }
     }
-    assert_eq!(export_table(&replica, Table::Standing), []);
+    assert_eq!(export_table(&replica, Table::Active), []);
     assert_eq!(export_table(&replica, Table::Removed), [removed(1, 10), removed(2, 20)]);
-    assert_eq!(replica.query(&ShardQuery::Live), QueryResponse::Live(vec![]));
+    assert_eq!(replica.query(&ShardQuery::ActiveCounts), QueryResponse::ActiveCounts(vec![]));
     let result = replica.shard.lookup(&numbers(), None, 0).expect("lookup");
     assert!(result.suppressions.is_empty());
     // A late retry cannot re-add an entry that was removed before the backup.
-    assert_eq!(replica.write(suppress(1, 10)).await, ShardReply::Refused(ShardRejection::EntryRemoved));
+    assert_eq!(replica.write(suppress(1, 10)).await, ShardReply::Rejected(ShardRejection::EntryRemoved));
     replica.stop().await;
 }
 
@@ -110,11 +110,11 @@ async fn invalid_restore_batch_is_rejected_entirely() {
         removal: None,
     };
     for (records, rejection) in [
-        (vec![], ShardRejection::BadBatch(500)),
+        (vec![], ShardRejection::InvalidBatchSize(500)),
         (vec![active(1, 10), active(1, 10)], ShardRejection::RequestReused),
         (vec![granted(3), oversized], ShardRejection::TooLarge),
     ] {
-        assert_eq!(replica.write(ShardCommand::Restore { records }).await, ShardReply::Refused(rejection));
+        assert_eq!(replica.write(ShardCommand::Restore { records }).await, ShardReply::Rejected(rejection));
     }
     assert_eq!(export_table(&replica, Table::Exemptions), []);
     // Entries with the same ID but a different registry, tenant or number are distinct.

@@ -17,7 +17,8 @@ use prost::Message;
 
 use crate::common::TestReplica;
 use crate::fixtures::{
-    INTERNAL, TENANT, addition, number, numbers, remove_suppressions, stripped, suppress, suppressed_many, view,
+    INTERNAL, TENANT, addition, number, numbers, remove_suppressions, suppress, suppressed_many_reply, view,
+    without_details,
 };
 use crate::model::{Model, SuppressionKey};
 
@@ -44,15 +45,20 @@ pub fn search_params() -> impl Strategy<Value = SearchParams> {
 }
 
 /// Asserts that a replica matches the model at time `now_ms`.
-pub fn compare(replica: &TestReplica, model: &Model, now_ms: u64, params: &SearchParams) {
-    compare_content(replica, model, now_ms, params);
+pub fn assert_matches_model(replica: &TestReplica, model: &Model, now_ms: u64, params: &SearchParams) {
+    assert_content_matches_model(replica, model, now_ms, params);
     let active = model.exemptions.values().filter(|(_, ended)| ended.is_none());
-    let expiries = model.active.values().map(|s| s.expires_ms).chain(active.map(|(e, _)| e.expires_ms));
-    assert_eq!(replica.shard.next_sweep_ms().expect("due"), expiries.flatten().min());
+    let expiries = model
+        .active
+        .values()
+        .map(|suppression| suppression.expires_ms)
+        .chain(active.map(|(exemption, _)| exemption.expires_ms));
+    assert_eq!(replica.shard.next_sweep_ms().expect("read the next sweep time"), expiries.flatten().min());
 }
 
-/// Like [`compare`], but ignores the time of the next expiry sweep, because a restore makes one due immediately.
-pub fn compare_content(replica: &TestReplica, model: &Model, now_ms: u64, params: &SearchParams) {
+/// Like [`assert_matches_model`], but ignores the time of the next expiry sweep, because a restore makes one due
+/// immediately.
+pub fn assert_content_matches_model(replica: &TestReplica, model: &Model, now_ms: u64, params: &SearchParams) {
     compare_lookups(replica, model, now_ms);
     for tenant in [1, 2].map(TenantId) {
         compare_searches(replica, model, tenant, params);
@@ -64,7 +70,7 @@ pub fn compare_content(replica: &TestReplica, model: &Model, now_ms: u64, params
     }
     let active_counts =
         active_counts.into_iter().map(|((registry, tenant), count)| (registry, tenant, count)).collect();
-    assert_eq!(replica.query(&ShardQuery::Live), QueryResponse::Live(active_counts));
+    assert_eq!(replica.query(&ShardQuery::ActiveCounts), QueryResponse::ActiveCounts(active_counts));
     assert_eq!(replica.shard.stats().suppressions, model.active.len() as u64);
 
     let (first, last) = (date(2026, 11, 2), date(2026, 11, 3));
@@ -80,13 +86,14 @@ pub fn compare_content(replica: &TestReplica, model: &Model, now_ms: u64, params
 
 fn compare_lookups(replica: &TestReplica, model: &Model, now_ms: u64) {
     let numbers = numbers();
-    let versions = model.sealed().into_iter().map(|version| (Some(version), model.versions[&version].content.clone()));
+    let versions =
+        model.sealed_versions().into_iter().map(|version| (Some(version), model.versions[&version].content.clone()));
     for (version, listed) in versions.chain([(None, BTreeSet::new())]) {
         let result = replica.shard.lookup(&numbers, Some(&view(version)), now_ms).expect("lookup");
         let hits: BTreeSet<PhoneNumber> = result
             .lists
             .as_ref()
-            .expect("resident")
+            .expect("the lists are in memory")
             .iter()
             .flat_map(|listed| listed.numbers.ones())
             .map(|index| numbers[index])
@@ -99,16 +106,19 @@ fn compare_lookups(replica: &TestReplica, model: &Model, now_ms: u64) {
         let mut expected: Vec<_> = model.active.iter().map(finding).collect();
         let mut actual: Vec<_> =
             result.suppressions.iter().map(|hit| (numbers[hit.index], hit.finding.clone())).collect();
-        let key = |(number, f): &(PhoneNumber, OptOutFinding)| (*number, f.registry, f.tenant, f.id);
+        let key =
+            |(number, finding): &(PhoneNumber, OptOutFinding)| (*number, finding.registry, finding.tenant, finding.id);
         expected.sort_by_key(key);
         actual.sort_by_key(key);
         assert_eq!(actual, expected);
 
-        let active = model.exemptions.iter().filter(|(_, (e, ended))| ended.is_none() && !e.has_expired(now_ms));
+        let active =
+            model.exemptions.iter().filter(|(_, (exemption, ended))| ended.is_none() && !exemption.has_expired(now_ms));
         let expected: BTreeMap<(PhoneNumber, TenantId, RequestId), Exemption> =
-            active.map(|(entry_key, (exemption, _))| (*entry_key, stripped(exemption))).collect();
+            active.map(|(entry_key, (exemption, _))| (*entry_key, without_details(exemption))).collect();
         let exempt = result.exemptions.iter().map(|hit| (numbers[hit.index], hit.exemption.clone()));
-        let exempt: Vec<_> = exempt.map(|(number, e)| ((number, e.tenant, e.id), e)).collect();
+        let exempt: Vec<_> =
+            exempt.map(|(number, exemption)| ((number, exemption.tenant, exemption.id), exemption)).collect();
         assert_eq!(exempt.len(), expected.len());
         assert_eq!(exempt.into_iter().collect::<BTreeMap<_, _>>(), expected);
     }
@@ -143,15 +153,20 @@ fn compare_searches(replica: &TestReplica, model: &Model, tenant: TenantId, para
         SearchIndex::NotVerifiedSince { since_ms: until },
         SearchIndex::Removed { from_ms, until_ms },
     ];
-    for by in indexes {
-        let mut expected = expected_entries(model, tenant, &by);
-        expected.retain(|((_, _, owner, _), _, _)| registry.is_none_or(|wanted| wanted == *owner));
+    for index in indexes {
+        let mut expected = expected_entries(model, tenant, &index);
+        expected.retain(|((_, _, entry_registry, _), _, _)| registry.is_none_or(|wanted| wanted == *entry_registry));
         expected.sort_by_key(|(position, _, _)| *position);
-        let search = SuppressionSearch { tenant, by, registry, after: None, limit: page_size };
+        let search = SuppressionSearch { tenant, index, registry, after: None, limit: page_size };
         let entries = all_pages(replica, search.clone());
-        let actual: Vec<_> =
-            entries.iter().map(|e| ((e.number, e.registry, e.suppression.id), &e.suppression, &e.removal)).collect();
-        let expected_rows: Vec<_> = expected.iter().map(|(p, s, r)| ((p.1, p.2, p.3), s, r)).collect();
+        let actual: Vec<_> = entries
+            .iter()
+            .map(|entry| ((entry.number, entry.registry, entry.suppression.id), &entry.suppression, &entry.removal))
+            .collect();
+        let expected_rows: Vec<_> = expected
+            .iter()
+            .map(|(position, suppression, removal)| ((position.1, position.2, position.3), suppression, removal))
+            .collect();
         assert_eq!(actual, expected_rows, "{search:?}");
         assert!(entries.is_sorted_by(|one, next| one.sort_key < next.sort_key));
     }
@@ -161,39 +176,47 @@ fn decode_details(suppression: &Suppression) -> SuppressionDetails {
     SuppressionDetails::decode(suppression.details.as_slice()).expect("details")
 }
 
-fn expected_entries(model: &Model, tenant: TenantId, by: &SearchIndex) -> Vec<ExpectedEntry> {
+fn expected_entries(model: &Model, tenant: TenantId, index: &SearchIndex) -> Vec<ExpectedEntry> {
     let active = model.active.iter().filter(|(entry_key, _)| entry_key.2 == tenant);
     let within = |from: &u64, until: &u64, ms: u64| (*from..=*until).contains(&ms);
-    let to_expected = |ms: u64, entry_key: &SuppressionKey, s: &Suppression| {
-        ((ms, entry_key.0, entry_key.1, entry_key.3), s.clone(), None)
+    let to_expected = |ms: u64, entry_key: &SuppressionKey, suppression: &Suppression| {
+        ((ms, entry_key.0, entry_key.1, entry_key.3), suppression.clone(), None)
     };
-    match by {
+    match index {
         SearchIndex::Number { first, last } => active
             .filter(|(entry_key, _)| within(first, last, entry_key.0.to_u64()))
-            .map(|(entry_key, s)| to_expected(0, entry_key, s))
+            .map(|(entry_key, suppression)| to_expected(0, entry_key, suppression))
             .collect(),
         SearchIndex::Added { from_ms, until_ms } => active
-            .filter(|(_, s)| within(from_ms, until_ms, s.added_ms))
-            .map(|(entry_key, s)| to_expected(s.added_ms, entry_key, s))
+            .filter(|(_, suppression)| within(from_ms, until_ms, suppression.added_ms))
+            .map(|(entry_key, suppression)| to_expected(suppression.added_ms, entry_key, suppression))
             .collect(),
         SearchIndex::Reason { reason, from_ms, until_ms } => active
-            .filter(|(_, s)| decode_details(s).reason == *reason && within(from_ms, until_ms, s.added_ms))
-            .map(|(entry_key, s)| to_expected(s.added_ms, entry_key, s))
+            .filter(|(_, suppression)| {
+                decode_details(suppression).reason == *reason && within(from_ms, until_ms, suppression.added_ms)
+            })
+            .map(|(entry_key, suppression)| to_expected(suppression.added_ms, entry_key, suppression))
             .collect(),
         SearchIndex::AddedBy { added_by, from_ms, until_ms } => active
-            .filter(|(_, s)| decode_details(s).added_by == *added_by && within(from_ms, until_ms, s.added_ms))
-            .map(|(entry_key, s)| to_expected(s.added_ms, entry_key, s))
+            .filter(|(_, suppression)| {
+                decode_details(suppression).added_by == *added_by && within(from_ms, until_ms, suppression.added_ms)
+            })
+            .map(|(entry_key, suppression)| to_expected(suppression.added_ms, entry_key, suppression))
             .collect(),
         SearchIndex::NotVerifiedSince { since_ms } => active
-            .filter(|(_, s)| s.verified_ms < *since_ms)
-            .map(|(entry_key, s)| to_expected(s.verified_ms, entry_key, s))
+            .filter(|(_, suppression)| suppression.verified_ms < *since_ms)
+            .map(|(entry_key, suppression)| to_expected(suppression.verified_ms, entry_key, suppression))
             .collect(),
         SearchIndex::Removed { from_ms, until_ms } => model
             .removed
             .iter()
-            .filter(|(entry_key, (_, r))| entry_key.2 == tenant && within(from_ms, until_ms, r.removed_ms))
-            .map(|(entry_key, (s, r))| {
-                ((r.removed_ms, entry_key.0, entry_key.1, entry_key.3), s.clone(), Some(r.clone()))
+            .filter(|(entry_key, (_, removal))| entry_key.2 == tenant && within(from_ms, until_ms, removal.removed_ms))
+            .map(|(entry_key, (suppression, removal))| {
+                (
+                    (removal.removed_ms, entry_key.0, entry_key.1, entry_key.3),
+                    suppression.clone(),
+                    Some(removal.clone()),
+                )
             })
             .collect(),
     }
@@ -230,7 +253,7 @@ async fn pages_from_several_shards_merge_by_position() {
     }
     let search = |limit| SuppressionSearch {
         tenant: TENANT,
-        by: SearchIndex::Added { from_ms: 0, until_ms: 9 },
+        index: SearchIndex::Added { from_ms: 0, until_ms: 9 },
         registry: None,
         after: None,
         limit,
@@ -272,7 +295,7 @@ async fn search_rejects_invalid_positions_and_reports_end() {
     replica.write(remove_suppressions(1, 9, &[2])).await;
     let mut search = SuppressionSearch {
         tenant: TENANT,
-        by: SearchIndex::Added { from_ms: 0, until_ms: 9 },
+        index: SearchIndex::Added { from_ms: 0, until_ms: 9 },
         registry: None,
         after: None,
         limit: 1,
@@ -280,7 +303,7 @@ async fn search_rejects_invalid_positions_and_reports_end() {
     let first = replica.query(&ShardQuery::Search(search.clone()));
     let QueryResponse::Entries { entries, more: true } = first else { panic!("{first:?}") };
     search.after = Some(entries[0].sort_key.clone());
-    search.by = SearchIndex::Number { first: 0, last: u64::MAX };
+    search.index = SearchIndex::Number { first: 0, last: u64::MAX };
     let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
     let result = replica.shard.query(&ShardQuery::Search(search.clone()), deadline);
     assert!(matches!(result, Err(ShardError::InvalidPosition)));
@@ -319,11 +342,11 @@ async fn long_scan_ends_page_early_but_never_empty() {
             .collect();
         let request = RequestId((1 << 64) + batch_index as u128);
         let reply = replica.write(ShardCommand::SuppressMany { request, additions }).await;
-        assert_eq!(reply, suppressed_many(500));
+        assert_eq!(reply, suppressed_many_reply(500));
     }
     let search = |from_ms, after| {
-        let by = SearchIndex::Added { from_ms, until_ms: u64::MAX };
-        let search = SuppressionSearch { tenant: TENANT, by, registry: Some(registry), after, limit: 10 };
+        let index = SearchIndex::Added { from_ms, until_ms: u64::MAX };
+        let search = SuppressionSearch { tenant: TENANT, index, registry: Some(registry), after, limit: 10 };
         match replica.query(&ShardQuery::Search(search)) {
             QueryResponse::Entries { entries, more } => (entries, more),
             other => panic!("{other:?}"),
@@ -338,8 +361,8 @@ async fn long_scan_ends_page_early_but_never_empty() {
         (vec![22_000], false)
     );
     // If the deadline has passed, the search fails instead of reporting no results.
-    let by = SearchIndex::Added { from_ms: 6, until_ms: u64::MAX };
-    let late = SuppressionSearch { tenant: TENANT, by, registry: Some(registry), after: None, limit: 10 };
+    let index = SearchIndex::Added { from_ms: 6, until_ms: u64::MAX };
+    let late = SuppressionSearch { tenant: TENANT, index, registry: Some(registry), after: None, limit: 10 };
     let result = replica.shard.query(&ShardQuery::Search(late), std::time::Instant::now());
     assert!(matches!(result, Err(ShardError::ScanTimeout(_))), "{result:?}");
     replica.stop().await;

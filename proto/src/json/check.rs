@@ -1,5 +1,6 @@
 //! The JSON form of a check result. Verdicts, causes and reasons are strings, and `on_dnc_list` is derived from the
-//! verdict.
+//! verdict. In the protobuf names, an exemption "lifts" (overrides) a listing, and a `word` is an enum value's JSON
+//! name.
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -147,7 +148,9 @@ impl<'a> CheckAnswer<'a> {
             missing: &response.missing,
             notes: &response.notes,
             diagnostics: &response.diagnostics,
-            list_verdict: Some(response.list_verdict()).filter(|it| *it != Verdict::Unspecified).map(verdict_word),
+            list_verdict: Some(response.list_verdict())
+                .filter(|verdict| *verdict != Verdict::Unspecified)
+                .map(verdict_word),
             hours: response.hours.as_ref(),
             consent: response.consent.as_ref(),
             revision: response.revision,

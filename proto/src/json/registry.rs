@@ -1,5 +1,5 @@
-//! The JSON form of registry settings. Responses and request bodies use the same field names. In a request, every
-//! setting is optional, and `null` clears a setting that can be cleared.
+//! The JSON form of the settings of a registry (a source of listed numbers). Responses and request bodies use the same
+//! field names. In a request, every setting is optional, and `null` clears a setting that can be cleared.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -277,25 +277,25 @@ fn body_without(omitted: &[&str], required: &[&str]) -> RefOr<Schema> {
 
 impl From<v1::RegistrySettings> for RegistrySettings {
     fn from(settings: v1::RegistrySettings) -> Self {
-        let number = Option::unwrap_or_default;
+        let or_zero = Option::unwrap_or_default;
         Self {
             jurisdiction: settings.jurisdiction.unwrap_or_default(),
             enabled: settings.enabled.unwrap_or_default(),
-            max_age_days: number(settings.max_age_days),
-            keep_versions: number(settings.keep_versions),
+            max_age_days: or_zero(settings.max_age_days),
+            keep_versions: or_zero(settings.keep_versions),
             guard: Guard {
                 shrink_percent: settings.shrink.and_then(|percent| percent.limit),
                 growth_percent: settings.growth.and_then(|percent| percent.limit),
             },
             exemption_months: ExemptionMonths {
-                purchase: number(settings.purchase_months),
-                inquiry: number(settings.inquiry_months),
+                purchase: or_zero(settings.purchase_months),
+                inquiry: or_zero(settings.inquiry_months),
             },
             reading: Reading {
                 format: settings.format.and_then(non_default),
                 mapping: settings.mapping.and_then(|mapping| serde_json::from_str(&mapping).ok()),
                 csv_column: settings.csv_column.and_then(non_default),
-                default_country: number(settings.default_country),
+                default_country: or_zero(settings.default_country),
                 national_digits: settings.national_digits.and_then(non_default),
                 file_names: settings.file_names.and_then(non_default),
                 covers: settings.covers.and_then(non_default),
@@ -303,7 +303,7 @@ impl From<v1::RegistrySettings> for RegistrySettings {
             url: settings.url.and_then(non_default),
             lookup_url: settings.lookup_url.and_then(non_default),
             schedule: settings.schedule.and_then(non_default),
-            rate_limit: number(settings.rate_limit),
+            rate_limit: or_zero(settings.rate_limit),
             sync_adds: settings.sync_adds.unwrap_or_default(),
             subscription_account: settings.subscription_account.and_then(non_default),
             accessed_by: settings.accessed_by.and_then(non_default),

@@ -1,4 +1,7 @@
-//! The JSON form of a started sync, which adds a derived `status` field.
+//! The JSON form of the result of a request to sync a registry from its list source. It adds a derived `status` field.
+//!
+//! The names are those of the public API: a `StartedSync` also describes a rejected request (status `refused`), and
+//! `ended` is the sync's record if it finished within the request's `wait_ms`.
 
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -23,19 +26,19 @@ pub struct StartedSync {
 }
 
 impl From<v1::StartedSync> for StartedSync {
-    fn from(started: v1::StartedSync) -> Self {
-        let status = match &started.ended {
-            Some(ended) => &ended.outcome,
-            None if started.sync_id.is_empty() => "refused",
+    fn from(sync: v1::StartedSync) -> Self {
+        let status = match &sync.ended {
+            Some(record) => &record.outcome,
+            None if sync.sync_id.is_empty() => "refused",
             None => "running",
         };
         Self {
             status: status.to_owned(),
-            registry: started.registry,
-            sync_id: non_default(started.sync_id),
-            error: non_default(started.error),
-            diagnostic: started.diagnostic,
-            ended: started.ended,
+            registry: sync.registry,
+            sync_id: non_default(sync.sync_id),
+            error: non_default(sync.error),
+            diagnostic: sync.diagnostic,
+            ended: sync.ended,
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The JSON form of a list version. Fields that only complete versions have are grouped under `content`.
+//! The JSON form of a list version, the result of one import. Fields that only complete versions have are grouped under
+//! `content`. `begun_ms` is when the import started.
 
 use serde::Serialize;
 use utoipa::ToSchema;

@@ -19,16 +19,16 @@ use crate::material::TlsMaterial;
 use crate::plaintext::{self, PeerKind};
 use crate::rejection::{self, authorize_peer};
 use crate::trust::PeerTrust;
-use crate::{HANDSHAKE_TIMEOUT, MAX_CONCURRENT_HANDSHAKES, Mode, Shared, Tls};
+use crate::{HANDSHAKE_TIMEOUT, MAX_CONCURRENT_HANDSHAKES, Shared, Tls, TlsMode};
 
 /// The maximum number of concurrent connections from peers that have no certificate yet.
 const MAX_ANONYMOUS_CONNECTIONS: usize = 64;
 
 /// The protocol of a listening port, and the peers that may connect to it.
 #[derive(Clone, Copy, Debug)]
-pub enum Port {
+pub enum PortKind {
     /// Mutual TLS, for processes of the same cluster that have this role.
-    Only(Role),
+    InternalSingleRole(Role),
     /// Mutual TLS, for processes of the same cluster that have one of these roles.
     Internal(&'static [Role]),
     /// gRPC, open to any client.
@@ -49,17 +49,17 @@ enum AnonymousPolicy {
 /// The stream of accepted connections that [`Tls::incoming`] returns.
 pub type Incoming = BoxStream<'static, io::Result<Connection>>;
 
-// === impl Port ===
+// === impl PortKind ===
 
-impl Port {
+impl PortKind {
     fn config(self, anonymous: AnonymousPolicy, material: &TlsMaterial) -> Arc<ServerConfig> {
         Arc::clone(match self {
-            Port::Only(_) | Port::Internal(_) if anonymous == AnonymousPolicy::Allow => {
+            PortKind::InternalSingleRole(_) | PortKind::Internal(_) if anonymous == AnonymousPolicy::Allow => {
                 &material.internal_optional_auth
             }
-            Port::Only(_) | Port::Internal(_) => &material.internal,
-            Port::Grpc => &material.grpc,
-            Port::Http => &material.http,
+            PortKind::InternalSingleRole(_) | PortKind::Internal(_) => &material.internal,
+            PortKind::Grpc => &material.grpc,
+            PortKind::Http => &material.http,
         })
     }
 }
@@ -69,14 +69,14 @@ impl Port {
 impl Tls {
     /// Performs the server handshake. Logs the reason and returns `None` if the peer is rejected. This can take several
     /// seconds, so do not await it in an accept loop.
-    pub async fn accept(&self, socket: TcpStream, port: Port) -> Option<Connection> {
+    pub async fn accept(&self, socket: TcpStream, port: PortKind) -> Option<Connection> {
         self.accept_with_policy(socket, port, AnonymousPolicy::Reject).await
     }
 
     async fn accept_with_policy(
         &self,
         socket: TcpStream,
-        port: Port,
+        port: PortKind,
         anonymous: AnonymousPolicy,
     ) -> Option<Connection> {
         if let Err(error) = socket.set_nodelay(true) {
@@ -84,7 +84,7 @@ impl Tls {
         }
         let Some(shared) = &self.0 else { return Some(Connection::plaintext(socket)) };
         let from = socket.peer_addr().ok();
-        if shared.mode == Mode::Permitted && !plaintext::detect_tls(&socket).await? {
+        if shared.mode == TlsMode::Permitted && !plaintext::detect_tls(&socket).await? {
             let peer_kind = PeerKind::for_port(port);
             shared.warn_plaintext(from, peer_kind);
             return Some(Connection::counted_plaintext(socket, peer_kind));
@@ -100,7 +100,7 @@ impl Tls {
     }
 
     /// Returns a listener's connections as a stream for a tonic server. Handshakes run concurrently.
-    pub fn incoming(&self, listener: TcpListener, port: Port) -> Incoming {
+    pub fn incoming(&self, listener: TcpListener, port: PortKind) -> Incoming {
         self.accept_stream(listener, port, AnonymousPolicy::Reject)
     }
 
@@ -110,7 +110,7 @@ impl Tls {
         let (mut anonymous_tx, anonymous_rx) = mpsc::channel(MAX_ANONYMOUS_CONNECTIONS);
         let permits = Arc::new(Semaphore::new(MAX_ANONYMOUS_CONNECTIONS));
         let incoming =
-            self.accept_stream(listener, Port::Internal(roles), AnonymousPolicy::Allow).filter_map(move |result| {
+            self.accept_stream(listener, PortKind::Internal(roles), AnonymousPolicy::Allow).filter_map(move |result| {
                 let regular = match result {
                     Ok(connection) if connection.is_anonymous() => {
                         // Over the limit, the connection is closed, and the peer retries.
@@ -126,7 +126,7 @@ impl Tls {
         (incoming.boxed(), anonymous_rx.boxed())
     }
 
-    fn accept_stream(&self, listener: TcpListener, port: Port, anonymous: AnonymousPolicy) -> Incoming {
+    fn accept_stream(&self, listener: TcpListener, port: PortKind, anonymous: AnonymousPolicy) -> Incoming {
         let tls = self.clone();
         let initial_state = (listener, FuturesUnordered::new());
         let next = move |(listener, mut handshakes): (TcpListener, FuturesUnordered<_>)| {
@@ -160,7 +160,7 @@ impl Shared {
     async fn server_handshake(
         self: &Arc<Self>,
         socket: TcpStream,
-        port: Port,
+        port: PortKind,
         anonymous: AnonymousPolicy,
     ) -> io::Result<Connection> {
         let _permit = self.handshake_permits.acquire().await.map_err(io::Error::other)?;
@@ -168,24 +168,28 @@ impl Shared {
         let stream = TlsAcceptor::from(port.config(anonymous, &current)).accept(buffered(socket)).await?;
         let certificates = stream.get_ref().1.peer_certificates();
         let peer = match port {
-            Port::Only(_) | Port::Internal(_) if anonymous == AnonymousPolicy::Allow && certificates.is_none() => None,
-            Port::Only(role) => Some(authorize_peer(&current.identity, certificates, &[role])?),
-            Port::Internal(roles) => Some(authorize_peer(&current.identity, certificates, roles)?),
-            Port::Grpc | Port::Http => None,
+            PortKind::InternalSingleRole(_) | PortKind::Internal(_)
+                if anonymous == AnonymousPolicy::Allow && certificates.is_none() =>
+            {
+                None
+            }
+            PortKind::InternalSingleRole(role) => Some(authorize_peer(&current.identity, certificates, &[role])?),
+            PortKind::Internal(roles) => Some(authorize_peer(&current.identity, certificates, roles)?),
+            PortKind::Grpc | PortKind::Http => None,
         };
         let trust = peer.map(|peer| PeerTrust::new(self, current, certificates, peer, None));
         Ok(Connection::tls(stream, trust))
     }
 
-    fn log_rejection(&self, from: Option<SocketAddr>, port: Port, error: &io::Error) {
+    fn log_rejection(&self, from: Option<SocketAddr>, port: PortKind, error: &io::Error) {
         let host = from.map_or_else(|| "an unknown host".into(), |from| from.ip().to_string());
-        let why = rejection::describe(error);
+        let reason = rejection::describe(error);
         match port {
-            Port::Only(_) | Port::Internal(_) => {
-                self.rejection_log.warn(&format!("rejected a connection from {host}: {why}"))
+            PortKind::InternalSingleRole(_) | PortKind::Internal(_) => {
+                self.rejection_log.warn(&format!("rejected a connection from {host}: {reason}"))
             }
             // Debug level, because failed handshakes are common on public ports.
-            Port::Grpc | Port::Http => tracing::debug!(from = host, why, "rejected a connection"),
+            PortKind::Grpc | PortKind::Http => tracing::debug!(from = host, why = reason, "rejected a connection"),
         }
     }
 }

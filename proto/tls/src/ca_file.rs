@@ -27,9 +27,9 @@ pub struct CaFile {
 /// The application protocol to negotiate with ALPN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// gRPC.
+    /// HTTP/2 (`h2`), for gRPC.
     Grpc,
-    /// HTTP/1.1.
+    /// HTTP/1.1, for REST.
     Http,
 }
 

@@ -33,7 +33,7 @@ pub struct Certificate {
 
 /// The process at the other end of a connection, as identified by its certificate.
 #[derive(Clone, Debug)]
-pub struct Peer {
+pub struct AuthenticatedPeer {
     /// The peer's cluster, role and name.
     pub identity: Identity,
     certificate: Certificate,
@@ -143,12 +143,12 @@ impl fmt::Debug for Certificate {
     }
 }
 
-// === impl Peer ===
+// === impl AuthenticatedPeer ===
 
-impl Peer {
+impl AuthenticatedPeer {
     /// Returns `None` if the certificate contains no process identity.
-    pub(crate) fn from_certificate(certificate: Certificate) -> Option<Peer> {
-        Some(Peer { identity: certificate.identity()?, certificate })
+    pub(crate) fn from_certificate(certificate: Certificate) -> Option<AuthenticatedPeer> {
+        Some(AuthenticatedPeer { identity: certificate.identity()?, certificate })
     }
 
     /// The peer's certificate in DER format.

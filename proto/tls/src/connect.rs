@@ -17,7 +17,7 @@ use crate::identity::Role;
 use crate::plaintext::PeerKind;
 use crate::rejection::{self, authorize_peer};
 use crate::trust::PeerTrust;
-use crate::{HANDSHAKE_TIMEOUT, Mode, Shared, Tls};
+use crate::{HANDSHAKE_TIMEOUT, Shared, Tls, TlsMode};
 
 /// The `host:port` of a URI.
 #[allow(clippy::result_large_err)]
@@ -51,7 +51,7 @@ impl Tls {
         let result = timeout(HANDSHAKE_TIMEOUT, shared.client_handshake(socket, address, role)).await;
         let result = result.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         if let Err(error) = &result
-            && shared.mode == Mode::Permitted
+            && shared.mode == TlsMode::Permitted
             && rejection::is_non_tls_peer(error)
         {
             shared

@@ -14,7 +14,7 @@ use tokio_rustls::TlsStream;
 use tonic::Extensions;
 use tonic::transport::server::Connected;
 
-use crate::certificate::Peer;
+use crate::certificate::AuthenticatedPeer;
 use crate::plaintext::{PeerKind, PlaintextGuard};
 use crate::trust::PeerTrust;
 
@@ -47,11 +47,11 @@ pub struct ConnectionInfo {
     /// The remote address.
     pub address: Option<SocketAddr>,
     /// The authenticated peer, on ports that require a certificate.
-    pub peer: Option<Arc<Peer>>,
+    pub peer: Option<Arc<AuthenticatedPeer>>,
 }
 
 /// Returns a request's authenticated peer, or `None` if the connection has none, as with plaintext.
-pub fn peer(extensions: &Extensions) -> Option<&Peer> {
+pub fn peer(extensions: &Extensions) -> Option<&AuthenticatedPeer> {
     extensions.get::<ConnectionInfo>()?.peer.as_deref()
 }
 

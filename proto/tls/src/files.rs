@@ -11,7 +11,7 @@ use crate::identity::{Identity, Role};
 /// The paths of a process's PEM files. Set all of them to enable TLS, or none for plaintext.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Files {
+pub struct PemFiles {
     /// The process's certificate, followed by any intermediate certificates.
     pub cert: PathBuf,
     /// The private key of the certificate.
@@ -63,9 +63,9 @@ pub enum LoadError {
     InvalidCa(#[source] rustls::server::VerifierBuilderError),
 }
 
-// === impl Files ===
+// === impl PemFiles ===
 
-impl Files {
+impl PemFiles {
     /// Whether no path is set. Fails if only some are.
     pub(crate) fn is_unset(&self) -> Result<bool, LoadError> {
         let all = [("cert", &self.cert), ("key", &self.key), ("ca", &self.ca)];

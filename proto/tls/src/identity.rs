@@ -14,11 +14,11 @@ const MAX_NAME_LEN: usize = 64;
 /// The role of a certificate's holder in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// A voter of the meta group.
+    /// A member of the Raft group that stores the cluster metadata.
     Meta,
     /// A storage node.
     Node,
-    /// A router.
+    /// A stateless process that serves API clients.
     Router,
     /// A person who operates the cluster. Has a router's permissions, and may also recover shards.
     Operator,

@@ -10,7 +10,7 @@ use rcgen::{
 };
 use rustls::pki_types::CertificateSigningRequestDer;
 
-use crate::certificate::{Certificate, ParseCertificateError, Peer};
+use crate::certificate::{AuthenticatedPeer, Certificate, ParseCertificateError};
 use crate::identity::{Identity, ParseIdentityError, Role, is_valid_name};
 use crate::material::{root_store, verify_chain};
 
@@ -31,7 +31,7 @@ pub struct Authority {
 
 /// A certificate and its key, in PEM form.
 pub struct IssuedCertificate {
-    /// The certificate.
+    /// The X.509 certificate, without its CA.
     pub cert: String,
     /// The private key.
     pub key: String,
@@ -128,7 +128,7 @@ impl Authority {
     }
 
     /// Whether this CA signed the peer's certificate.
-    pub fn has_issued(&self, peer: &Peer) -> bool {
+    pub fn has_issued(&self, peer: &AuthenticatedPeer) -> bool {
         let is_signed = |roots| verify_chain(slice::from_ref(peer.der()), &roots, SystemTime::now()).is_ok();
         root_store(slice::from_ref(&self.certificate)).is_ok_and(is_signed)
     }
@@ -226,7 +226,7 @@ impl SigningRequest {
 // === impl IssuedCertificate ===
 
 impl IssuedCertificate {
-    /// Concatenates the certificate and key, as [`Source::issued`](crate::Source::issued) expects.
+    /// Concatenates the certificate and key, as [`crate::CertificateSource::issued`] expects.
     pub fn pem(&self) -> String {
         format!("{}{}", self.cert, self.key)
     }

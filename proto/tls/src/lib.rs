@@ -3,10 +3,10 @@
 //! Each process has a [`Tls`], which accepts connections ([`Tls::accept`], [`Tls::incoming`]) and opens them
 //! ([`Tls::connect`], [`Tls::channel`]). Without certificates, it uses plain TCP. External clients use [`CaFile`] to
 //! verify routers, and present no certificate themselves. While a cluster migrates to TLS, its processes can use both
-//! TLS and plaintext ([`Mode`]).
+//! TLS and plaintext ([`TlsMode`]).
 //!
 //! Only TLS 1.3 is supported, with `ring` for cryptography. A certificate contains its holder's [`Identity`]. Each
-//! service decides which roles may call it, and gets a request's [`Peer`] from [`peer`].
+//! service decides which roles may call it, and gets a request's [`AuthenticatedPeer`] from [`peer`].
 
 mod accept;
 mod ca_file;
@@ -35,20 +35,20 @@ use std::time::{Duration, SystemTime};
 use arc_swap::ArcSwap;
 use tokio::sync::Semaphore;
 
-pub use self::accept::{Incoming, Port};
+pub use self::accept::{Incoming, PortKind};
 pub use self::ca_file::{CaFile, Protocol};
-pub use self::certificate::{Certificate, ParseCertificateError, Peer, host};
+pub use self::certificate::{AuthenticatedPeer, Certificate, ParseCertificateError, host};
 pub use self::connection::{Connection, ConnectionInfo, peer};
-pub use self::files::{Files, LoadError};
+pub use self::files::{LoadError, PemFiles};
 pub use self::identity::{Identity, ParseIdentityError, ParseProcessRoleError, Role};
 pub use self::permission::require_role;
-pub use self::plaintext::Mode;
-pub use self::source::Source;
+pub use self::plaintext::TlsMode;
+pub use self::source::CertificateSource;
 
 use self::material::TlsMaterial;
 use self::rejection::LogLimiter;
 
-/// Includes the wait for a handshake permit.
+/// The timeout for a TLS handshake, including the wait for a handshake permit.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_CONCURRENT_HANDSHAKES: usize = 1_024;
 /// The minimum interval between identical warnings about rejected connections.
@@ -62,8 +62,8 @@ const PLAINTEXT_LOG_INTERVAL: Duration = Duration::from_secs(600);
 pub struct Tls(Option<Arc<Shared>>);
 
 struct Shared {
-    source: Source,
-    mode: Mode,
+    source: CertificateSource,
+    mode: TlsMode,
     /// The roles that this process may have.
     roles: &'static [Role],
     /// Loaded for each connection, so a reload applies from the next connection.
@@ -86,12 +86,12 @@ impl Tls {
 
     /// Loads the certificate files of a process that must have one of `roles`. Uses plaintext if no files are set.
     /// Blocks.
-    pub fn load(files: &Files, roles: &'static [Role]) -> Result<Tls, LoadError> {
-        Tls::open(files.clone().into(), Mode::Required, roles)
+    pub fn load(files: &PemFiles, roles: &'static [Role]) -> Result<Tls, LoadError> {
+        Tls::open(files.clone().into(), TlsMode::Required, roles)
     }
 
     /// Like [`Tls::load`], but with any certificate source and a mode that may permit plaintext peers. Blocks.
-    pub fn open(source: Source, mode: Mode, roles: &'static [Role]) -> Result<Tls, LoadError> {
+    pub fn open(source: CertificateSource, mode: TlsMode, roles: &'static [Role]) -> Result<Tls, LoadError> {
         if source.is_unset()? {
             return Ok(Tls::plaintext());
         }
@@ -116,7 +116,7 @@ impl Tls {
 
     /// Whether TLS is enabled but peers may still use plaintext.
     pub fn permits_plaintext(&self) -> bool {
-        self.0.as_ref().is_some_and(|shared| shared.mode == Mode::Permitted)
+        self.0.as_ref().is_some_and(|shared| shared.mode == TlsMode::Permitted)
     }
 
     /// When this process's certificate expires, in Unix milliseconds, or 0 if it has none.

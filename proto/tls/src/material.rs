@@ -71,8 +71,8 @@ impl TlsMaterial {
         let first_ca = root_store(&authorities[..1]).map_err(LoadError::Mismatch)?;
         let roots = Arc::new(root_store(&authorities).map_err(LoadError::Mismatch)?);
         // Verify at a time within the validity period. Expiry is reported separately.
-        let at = SystemTime::now().clamp(certificate.not_before, certificate.not_after.max(certificate.not_before));
-        verify_chain(&ders, &roots, at).map_err(|error| match error {
+        let time = SystemTime::now().clamp(certificate.not_before, certificate.not_after.max(certificate.not_before));
+        verify_chain(&ders, &roots, time).map_err(|error| match error {
             rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
                 LoadError::UntrustedCa(error)
             }
@@ -105,7 +105,7 @@ impl TlsMaterial {
             internal_optional_auth: internal_config(verifier().allow_unauthenticated().build())?,
             grpc: public_config(b"h2")?,
             http: public_config(b"http/1.1")?,
-            is_signed_by_first_ca: verify_chain(&ders, &first_ca, at).is_ok(),
+            is_signed_by_first_ca: verify_chain(&ders, &first_ca, time).is_ok(),
             certificate,
             identity,
             authorities,
@@ -145,12 +145,18 @@ impl TlsMaterial {
 pub(crate) fn verify_chain(
     chain: &[CertificateDer<'_>],
     roots: &RootCertStore,
-    at: SystemTime,
+    time: SystemTime,
 ) -> Result<(), rustls::Error> {
     let (leaf, intermediates) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
-    let at = UnixTime::since_unix_epoch(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
+    let time = UnixTime::since_unix_epoch(time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
     let algorithms = provider().signature_verification_algorithms.all;
-    verify_server_cert_signed_by_trust_anchor(&ParsedCertificate::try_from(leaf)?, roots, intermediates, at, algorithms)
+    verify_server_cert_signed_by_trust_anchor(
+        &ParsedCertificate::try_from(leaf)?,
+        roots,
+        intermediates,
+        time,
+        algorithms,
+    )
 }
 
 /// Starts a TLS 1.3 client configuration that trusts `roots`.

@@ -2,12 +2,12 @@
 
 use tonic::Status;
 
-use crate::certificate::Peer;
+use crate::certificate::AuthenticatedPeer;
 use crate::identity::Role;
 
 /// Rejects a peer that has none of `roles`. Plaintext connections have no peer identity, and are always allowed.
 #[allow(clippy::result_large_err)] // tonic's own error type.
-pub fn require_role(roles: &[Role], peer: Option<&Peer>) -> Result<(), Status> {
+pub fn require_role(roles: &[Role], peer: Option<&AuthenticatedPeer>) -> Result<(), Status> {
     match peer {
         Some(peer) if !roles.contains(&peer.identity.role) => {
             let roles: Vec<&str> = roles.iter().map(|role| role.as_str()).collect();

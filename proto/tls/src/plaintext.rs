@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::accept::Port;
+use crate::accept::PortKind;
 use crate::{HANDSHAKE_TIMEOUT, Shared};
 
 /// The first byte of a TLS connection: the handshake record type. HTTP and the router-to-node check protocol start with
@@ -18,7 +18,7 @@ const HANDSHAKE_RECORD: u8 = 0x16;
 /// Whether a process that has certificates also communicates with peers that do not use TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Mode {
+pub enum TlsMode {
     /// All connections must use TLS.
     #[default]
     Required,
@@ -39,7 +39,8 @@ pub(crate) enum PeerKind {
 /// Counts a plaintext connection in the metrics until it is dropped.
 pub(crate) struct PlaintextGuard(Gauge);
 
-/// Starts the metrics that alerts use at zero, so that their first increase is visible.
+/// Starts the metrics that alerts use at zero, so that their first increase is visible. In their names and labels,
+/// `clear` means plaintext, and `callers` are API clients.
 pub(crate) fn init_metrics() {
     for kind in [PeerKind::Client, PeerKind::Process] {
         metrics::gauge!("dnc_clear_connections", "with" => kind.label()).increment(0.0);
@@ -61,10 +62,10 @@ pub(crate) async fn detect_tls(socket: &TcpStream) -> Option<bool> {
 // === impl PeerKind ===
 
 impl PeerKind {
-    pub(crate) fn for_port(port: Port) -> PeerKind {
+    pub(crate) fn for_port(port: PortKind) -> PeerKind {
         match port {
-            Port::Only(_) | Port::Internal(_) => PeerKind::Process,
-            Port::Grpc | Port::Http => PeerKind::Client,
+            PortKind::InternalSingleRole(_) | PortKind::Internal(_) => PeerKind::Process,
+            PortKind::Grpc | PortKind::Http => PeerKind::Client,
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::files::{LoadError, PemContents};
 use crate::material::TlsMaterial;
-use crate::{Mode, Shared, Tls, error_chain, plaintext};
+use crate::{Shared, Tls, TlsMode, error_chain, plaintext};
 
 /// How often the files are polled. Their contents are compared, because modification times on mounted volumes are
 /// unreliable.
@@ -27,7 +27,7 @@ impl Tls {
     pub async fn run_reloader(&self) {
         let Some(shared) = &self.0 else { return std::future::pending().await };
         shared.current.load().log_validity_errors();
-        if shared.mode == Mode::Permitted {
+        if shared.mode == TlsMode::Permitted {
             plaintext::init_metrics();
         }
         let mut last_failure = ReloadFailure::default();

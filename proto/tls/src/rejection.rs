@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{AlertDescription, CertificateError, Error};
 
-use crate::certificate::{Certificate, Peer, format_time};
+use crate::certificate::{AuthenticatedPeer, Certificate, format_time};
 use crate::identity::{Identity, Role};
 
 /// The maximum number of distinct messages per interval. Further messages are dropped.
@@ -38,7 +38,7 @@ pub(crate) fn authorize_peer(
     local: &Identity,
     certificates: Option<&[CertificateDer<'static>]>,
     roles: &[Role],
-) -> io::Result<Arc<Peer>> {
+) -> io::Result<Arc<AuthenticatedPeer>> {
     let peer = identify_peer(certificates)?;
     if peer.identity.cluster != local.cluster {
         return Err(io::Error::other(PeerIdentityError::WrongCluster(peer.identity, local.cluster.clone())));
@@ -48,10 +48,10 @@ pub(crate) fn authorize_peer(
 }
 
 /// Returns the process that the leaf certificate identifies.
-pub(crate) fn identify_peer(certificates: Option<&[CertificateDer<'static>]>) -> io::Result<Peer> {
+pub(crate) fn identify_peer(certificates: Option<&[CertificateDer<'static>]>) -> io::Result<AuthenticatedPeer> {
     let leaf = certificates.and_then(<[_]>::first).ok_or_else(|| io::Error::other(PeerIdentityError::NoIdentity))?;
     let certificate = Certificate::from_der(leaf.clone()).map_err(io::Error::other)?;
-    Peer::from_certificate(certificate).ok_or_else(|| io::Error::other(PeerIdentityError::NoIdentity))
+    AuthenticatedPeer::from_certificate(certificate).ok_or_else(|| io::Error::other(PeerIdentityError::NoIdentity))
 }
 
 /// Fails unless the peer has one of `roles`.

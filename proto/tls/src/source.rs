@@ -5,30 +5,30 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 
-use crate::files::{Files, LoadError, PemContents, read};
+use crate::files::{LoadError, PemContents, PemFiles, read};
 
 /// Provides the certificate, key and CAs of a process. Clones share an issued certificate.
 #[derive(Clone)]
-pub struct Source(Kind);
+pub struct CertificateSource(SourceKind);
 
 #[derive(Clone)]
-enum Kind {
-    Files(Files),
+enum SourceKind {
+    Files(PemFiles),
     /// The concatenated PEM certificate and key, and the path of the CA file.
     Issued(Arc<ArcSwap<String>>, PathBuf),
 }
 
-// === impl Source ===
+// === impl CertificateSource ===
 
-impl Source {
+impl CertificateSource {
     /// Uses an in-memory certificate and key, concatenated in `pem`. Only the CAs are read from a file.
-    pub fn issued(pem: String, ca: PathBuf) -> Source {
-        Source(Kind::Issued(Arc::new(ArcSwap::from_pointee(pem)), ca))
+    pub fn issued(pem: String, ca: PathBuf) -> CertificateSource {
+        CertificateSource(SourceKind::Issued(Arc::new(ArcSwap::from_pointee(pem)), ca))
     }
 
     /// Replaces an issued certificate and key, which take effect within seconds. Does nothing for a file source.
     pub fn replace(&self, pem: String) {
-        if let Kind::Issued(issued, _) = &self.0 {
+        if let SourceKind::Issued(issued, _) = &self.0 {
             issued.store(Arc::new(pem));
         }
     }
@@ -36,16 +36,16 @@ impl Source {
     /// Whether no certificate is configured. Fails if the configuration is incomplete.
     pub(crate) fn is_unset(&self) -> Result<bool, LoadError> {
         match &self.0 {
-            Kind::Files(files) => files.is_unset(),
-            Kind::Issued(..) => Ok(false),
+            SourceKind::Files(files) => files.is_unset(),
+            SourceKind::Issued(..) => Ok(false),
         }
     }
 
     /// Reads the certificate, key and CAs. Blocks.
     pub(crate) fn read(&self) -> Result<PemContents, LoadError> {
         match &self.0 {
-            Kind::Files(files) => files.read(),
-            Kind::Issued(issued, ca) => {
+            SourceKind::Files(files) => files.read(),
+            SourceKind::Issued(issued, ca) => {
                 let cert_and_key = issued.load().as_bytes().to_vec();
                 Ok(PemContents { cert: cert_and_key.clone(), key: cert_and_key, ca: read(ca)? })
             }
@@ -53,8 +53,8 @@ impl Source {
     }
 }
 
-impl From<Files> for Source {
-    fn from(files: Files) -> Source {
-        Source(Kind::Files(files))
+impl From<PemFiles> for CertificateSource {
+    fn from(files: PemFiles) -> CertificateSource {
+        CertificateSource(SourceKind::Files(files))
     }
 }

@@ -13,14 +13,14 @@ use tokio::time::timeout;
 
 use crate::issue::{Authority, IssuedCertificate};
 use crate::refresh::ReloadFailure;
-use crate::{CaFile, Connection, Files, Incoming, LoadError, Port, Protocol, Role, Tls};
+use crate::{CaFile, Connection, Incoming, LoadError, PemFiles, PortKind, Protocol, Role, Tls};
 
 const DAY: Duration = Duration::from_secs(86_400);
 /// Long enough for anything on loopback, however busy the machine is.
 const TIMEOUT: Duration = Duration::from_secs(20);
-const NODE_PORT: Port = Port::Internal(&[Role::Node]);
+const NODES_ONLY: PortKind = PortKind::Internal(&[Role::Node]);
 
-fn authority(cluster: &str) -> Authority {
+fn new_ca_for_cluster(cluster: &str) -> Authority {
     Authority::new(cluster, DAY).expect("a CA").0
 }
 
@@ -29,30 +29,31 @@ fn issue(authority: &Authority, role: Role, name: &str, host: &str) -> IssuedCer
 }
 
 /// Writes the PEM files of a process that trusts the CAs in `trusted`.
-fn write_files(dir: &TempDir, name: &str, issued: &IssuedCertificate, trusted: &[&Authority]) -> Files {
+fn write_files(dir: &TempDir, name: &str, issued: &IssuedCertificate, trusted: &[&Authority]) -> PemFiles {
     let path_for = |part: &str| dir.path().join(format!("{name}.{part}"));
-    let files = Files { cert: path_for("pem"), key: path_for("key"), ca: path_for("ca") };
+    let files = PemFiles { cert: path_for("pem"), key: path_for("key"), ca: path_for("ca") };
     fs::write(&files.cert, &issued.cert).expect("written");
     fs::write(&files.key, &issued.key).expect("written");
     fs::write(&files.ca, trusted.iter().map(|ca| ca.pem()).collect::<String>()).expect("written");
     files
 }
 
-/// Returns the TLS configuration of a process with `role` at 127.0.0.1.
-fn process_tls(dir: &TempDir, ca: &Authority, role: Role, name: &str) -> Tls {
+/// Returns the configuration of a process with `role` at 127.0.0.1 that requires TLS.
+fn tls_required_config(dir: &TempDir, ca: &Authority, role: Role, name: &str) -> Tls {
     let files = write_files(dir, name, &issue(ca, role, name, "127.0.0.1"), &[ca]);
     Tls::load(&files, &Role::ALL).expect("valid TLS files")
 }
 
-async fn serve(tls: Tls, port: Port) -> SocketAddr {
+async fn serve_increment(tls: Tls, port: PortKind) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");
-    spawn_responder(tls.incoming(listener, port));
+    spawn_increment_server(tls.incoming(listener, port));
     address
 }
 
-/// Spawns a server that responds to each byte with that byte plus 1.
-fn spawn_responder(mut incoming: Incoming) {
+/// Spawns a server that responds to each byte with that byte plus 1: 2 for the 1 that `send_one` sends, and `Q` for the
+/// `P` of an HTTP/2 preface.
+fn spawn_increment_server(mut incoming: Incoming) {
     tokio::spawn(async move {
         while let Some(Ok(mut connection)) = incoming.next().await {
             tokio::spawn(async move {
@@ -67,51 +68,52 @@ fn spawn_responder(mut incoming: Incoming) {
     });
 }
 
-async fn exchange(connection: &mut Connection) -> std::io::Result<u8> {
+async fn send_one(connection: &mut Connection) -> std::io::Result<u8> {
     connection.write_u8(1).await?;
     timeout(TIMEOUT, connection.read_u8()).await.expect("a response or EOF")
 }
 
-async fn round_trip(tls: &Tls, address: SocketAddr, role: Role) -> std::io::Result<u8> {
-    exchange(&mut tls.connect(&address.to_string(), role).await?).await
+async fn connect_and_send_one(tls: &Tls, address: SocketAddr, role: Role) -> std::io::Result<u8> {
+    send_one(&mut tls.connect(&address.to_string(), role).await?).await
 }
 
 #[tokio::test]
 async fn cluster_processes_connect_and_authenticate() {
-    let (dir, ca) = (TempDir::new().expect("temp dir"), authority("one"));
-    let (client, server) = (process_tls(&dir, &ca, Role::Node, "a"), process_tls(&dir, &ca, Role::Node, "b"));
-    let address = serve(server, NODE_PORT).await;
+    let (dir, ca) = (TempDir::new().expect("temp dir"), new_ca_for_cluster("one"));
+    let (client, server) =
+        (tls_required_config(&dir, &ca, Role::Node, "a"), tls_required_config(&dir, &ca, Role::Node, "b"));
+    let address = serve_increment(server, NODES_ONLY).await;
     let mut connection = client.connect(&address.to_string(), Role::Node).await.expect("connected");
     assert!(connection.is_secured());
     let peer = connection.info().peer.clone().expect("the peer presents a certificate");
     assert_eq!(peer.identity.to_string(), "dnc://one/node/b");
     assert!(peer.matches_host("127.0.0.1:1") && !peer.matches_host("127.0.0.2:1") && !peer.matches_host("[::1]:1"));
-    assert_eq!(exchange(&mut connection).await.expect("a response"), 2);
+    assert_eq!(send_one(&mut connection).await.expect("a response"), 2);
 }
 
 #[tokio::test]
 async fn connections_are_plaintext_without_certificates() {
-    let address = serve(Tls::plaintext(), NODE_PORT).await;
+    let address = serve_increment(Tls::plaintext(), NODES_ONLY).await;
     let mut plain = TcpStream::connect(address).await.expect("connects");
     plain.write_u8(7).await.expect("written");
     assert_eq!(timeout(TIMEOUT, plain.read_u8()).await.expect("in time").expect("a response"), 8);
-    assert_eq!(round_trip(&Tls::plaintext(), address, Role::Node).await.expect("a response"), 2);
+    assert_eq!(connect_and_send_one(&Tls::plaintext(), address, Role::Node).await.expect("a response"), 2);
 }
 
 #[tokio::test]
 async fn wrong_role_untrusted_ca_and_plaintext_are_rejected() {
-    let (dir, ca) = (TempDir::new().expect("temp dir"), authority("one"));
-    let address = serve(process_tls(&dir, &ca, Role::Node, "here"), NODE_PORT).await;
-    let router = process_tls(&dir, &ca, Role::Router, "router");
-    assert!(round_trip(&router, address, Role::Node).await.is_err(), "the port accepts only nodes");
+    let (dir, ca) = (TempDir::new().expect("temp dir"), new_ca_for_cluster("one"));
+    let address = serve_increment(tls_required_config(&dir, &ca, Role::Node, "here"), NODES_ONLY).await;
+    let router = tls_required_config(&dir, &ca, Role::Router, "router");
+    assert!(connect_and_send_one(&router, address, Role::Node).await.is_err(), "the port accepts only nodes");
 
     // A certificate from a different CA that has the same cluster name.
-    let untrusted = process_tls(&dir, &authority("one"), Role::Node, "stranger");
-    let error = round_trip(&untrusted, address, Role::Node).await.expect_err("untrusted CA").to_string();
+    let untrusted = tls_required_config(&dir, &new_ca_for_cluster("one"), Role::Node, "stranger");
+    let error = connect_and_send_one(&untrusted, address, Role::Node).await.expect_err("untrusted CA").to_string();
     assert!(error.contains("not signed by a trusted CA"), "{error}");
 
-    let node = process_tls(&dir, &ca, Role::Node, "node");
-    let error = round_trip(&node, address, Role::Meta).await.expect_err("wrong server role").to_string();
+    let node = tls_required_config(&dir, &ca, Role::Node, "node");
+    let error = connect_and_send_one(&node, address, Role::Meta).await.expect_err("wrong server role").to_string();
     assert!(error.contains("dnc://one/node/here") && error.contains("one of these roles: meta"), "{error}");
     let mut plain = TcpStream::connect(address).await.expect("connects");
     plain.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.expect("written");
@@ -122,11 +124,11 @@ async fn wrong_role_untrusted_ca_and_plaintext_are_rejected() {
 
 #[tokio::test]
 async fn certificate_host_and_validity_period_are_enforced() {
-    let (dir, ca) = (TempDir::new().expect("temp dir"), authority("one"));
-    let node = process_tls(&dir, &ca, Role::Node, "node");
+    let (dir, ca) = (TempDir::new().expect("temp dir"), new_ca_for_cluster("one"));
+    let node = tls_required_config(&dir, &ca, Role::Node, "node");
     let wrong_host = write_files(&dir, "elsewhere", &issue(&ca, Role::Node, "x", "127.0.0.9"), &[&ca]);
-    let address = serve(Tls::load(&wrong_host, &Role::ALL).expect("valid TLS files"), NODE_PORT).await;
-    let error = round_trip(&node, address, Role::Node).await.expect_err("another host").to_string();
+    let address = serve_increment(Tls::load(&wrong_host, &Role::ALL).expect("valid TLS files"), NODES_ONLY).await;
+    let error = connect_and_send_one(&node, address, Role::Node).await.expect_err("another host").to_string();
     assert!(error.contains("is not valid for 127.0.0.1"), "{error}");
 
     let now = SystemTime::now();
@@ -137,12 +139,15 @@ async fn certificate_host_and_validity_period_are_enforced() {
         let issued = ca.issue_between(Role::Node, "late", &hosts, from, until).expect("a certificate");
         let files = write_files(&dir, "late", &issued, &[&ca]);
         let invalid = Tls::load(&files, &Role::ALL).expect("loading ignores validity, to allow renewal at runtime");
-        let address = serve(invalid.clone(), NODE_PORT).await;
-        let error = round_trip(&node, address, Role::Node).await.expect_err("outside the validity period").to_string();
+        let address = serve_increment(invalid.clone(), NODES_ONLY).await;
+        let error = connect_and_send_one(&node, address, Role::Node)
+            .await
+            .expect_err("outside the validity period")
+            .to_string();
         assert!(error.contains(expected), "{error}");
-        let address = serve(node.clone(), NODE_PORT).await;
+        let address = serve_increment(node.clone(), NODES_ONLY).await;
         assert!(
-            round_trip(&invalid, address, Role::Node).await.is_err(),
+            connect_and_send_one(&invalid, address, Role::Node).await.is_err(),
             "it is also rejected as a client certificate"
         );
     }
@@ -150,19 +155,19 @@ async fn certificate_host_and_validity_period_are_enforced() {
 
 #[test]
 fn invalid_files_fail_with_descriptive_errors() {
-    let (dir, ca) = (TempDir::new().expect("temp dir"), authority("one"));
+    let (dir, ca) = (TempDir::new().expect("temp dir"), new_ca_for_cluster("one"));
     let issued = issue(&ca, Role::Node, "a", "a.example");
     let valid = write_files(&dir, "a", &issued, &[&ca]);
     let load_error =
-        |files: &Files| super::error_chain(&Tls::load(files, &[Role::Node]).expect_err("should be rejected"));
-    assert!(!Tls::load(&Files::default(), &[Role::Node]).expect("plaintext").is_enabled());
-    let without_key = Files { key: "".into(), ..valid.clone() };
+        |files: &PemFiles| super::error_chain(&Tls::load(files, &[Role::Node]).expect_err("should be rejected"));
+    assert!(!Tls::load(&PemFiles::default(), &[Role::Node]).expect("plaintext").is_enabled());
+    let without_key = PemFiles { key: "".into(), ..valid.clone() };
     assert!(matches!(Tls::load(&without_key, &[Role::Node]), Err(LoadError::Missing("key"))));
-    assert!(load_error(&Files { ca: "/nowhere".into(), ..valid.clone() }).starts_with("failed to read /nowhere"));
-    assert!(load_error(&Files { key: valid.cert.clone(), ..valid.clone() }).contains("no private key"));
+    assert!(load_error(&PemFiles { ca: "/nowhere".into(), ..valid.clone() }).starts_with("failed to read /nowhere"));
+    assert!(load_error(&PemFiles { key: valid.cert.clone(), ..valid.clone() }).contains("no private key"));
     let other = write_files(&dir, "b", &issue(&ca, Role::Node, "b", "b.example"), &[&ca]);
-    assert!(load_error(&Files { key: other.key, ..valid.clone() }).contains("do not match"));
-    let untrusted = write_files(&dir, "c", &issued, &[&authority("one")]);
+    assert!(load_error(&PemFiles { key: other.key, ..valid.clone() }).contains("do not match"));
+    let untrusted = write_files(&dir, "c", &issued, &[&new_ca_for_cluster("one")]);
     assert!(load_error(&untrusted).contains("not signed by any CA in tls.ca"));
     let error = super::error_chain(&Tls::load(&valid, &[Role::Meta]).expect_err("should be rejected"));
     assert_eq!(error, "tls.cert identifies dnc://one/node/a, but this process is a meta");
@@ -170,41 +175,43 @@ fn invalid_files_fail_with_descriptive_errors() {
 
 #[tokio::test]
 async fn reload_applies_valid_files_and_ignores_invalid_ones() {
-    let (dir, old_ca, new_ca) = (TempDir::new().expect("temp dir"), authority("one"), authority("one"));
+    let (dir, old_ca, new_ca) =
+        (TempDir::new().expect("temp dir"), new_ca_for_cluster("one"), new_ca_for_cluster("one"));
     let files = write_files(&dir, "server", &issue(&old_ca, Role::Node, "server", "127.0.0.1"), &[&old_ca]);
     let server = Tls::load(&files, &[Role::Node]).expect("valid TLS files");
-    let address = serve(server.clone(), NODE_PORT).await;
+    let address = serve_increment(server.clone(), NODES_ONLY).await;
     let mut last_failure = ReloadFailure::default();
     let mut reload = async || server.0.as_ref().expect("TLS is enabled").poll_files(&mut last_failure).await;
-    let old_client = process_tls(&dir, &old_ca, Role::Node, "before");
-    let new_client = process_tls(&dir, &new_ca, Role::Node, "after");
-    assert_eq!(round_trip(&old_client, address, Role::Node).await.expect("trusted"), 2);
-    assert!(round_trip(&new_client, address, Role::Node).await.is_err());
+    let old_client = tls_required_config(&dir, &old_ca, Role::Node, "before");
+    let new_client = tls_required_config(&dir, &new_ca, Role::Node, "after");
+    assert_eq!(connect_and_send_one(&old_client, address, Role::Node).await.expect("trusted"), 2);
+    assert!(connect_and_send_one(&new_client, address, Role::Node).await.is_err());
     let mut connection = old_client.connect(&address.to_string(), Role::Node).await.expect("trusted");
-    assert_eq!(exchange(&mut connection).await.expect("a response"), 2);
+    assert_eq!(send_one(&mut connection).await.expect("a response"), 2);
 
     fs::write(&files.cert, "no certificate").expect("written");
     reload().await;
-    assert_eq!(round_trip(&old_client, address, Role::Node).await.expect("the old files stay in use"), 2);
+    assert_eq!(connect_and_send_one(&old_client, address, Role::Node).await.expect("the old files stay in use"), 2);
 
     write_files(&dir, "server", &issue(&new_ca, Role::Node, "server", "127.0.0.1"), &[&new_ca]);
     reload().await;
-    assert_eq!(round_trip(&new_client, address, Role::Node).await.expect("trusted now"), 2);
-    assert!(round_trip(&old_client, address, Role::Node).await.is_err(), "the old CA is no longer trusted");
-    assert!(exchange(&mut connection).await.is_err(), "open connections should be closed too");
+    assert_eq!(connect_and_send_one(&new_client, address, Role::Node).await.expect("trusted now"), 2);
+    assert!(connect_and_send_one(&old_client, address, Role::Node).await.is_err(), "the old CA is no longer trusted");
+    assert!(send_one(&mut connection).await.is_err(), "open connections should be closed too");
 }
 
 #[tokio::test]
 async fn external_client_needs_only_the_ca() {
-    let (dir, ca) = (TempDir::new().expect("temp dir"), authority("one"));
+    let (dir, ca) = (TempDir::new().expect("temp dir"), new_ca_for_cluster("one"));
     let files = write_files(&dir, "router", &issue(&ca, Role::Router, "r", "127.0.0.1"), &[&ca]);
-    let address = serve(Tls::load(&files, &[Role::Router]).expect("valid TLS files"), Port::Grpc).await.to_string();
+    let address =
+        serve_increment(Tls::load(&files, &[Role::Router]).expect("valid TLS files"), PortKind::Grpc).await.to_string();
     let trusted = CaFile::new(&files.ca);
     let mut connection = trusted.connect(&address, Protocol::Grpc).await.expect("connected");
-    assert_eq!(exchange(&mut connection).await.expect("a response"), 2);
+    assert_eq!(send_one(&mut connection).await.expect("a response"), 2);
     let error = trusted.connect(&address, Protocol::Http).await.expect_err("the port serves only gRPC").to_string();
     assert!(error.contains("gRPC and REST have separate ports"), "{error}");
-    fs::write(dir.path().join("foreign.ca"), authority("one").pem()).expect("written");
+    fs::write(dir.path().join("foreign.ca"), new_ca_for_cluster("one").pem()).expect("written");
     let untrusted = CaFile::new(dir.path().join("foreign.ca"));
     let error = untrusted.connect(&address, Protocol::Grpc).await.expect_err("untrusted CA").to_string();
     assert!(error.contains("not signed by a trusted CA"), "{error}");
@@ -212,20 +219,20 @@ async fn external_client_needs_only_the_ca() {
 
 #[tokio::test]
 async fn silent_client_does_not_block_other_handshakes() {
-    let (dir, ca) = (TempDir::new().expect("temp dir"), authority("one"));
-    let node = process_tls(&dir, &ca, Role::Node, "node");
-    let address = serve(node.clone(), NODE_PORT).await;
+    let (dir, ca) = (TempDir::new().expect("temp dir"), new_ca_for_cluster("one"));
+    let node = tls_required_config(&dir, &ca, Role::Node, "node");
+    let address = serve_increment(node.clone(), NODES_ONLY).await;
     let _silent = TcpStream::connect(address).await.expect("connects");
-    assert_eq!(round_trip(&node, address, Role::Node).await.expect("a response"), 2);
+    assert_eq!(connect_and_send_one(&node, address, Role::Node).await.expect("a response"), 2);
 }
 
 #[tokio::test]
 async fn first_byte_peeks_without_consuming() {
-    let (dir, ca) = (TempDir::new().expect("temp dir"), authority("one"));
-    for tls in [Tls::plaintext(), process_tls(&dir, &ca, Role::Node, "node")] {
+    let (dir, ca) = (TempDir::new().expect("temp dir"), new_ca_for_cluster("one"));
+    for tls in [Tls::plaintext(), tls_required_config(&dir, &ca, Role::Node, "node")] {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound").to_string();
-        let mut incoming = tls.incoming(listener, NODE_PORT);
+        let mut incoming = tls.incoming(listener, NODES_ONLY);
         let (opened, accepted) = tokio::join!(tls.connect(&address, Role::Node), incoming.next());
         let (mut opened, mut accepted) = (opened.expect("opened"), accepted.expect("one").expect("accepted"));
         opened.write_all(b"hello").await.expect("written");

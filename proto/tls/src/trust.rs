@@ -1,5 +1,5 @@
-//! Revalidates open connections against the current CAs. A peer that is no longer trusted is disconnected within
-//! seconds, instead of at its next handshake.
+//! Revalidates open connections against the current CAs. A peer that is no longer trusted is disconnected on the first
+//! read after the next poll of the TLS files, instead of at its next handshake.
 
 use std::io;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use rustls::pki_types::CertificateDer;
 
 use crate::Shared;
-use crate::certificate::Peer;
+use crate::certificate::AuthenticatedPeer;
 use crate::material::TlsMaterial;
 use crate::rejection;
 
@@ -23,7 +23,7 @@ pub(crate) struct PeerTrust {
     /// The CAs that the peer was last verified against.
     verified_with: Arc<TlsMaterial>,
     chain: Vec<CertificateDer<'static>>,
-    peer: Arc<Peer>,
+    peer: Arc<AuthenticatedPeer>,
     /// The address of an outgoing connection, until its first read. A server that rejects our certificate reports that
     /// only after the handshake.
     unconfirmed_address: Option<String>,
@@ -37,7 +37,7 @@ impl PeerTrust {
         shared: &Arc<Shared>,
         material: Arc<TlsMaterial>,
         chain: Option<&[CertificateDer<'static>]>,
-        peer: Arc<Peer>,
+        peer: Arc<AuthenticatedPeer>,
         server_address: Option<&str>,
     ) -> Box<PeerTrust> {
         Box::new(PeerTrust {
@@ -51,7 +51,7 @@ impl PeerTrust {
         })
     }
 
-    pub(crate) fn peer(&self) -> &Arc<Peer> {
+    pub(crate) fn peer(&self) -> &Arc<AuthenticatedPeer> {
         &self.peer
     }
 

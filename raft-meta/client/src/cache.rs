@@ -66,21 +66,21 @@ pub struct WrongClusterError {
 pub enum OfferError {
     /// The catalog belongs to another cluster.
     #[error(transparent)]
-    OtherCluster(#[from] WrongClusterError),
+    WrongCluster(#[from] WrongClusterError),
     /// This release is too old for the catalog's feature level.
     #[error(transparent)]
     TooOld(#[from] ReleaseTooOldError),
     /// The bytes are not a valid catalog.
     #[error("failed to decode the catalog")]
-    Unreadable(#[from] CodecError),
+    Decode(#[from] CodecError),
 }
 
 /// The catalog did not reach the expected state in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the catalog did not reach the expected state within {limit:?}; it is at revision {revision}")]
+#[error("the catalog did not reach the expected state within {timeout:?}; it is at revision {revision}")]
 pub struct CatalogTimeoutError {
     /// The timeout that elapsed.
-    pub limit: Duration,
+    pub timeout: Duration,
     /// The catalog revision at the timeout.
     pub revision: u64,
 }
@@ -142,7 +142,7 @@ impl CatalogCache {
         if let (Some(ours), Some(theirs)) = (ours, &catalog.bootstrap) {
             WrongClusterError::check(ours, theirs.cluster)?;
         }
-        if let Err(error) = release::check(catalog.level) {
+        if let Err(error) = release::ensure_supported(catalog.level) {
             return Err(self.mark_too_old(error).into());
         }
         if catalog.revision <= snapshot.catalog.revision {
@@ -212,11 +212,11 @@ impl CatalogCache {
         self.inner.revision.subscribe()
     }
 
-    /// Waits up to `limit` for a catalog that satisfies `f`.
+    /// Waits up to `timeout` for a catalog that satisfies `condition`.
     pub async fn wait_for(
         &self,
-        limit: Duration,
-        f: impl Fn(&Catalog) -> bool,
+        timeout: Duration,
+        condition: impl Fn(&Catalog) -> bool,
     ) -> Result<Arc<CatalogSnapshot>, CatalogTimeoutError> {
         let wait = async {
             loop {
@@ -224,15 +224,15 @@ impl CatalogCache {
                 // Register before reading the catalog, so that no update is missed.
                 updated.as_mut().enable();
                 let snapshot = self.get();
-                if f(&snapshot.catalog) {
+                if condition(&snapshot.catalog) {
                     return snapshot;
                 }
                 updated.await;
             }
         };
-        tokio::time::timeout(limit, wait)
+        tokio::time::timeout(timeout, wait)
             .await
-            .map_err(|_| CatalogTimeoutError { limit, revision: self.get().catalog.revision })
+            .map_err(|_| CatalogTimeoutError { timeout, revision: self.get().catalog.revision })
     }
 }
 
@@ -271,7 +271,7 @@ mod tests {
         assert_eq!(cache.offer(Catalog::default()).ok(), Some(false));
         let other = with_registry(&with_registry(&bootstrapped(8), "a"), "b");
         let result = cache.offer(other);
-        assert!(matches!(result, Err(OfferError::OtherCluster(WrongClusterError { ours: 7, theirs: 8 }))));
+        assert!(matches!(result, Err(OfferError::WrongCluster(WrongClusterError { ours: 7, theirs: 8 }))));
         assert_eq!(cache.get().catalog, second);
     }
 
@@ -280,17 +280,20 @@ mod tests {
         let cache = CatalogCache::new();
         cache.offer(bootstrapped(7)).expect("the catalog should be accepted");
         let next = with_registry(&bootstrapped(7), "tx");
-        let newer = Catalog { level: release::LEVEL + 1, ..next.clone() };
+        let newer = Catalog { level: release::MAX_FEATURE_LEVEL + 1, ..next.clone() };
         for _ in 0..2 {
             assert!(matches!(cache.offer_encoded(&dnc_core::codec::encode(&newer)), Err(OfferError::TooOld(_))));
         }
-        assert_eq!(cache.wait_until_too_old().await, ReleaseTooOldError { cluster: release::LEVEL + 1 });
+        assert_eq!(
+            cache.wait_until_too_old().await,
+            ReleaseTooOldError { cluster_level: release::MAX_FEATURE_LEVEL + 1 }
+        );
         assert_eq!(cache.get().catalog.revision, 1);
         assert_eq!(cache.offer(next).ok(), Some(true));
         assert!(cache.get().too_old.is_some());
         let foreign = Catalog { level: 9, ..bootstrapped(8) };
         assert!(
-            matches!(cache.offer(foreign), Err(OfferError::OtherCluster(_))),
+            matches!(cache.offer(foreign), Err(OfferError::WrongCluster(_))),
             "another cluster's feature level should be ignored"
         );
     }
@@ -337,16 +340,16 @@ mod tests {
         let waiter = tokio::spawn({
             let cache = cache.clone();
             async move {
-                let limit = Duration::from_secs(10);
-                cache.wait_for(limit, |c| c.bootstrap.is_some()).await
+                let timeout = Duration::from_secs(10);
+                cache.wait_for(timeout, |c| c.bootstrap.is_some()).await
             }
         });
         tokio::task::yield_now().await;
         cache.offer(bootstrapped(7)).expect("the catalog should be accepted");
         let snapshot = waiter.await.expect("no panic").expect("in time");
         assert_eq!(snapshot.catalog.revision, 1);
-        let limit = Duration::from_millis(10);
-        let error = cache.wait_for(limit, |c| c.revision > 1).await;
-        assert_eq!(error.expect_err("the wait should time out"), CatalogTimeoutError { limit, revision: 1 });
+        let timeout = Duration::from_millis(10);
+        let error = cache.wait_for(timeout, |c| c.revision > 1).await;
+        assert_eq!(error.expect_err("the wait should time out"), CatalogTimeoutError { timeout, revision: 1 });
     }
 }

@@ -95,10 +95,10 @@ struct State {
 pub enum ProposeError {
     /// No voter returned a decision in time. The change may have been applied or may still be. It is safe to propose it
     /// again.
-    #[error("the meta group did not respond within {limit:?}; last error: {last_error}")]
+    #[error("the meta group did not respond within {total_timeout:?}; last error: {last_error}")]
     TimedOut {
-        /// The total timeout.
-        limit: Duration,
+        /// The time allowed for all attempts.
+        total_timeout: Duration,
         /// The error of the last attempt.
         last_error: String,
     },
@@ -164,9 +164,10 @@ impl MetaClient {
         self.inner.state.lock().router = Some((address.to_owned(), clock_offset_ms));
     }
 
-    /// Proposes a change, retrying for up to `limit`. Changes are idempotent, so an unknown outcome is also retried.
-    pub async fn propose(&self, change: &Change, limit: Duration) -> Result<Decision, ProposeError> {
-        self.call_leader(&LeaderRequest::Change(codec::encode(change)), limit).await
+    /// Proposes a change, retrying for up to `total_timeout`. Changes are idempotent, so an unknown outcome is also
+    /// retried.
+    pub async fn propose(&self, change: &Change, total_timeout: Duration) -> Result<Decision, ProposeError> {
+        self.call_leader(&LeaderRequest::Change(codec::encode(change)), total_timeout).await
     }
 
     /// Adds, replaces or removes a voter. Idempotent.
@@ -174,9 +175,9 @@ impl MetaClient {
         &self,
         voter: u64,
         change: VoterChange,
-        limit: Duration,
+        total_timeout: Duration,
     ) -> Result<Decision, ProposeError> {
-        self.call_leader(&LeaderRequest::Voter(voter, change), limit).await
+        self.call_leader(&LeaderRequest::Voter(voter, change), total_timeout).await
     }
 
     /// Returns the cluster that a majority of the addresses point to, and the addresses that point to other clusters.
@@ -198,7 +199,7 @@ impl MetaClient {
                     }
                 };
                 let _ = timeout(DISCOVERY_GRACE_PERIOD, stragglers).await;
-                let others = replies.into_iter().map(|(address, replies)| (address, replies.cluster));
+                let others = replies.into_iter().map(|(address, reply)| (address, reply.cluster));
                 return Ok((cluster, others.filter(|(_, theirs)| *theirs != cluster).collect()));
             }
             if !warned && started.elapsed() >= DISCOVERY_WARN_AFTER {
@@ -238,11 +239,11 @@ impl MetaClient {
                 Err(_) => Err(format!("{address}: request timed out")),
             }
         });
-        let (reported, errors): (Vec<_>, Vec<_>) = join_all(requests).await.into_iter().partition(Result::is_ok);
+        let (reports, errors): (Vec<_>, Vec<_>) = join_all(requests).await.into_iter().partition(Result::is_ok);
         let round_trips: HashMap<u64, u64> =
-            reported.iter().flatten().map(|(reported, latency_us)| (reported.voter, *latency_us)).collect();
-        let reported = reported.into_iter().flatten().map(|(reported, _)| reported);
-        let best = reported.max_by_key(|reported| (reported.leader == reported.voter, reported.leader > 0));
+            reports.iter().flatten().map(|(report, latency_us)| (report.voter, *latency_us)).collect();
+        let reports = reports.into_iter().flatten().map(|(report, _)| report);
+        let best = reports.max_by_key(|report| (report.leader == report.voter, report.leader > 0));
         let mut best = best.ok_or_else(|| errors.into_iter().filter_map(Result::err).collect::<Vec<_>>().join("; "))?;
         for status in &mut best.voters {
             status.round_trip_us = round_trips.get(&status.voter).copied().unwrap_or(0);
@@ -258,9 +259,9 @@ impl MetaClient {
             .map_or(0, |_| u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX))
     }
 
-    /// Retries until the leader returns a decision or `limit` elapses.
-    async fn call_leader(&self, request: &LeaderRequest, limit: Duration) -> Result<Decision, ProposeError> {
-        let deadline = Instant::now() + limit;
+    /// Retries until the leader returns a decision or `total_timeout` elapses.
+    async fn call_leader(&self, request: &LeaderRequest, total_timeout: Duration) -> Result<Decision, ProposeError> {
+        let deadline = Instant::now() + total_timeout;
         let mut backoff = RetryPolicy::jittered(Duration::from_millis(20), Duration::from_millis(500)).backoff();
         // The next address is popped from the end of the list, and a failed one moves to the front.
         let mut order = self.shuffled_addresses();
@@ -303,7 +304,7 @@ impl MetaClient {
             }
             sleep_until(next).await;
         }
-        Err(ProposeError::TimedOut { limit, last_error })
+        Err(ProposeError::TimedOut { total_timeout, last_error })
     }
 
     /// Sends the request to one voter, without retries.
@@ -316,8 +317,8 @@ impl MetaClient {
         let attempt_timeout =
             if matches!(request, LeaderRequest::Change(_)) { PROPOSE_TIMEOUT } else { CHANGE_VOTER_TIMEOUT };
         let attempt_deadline = deadline.min(Instant::now() + attempt_timeout);
-        let limit = attempt_deadline.saturating_duration_since(Instant::now());
-        let limit_ms = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
+        let remaining = attempt_deadline.saturating_duration_since(Instant::now());
+        let limit_ms = u32::try_from(remaining.as_millis()).unwrap_or(u32::MAX);
         let mut service = self.service(address).map_err(AttemptError::Failed)?;
         let call = async {
             match request {
@@ -354,12 +355,12 @@ impl MetaClient {
 
     /// Opens a watch on a voter for the changes after `revision`.
     pub(crate) async fn watch(&self, address: &str, revision: u64) -> Result<Streaming<WatchEvent>, Status> {
-        let cluster = self.cluster().map_or(String::new(), cluster_text);
-        let ours = || Some(release_to_proto(&Release::current()));
+        let cluster = self.cluster().map_or(String::new(), format_cluster_id);
+        let release = || Some(release_to_proto(&Release::current()));
         let router = self.inner.state.lock().router.clone();
         let router = router.map(|(address, clock_offset_ms)| Router {
             address,
-            runs: ours(),
+            runs: release(),
             ago_ms: 0,
             clock_off_ms: clock_offset_ms(),
             certificate_ends_ms: self.inner.tls.expires_at_ms(),
@@ -384,7 +385,7 @@ impl MetaClient {
         let versions = ProtocolVersions::OURS.to_string().parse().expect("a version range is a valid metadata value");
         request.metadata_mut().insert(PROTOCOL_KEY, versions);
         if let Some(cluster) = self.cluster() {
-            let value = cluster_text(cluster).parse().expect("hexadecimal digits are a metadata value");
+            let value = format_cluster_id(cluster).parse().expect("hexadecimal digits are a metadata value");
             request.metadata_mut().insert(CLUSTER_KEY, value);
         }
         request
@@ -427,7 +428,7 @@ pub fn channel(tls: &Tls, address: &str) -> Result<Channel, String> {
 }
 
 /// Formats a cluster ID for the wire, as 32 hexadecimal digits.
-pub fn cluster_text(cluster: u128) -> String {
+pub fn format_cluster_id(cluster: u128) -> String {
     format!("{cluster:032x}")
 }
 

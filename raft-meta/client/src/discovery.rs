@@ -29,26 +29,26 @@ pub struct AmbiguousClusterError(String);
 /// Returns the cluster that more than half of the addresses point to, or `None` while that is still undetermined.
 pub fn choose(
     configured: &[String],
-    reported: &BTreeMap<String, DiscoveryReply>,
+    replies: &BTreeMap<String, DiscoveryReply>,
 ) -> Result<Option<ClusterId>, AmbiguousClusterError> {
     let configured: BTreeSet<&String> = configured.iter().collect();
-    let cluster_at = |address: &&String| match reported.get(*address) {
-        Some(reported) => Some(reported.cluster),
+    let cluster_at = |address: &&String| match replies.get(*address) {
+        Some(reply) => Some(reply.cluster),
         None => {
             let mut claimants =
-                reported.values().filter(|reported| reported.peers.contains(*address)).map(|reported| reported.cluster);
+                replies.values().filter(|reply| reply.peers.contains(*address)).map(|reply| reply.cluster);
             let first = claimants.next()?;
             claimants.all(|other| other == first).then_some(first)
         }
     };
     let chosen = majority(configured.iter().filter_map(cluster_at), configured.len());
-    let reply_count = |cluster| reported.values().filter(|reported| reported.cluster == cluster).count();
+    let reply_count = |cluster| replies.values().filter(|reply| reply.cluster == cluster).count();
     // True if the cluster would lack a majority even with all unreachable addresses.
     let cannot_win = |reply: &DiscoveryReply| {
-        (reply_count(reply.cluster) + configured.len() - reported.len()) * 2 <= configured.len()
+        (reply_count(reply.cluster) + configured.len() - replies.len()) * 2 <= configured.len()
     };
-    if chosen.is_none() && !reported.is_empty() && reported.values().all(cannot_win) {
-        return Err(AmbiguousClusterError(format_replies(reported)));
+    if chosen.is_none() && !replies.is_empty() && replies.values().all(cannot_win) {
+        return Err(AmbiguousClusterError(format_replies(replies)));
     }
     Ok(chosen)
 }
@@ -62,8 +62,8 @@ pub fn majority(clusters: impl Iterator<Item = ClusterId>, voters: usize) -> Opt
     counts.into_iter().find(|(_, count)| count * 2 > voters).map(|(cluster, _)| cluster)
 }
 
-fn format_replies(reported: &BTreeMap<String, DiscoveryReply>) -> String {
-    let entries = reported.iter().map(|(address, reported)| format!("{address} to {}", reported.cluster));
+fn format_replies(replies: &BTreeMap<String, DiscoveryReply>) -> String {
+    let entries = replies.iter().map(|(address, reply)| format!("{address} to {}", reply.cluster));
     entries.collect::<Vec<_>>().join(", ")
 }
 
@@ -75,13 +75,13 @@ mod tests {
 
     fn choose_from(
         configured: &[&str],
-        reported: &[(&str, u128, &[&str])],
+        replies: &[(&str, u128, &[&str])],
     ) -> Result<Option<u128>, AmbiguousClusterError> {
         let text = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
-        let reported = reported.iter().map(|(address, cluster, peers)| {
+        let replies = replies.iter().map(|(address, cluster, peers)| {
             ((*address).to_owned(), DiscoveryReply { cluster: ClusterId(*cluster), peers: text(peers) })
         });
-        Ok(choose(&text(configured), &reported.collect())?.map(|cluster| cluster.0))
+        Ok(choose(&text(configured), &replies.collect())?.map(|cluster| cluster.0))
     }
 
     #[test]

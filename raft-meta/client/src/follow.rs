@@ -20,8 +20,8 @@ use crate::discovery::AmbiguousClusterError;
 
 /// A voter that sends nothing for this long is considered dead. A healthy one sends a heartbeat every 5 seconds.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(15);
-/// Switch voters after at most this time even if the current one responds, because it may be partitioned from the
-/// others without noticing.
+/// A watch switches voters after 50-100% of this time even if the current one responds, because it may be partitioned
+/// from the others without noticing.
 const MAX_WATCH_DURATION: Duration = Duration::from_secs(60);
 /// The minimum and maximum delay between attempts.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
@@ -37,7 +37,7 @@ enum WatchEndReason {
     #[error("{0}")]
     Rejected(String),
     #[error("the watch failed: {0}")]
-    Broken(String),
+    StreamFailed(String),
     #[error("the voter closed the watch")]
     Closed,
     #[error("the voter sent nothing for {HEARTBEAT_TIMEOUT:?}")]
@@ -45,7 +45,7 @@ enum WatchEndReason {
     #[error("periodic switch to another voter")]
     Rotated,
     #[error(transparent)]
-    BadEvent(#[from] WatchEventError),
+    InvalidEvent(#[from] WatchEventError),
 }
 
 /// When any voter last sent an event, and whether the current outage has been logged.
@@ -70,7 +70,7 @@ pub enum WatchEventError {
     NoEffect(u64),
     /// The change is corrupt or from an incompatible release.
     #[error("failed to decode an event")]
-    Unreadable(#[from] CodecError),
+    Decode(#[from] CodecError),
     /// The cache rejected the catalog.
     #[error(transparent)]
     Offer(#[from] OfferError),
@@ -81,13 +81,13 @@ pub enum WatchEventError {
 pub enum DiscoveryError {
     /// The voters belong to different clusters.
     #[error(transparent)]
-    Voters(#[from] AmbiguousClusterError),
+    VotersDisagree(#[from] AmbiguousClusterError),
     /// The voters and the nodes that supplied the catalog belong to different clusters.
     #[error(
         "the meta voters belong to cluster {theirs}, but the nodes belong to cluster {ours}: configure the \
          addresses of one cluster"
     )]
-    Nodes {
+    NodesInOtherCluster {
         /// The nodes' cluster.
         ours: ClusterId,
         /// The voters' cluster.
@@ -111,7 +111,7 @@ pub async fn follow(client: MetaClient, cache: CatalogCache, stop: CancellationT
                 );
                 warned_addresses.insert(voter);
             }
-            cache.pin_cluster(cluster).map_err(|error| DiscoveryError::Nodes {
+            cache.pin_cluster(cluster).map_err(|error| DiscoveryError::NodesInOtherCluster {
                 ours: ClusterId(error.ours),
                 theirs: ClusterId(error.theirs),
             })?;
@@ -171,7 +171,7 @@ async fn watch_voter(
     loop {
         let event = match timeout(HEARTBEAT_TIMEOUT, events.message()).await {
             Err(_) => return WatchEndReason::HeartbeatMissed,
-            Ok(Err(status)) => return WatchEndReason::Broken(describe(&status)),
+            Ok(Err(status)) => return WatchEndReason::StreamFailed(describe(&status)),
             Ok(Ok(None)) => return WatchEndReason::Closed,
             Ok(Ok(Some(event))) => event,
         };

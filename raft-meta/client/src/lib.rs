@@ -21,7 +21,7 @@ mod threads;
 pub mod trace;
 
 pub use self::cache::{CatalogCache, CatalogSnapshot, CatalogTimeoutError, OfferError, WrongClusterError};
-pub use self::client::{MetaClient, ProposeError, VoterChange, channel, cluster_text, describe, release_to_proto};
+pub use self::client::{MetaClient, ProposeError, VoterChange, channel, describe, format_cluster_id, release_to_proto};
 pub use self::coalesce::CoalescedWrites;
 pub use self::follow::{DiscoveryError, WatchEventError, apply_event, follow};
 pub use self::threads::{run_blocking, run_blocking_bounded, run_blocking_future};

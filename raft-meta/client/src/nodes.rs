@@ -12,7 +12,7 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Endpoint;
 use tonic::{Request, Status};
 
-use crate::client::cluster_text;
+use crate::client::format_cluster_id;
 pub use crate::node_channel::NodeChannel;
 use crate::trace;
 
@@ -20,7 +20,7 @@ use crate::trace;
 pub type NodeConnector = Arc<dyn Fn(&str) -> Result<NodeChannel, Status> + Send + Sync>;
 
 /// Returns a connector that opens TCP connections with this TLS configuration.
-pub fn tcp(tls: &Tls) -> NodeConnector {
+pub fn tcp_connector(tls: &Tls) -> NodeConnector {
     let tls = tls.clone();
     Arc::new(move |address| connect(&tls, address))
 }
@@ -60,7 +60,7 @@ pub fn request_for_cluster<T>(cluster: Option<u128>, node: NodeId, message: T, t
     let mut request = Request::new(message);
     request.metadata_mut().insert(NODE_KEY, AsciiMetadataValue::from(node));
     if let Some(cluster) = cluster {
-        let value = AsciiMetadataValue::try_from(cluster_text(cluster)).expect("hexadecimal is ASCII");
+        let value = AsciiMetadataValue::try_from(format_cluster_id(cluster)).expect("hexadecimal is ASCII");
         request.metadata_mut().insert(CLUSTER_KEY, value);
     }
     if let Ok(traceparent) = AsciiMetadataValue::try_from(trace::current())

@@ -103,13 +103,13 @@ mod tests {
         assert_ne!(header, CLIENT_HEADER, "the span ID should be new");
         let child = RemoteParent::from_header(Some(header.as_bytes())).child_span(|| tracing::debug_span!("node"));
         assert_eq!(trace_id(&child.in_scope(current)), trace_id(CLIENT_HEADER));
-        for bad in [None, Some(&b""[..]), Some(b"nonsense"), Some(b"\xff")] {
-            let header = header_under(RemoteParent::from_header(bad));
+        for invalid in [None, Some(&b""[..]), Some(b"nonsense"), Some(b"\xff")] {
+            let header = header_under(RemoteParent::from_header(invalid));
             assert!(
                 !header.is_empty() && trace_id(&header) != trace_id(CLIENT_HEADER),
                 "should start a new trace: {header}"
             );
-            assert!(RemoteParent::from_header(bad).child_span(|| unreachable!("there is no parent")).is_none());
+            assert!(RemoteParent::from_header(invalid).child_span(|| unreachable!("there is no parent")).is_none());
         }
     }
 }

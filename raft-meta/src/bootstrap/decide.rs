@@ -1,6 +1,7 @@
 //! Decides from one round of peer responses whether a meta voter bootstraps, joins, waits or must not start. No I/O.
 //!
-//! An incarnation is the random ID of a voter's data directory.
+//! An incarnation is the random ID of a voter's data directory. Each directory is a separate Raft member, whose ID
+//! modulo 1,000 is the voter ID.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,14 +46,13 @@ pub(crate) struct BootstrappedPeer {
 /// The Raft group's members, including learners, as of one committed log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CommittedMembers {
-    /// The entry's position.
-    pub(crate) at: LogPosition,
+    pub(crate) position: LogPosition,
     pub(crate) ids: BTreeSet<NodeId>,
 }
 
 /// The voter's next action.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum BootstrapStep {
     /// Poll again later. Contains the peers to wait for, each with the reason.
     Wait(BTreeMap<u64, String>),
     /// This voter lost its data directory. Keep polling until an operator replaces it.
@@ -107,16 +107,16 @@ pub enum JoinRejection {
     },
     /// The peers belong to different clusters.
     #[error(
-        "voter {one} belongs to cluster {cluster:032x}, but voter {other} belongs to cluster \
+        "voter {voter} belongs to cluster {cluster:032x}, but voter {other_voter} belongs to cluster \
          {other_cluster:032x}; list only the voters of one cluster"
     )]
     TwoClusters {
         /// The first peer's ID.
-        one: u64,
+        voter: u64,
         /// The first peer's cluster.
         cluster: u128,
         /// The second peer's ID.
-        other: u64,
+        other_voter: u64,
         /// The second peer's cluster.
         other_cluster: u128,
     },
@@ -139,22 +139,24 @@ impl PeerState {
 }
 
 /// Decides the next step. `configured` includes this voter, and `peers` does not.
-pub(crate) fn decide(me: Identity, configured: &BTreeSet<u64>, peers: &BTreeMap<u64, PeerState>) -> Step {
-    let mut reported = bootstrapped(peers);
-    if let Some((one, first)) = reported.next() {
+pub(crate) fn decide(me: Identity, configured: &BTreeSet<u64>, peers: &BTreeMap<u64, PeerState>) -> BootstrapStep {
+    let mut bootstrapped_peers = bootstrapped(peers);
+    if let Some((voter, first)) = bootstrapped_peers.next() {
         let bootstrap = &first.bootstrap;
-        if let Some((other, second)) = reported.find(|(_, reported)| reported.bootstrap.cluster != bootstrap.cluster) {
-            return Step::Reject(JoinRejection::TwoClusters {
-                one,
+        if let Some((other_voter, second)) =
+            bootstrapped_peers.find(|(_, state)| state.bootstrap.cluster != bootstrap.cluster)
+        {
+            return BootstrapStep::Reject(JoinRejection::TwoClusters {
+                voter,
                 cluster: bootstrap.cluster,
-                other,
+                other_voter,
                 other_cluster: second.bootstrap.cluster,
             });
         }
         let group = newest_members(peers, bootstrap.cluster)
             .map_or_else(|| bootstrap.voter_ids(), |members| members.voter_ids());
-        let wait_step = if group.contains(&me.voter) { Step::AwaitReplace } else { Step::AwaitAdd };
-        return find_admission(me, bootstrap, peers).map_or(wait_step, Step::Join);
+        let wait_step = if group.contains(&me.voter) { BootstrapStep::AwaitReplace } else { BootstrapStep::AwaitAdd };
+        return find_admission(me, bootstrap, peers).map_or(wait_step, BootstrapStep::Join);
     }
     let mut voters = BTreeMap::from([(me.voter, me.incarnation)]);
     let mut missing = BTreeMap::new();
@@ -174,7 +176,11 @@ pub(crate) fn decide(me: Identity, configured: &BTreeSet<u64>, peers: &BTreeMap<
         };
         missing.insert(*peer, reason);
     }
-    if missing.is_empty() { Step::Bootstrap(JoinRecord::initial(Bootstrap::new(voters))) } else { Step::Wait(missing) }
+    if missing.is_empty() {
+        BootstrapStep::Bootstrap(JoinRecord::initial(Bootstrap::new(voters)))
+    } else {
+        BootstrapStep::Wait(missing)
+    }
 }
 
 /// Returns a join record if this voter's data directory is a member, either since the bootstrap or admitted later.
@@ -184,8 +190,8 @@ fn find_admission(me: Identity, bootstrap: &Bootstrap, peers: &BTreeMap<u64, Pee
         return Some(JoinRecord::initial(bootstrap.clone()));
     }
     let mut members = bootstrapped(peers).filter_map(|(_, state)| state.members.as_ref());
-    let since = members.find(|members| members.ids.contains(&member))?.at;
-    Some(JoinRecord { bootstrap: bootstrap.clone(), since })
+    let join_position = members.find(|members| members.ids.contains(&member))?.position;
+    Some(JoinRecord { bootstrap: bootstrap.clone(), join_position })
 }
 
 /// Returns a rejection if this voter's data directory was replaced or removed. Member IDs are never reused, so absence
@@ -196,7 +202,7 @@ pub(crate) fn detect_eviction(
     peers: &BTreeMap<u64, PeerState>,
 ) -> Option<JoinRejection> {
     let (voter, cluster) = (me.voter, joined.bootstrap.cluster);
-    let members = newest_members(peers, cluster).filter(|members| members.at > joined.since)?;
+    let members = newest_members(peers, cluster).filter(|members| members.position > joined.join_position)?;
     if members.ids.contains(&joined.bootstrap.member_id(me)) {
         return None;
     }
@@ -209,8 +215,8 @@ pub(crate) fn detect_eviction(
 
 /// The newest membership that any peer in `cluster` reports.
 fn newest_members(peers: &BTreeMap<u64, PeerState>, cluster: u128) -> Option<&CommittedMembers> {
-    let reported = bootstrapped(peers).filter(|(_, reported)| reported.bootstrap.cluster == cluster);
-    reported.filter_map(|(_, reported)| reported.members.as_ref()).max_by_key(|members| members.at)
+    let in_cluster = bootstrapped(peers).filter(|(_, state)| state.bootstrap.cluster == cluster);
+    in_cluster.filter_map(|(_, state)| state.members.as_ref()).max_by_key(|members| members.position)
 }
 
 /// The cluster that a majority of voters belong to, if it differs from this voter's.
@@ -275,7 +281,7 @@ mod tests {
 
     /// A peer that reports these members as of log entry `index`.
     fn peer_with_members(index: u64, ids: &[NodeId]) -> PeerState {
-        let members = CommittedMembers { at: LogPosition { term: 1, index }, ids: ids.iter().copied().collect() };
+        let members = CommittedMembers { position: LogPosition { term: 1, index }, ids: ids.iter().copied().collect() };
         PeerState::Bootstrapped(peer_info(test_bootstrap(), Some(members)))
     }
 
@@ -290,16 +296,16 @@ mod tests {
     #[test]
     fn bootstrap_waits_for_all_voters() {
         let step = decide(ME, &three_voters(), &round_of([(2, fresh(22)), (3, unreachable_peer())]));
-        let Step::Wait(missing) = step else { panic!("{step:?}") };
+        let BootstrapStep::Wait(missing) = step else { panic!("{step:?}") };
         assert_eq!(missing.into_keys().collect::<Vec<_>>(), [3]);
         let step = decide(ME, &three_voters(), &round_of([]));
-        assert!(matches!(step, Step::Wait(missing) if missing.len() == 2));
+        assert!(matches!(step, BootstrapStep::Wait(missing) if missing.len() == 2));
     }
 
     #[test]
     fn wrong_voter_at_address_blocks_bootstrap() {
         let round = round_of([(2, fresh(22)), (3, PeerState::WrongVoter(2))]);
-        assert!(matches!(decide(ME, &three_voters(), &round), Step::Wait(_)));
+        assert!(matches!(decide(ME, &three_voters(), &round), BootstrapStep::Wait(_)));
     }
 
     #[test]
@@ -310,7 +316,7 @@ mod tests {
             &three_voters(),
             &round_of([(1, fresh(11)), (2, fresh(22))]),
         );
-        assert_eq!(from_1, Step::Bootstrap(JoinRecord::initial(test_bootstrap())));
+        assert_eq!(from_1, BootstrapStep::Bootstrap(JoinRecord::initial(test_bootstrap())));
         assert_eq!(from_1, from_3);
         let other = Bootstrap::new(BTreeMap::from([(1, 11), (2, 22), (3, 34)]));
         assert_ne!(other.cluster, test_bootstrap().cluster);
@@ -319,15 +325,15 @@ mod tests {
     #[test]
     fn single_voter_bootstraps_alone() {
         let step = decide(ME, &BTreeSet::from([1]), &round_of([]));
-        assert_eq!(step, Step::Bootstrap(JoinRecord::initial(Bootstrap::new(BTreeMap::from([(1, 11)])))));
+        assert_eq!(step, BootstrapStep::Bootstrap(JoinRecord::initial(Bootstrap::new(BTreeMap::from([(1, 11)])))));
     }
 
     #[test]
     fn one_bootstrapped_peer_is_enough_to_join() {
         let round = round_of([(2, peer_in(test_bootstrap())), (3, unreachable_peer())]);
-        assert_eq!(decide(ME, &three_voters(), &round), Step::Join(JoinRecord::initial(test_bootstrap())));
+        assert_eq!(decide(ME, &three_voters(), &round), BootstrapStep::Join(JoinRecord::initial(test_bootstrap())));
         let round = round_of([(2, fresh(22)), (3, peer_in(test_bootstrap()))]);
-        assert_eq!(decide(ME, &three_voters(), &round), Step::Join(JoinRecord::initial(test_bootstrap())));
+        assert_eq!(decide(ME, &three_voters(), &round), BootstrapStep::Join(JoinRecord::initial(test_bootstrap())));
     }
 
     #[test]
@@ -337,12 +343,18 @@ mod tests {
         for state in
             [peer_in(test_bootstrap()), peer_with_members(0, &[1, 2, 3]), peer_with_members(7, &[2, 3, member + 1_000])]
         {
-            assert_eq!(decide(me, &three_voters(), &round_of([(2, state), (3, fresh(33))])), Step::AwaitReplace);
+            assert_eq!(
+                decide(me, &three_voters(), &round_of([(2, state), (3, fresh(33))])),
+                BootstrapStep::AwaitReplace
+            );
         }
         // Peer 2 lags and has not seen the new member yet.
         let round = round_of([(2, peer_with_members(0, &[1, 2, 3])), (3, peer_with_members(7, &[1, 2, 3, member]))]);
-        let since = LogPosition { term: 1, index: 7 };
-        assert_eq!(decide(me, &three_voters(), &round), Step::Join(JoinRecord { bootstrap: test_bootstrap(), since }));
+        let join_position = LogPosition { term: 1, index: 7 };
+        assert_eq!(
+            decide(me, &three_voters(), &round),
+            BootstrapStep::Join(JoinRecord { bootstrap: test_bootstrap(), join_position })
+        );
     }
 
     #[test]
@@ -350,7 +362,7 @@ mod tests {
         let initial = JoinRecord::initial(test_bootstrap());
         let later = Identity { voter: 1, incarnation: 99 };
         let member = test_bootstrap().member_id(later);
-        let joined = JoinRecord { bootstrap: test_bootstrap(), since: LogPosition { term: 1, index: 7 } };
+        let joined = JoinRecord { bootstrap: test_bootstrap(), join_position: LogPosition { term: 1, index: 7 } };
         let lagging = peer_with_members(5, &[1, 2, 3]);
         let during = peer_with_members(8, &[1, 2, 3, member]);
         let after = peer_with_members(9, &[2, 3, member]);
@@ -373,7 +385,7 @@ mod tests {
         }
         // Another cluster's membership is ignored.
         let other = Bootstrap::new(BTreeMap::from([(1, 11), (2, 22), (3, 34)]));
-        let members = Some(CommittedMembers { at: LogPosition { term: 9, index: 9 }, ids: BTreeSet::new() });
+        let members = Some(CommittedMembers { position: LogPosition { term: 9, index: 9 }, ids: BTreeSet::new() });
         let state = PeerState::Bootstrapped(peer_info(other, members));
         assert_eq!(detect_eviction(ME, &initial, &round_of([(2, state)])), None);
     }
@@ -400,13 +412,13 @@ mod tests {
         let step = |third| decide(ME, &three_voters(), &round_of([(2, fresh(22)), (3, third)]));
         for (other, suffix) in [(fresh_with(&[3]), "voter 3"), (fresh_with(&[1, 2, 3, 4]), "voters 1, 2, 3, 4")] {
             match step(other) {
-                Step::Wait(missing) => assert!(missing[&3].ends_with(suffix), "{missing:?}"),
+                BootstrapStep::Wait(missing) => assert!(missing[&3].ends_with(suffix), "{missing:?}"),
                 unexpected => panic!("{unexpected:?}"),
             }
         }
         // Older releases report an empty list.
         for same in [fresh_with(&[1, 2, 3]), fresh_with(&[])] {
-            assert_eq!(step(same), Step::Bootstrap(JoinRecord::initial(test_bootstrap())));
+            assert_eq!(step(same), BootstrapStep::Bootstrap(JoinRecord::initial(test_bootstrap())));
         }
     }
 
@@ -416,22 +428,22 @@ mod tests {
         let member = test_bootstrap().member_id(me);
         let configured = BTreeSet::from([1, 2, 3, 4]);
         let step = |state| decide(me, &configured, &round_of([(1, unreachable_peer()), (2, state), (3, fresh(33))]));
-        assert_eq!(step(peer_in(test_bootstrap())), Step::AwaitAdd);
-        assert_eq!(step(peer_with_members(7, &[1, 2, 3])), Step::AwaitAdd);
+        assert_eq!(step(peer_in(test_bootstrap())), BootstrapStep::AwaitAdd);
+        assert_eq!(step(peer_with_members(7, &[1, 2, 3])), BootstrapStep::AwaitAdd);
         assert_eq!(
             step(peer_with_members(8, &[1, 2, 3, 9_004])),
-            Step::AwaitReplace,
+            BootstrapStep::AwaitReplace,
             "another directory of this voter is a member"
         );
-        let since = LogPosition { term: 1, index: 9 };
+        let join_position = LogPosition { term: 1, index: 9 };
         assert_eq!(
             step(peer_with_members(9, &[1, 2, 3, member])),
-            Step::Join(JoinRecord { bootstrap: test_bootstrap(), since })
+            BootstrapStep::Join(JoinRecord { bootstrap: test_bootstrap(), join_position })
         );
         // An initial voter that was removed is treated like any new voter.
         let again = Identity { voter: 1, incarnation: 99 };
         let round = round_of([(2, peer_with_members(7, &[1, 2, 3])), (3, peer_with_members(9, &[2, 3]))]);
-        assert_eq!(decide(again, &configured, &round), Step::AwaitAdd);
+        assert_eq!(decide(again, &configured, &round), BootstrapStep::AwaitAdd);
     }
 
     #[test]
@@ -439,6 +451,6 @@ mod tests {
         let other = Bootstrap::new(BTreeMap::from([(1, 11), (2, 22), (3, 34)]));
         let round = round_of([(2, peer_in(test_bootstrap())), (3, peer_in(other))]);
         let step = decide(ME, &three_voters(), &round);
-        assert!(matches!(step, Step::Reject(JoinRejection::TwoClusters { one: 2, other: 3, .. })));
+        assert!(matches!(step, BootstrapStep::Reject(JoinRejection::TwoClusters { voter: 2, other_voter: 3, .. })));
     }
 }

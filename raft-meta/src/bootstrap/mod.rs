@@ -55,7 +55,7 @@ pub struct JoinRecord {
     /// The cluster's ID and initial voters.
     pub bootstrap: Bootstrap,
     /// The log entry in which this voter first saw itself as a member. For an initial voter, the start of the log.
-    pub since: LogPosition,
+    pub join_position: LogPosition,
 }
 
 /// Why a voter cannot start.
@@ -111,7 +111,7 @@ impl Bootstrap {
 impl JoinRecord {
     /// The record for a voter that took part in the bootstrap.
     pub(crate) fn initial(bootstrap: Bootstrap) -> Self {
-        Self { bootstrap, since: LogPosition::default() }
+        Self { bootstrap, join_position: LogPosition::default() }
     }
 }
 

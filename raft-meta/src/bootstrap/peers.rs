@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tracing::{info, warn};
 
-use super::decide::{BootstrappedPeer, CommittedMembers, PeerState, Step, decide};
+use super::decide::{BootstrapStep, BootstrappedPeer, CommittedMembers, PeerState, decide};
 use super::{Bootstrap, BootstrapError, Identity, JoinRecord};
 use crate::options::Voter;
 
@@ -60,7 +60,7 @@ impl PeerClients {
 
     /// Fails if any reachable peer reports a feature level that this release does not support.
     pub(crate) async fn check_level(&self) -> Result<(), ReleaseTooOldError> {
-        release::check(self.hello().await.values().flatten().map(|reply| reply.level).max().unwrap_or(0))
+        release::ensure_supported(self.hello().await.values().flatten().map(|reply| reply.level).max().unwrap_or(0))
     }
 }
 
@@ -78,10 +78,10 @@ pub(crate) async fn bootstrap_or_join(
     let mut last_logged: Option<Instant> = None;
     loop {
         let step = decide(me, &configured, &peers.poll().await);
-        let should_log = last_logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL);
-        ready.send_if_modified(|ready| std::mem::replace(ready, step == Step::AwaitAdd) != *ready);
+        let should_log = last_logged.is_none_or(|logged_at| logged_at.elapsed() >= LOG_INTERVAL);
+        ready.send_if_modified(|ready| std::mem::replace(ready, step == BootstrapStep::AwaitAdd) != *ready);
         match step {
-            Step::Bootstrap(joined) => {
+            BootstrapStep::Bootstrap(joined) => {
                 info!(
                     voter = me.voter,
                     cluster = %joined.bootstrap.cluster_id(),
@@ -89,7 +89,7 @@ pub(crate) async fn bootstrap_or_join(
                 );
                 return Ok(joined);
             }
-            Step::Join(joined) => {
+            BootstrapStep::Join(joined) => {
                 info!(
                     voter = me.voter,
                     cluster = %joined.bootstrap.cluster_id(),
@@ -97,11 +97,11 @@ pub(crate) async fn bootstrap_or_join(
                 );
                 return Ok(joined);
             }
-            Step::Reject(rejection) => return Err(rejection.into()),
-            Step::Wait(missing) if should_log => {
+            BootstrapStep::Reject(rejection) => return Err(rejection.into()),
+            BootstrapStep::Wait(missing) if should_log => {
                 info!(voter = me.voter, ?missing, "waiting for the other voters before bootstrapping the cluster");
             }
-            Step::AwaitReplace if should_log => {
+            BootstrapStep::AwaitReplace if should_log => {
                 warn!(
                     voter = me.voter,
                     "this voter lost its data directory, including its votes and log entries, and is not \
@@ -109,7 +109,7 @@ pub(crate) async fn bootstrap_or_join(
                     me.voter
                 );
             }
-            Step::AwaitAdd if should_log => {
+            BootstrapStep::AwaitAdd if should_log => {
                 info!(
                     voter = me.voter,
                     "this voter is waiting to be added to the cluster; once it is in the --voters list of all \
@@ -117,7 +117,7 @@ pub(crate) async fn bootstrap_or_join(
                     me.voter
                 );
             }
-            Step::Wait(_) | Step::AwaitReplace | Step::AwaitAdd => {}
+            BootstrapStep::Wait(_) | BootstrapStep::AwaitReplace | BootstrapStep::AwaitAdd => {}
         }
         if should_log {
             last_logged = Some(Instant::now());
@@ -156,8 +156,8 @@ fn parse_hello(response: HelloResponse) -> Option<PeerState> {
     }
     let voters = response.voters.iter().map(|voter| Some((voter.id, from_hex(&voter.incarnation)?)));
     let bootstrap = Bootstrap { cluster: from_hex(&response.cluster)?, voters: voters.collect::<Option<_>>()? };
-    let members = response.members_at.map(|at| CommittedMembers {
-        at: LogPosition { term: at.term, index: at.index },
+    let members = response.members_at.map(|position| CommittedMembers {
+        position: LogPosition { term: position.term, index: position.index },
         ids: response.members.into_iter().collect(),
     });
     Some(PeerState::Bootstrapped(BootstrappedPeer {
@@ -199,7 +199,7 @@ mod tests {
         let peer = BootstrappedPeer::new(22, bootstrap);
         assert_eq!(peer_state(2, Ok(bootstrapped.clone())), PeerState::Bootstrapped(peer.clone()));
         let members_at = Some(WirePosition { term: 3, index: 4 });
-        let members = CommittedMembers { at: LogPosition { term: 3, index: 4 }, ids: [1, 2].into() };
+        let members = CommittedMembers { position: LogPosition { term: 3, index: 4 }, ids: [1, 2].into() };
         let with_members = BootstrappedPeer { members: Some(members), ..peer };
         assert_eq!(
             peer_state(2, Ok(HelloResponse { members_at, members: vec![1, 2], ..bootstrapped })),

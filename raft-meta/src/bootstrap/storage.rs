@@ -10,8 +10,8 @@ use super::{Bootstrap, Identity, JoinRecord};
 pub(crate) const IDENTITY_KEY: &[u8] = b"meta/identity";
 /// Key of the bootstrap result in the store's local keyspace.
 pub(crate) const BOOTSTRAP_KEY: &[u8] = b"meta/bootstrap";
-/// Key of the log position at which this voter joined, unless it is an initial voter.
-const SINCE_KEY: &[u8] = b"meta/since";
+/// Key of the log position at which this voter joined. If it is missing, that is the start of the log.
+const JOIN_POSITION_KEY: &[u8] = b"meta/since";
 
 /// The voter's data directory is unusable.
 #[derive(Debug, thiserror::Error)]
@@ -21,7 +21,7 @@ pub enum VoterStorageError {
     Store(#[from] StoreError),
     /// A stored value cannot be decoded.
     #[error("failed to decode the voter's stored state")]
-    Unreadable(#[from] CodecError),
+    Decode(#[from] CodecError),
     /// The directory belongs to another voter.
     #[error("this data directory belongs to voter {theirs}, but this is voter {ours}")]
     OtherVoter {
@@ -59,16 +59,16 @@ pub(crate) fn load_or_create_identity(store: &Store, voter: u64) -> Result<Ident
 /// Returns `None` if the voter has not joined a cluster yet.
 pub(crate) fn load_join_record(store: &Store) -> Result<Option<JoinRecord>, VoterStorageError> {
     let Some(bootstrap) = read(store, BOOTSTRAP_KEY)? else { return Ok(None) };
-    let since = read(store, SINCE_KEY)?
+    let join_position = read(store, JOIN_POSITION_KEY)?
         .map_or_else(LogPosition::default, |Position { term, index }| LogPosition { term, index });
-    Ok(Some(JoinRecord { bootstrap, since }))
+    Ok(Some(JoinRecord { bootstrap, join_position }))
 }
 
 /// Writes the join record and syncs it to disk. Blocking.
 pub(crate) fn save_join_record(store: &Store, joined: &JoinRecord) -> Result<(), VoterStorageError> {
     // Write the bootstrap result last, because its presence marks the voter as joined.
-    let LogPosition { term, index } = joined.since;
-    store.local_put_sync(SINCE_KEY, &codec::encode(&Position { term, index }))?;
+    let LogPosition { term, index } = joined.join_position;
+    store.local_put_sync(JOIN_POSITION_KEY, &codec::encode(&Position { term, index }))?;
     Ok(store.local_put_sync(BOOTSTRAP_KEY, &codec::encode(&joined.bootstrap))?)
 }
 
@@ -90,7 +90,7 @@ mod tests {
         let first = load_or_create_identity(&store, 2).expect("create the identity");
         assert_eq!(load_join_record(&store).expect("load the record"), None);
         let bootstrap = Bootstrap::new(BTreeMap::from([(2, first.incarnation)]));
-        let record = JoinRecord { bootstrap, since: LogPosition { term: 3, index: 4 } };
+        let record = JoinRecord { bootstrap, join_position: LogPosition { term: 3, index: 4 } };
         save_join_record(&store, &record).expect("save the record");
         drop(store);
         let store = open();

@@ -50,26 +50,26 @@ pub enum IssuerError {
 impl Issuer {
     /// Issues a certificate for a voter that is reachable at `hosts`. Blocking.
     pub fn issue_for_voter(&self, name: &str, hosts: &[String]) -> Result<IssuedCertificate, IssuerError> {
-        Ok(self.authority()?.issue(Role::Meta, name, hosts, self.validity)?)
+        Ok(self.load_authority()?.issue(Role::Meta, name, hosts, self.validity)?)
     }
 
     /// Validates the CA and token files, to find errors before a process tries to join. Blocking.
-    pub fn check(&self) -> Result<(), IssuerError> {
-        self.authority()?;
-        self.tokens()?;
+    pub fn validate(&self) -> Result<(), IssuerError> {
+        self.load_authority()?;
+        self.load_tokens()?;
         Ok(())
     }
 
     /// Signs a process's certificate signing request. Blocking.
-    fn certify(&self, csr: &[u8], holder: CertificateHolder<'_>) -> Result<String, IssuerError> {
-        Ok(self.authority()?.sign_csr(csr, holder, self.validity)?)
+    fn sign_csr(&self, csr: &[u8], holder: CertificateHolder<'_>) -> Result<String, IssuerError> {
+        Ok(self.load_authority()?.sign_csr(csr, holder, self.validity)?)
     }
 
-    fn authority(&self) -> Result<Authority, IssuerError> {
+    fn load_authority(&self) -> Result<Authority, IssuerError> {
         Ok(Authority::open(&read(&self.cert)?, &read(&self.key)?)?)
     }
 
-    fn tokens(&self) -> Result<JoinTokens, IssuerError> {
+    fn load_tokens(&self) -> Result<JoinTokens, IssuerError> {
         if self.join_tokens.as_os_str().is_empty() {
             return Ok(JoinTokens::default());
         }

@@ -81,7 +81,7 @@ impl IssuerService {
         }
         let issuer = Arc::clone(&self.issuer);
         let issued =
-            blocking(move || issuer.certify(&csr, CertificateHolder { role, name: &name, hosts: &hosts })).await?;
+            blocking(move || issuer.sign_csr(&csr, CertificateHolder { role, name: &name, hosts: &hosts })).await?;
         Ok(IssuedCertificate { certificate: issued })
     }
 }
@@ -120,7 +120,7 @@ impl JoinService for IssuerService {
         let role =
             tokens::parse_role(&role).ok_or_else(|| Status::invalid_argument("only nodes and routers can join"))?;
         let issuer = Arc::clone(&self.issuer);
-        if !blocking(move || Ok(issuer.tokens()?.verify(role, &token))).await? {
+        if !blocking(move || Ok(issuer.load_tokens()?.verify(role, &token))).await? {
             drop(permit);
             record_outcome("wrong_token");
             sleep(INVALID_TOKEN_DELAY).await;
@@ -151,7 +151,7 @@ impl CertificateService for IssuerService {
         // Both CAs are trusted during a rotation. A stolen certificate from the old CA must not be exchanged for one
         // from the new CA.
         let (issuer, presented) = (Arc::clone(&self.issuer), peer.clone());
-        if !blocking(move || Ok(issuer.authority()?.has_issued(&presented))).await? {
+        if !blocking(move || Ok(issuer.load_authority()?.has_issued(&presented))).await? {
             return Err(Status::permission_denied(format!(
                 "the certificate of {identity} was not issued by the current CA: use the join token to get a new one"
             )));

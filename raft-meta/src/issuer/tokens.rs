@@ -81,8 +81,8 @@ mod tests {
 
     #[test]
     fn parse_error_has_line_number_but_no_secret() {
-        for bad in ["meta 0123456789abcdef", "node short", "0123456789abcdef", "node 0123456789abcdef more"] {
-            let error = format!("router {FIRST}\n{bad}\n").parse::<JoinTokens>().err().unwrap();
+        for malformed in ["meta 0123456789abcdef", "node short", "0123456789abcdef", "node 0123456789abcdef more"] {
+            let error = format!("router {FIRST}\n{malformed}\n").parse::<JoinTokens>().err().unwrap();
             assert_eq!(error, ParseTokenError(2));
             assert!(!error.to_string().contains("0123"), "{error}");
         }

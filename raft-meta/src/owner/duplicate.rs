@@ -27,7 +27,7 @@ pub(super) async fn find_running_node(
     let _stop = stop.clone().drop_guard();
     tokio::spawn(follow(meta, cache.clone(), stop));
     let snapshot = cache.wait_for(PROBE_TIMEOUT, |catalog| catalog.bootstrap.is_some()).await.ok()?;
-    let address = snapshot.catalog.nodes.get(&node).filter(|node| node.is_reachable())?.addresses.service.clone();
+    let address = snapshot.catalog.nodes.get(&node).filter(|node| node.has_addresses())?.addresses.service.clone();
     let request = nodes::request(&snapshot.catalog, node, ReplicasRequest { checksums: false }, PROBE_TIMEOUT);
     let mut client = nodes::client(nodes::connect(tls, &address).ok()?);
     let response = timeout(PROBE_TIMEOUT, client.replicas(request)).await.ok()?.ok()?;

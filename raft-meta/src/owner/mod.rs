@@ -23,17 +23,17 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the owners recorded in `dir`. There are several only if it was once used by mistake. Read-only and blocking.
 pub fn find(dir: &Path) -> Result<Vec<Ownership>, OwnershipError> {
-    dnc_data_dir::find(dir, store::owners)
+    dnc_data_dir::find_owners(dir, store::owners)
 }
 
 /// Verifies that `ours` may use `dir`, and returns the recorded owner, if any. Read-only and blocking.
 pub fn check(dir: &Path, ours: Owner) -> Result<Option<Ownership>, OwnershipError> {
-    let recorded = find(dir)?;
-    if let Some(recorded) = recorded.iter().find(|recorded| recorded.owner.is_compatible_with(ours)) {
+    let owners = find(dir)?;
+    if let Some(recorded) = owners.iter().find(|recorded| recorded.owner.is_compatible_with(ours)) {
         return Ok(Some(*recorded));
     }
     let dir = dir.to_owned();
-    match recorded.first().map(|recorded| recorded.owner) {
+    match owners.first().map(|recorded| recorded.owner) {
         None => Ok(None),
         Some(Owner::Backups) => Err(OwnershipError::Backups { dir, ours }),
         Some(theirs) => Err(OwnershipError::OtherOwner { dir, theirs, ours }),
@@ -59,7 +59,7 @@ pub async fn admit(dir: &Path, ours: Owner, voters: &[String], tls: &Tls) -> Res
 }
 
 /// Whether any of these voters reports that it deliberately accepts unauthenticated connections.
-pub async fn is_open(voters: &[String]) -> bool {
+pub async fn any_voter_allows_unauthenticated(voters: &[String]) -> bool {
     hello(voters, &Tls::plaintext()).await.iter().any(|voter| voter.is_open)
 }
 

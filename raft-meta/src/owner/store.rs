@@ -8,7 +8,8 @@ use dnc_data_dir::{NODE_IDENTITY, NodeIdentity, Owner, Ownership};
 
 use crate::bootstrap::{BOOTSTRAP_KEY, Bootstrap, IDENTITY_KEY, Identity};
 
-/// Reads the voter and node identities in the store. If it has both, they both count only if both joined a cluster.
+/// Reads the voter and node identities in the store. An identity that never joined a cluster is ignored if the other
+/// one did.
 pub(super) fn owners(dir: &Path) -> Vec<Ownership> {
     let Ok([voter, bootstrap, node]) = Store::peek(dir, [IDENTITY_KEY, BOOTSTRAP_KEY, NODE_IDENTITY]) else {
         // The store may be corrupt, which is handled when it is opened.

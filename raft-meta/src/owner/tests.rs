@@ -40,7 +40,7 @@ fn init_node_dir(dir: &Path, id: NodeId) {
         .expect("put");
 }
 
-/// Returns the rejection message, and asserts that the directory is unchanged.
+/// Returns the rejection message, with the path replaced by `F`. Asserts that no file was added, removed or resized.
 fn rejection(dir: &Path, ours: Owner) -> String {
     let file_sizes = || {
         let entries = fs::read_dir(dir).expect("listed").map(|entry| entry.expect("entry"));
@@ -110,14 +110,14 @@ fn dir_in_newer_format_is_always_rejected() {
 
 #[test]
 fn dir_without_store_is_identified_by_its_files() {
-    let [dev, backups, lost, empty] = [(); 4].map(|()| temp_dir());
+    let [dev, backups, node_without_store, empty] = [(); 4].map(|()| temp_dir());
     for part in ["meta-1", "node-1"] {
         fs::create_dir(dev.path().join(part)).expect("created");
     }
     let backup = backups.path().join("20261109T010203Z-0a1b2c3d");
     fs::create_dir(&backup).expect("created");
     fs::write(backup.join("manifest.json"), "{}").expect("written");
-    fs::write(lost.path().join(NODE_CARD), "").expect("written");
+    fs::write(node_without_store.path().join(NODE_CARD), "").expect("written");
     fs::write(empty.path().join("notes.txt"), "").expect("written");
     assert_eq!(cluster_of(dev.path(), Owner::Dev), None);
     assert!(
@@ -126,8 +126,11 @@ fn dir_without_store_is_identified_by_its_files() {
     assert!(
         rejection(backups.path(), Owner::Node(None)).contains("contains backups, but this process is a node: start")
     );
-    assert_eq!(cluster_of(lost.path(), Owner::Node(None)), None);
-    assert!(rejection(lost.path(), Owner::Voter(1)).contains("belongs to a node, but this process is meta voter 1"));
+    assert_eq!(cluster_of(node_without_store.path(), Owner::Node(None)), None);
+    assert!(
+        rejection(node_without_store.path(), Owner::Voter(1))
+            .contains("belongs to a node, but this process is meta voter 1")
+    );
     for ours in [Owner::Voter(1), Owner::Node(None), Owner::Dev] {
         assert_eq!(check(empty.path(), ours).expect("an unowned directory is accepted"), None);
         assert_eq!(check(&empty.path().join("not there"), ours).expect("an unowned directory is accepted"), None);

@@ -25,7 +25,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use self::observe::{Connections, ReplicaReport};
+use self::observe::{NodeConnections, ReplicaReport};
 use crate::liveness::{LivenessChanges, LivenessTracker};
 use crate::options::Options;
 use crate::reconcile::VoterContext;
@@ -59,7 +59,7 @@ pub struct RepairPolicy {
 
 /// The leader's state between polls. A new leader starts from scratch.
 struct Rebalancer {
-    connections: Connections,
+    connections: NodeConnections,
     /// When each node last responded. Never earlier than the start of this voter's leadership.
     last_response: BTreeMap<NodeId, Instant>,
     /// Since when all nodes have been responding.
@@ -67,14 +67,14 @@ struct Rebalancer {
     /// Since when each node has been responding with a writable disk.
     up_since: BTreeMap<NodeId, Instant>,
     /// What each corrupt node's repair is waiting for, so that it is logged once.
-    repair_waits: BTreeMap<NodeId, repair::RepairBlocker>,
+    repair_blockers: BTreeMap<NodeId, repair::RepairBlocker>,
     /// The unreachable nodes and each shard's last leader, so that each change is logged once.
     liveness: LivenessTracker,
     leaders: BTreeMap<ShardId, NodeId>,
 }
 
 /// Runs the rebalancer whenever this voter is the leader. Never returns.
-pub async fn run<V: VoterContext>(voter: &V, dial: &NodeConnector, policy: RepairPolicy) {
+pub async fn run<V: VoterContext>(voter: &V, connector: &NodeConnector, policy: RepairPolicy) {
     let mut rebalancer: Option<Rebalancer> = None;
     loop {
         let catalog = voter.catalog();
@@ -83,14 +83,14 @@ pub async fn run<V: VoterContext>(voter: &V, dial: &NodeConnector, policy: Repai
             sleep(IDLE_POLL_INTERVAL).await;
             continue;
         }
-        let rebalancer = rebalancer.get_or_insert_with(|| Rebalancer::new(dial.clone()));
+        let rebalancer = rebalancer.get_or_insert_with(|| Rebalancer::new(connector.clone()));
         let report = rebalancer.poll_nodes(&catalog).await;
-        if let Some(plan) = &catalog.moves.plan {
+        if let Some(plan) = &catalog.rebalance.plan {
             rebalancer.advance(voter, &catalog, plan, &report).await;
         }
         if let Some(change) = rebalancer.next_repair(voter, &catalog, &report, policy.max_concurrent_repairs) {
             voter.propose(&change).await;
-        } else if catalog.moves.plan.is_none()
+        } else if catalog.rebalance.plan.is_none()
             && let Some(change) = rebalancer
                 .refill_plan(voter, &catalog, &report)
                 .or_else(|| rebalancer.replacement_plan(voter, &catalog, policy.replace_after))
@@ -104,13 +104,13 @@ pub async fn run<V: VoterContext>(voter: &V, dial: &NodeConnector, policy: Repai
             warn!(plan = %id, "canceling an automatic plan whose target node is down");
             voter.propose(&Change::CancelPlan { id }).await;
         }
-        rebalancer.spread_leaders(&catalog, &report).await;
-        sleep(if catalog.moves.plan.is_some() { BUSY_POLL_INTERVAL } else { IDLE_POLL_INTERVAL }).await;
+        rebalancer.balance_leaders(&catalog, &report).await;
+        sleep(if catalog.rebalance.plan.is_some() { BUSY_POLL_INTERVAL } else { IDLE_POLL_INTERVAL }).await;
     }
 }
 
-/// Returns the first node that a recovery declares `lost` but that still responds to this voter. `None` also if the
-/// recovery was already applied.
+/// Returns the first node that a recovery (a forced restart of shards without a quorum) declares `lost` but that still
+/// responds to this voter. `None` also if the recovery was already applied.
 pub async fn find_reachable_lost_node(
     catalog: &Catalog,
     recovery: RequestId,
@@ -120,20 +120,20 @@ pub async fn find_reachable_lost_node(
     if catalog.recoveries.past.iter().any(|past| past.id == recovery) {
         return None;
     }
-    let report = Connections::new(nodes::tcp(tls)).poll(catalog).await;
+    let report = NodeConnections::new(nodes::tcp_connector(tls)).poll(catalog).await;
     lost.iter().copied().find(|node| report.replicas.contains_key(node))
 }
 
 // === impl Rebalancer ===
 
 impl Rebalancer {
-    fn new(dial: NodeConnector) -> Self {
+    fn new(connector: NodeConnector) -> Self {
         Self {
-            connections: Connections::new(dial),
+            connections: NodeConnections::new(connector),
             last_response: BTreeMap::new(),
             all_up_since: None,
             up_since: BTreeMap::new(),
-            repair_waits: BTreeMap::new(),
+            repair_blockers: BTreeMap::new(),
             liveness: LivenessTracker::default(),
             leaders: BTreeMap::new(),
         }
@@ -183,45 +183,52 @@ impl Rebalancer {
 
     /// Runs one step of each move in progress.
     async fn advance<V: VoterContext>(&mut self, voter: &V, catalog: &Catalog, plan: &Plan, report: &ReplicaReport) {
-        let groups = plan.remaining.iter().filter_map(|step| Some((step.shard, report.group(step.shard)?.0))).collect();
-        let mut steps = Vec::new();
+        let groups = plan
+            .remaining
+            .iter()
+            .filter_map(|shard_move| Some((shard_move.shard, report.group(shard_move.shard)?.0)))
+            .collect();
+        let mut changes = Vec::new();
         let mut dropped = BTreeMap::new();
-        for step in select_moves(&plan.remaining, &groups, MAX_CONCURRENT_MOVES) {
-            let (group, membership_at) = report.group(step.shard).unzip();
-            let replicas = catalog.shard_map.replicas(step.shard);
+        for shard_move in select_moves(&plan.remaining, &groups, MAX_CONCURRENT_MOVES) {
+            let (group, membership_at) = report.group(shard_move.shard).unzip();
+            let replicas = catalog.shard_map.replicas(shard_move.shard);
             let next = step::next_step(
-                &step,
+                &shard_move,
                 replicas,
                 group.as_ref(),
-                report.target_state(&step, plan.since),
+                report.target_state(&shard_move, plan.adopted_revision),
                 plan.cancelled,
             );
             match (next, group) {
-                (step::MoveStep::Wait(reason), _) => debug!(shard = step.shard.0, why = ?reason, "move is waiting"),
+                (step::MoveStep::Wait(reason), _) => {
+                    debug!(shard = shard_move.shard.0, why = ?reason, "move is waiting")
+                }
                 (step::MoveStep::Finish, _) => {
-                    let done = Change::FinishMove { plan: plan.id, step, now_ms: voter.now_ms() };
+                    let done = Change::FinishMove { plan: plan.id, step: shard_move, now_ms: voter.now_ms() };
                     voter.propose(&done).await;
                 }
                 (step::MoveStep::Drop, Some(group)) => {
                     // The reported leader may be stale, and the new replica may be a voter by now. Dropping the move
                     // deletes that replica, so a quorum must first confirm that it is not a voter.
-                    dropped.insert(step.shard, step);
-                    steps.push((
-                        step.shard,
+                    dropped.insert(shard_move.shard, shard_move);
+                    changes.push((
+                        shard_move.shard,
                         group.leader,
-                        GroupChange::RemoveLearner(step.to),
+                        GroupChange::RemoveLearner(shard_move.to),
                         membership_at.flatten(),
                     ));
                 }
-                (next, Some(group)) => steps.extend(
-                    group_change(&step, next).map(|change| (step.shard, group.leader, change, membership_at.flatten())),
+                (next, Some(group)) => changes.extend(
+                    group_change(&shard_move, next)
+                        .map(|change| (shard_move.shard, group.leader, change, membership_at.flatten())),
                 ),
                 (_, None) => {}
             }
         }
-        for shard in self.change_groups(catalog, steps).await {
-            if let Some(step) = dropped.remove(&shard) {
-                voter.propose(&Change::DropMove { plan: plan.id, step, now_ms: voter.now_ms() }).await;
+        for shard in self.change_groups(catalog, changes).await {
+            if let Some(shard_move) = dropped.remove(&shard) {
+                voter.propose(&Change::DropMove { plan: plan.id, step: shard_move, now_ms: voter.now_ms() }).await;
             }
         }
     }
@@ -230,10 +237,10 @@ impl Rebalancer {
     async fn change_groups(
         &mut self,
         catalog: &Catalog,
-        steps: Vec<(ShardId, NodeId, GroupChange, Option<wire::LogPosition>)>,
+        changes: Vec<(ShardId, NodeId, GroupChange, Option<wire::LogPosition>)>,
     ) -> Vec<ShardId> {
         let mut calls = Vec::new();
-        for (shard, leader, change, membership_at) in steps {
+        for (shard, leader, change, membership_at) in changes {
             let Ok(mut client) = self.connections.client(catalog, leader) else { continue };
             let limit_ms = u32::try_from(GROUP_CHANGE_TIMEOUT.as_millis()).expect("the timeout fits in u32");
             if matches!(change, GroupChange::Leader(_)) {
@@ -264,12 +271,12 @@ impl Rebalancer {
     }
 
     /// Transfers at most one shard's leadership, if needed.
-    async fn spread_leaders(&mut self, catalog: &Catalog, report: &ReplicaReport) {
+    async fn balance_leaders(&mut self, catalog: &Catalog, report: &ReplicaReport) {
         // A corrupt node may be unable to read its log, which a leader must do.
         let must_not_lead = |node: &NodeId| {
             catalog.node_mode(*node) != NodeMode::Serving
                 || report.unhealthy.contains(node)
-                || catalog.moves.repairs.contains_key(node)
+                || catalog.rebalance.repairs.contains_key(node)
         };
         let is_stable = self.all_up_since.is_some_and(|since| since.elapsed() >= STABLE_PERIOD);
         if !is_stable && !catalog.nodes.keys().any(must_not_lead) {
@@ -279,9 +286,9 @@ impl Rebalancer {
         let mut leaderships = report.leaderships(catalog.shard_map.shards());
         // Skip shards with a move in progress. The move transfers leadership if it needs to.
         leaderships.retain(|shard| catalog.incoming(shard.shard).is_none());
-        let handover =
-            lead::next_transfer(&leaderships, &serving).filter(|handover| is_stable || must_not_lead(&handover.from));
-        if let Some(lead::LeaderTransfer { shard, from, to }) = handover {
+        let transfer =
+            lead::next_transfer(&leaderships, &serving).filter(|transfer| is_stable || must_not_lead(&transfer.from));
+        if let Some(lead::LeaderTransfer { shard, from, to }) = transfer {
             let membership_at = report.group(shard).and_then(|(_, membership_at)| membership_at);
             self.change_groups(catalog, vec![(shard, from, GroupChange::Leader(to), membership_at)]).await;
         }
@@ -295,16 +302,16 @@ impl Rebalancer {
         report: &ReplicaReport,
         max_concurrent: usize,
     ) -> Option<Change> {
-        self.repair_waits.retain(|node, _| catalog.moves.repairs.contains_key(node));
-        if catalog.moves.repairs.is_empty() {
+        self.repair_blockers.retain(|node, _| catalog.rebalance.repairs.contains_key(node));
+        if catalog.rebalance.repairs.is_empty() {
             return None;
         }
         let leaderships = report.leaderships(catalog.shard_map.shards());
-        catalog.moves.repairs.keys().find_map(|node| {
+        catalog.rebalance.repairs.keys().find_map(|node| {
             let node = *node;
             match repair::next_step(catalog, node, &leaderships, max_concurrent)? {
                 repair::RepairStep::Wait(reason) => {
-                    if self.repair_waits.insert(node, reason) != Some(reason) {
+                    if self.repair_blockers.insert(node, reason) != Some(reason) {
                         info!(node, why = %reason, "repair of a corrupt node is waiting");
                     }
                     None
@@ -312,45 +319,48 @@ impl Rebalancer {
                 repair::RepairStep::Grant => Some(Change::GrantRepair { node }),
                 repair::RepairStep::Retire => Some(Change::RetireNode { node }),
                 repair::RepairStep::Move(moves) => {
-                    let purpose =
-                        PlanInfo { reason: format!("node {node} was damaged"), throttle: 0, made_ms: voter.now_ms() };
-                    Some(Change::AdoptPlan { id: voter.new_id(), purpose, moves })
+                    let info = PlanInfo {
+                        reason: format!("node {node} was damaged"),
+                        throttle: 0,
+                        created_ms: voter.now_ms(),
+                    };
+                    Some(Change::AdoptPlan { id: voter.new_id(), info, moves })
                 }
             }
         })
     }
 
     /// A plan that restores recovered shards to full replication, and moves all other replicas off the nodes that a
-    /// recovery abandoned. It covers only shards that have a leader and an available target node.
+    /// recovery declared lost. It covers only shards that have a leader and an available target node.
     fn refill_plan<V: VoterContext>(&self, voter: &V, catalog: &Catalog, report: &ReplicaReport) -> Option<Change> {
-        let abandoned = catalog.nodes_declared_lost();
+        let lost = catalog.nodes_declared_lost();
         let has_replicas = |node: &NodeId| catalog.shard_map.shards_of(*node).next().is_some();
-        if catalog.recoveries.vacant.is_empty() && !abandoned.iter().any(has_replicas) {
+        if catalog.recoveries.vacant.is_empty() && !lost.iter().any(has_replicas) {
             return None;
         }
-        let mut sites = plan::plan_nodes(catalog, &self.down_nodes());
-        for site in &mut sites {
+        let mut plan_nodes = plan::plan_nodes(catalog, &self.down_nodes());
+        for plan_node in &mut plan_nodes {
             // Other draining nodes wait for their own plan.
-            site.must_evacuate = abandoned.contains(&site.node);
+            plan_node.must_evacuate = lost.contains(&plan_node.node);
         }
-        let mut moves = plan::fill_vacancies(&catalog.replica_slots(), &sites);
-        moves.retain(|step| report.group(step.shard).is_some());
+        let mut moves = plan::fill_vacancies(&catalog.replica_slots(), &plan_nodes);
+        moves.retain(|shard_move| report.group(shard_move.shard).is_some());
         moves.truncate(MAX_MOVES);
         let reason = "replicas of shards that were recovered".to_owned();
-        let purpose = PlanInfo { reason, throttle: 0, made_ms: voter.now_ms() };
-        (!moves.is_empty()).then(|| Change::AdoptPlan { id: voter.new_id(), purpose, moves })
+        let info = PlanInfo { reason, throttle: 0, created_ms: voter.now_ms() };
+        (!moves.is_empty()).then(|| Change::AdoptPlan { id: voter.new_id(), info, moves })
     }
 
     /// A plan that spreads replicas across zones, or that rebalances them.
     fn improvement_plan<V: VoterContext>(&self, voter: &V, catalog: &Catalog, auto_rebalance: bool) -> Option<Change> {
-        let steady =
+        let stable_nodes =
             self.up_since.iter().filter(|(_, since)| since.elapsed() >= STABLE_PERIOD).map(|(node, _)| *node).collect();
         let now_ms = voter.now_ms();
-        let (goal, moves) = automatic::next_plan(catalog, &steady, auto_rebalance, now_ms)
-            .filter(|_| !dnc_planted::is(dnc_planted::Bug::ZonesNotRespread))?;
+        let (goal, moves) = automatic::next_plan(catalog, &stable_nodes, auto_rebalance, now_ms)
+            .filter(|_| !dnc_planted::is_bug_enabled(dnc_planted::Bug::ZonesNotRespread))?;
         Some(Change::AdoptPlan {
             id: voter.new_id(),
-            purpose: PlanInfo { reason: goal.stored_name().into(), throttle: 0, made_ms: now_ms },
+            info: PlanInfo { reason: goal.stored_name().into(), throttle: 0, created_ms: now_ms },
             moves,
         })
     }
@@ -381,19 +391,19 @@ impl Rebalancer {
         if overdue.is_empty() {
             return None;
         }
-        let mut sites = plan::plan_nodes(catalog, &down);
-        for site in sites.iter_mut().filter(|site| overdue.contains(&site.node)) {
-            site.must_evacuate = true;
+        let mut plan_nodes = plan::plan_nodes(catalog, &down);
+        for plan_node in plan_nodes.iter_mut().filter(|plan_node| overdue.contains(&plan_node.node)) {
+            plan_node.must_evacuate = true;
         }
-        match plan::plan(&catalog.replica_slots(), &sites) {
+        match plan::plan(&catalog.replica_slots(), &plan_nodes) {
             Ok(moves) if !moves.is_empty() => {
                 let reason = format!("away for {} s: nodes {overdue:?}", replace_after.as_secs());
-                let purpose = PlanInfo { reason, throttle: 0, made_ms: voter.now_ms() };
-                Some(Change::AdoptPlan { id: voter.new_id(), purpose, moves })
+                let info = PlanInfo { reason, throttle: 0, created_ms: voter.now_ms() };
+                Some(Change::AdoptPlan { id: voter.new_id(), info, moves })
             }
             Ok(_) => None,
-            Err(impossible) => {
-                debug!(%impossible, "nodes are down, and no other node can take their replicas");
+            Err(error) => {
+                debug!(impossible = %error, "nodes are down, and no other node can take their replicas");
                 None
             }
         }
@@ -402,16 +412,17 @@ impl Rebalancer {
 
 /// The running plan, if it only improves placement and waits for a node that is down.
 fn stalled_optional_plan(catalog: &Catalog, down: &BTreeSet<NodeId>) -> Option<RequestId> {
-    let plan = catalog.moves.plan.as_ref()?;
-    let is_optional = automatic::Goal::from_purpose(&plan.purpose).is_some();
-    (is_optional && !plan.cancelled && plan.remaining.iter().any(|step| down.contains(&step.to))).then_some(plan.id)
+    let plan = catalog.rebalance.plan.as_ref()?;
+    let is_optional = automatic::Goal::from_plan_info(&plan.info).is_some();
+    (is_optional && !plan.cancelled && plan.remaining.iter().any(|shard_move| down.contains(&shard_move.to)))
+        .then_some(plan.id)
 }
 
 /// The Raft group change that a move step requires, if any.
-fn group_change(step: &Move, next: step::MoveStep) -> Option<GroupChange> {
+fn group_change(shard_move: &Move, next: step::MoveStep) -> Option<GroupChange> {
     match next {
-        step::MoveStep::AddLearner => Some(GroupChange::AddLearner(step.to)),
-        step::MoveStep::RemoveLearner => Some(GroupChange::RemoveLearner(step.to)),
+        step::MoveStep::AddLearner => Some(GroupChange::AddLearner(shard_move.to)),
+        step::MoveStep::RemoveLearner => Some(GroupChange::RemoveLearner(shard_move.to)),
         step::MoveStep::Transfer(to) => Some(GroupChange::Leader(to)),
         step::MoveStep::SetVoters(voters) => {
             Some(GroupChange::Voters(wire::VoterSet { nodes: voters.into_iter().collect() }))
@@ -444,8 +455,8 @@ mod tests {
         }
         catalog.apply(Change::PlaceShards(ShardMap { replicas: vec![nodes.to_vec(); 4] }));
         let (goal, moves) = automatic::next_plan(&catalog, &BTreeSet::from([1, 2, 3, 4]), true, 0).expect("a plan");
-        let purpose = PlanInfo { reason: reason.unwrap_or(goal.stored_name()).into(), throttle: 0, made_ms: 0 };
-        catalog.apply(Change::AdoptPlan { id: RequestId(7), purpose, moves });
+        let info = PlanInfo { reason: reason.unwrap_or(goal.stored_name()).into(), throttle: 0, created_ms: 0 };
+        catalog.apply(Change::AdoptPlan { id: RequestId(7), info, moves });
         catalog
     }
 

@@ -1,4 +1,7 @@
 //! Polls all nodes concurrently for the state of their replicas.
+//!
+//! In the responses, `ailment` is a disk error, `placed` is the catalog revision that assigned a replica to its node,
+//! and `has_view` means that the replica has loaded the active list versions.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -20,8 +23,8 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_LAG_ENTRIES: u64 = 64;
 
 /// Channels to nodes, reused across polls.
-pub struct Connections {
-    dial: NodeConnector,
+pub struct NodeConnections {
+    connector: NodeConnector,
     channels: HashMap<NodeId, (String, NodeChannel)>,
 }
 
@@ -34,12 +37,12 @@ pub struct ReplicaReport {
     pub unhealthy: BTreeSet<NodeId>,
 }
 
-// === impl Connections ===
+// === impl NodeConnections ===
 
-impl Connections {
+impl NodeConnections {
     /// Creates an empty set. Channels are opened on first use.
-    pub fn new(dial: NodeConnector) -> Self {
-        Self { dial, channels: HashMap::new() }
+    pub fn new(connector: NodeConnector) -> Self {
+        Self { connector, channels: HashMap::new() }
     }
 
     /// Returns a client for the node's current address in the catalog.
@@ -50,7 +53,7 @@ impl Connections {
             return Err(Status::unavailable(format!("node {node} has no address in the catalog")));
         }
         if self.channels.get(&node).is_none_or(|(cached, _)| cached != address) {
-            self.channels.insert(node, (address.to_owned(), (self.dial)(address)?));
+            self.channels.insert(node, (address.to_owned(), (self.connector)(address)?));
         }
         Ok(nodes::client(self.channels[&node].1.clone()))
     }
@@ -92,7 +95,7 @@ impl ReplicaReport {
             let group = replica.group.as_ref().filter(|group| group.leads)?;
             Some((*node, replica, group))
         });
-        leading.max_by_key(|(_, replica, _)| replica.last.map(position))
+        leading.max_by_key(|(_, replica, _)| replica.last.map(position_from_proto))
     }
 
     /// The node that claims to lead a shard, if any.
@@ -103,22 +106,22 @@ impl ReplicaReport {
     /// A shard's group as its leader reports it, and the log position of its membership.
     pub fn group(&self, shard: ShardId) -> Option<(GroupState, Option<wire::LogPosition>)> {
         let (leader, replica, group) = self.leader(shard)?;
-        let view = GroupState {
+        let state = GroupState {
             leader,
             voters: group.voters.iter().map(|set| set.nodes.iter().copied().collect()).collect(),
             learners: group.learners.iter().copied().collect(),
             committed: group.committed,
-            last: replica.last.map(position),
-            matched: group.matched.iter().map(|matched| (matched.node, matched.at.map(position))).collect(),
+            last: replica.last.map(position_from_proto),
+            matched: group.matched.iter().map(|matched| (matched.node, matched.at.map(position_from_proto))).collect(),
         };
-        Some((view, group.membership_at))
+        Some((state, group.membership_at))
     }
 
-    /// The state of a move's target replica, for a plan that was adopted at revision `since`.
-    pub fn target_state(&self, step: &Move, since: u64) -> MoveTarget {
-        let replica = self.replicas.get(&step.to).and_then(|replicas| replicas.get(&step.shard));
+    /// The state of a move's target replica, for a plan that was adopted at catalog revision `adopted_revision`.
+    pub fn target_state(&self, shard_move: &Move, adopted_revision: u64) -> MoveTarget {
+        let replica = self.replicas.get(&shard_move.to).and_then(|replicas| replicas.get(&shard_move.shard));
         MoveTarget {
-            is_running: replica.is_some_and(|replica| replica.placed >= since),
+            is_running: replica.is_some_and(|replica| replica.placed >= adopted_revision),
             has_view: replica.is_some_and(|replica| replica.has_view),
         }
     }
@@ -147,6 +150,6 @@ impl ReplicaReport {
     }
 }
 
-fn position(at: wire::LogPosition) -> Position {
-    Position { term: at.term, index: at.index }
+fn position_from_proto(proto: wire::LogPosition) -> Position {
+    Position { term: proto.term, index: proto.index }
 }

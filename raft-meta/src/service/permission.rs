@@ -5,7 +5,7 @@
 //! operator's certificate instead of a router's.
 
 use dnc_core::catalog::{Catalog, Change};
-use dnc_tls::{Peer, Role};
+use dnc_tls::{AuthenticatedPeer, Role};
 use tonic::Status;
 
 /// The roles that may propose ordinary changes.
@@ -15,7 +15,7 @@ const RECOVER_ROLES: [Role; 2] = [Role::Operator, Role::Meta];
 
 /// Rejects a change that `peer` is not permitted to propose.
 #[allow(clippy::result_large_err)] // tonic's own error type.
-pub fn check(change: &Change, catalog: &Catalog, peer: &Peer) -> Result<(), Status> {
+pub fn check(change: &Change, catalog: &Catalog, peer: &AuthenticatedPeer) -> Result<(), Status> {
     match change {
         Change::RegisterNode { incarnation, addresses, .. } => {
             require_node_at(peer, &addresses.service)?;
@@ -27,9 +27,9 @@ pub fn check(change: &Change, catalog: &Catalog, peer: &Peer) -> Result<(), Stat
             require_node_at(peer, &addresses.raft)?;
             catalog.nodes.get(node).map_or(Ok(()), |registered| require_node_at(peer, &registered.addresses.service))
         }
-        Change::ReportDamage { incarnation } => require_owner(peer, catalog, *incarnation),
-        Change::RecordSuccessor { damaged: corrupt, incarnation } => {
-            require_owner(peer, catalog, *corrupt)?;
+        Change::ReportCorruption { incarnation } => require_owner(peer, catalog, *incarnation),
+        Change::RecordSuccessor { old_incarnation, incarnation } => {
+            require_owner(peer, catalog, *old_incarnation)?;
             require_owner(peer, catalog, *incarnation)
         }
         Change::Recover { .. } if !RECOVER_ROLES.contains(&peer.identity.role) => Err(Status::permission_denied(
@@ -42,13 +42,13 @@ pub fn check(change: &Change, catalog: &Catalog, peer: &Peer) -> Result<(), Stat
 
 /// Requires `peer` to be the node that is registered with this incarnation (data directory ID), if there is one.
 #[allow(clippy::result_large_err)]
-fn require_owner(peer: &Peer, catalog: &Catalog, incarnation: u128) -> Result<(), Status> {
+fn require_owner(peer: &AuthenticatedPeer, catalog: &Catalog, incarnation: u128) -> Result<(), Status> {
     let registered = catalog.nodes.values().find(|node| node.incarnation == incarnation);
     registered.map_or(Ok(()), |node| require_node_at(peer, &node.addresses.service))
 }
 
 #[allow(clippy::result_large_err)]
-fn require_node_at(peer: &Peer, address: &str) -> Result<(), Status> {
+fn require_node_at(peer: &AuthenticatedPeer, address: &str) -> Result<(), Status> {
     dnc_tls::require_role(&[Role::Node], Some(peer))?;
     // A node that has left the cluster has no address.
     if address.is_empty() || peer.matches_host(address) {

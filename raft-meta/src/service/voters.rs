@@ -22,12 +22,12 @@ use crate::voters::status::{VoterStatus, voter_status};
 // === impl Service ===
 
 impl Service {
-    /// Polls the peers and returns the status of all voters.
+    /// Polls the peers and returns the status of all voters. `round_trip_us` is left for the client to measure.
     pub(crate) async fn voter_statuses(&self) -> Result<VotersResponse, Status> {
         let (group, _) = self.group()?;
-        let hello = self.inner.peers.hello().await;
-        let reply = hello.iter().filter_map(|(voter, hello)| Some((*voter, hello.as_ref().ok()?)));
-        let mut details: BTreeMap<u64, _> = reply
+        let hellos = self.inner.peers.hello().await;
+        let replies = hellos.iter().filter_map(|(voter, hello)| Some((*voter, hello.as_ref().ok()?)));
+        let mut details: BTreeMap<u64, _> = replies
             .map(|(voter, reply)| {
                 (voter, (reply.runs.clone(), reply.now_ms, reply.certificate_ends_ms, reply.zone.clone()))
             })
@@ -40,10 +40,10 @@ impl Service {
         );
         details.insert(self.inner.me.voter, ours);
         let router_reports =
-            hello.values().flatten().flat_map(|hello| hello.routers.clone()).chain(self.inner.routers.to_proto());
+            hellos.values().flatten().flat_map(|hello| hello.routers.clone()).chain(self.inner.routers.to_proto());
         let routers = routers::merge(router_reports);
         let mut peers: BTreeMap<u64, _> =
-            hello.into_iter().map(|(voter, hello)| (voter, peers::peer_state(voter, hello))).collect();
+            hellos.into_iter().map(|(voter, hello)| (voter, peers::peer_state(voter, hello))).collect();
         peers.insert(self.inner.me.voter, self.own_state()?);
         let members = self.membership(group)?;
         let status_of = |voter: u64| {
@@ -90,8 +90,8 @@ impl Service {
         change: VoterChange,
         limit_ms: u32,
     ) -> Result<Response<ProposeResponse>, Status> {
-        let limit = Duration::from_millis(limit_ms.into()).min(MAX_COMMIT_TIMEOUT);
-        let outcome = self.outcome(self.apply_voter_change(voter, change, limit).await?)?;
+        let timeout = Duration::from_millis(limit_ms.into()).min(MAX_COMMIT_TIMEOUT);
+        let outcome = self.record_outcome(self.apply_voter_change(voter, change, timeout).await?)?;
         Ok(Response::new(ProposeResponse { outcome: Some(outcome) }))
     }
 
@@ -99,20 +99,20 @@ impl Service {
         &self,
         voter: u64,
         change: VoterChange,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Result<Vec<u8>, WriteError>, Status> {
         let (group, _) = self.group()?;
         // Commit a no-op first, because only a confirmed leader may decide on membership.
-        let reply = match group.write(codec::encode(&Change::Read), limit).await {
+        let reply = match group.write(codec::encode(&Change::Read), timeout).await {
             Ok((_, reply)) => reply,
             Err(error) => return Ok(Err(error)),
         };
         let mut peers = self.inner.peers.poll().await;
         peers.insert(self.inner.me.voter, self.own_state()?);
-        let request = ChangeRequest { voter, peers: &peers, bootstrap: self.bootstrap()?, group, timeout: limit };
+        let request = ChangeRequest { voter, peers: &peers, bootstrap: self.bootstrap()?, group, timeout };
         Ok(match request.execute(change).await {
             Ok(()) => Ok(reply),
-            Err(VoterChangeError::Rejected(reason)) => Ok(codec::encode(&Decision::Refused(reason))),
+            Err(VoterChangeError::Rejected(reason)) => Ok(codec::encode(&Decision::Rejected(reason))),
             Err(VoterChangeError::Raft(GroupError::NotLeader { leader })) => Err(WriteError::NotLeader { leader }),
             Err(VoterChangeError::Raft(error)) => Err(WriteError::Unknown(error.to_string())),
         })
@@ -139,10 +139,10 @@ impl Service {
         // Read the log first: an entry that was committed then is still committed now.
         let tail = group.tail();
         let committed = group.status().committed;
-        let (members, at) = (tail.membership?, tail.membership_at?);
+        let (members, position) = (tail.membership?, tail.membership_at?);
         let ids = &members.voters() | &members.learners;
-        let membership = (LogPosition { term: at.term, index: at.index }, ids.into_iter().collect());
-        (Some(at) <= committed).then_some(membership)
+        let membership = (LogPosition { term: position.term, index: position.index }, ids.into_iter().collect());
+        (Some(position) <= committed).then_some(membership)
     }
 
     /// This voter's own state, as a peer would see it.

@@ -1,5 +1,5 @@
 //! Operator requests to add, replace or remove a meta voter. A voter is an entry in the configured list, and a member
-//! is that voter with one specific data directory.
+//! is that voter with one specific data directory. A member's ID modulo 1,000 is its voter ID.
 //!
 //! Each request is validated before anything changes, and is idempotent.
 
@@ -281,21 +281,21 @@ mod tests {
     #[test]
     fn addition_requires_complete_voter_lists() {
         let group = members(&[&[1, 2, 3]], &[]);
-        let added =
+        let try_add =
             |peers: &BTreeMap<u64, PeerState>, group: &Membership| plan_addition(4, peers, &test_bootstrap(), group);
         let healthy = peer_states(fresh(&[1, 2, 3, 4]));
-        assert_eq!(added(&healthy, &group), Ok(Some(8_004)));
+        assert_eq!(try_add(&healthy, &group), Ok(Some(8_004)));
         for done in [members(&[&[1, 2, 3]], &[8_004]), members(&[&[1, 2, 3, 8_004]], &[])] {
-            assert_eq!(added(&healthy, &done), Ok(None), "{done:?}");
+            assert_eq!(try_add(&healthy, &done), Ok(None), "{done:?}");
         }
         let mut one_down = healthy.clone();
         one_down.insert(3, PeerState::Unreachable("refused".into()));
-        assert_eq!(added(&one_down, &group), Ok(Some(8_004)), "a new voter may replace one that is down");
+        assert_eq!(try_add(&one_down, &group), Ok(Some(8_004)), "a new voter may replace one that is down");
 
         let rejection = |change: (u64, PeerState), group: &Membership| {
             let mut peers = healthy.clone();
             peers.insert(change.0, change.1);
-            added(&peers, group).expect_err("refused")
+            try_add(&peers, group).expect_err("refused")
         };
         assert!(rejection((2, bootstrapped(22, &[1, 2, 3])), &group).starts_with("it is unknown to voter 2; restart"));
         assert!(

@@ -11,7 +11,8 @@ use tracing::{info, warn};
 
 use crate::bootstrap::member::{format_voters, voter_ids};
 
-/// The voter IDs on which the configured list and the membership disagree.
+/// The voter IDs on which the configured list and the membership disagree. A Raft member's ID modulo 1,000 is its voter
+/// ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConfigMismatch {
     /// Members that are missing from the configured list.

@@ -94,7 +94,7 @@ impl GroupView {
         let status = group.status();
         let members = tail.membership.map_or_else(Membership::default, |members| members.as_ref().clone());
         let is_alive = |member: &NodeId| status.leader == Some(*member) || is_reachable(group, *member);
-        let matched = status.matched.into_iter().filter_map(|(member, at)| Some((member, at?.index)));
+        let matched = status.matched.into_iter().filter_map(|(member, position)| Some((member, position?.index)));
         Self {
             reachable: members.voters().union(&members.learners).copied().filter(is_alive).collect(),
             members,
@@ -124,8 +124,8 @@ pub(crate) mod testing {
     use super::*;
     use crate::bootstrap::{Bootstrap, PeerState};
 
-    /// The member ID of voter 3 with its second data directory.
-    pub(crate) const NEW_3: NodeId = 5_003;
+    /// The member ID of voter 3 with its second data directory (incarnation 4).
+    pub(crate) const REPLACEMENT_3: NodeId = 5_003;
 
     pub(crate) fn test_bootstrap() -> Bootstrap {
         Bootstrap::new(BTreeMap::from([(1, 11), (2, 22), (3, 33)]))

@@ -1,4 +1,7 @@
 //! Computes the meta group's next membership change from the leader's view. No I/O.
+//!
+//! Each data directory of a voter is a separate Raft member, whose ID modulo 1,000 is the voter ID. A learner's
+//! predecessor is the voting member with the same voter ID.
 
 use dnc_consensus::MembershipChange;
 
@@ -41,21 +44,21 @@ mod tests {
     use super::*;
     use crate::bootstrap::member::voter_ids;
     use crate::voters::change::plan_removal;
-    use crate::voters::testing::{NEW_3, group_view};
+    use crate::voters::testing::{REPLACEMENT_3, group_view};
 
     #[test]
     fn caught_up_learner_replaces_predecessor() {
         assert_eq!(next_change(&group_view(&[&[1, 2, 3]], &[], &[1, 2])), None);
-        let caught_up = group_view(&[&[1, 2, 3]], &[NEW_3], &[1, 2, NEW_3]);
-        let behind = GroupView { matched: [(NEW_3, 10)].into(), ..caught_up.clone() };
+        let caught_up = group_view(&[&[1, 2, 3]], &[REPLACEMENT_3], &[1, 2, REPLACEMENT_3]);
+        let behind = GroupView { matched: [(REPLACEMENT_3, 10)].into(), ..caught_up.clone() };
         assert_eq!(next_change(&behind), None);
         let unreplicated = GroupView { last_index: 3, matched: BTreeMap::new(), ..caught_up.clone() };
         assert_eq!(next_change(&unreplicated), None);
-        assert_eq!(next_change(&caught_up), Some(MembershipChange::SetVoters([1, 2, NEW_3].into())));
+        assert_eq!(next_change(&caught_up), Some(MembershipChange::SetVoters([1, 2, REPLACEMENT_3].into())));
         assert_eq!(next_change(&GroupView { committed: false, ..caught_up }), None, "one change at a time");
-        let joint = group_view(&[&[1, 2, 3], &[1, 2, NEW_3]], &[], &[1, 2, NEW_3]);
+        let joint = group_view(&[&[1, 2, 3], &[1, 2, REPLACEMENT_3]], &[], &[1, 2, REPLACEMENT_3]);
         assert_eq!(next_change(&joint), Some(MembershipChange::FinishJoint));
-        assert_eq!(next_change(&group_view(&[&[1, 2, NEW_3]], &[], &[1, 2, NEW_3])), None);
+        assert_eq!(next_change(&group_view(&[&[1, 2, REPLACEMENT_3]], &[], &[1, 2, REPLACEMENT_3])), None);
     }
 
     #[test]
@@ -72,10 +75,10 @@ mod tests {
     #[test]
     fn stale_learner_is_removed_after_second_replacement() {
         let second_replacement = 7_003;
-        let both = group_view(&[&[1, 2, 3]], &[NEW_3, second_replacement], &[1, 2, second_replacement]);
+        let both = group_view(&[&[1, 2, 3]], &[REPLACEMENT_3, second_replacement], &[1, 2, second_replacement]);
         assert_eq!(next_change(&both), Some(MembershipChange::SetVoters([1, 2, second_replacement].into())));
-        let after = group_view(&[&[1, 2, second_replacement]], &[NEW_3], &[1, 2, second_replacement]);
-        assert_eq!(next_change(&after), Some(MembershipChange::RemoveLearner(NEW_3)));
+        let after = group_view(&[&[1, 2, second_replacement]], &[REPLACEMENT_3], &[1, 2, second_replacement]);
+        assert_eq!(next_change(&after), Some(MembershipChange::RemoveLearner(REPLACEMENT_3)));
     }
 
     /// A random event in the property test.

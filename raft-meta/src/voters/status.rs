@@ -1,5 +1,5 @@
-//! Derives a meta voter's status from its response and the group's membership. Each data directory of a voter is a
-//! separate Raft member.
+//! Derives a meta voter's status from its response and the group's membership. Each data directory of a voter has a
+//! random ID (its incarnation) and is a separate Raft member, whose ID modulo 1,000 is the voter ID.
 
 use dnc_consensus::{Membership, NodeId};
 
@@ -58,7 +58,7 @@ mod tests {
 
     use super::*;
     use crate::bootstrap::BootstrappedPeer;
-    use crate::voters::testing::{NEW_3, fresh, members, test_bootstrap};
+    use crate::voters::testing::{REPLACEMENT_3, fresh, members, test_bootstrap};
 
     #[test]
     fn status_depends_on_responding_data_dir() {
@@ -69,11 +69,11 @@ mod tests {
         assert_eq!(status(&bootstrapped(33, test_bootstrap()), &group), VoterStatus::Voting);
         assert_eq!(status(&fresh(33), &group), VoterStatus::Voting, "an initial voter that just started");
         let lost = fresh(4);
-        assert_eq!(status(&lost, &group), VoterStatus::DataLost(NEW_3));
-        assert_eq!(status(&lost, &members(&[&[1, 2, 3]], &[NEW_3])), VoterStatus::Learner);
-        let joint = members(&[&[1, 2, 3], &[1, 2, NEW_3]], &[]);
+        assert_eq!(status(&lost, &group), VoterStatus::DataLost(REPLACEMENT_3));
+        assert_eq!(status(&lost, &members(&[&[1, 2, 3]], &[REPLACEMENT_3])), VoterStatus::Learner);
+        let joint = members(&[&[1, 2, 3], &[1, 2, REPLACEMENT_3]], &[]);
         assert_eq!(status(&bootstrapped(4, test_bootstrap()), &joint), VoterStatus::Learner);
-        let replaced = members(&[&[1, 2, NEW_3]], &[]);
+        let replaced = members(&[&[1, 2, REPLACEMENT_3]], &[]);
         assert_eq!(status(&bootstrapped(4, test_bootstrap()), &replaced), VoterStatus::Voting);
         let other = Bootstrap::new(BTreeMap::from([(1, 11), (2, 22), (3, 34)]));
         for unusable in [
@@ -91,9 +91,9 @@ mod tests {
     #[test]
     fn fresh_non_member_is_new_rather_than_lost() {
         let status = |members: Membership| voter_status(3, &fresh(4), &test_bootstrap(), &members);
-        assert_eq!(status(members(&[&[1, 2]], &[])), VoterStatus::New(NEW_3));
+        assert_eq!(status(members(&[&[1, 2]], &[])), VoterStatus::New(REPLACEMENT_3));
         // A learner that lost its directory before promotion was never a voter, so there is nothing to replace.
-        assert_eq!(status(members(&[&[1, 2]], &[7_003])), VoterStatus::New(NEW_3));
-        assert_eq!(status(members(&[&[1, 2]], &[NEW_3])), VoterStatus::Learner);
+        assert_eq!(status(members(&[&[1, 2]], &[7_003])), VoterStatus::New(REPLACEMENT_3));
+        assert_eq!(status(members(&[&[1, 2]], &[REPLACEMENT_3])), VoterStatus::Learner);
     }
 }

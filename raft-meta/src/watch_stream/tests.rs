@@ -61,7 +61,7 @@ async fn drain(updates: &mut CatalogWatch, cache: &CatalogCache) -> Vec<&'static
 async fn a_watcher_gets_a_snapshot_and_then_every_change() {
     let published = Arc::new(PublishedCatalog::new(1));
     propose(&published, &bootstrap(7));
-    let (mut updates, cache) = (published.updates(0), CatalogCache::new());
+    let (mut updates, cache) = (published.watch_after(0), CatalogCache::new());
     propose(&published, &register(1));
     // A change between subscribing and the first read is in the snapshot, and is not sent again.
     assert_eq!(drain(&mut updates, &cache).await, ["snapshot"]);
@@ -78,7 +78,7 @@ async fn up_to_date_watcher_gets_no_snapshot() {
     propose(&published, &bootstrap(7));
     let cache = CatalogCache::new();
     cache.offer(published.catalog().as_ref().clone()).expect("the catalog should be accepted");
-    let mut updates = published.updates(1);
+    let mut updates = published.watch_after(1);
     assert_eq!(drain(&mut updates, &cache).await, [""; 0]);
     propose(&published, &register(1));
     assert_eq!(drain(&mut updates, &cache).await, ["change"]);
@@ -94,8 +94,8 @@ async fn watcher_ahead_of_voter_gets_only_new_changes() {
     }
     propose(&behind, &changes[0]);
     let cache = CatalogCache::new();
-    drain(&mut ahead.updates(0), &cache).await;
-    let mut updates = behind.updates(4);
+    drain(&mut ahead.watch_after(0), &cache).await;
+    let mut updates = behind.watch_after(4);
     assert_eq!(drain(&mut updates, &cache).await, [""; 0]);
     for change in &changes[1..] {
         propose(&behind, change);
@@ -109,7 +109,7 @@ async fn watcher_ahead_of_voter_gets_only_new_changes() {
 async fn slow_watcher_gets_snapshot_instead_of_backlog() {
     let published = Arc::new(PublishedCatalog::with_capacity(1, 4));
     propose(&published, &bootstrap(7));
-    let (mut updates, cache) = (published.updates(0), CatalogCache::new());
+    let (mut updates, cache) = (published.watch_after(0), CatalogCache::new());
     assert_eq!(drain(&mut updates, &cache).await, ["snapshot"]);
     for incarnation in 0..500 {
         propose(&published, &register(incarnation));
@@ -125,7 +125,7 @@ async fn slow_watcher_gets_snapshot_instead_of_backlog() {
 async fn reloaded_catalog_is_sent_as_snapshot() {
     let published = Arc::new(PublishedCatalog::new(1));
     propose(&published, &bootstrap(7));
-    let (mut updates, cache) = (published.updates(0), CatalogCache::new());
+    let (mut updates, cache) = (published.watch_after(0), CatalogCache::new());
     drain(&mut updates, &cache).await;
     let mut catalog = published.catalog().as_ref().clone();
     catalog.apply(register(1));
@@ -165,15 +165,15 @@ enum Action {
     Reconnect,
 }
 
-fn step() -> impl Strategy<Value = Action> {
+fn any_action() -> impl Strategy<Value = Action> {
     let change = prop_oneof![
         Just(bootstrap(7)),
         (0u128..20).prop_map(register),
         (0u8..6)
             .prop_map(|name| { Change::CreateRegistry(NewRegistry::named(&format!("r{name}"), RegistryKind::State)) }),
-        (1u32..7, 0u128..10).prop_map(|(registry, load)| Change::BeginVersion {
+        (1u32..7, 0u128..10).prop_map(|(registry, import_id)| Change::BeginVersion {
             registry: dnc_core::ids::RegistryId(registry),
-            load,
+            import_id,
             now_ms: 1,
         }),
         (1u32..7, 1u64..20).prop_map(|(registry, version)| Change::Discard {
@@ -193,7 +193,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
     #[test]
     fn replayed_catalog_matches_committed_catalog(
-        steps in proptest::collection::vec(step(), 1..120),
+        steps in proptest::collection::vec(any_action(), 1..120),
         capacity in 1usize..6,
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -204,14 +204,14 @@ proptest! {
             let published = Arc::new(PublishedCatalog::with_capacity(1, capacity));
             let mut history = vec![Catalog::default()];
             let cache = CatalogCache::new();
-            let mut updates = published.updates(0);
+            let mut updates = published.watch_after(0);
             for step in steps {
                 match step {
                     Action::Propose(change) => {
                         propose(&published, &change);
                     }
                     Action::Reload => published.replace(published.catalog().as_ref().clone()),
-                    Action::Reconnect => updates = published.updates(cache.get().catalog.revision),
+                    Action::Reconnect => updates = published.watch_after(cache.get().catalog.revision),
                     Action::Read(events) => {
                         for _ in 0..events {
                             let before = cache.get().catalog.revision;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::kit::{TIMEOUT, Voters, node_id, register};
+use crate::kit::{TIMEOUT, TestVoters, node_id, register};
 use anyhow::{Result, bail, ensure};
 use dnc_core::registry::RegistryKind;
 use dnc_meta::bootstrap::{BootstrapError, VoterStorageError};
@@ -13,9 +13,9 @@ use tonic::Code;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_voters_bootstrap_cluster() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
-    let follower = voters.follow(&[1, 2, 3]);
-    let snapshot = follower.cache.wait_for(TIMEOUT, |catalog| catalog.registries.len() == 2).await?;
+    let mut voters = TestVoters::start_three().await?;
+    let watcher = voters.watch_catalog(&[1, 2, 3]);
+    let snapshot = watcher.cache.wait_for(TIMEOUT, |catalog| catalog.registries.len() == 2).await?;
     let catalog = &snapshot.catalog;
     let bootstrap = catalog.bootstrap.as_ref().expect("bootstrapped");
     assert_eq!((bootstrap.shards, bootstrap.replication, bootstrap.initial_nodes), (16, 3, 3));
@@ -29,7 +29,7 @@ async fn three_voters_bootstrap_cluster() -> Result<()> {
         assert_eq!(hello.cluster, format!("{:032x}", bootstrap.cluster));
         assert_eq!(hello.voters.len(), 3);
     }
-    follower.shutdown().await?;
+    watcher.shutdown().await?;
     for id in 1..=3 {
         voters.stop(id).await?;
     }
@@ -38,7 +38,7 @@ async fn three_voters_bootstrap_cluster() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bootstrap_waits_for_all_voters_and_survives_restart() -> Result<()> {
-    let mut voters = Voters::new(3)?;
+    let mut voters = TestVoters::new(3)?;
     voters.start(1)?;
     voters.start(2)?;
     let address = voters.addresses(&[1]).remove(0);
@@ -61,7 +61,7 @@ async fn bootstrap_waits_for_all_voters_and_survives_restart() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_voter_list_is_tolerated_but_wrong_dir_is_rejected() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
+    let mut voters = TestVoters::start_three().await?;
     voters.stop(2).await?;
     voters.stop(3).await?;
     let mut short_list: Options = voters.options(2);
@@ -85,7 +85,7 @@ async fn wrong_voter_list_is_tolerated_but_wrong_dir_is_rejected() -> Result<()>
 
 #[tokio::test(flavor = "multi_thread")]
 async fn single_voter_forms_group() -> Result<()> {
-    let mut voters = Voters::new(1)?;
+    let mut voters = TestVoters::new(1)?;
     voters.start(1)?;
     voters.wait_ready(1).await?;
     voters.stop(1).await
@@ -93,14 +93,14 @@ async fn single_voter_forms_group() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restart_of_the_whole_group_keeps_the_catalog() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
+    let mut voters = TestVoters::start_three().await?;
     let client = voters.client();
     let mut ids = BTreeMap::new();
     for incarnation in 1..=4 {
         let decision = client.propose(&register(incarnation), TIMEOUT).await?;
         ids.insert(incarnation, node_id(&decision)?);
     }
-    let before = voters.follow(&[1, 2, 3]);
+    let before = voters.watch_catalog(&[1, 2, 3]);
     let placed = |catalog: &dnc_core::catalog::Catalog| catalog.nodes.len() == 4 && catalog.shard_map.shards() == 16;
     let catalog = before.cache.wait_for(TIMEOUT, placed).await?.catalog.clone();
     before.shutdown().await?;
@@ -109,7 +109,7 @@ async fn a_restart_of_the_whole_group_keeps_the_catalog() -> Result<()> {
         let decision = client.propose(&register(incarnation), TIMEOUT).await?;
         assert_eq!(node_id(&decision)?, id);
     }
-    let after = voters.follow(&[1, 2, 3]);
+    let after = voters.watch_catalog(&[1, 2, 3]);
     let snapshot = after.cache.wait_for(TIMEOUT, |current| current.revision >= catalog.revision).await?;
     ensure!(snapshot.catalog == catalog, "the catalog changed over the restart");
     after.shutdown().await

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::kit::{TIMEOUT, Voters, node_id, register};
+use crate::kit::{TIMEOUT, TestVoters, node_id, register};
 use anyhow::{Context, Result, bail, ensure};
 use dnc_core::catalog::{BootstrapConfig, Catalog, CatalogRejection, Change, Decision, NewRegistry};
 use dnc_core::codec;
@@ -27,7 +27,7 @@ async fn raw_client(address: &str) -> Result<MetaServiceClient<Channel>> {
 }
 
 /// Finds the leader, which is the only voter that returns a decision.
-async fn find_leader(voters: &Voters) -> Result<u64> {
+async fn find_leader(voters: &TestVoters) -> Result<u64> {
     loop {
         for voter in &voters.voters {
             let Ok(mut service) = raw_client(&voter.service).await else {
@@ -47,7 +47,7 @@ async fn find_leader(voters: &Voters) -> Result<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn registration_is_idempotent_and_ids_are_unique() -> Result<()> {
-    let voters = Voters::start_three().await?;
+    let voters = TestVoters::start_three().await?;
     let client = voters.client();
     let mut ids = BTreeSet::new();
     for incarnation in 1..=5 {
@@ -71,7 +71,7 @@ async fn registration_is_idempotent_and_ids_are_unique() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proposal_to_follower_is_redirected_to_leader() -> Result<()> {
-    let voters = Voters::start_three().await?;
+    let voters = TestVoters::start_three().await?;
     let leader = timeout(TIMEOUT, find_leader(&voters)).await??;
     for id in (1..=3).filter(|id| *id != leader) {
         // A follower returns the leader's address.
@@ -89,7 +89,7 @@ async fn proposal_to_follower_is_redirected_to_leader() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proposals_succeed_after_leader_stops() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
+    let mut voters = TestVoters::start_three().await?;
     let client = voters.client();
     let before = node_id(&client.propose(&register(1), TIMEOUT).await?)?;
     let leader = timeout(TIMEOUT, find_leader(&voters)).await??;
@@ -100,45 +100,45 @@ async fn proposals_succeed_after_leader_stops() -> Result<()> {
     // The restarted voter catches up.
     voters.start(leader)?;
     voters.wait_ready(leader).await?;
-    let follower = voters.follow(&[leader]);
-    follower.cache.wait_for(TIMEOUT, |catalog| catalog.nodes.contains_key(&new)).await?;
-    follower.shutdown().await
+    let watcher = voters.watch_catalog(&[leader]);
+    watcher.cache.wait_for(TIMEOUT, |catalog| catalog.nodes.contains_key(&new)).await?;
+    watcher.shutdown().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proposal_times_out_without_quorum() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
+    let mut voters = TestVoters::start_three().await?;
     let client = voters.client();
     client.propose(&register(1), TIMEOUT).await?;
     voters.stop(1).await?;
     voters.stop(2).await?;
-    let limit = Duration::from_secs(3);
-    let outcome = timeout(TIMEOUT, client.propose(&register(2), limit)).await?;
+    let propose_timeout = Duration::from_secs(3);
+    let outcome = timeout(TIMEOUT, client.propose(&register(2), propose_timeout)).await?;
     assert!(matches!(outcome, Err(ProposeError::TimedOut { .. })), "{outcome:?}");
     // The remaining voter still serves its catalog.
-    let follower = voters.follow(&[3]);
-    follower.cache.wait_for(TIMEOUT, |c| c.nodes.len() == 1).await?;
-    follower.shutdown().await
+    let watcher = voters.watch_catalog(&[3]);
+    watcher.cache.wait_for(TIMEOUT, |c| c.nodes.len() == 1).await?;
+    watcher.shutdown().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_shards_are_placed_when_three_nodes_have_joined() -> Result<()> {
-    let voters = Voters::start_three().await?;
+    let voters = TestVoters::start_three().await?;
     let client = voters.client();
-    let follower = voters.follow(&[1, 2, 3]);
+    let watcher = voters.watch_catalog(&[1, 2, 3]);
     for incarnation in 1..=3 {
         client.propose(&register(incarnation), TIMEOUT).await?;
     }
-    let snapshot = follower.cache.wait_for(TIMEOUT, |catalog| catalog.shard_map.shards() == 16).await?;
+    let snapshot = watcher.cache.wait_for(TIMEOUT, |catalog| catalog.shard_map.shards() == 16).await?;
     for replicas in &snapshot.catalog.shard_map.replicas {
         assert_eq!(replicas.iter().collect::<BTreeSet<_>>(), BTreeSet::from([&1, &2, &3]));
     }
-    follower.shutdown().await
+    watcher.shutdown().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn watch_sends_snapshot_then_consecutive_changes() -> Result<()> {
-    let voters = Voters::start_three().await?;
+    let voters = TestVoters::start_three().await?;
     let client = voters.client();
     client.propose(&register(1), TIMEOUT).await?;
     let mut service = raw_client(&voters.addresses(&[2])[0]).await?;
@@ -177,28 +177,28 @@ async fn watch_sends_snapshot_then_consecutive_changes() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn watcher_fails_over_when_its_voter_stops() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
+    let mut voters = TestVoters::start_three().await?;
     let client = voters.client();
-    let follower = voters.follow(&[1, 2, 3]);
+    let watcher = voters.watch_catalog(&[1, 2, 3]);
     for id in 1..=3u64 {
         let incarnation = u128::from(id);
         client.propose(&register(incarnation), TIMEOUT).await?;
         voters.stop(id).await?;
         client.propose(&register(100 + incarnation), TIMEOUT).await?;
-        follower.cache.wait_for(TIMEOUT, |c| c.nodes.values().any(|n| n.incarnation == 100 + incarnation)).await?;
+        watcher.cache.wait_for(TIMEOUT, |c| c.nodes.values().any(|n| n.incarnation == 100 + incarnation)).await?;
         voters.start(id)?;
         voters.wait_ready(id).await?;
     }
-    follower.shutdown().await
+    watcher.shutdown().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_cluster_id_is_rejected() -> Result<()> {
-    let voters = Voters::start_three().await?;
-    let follower = voters.follow(&[1]);
-    let snapshot = follower.cache.wait_for(TIMEOUT, |c| c.bootstrap.is_some()).await?;
+    let voters = TestVoters::start_three().await?;
+    let watcher = voters.watch_catalog(&[1]);
+    let snapshot = watcher.cache.wait_for(TIMEOUT, |c| c.bootstrap.is_some()).await?;
     let ours = snapshot.catalog.bootstrap.as_ref().expect("bootstrapped").cluster;
-    follower.shutdown().await?;
+    watcher.shutdown().await?;
     let client = voters.client();
     client.set_cluster(ours);
     client.propose(&register(1), TIMEOUT).await?;
@@ -218,7 +218,7 @@ async fn wrong_cluster_id_is_rejected() -> Result<()> {
     let cache = CatalogCache::new();
     cache.offer(foreign_catalog())?;
     let rejected = timeout(TIMEOUT, follow(voters.client(), cache.clone(), CancellationToken::new())).await?;
-    ensure!(matches!(rejected, Err(DiscoveryError::Nodes { .. })), "{rejected:?}");
+    ensure!(matches!(rejected, Err(DiscoveryError::NodesInOtherCluster { .. })), "{rejected:?}");
     ensure!(cache.get().catalog == foreign_catalog(), "the cache accepted another cluster's catalog");
     Ok(())
 }
@@ -226,7 +226,7 @@ async fn wrong_cluster_id_is_rejected() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn stalled_watcher_gets_snapshot_instead_of_backlog() -> Result<()> {
     const CHANGES: usize = 700;
-    let voters = Voters::start_three().await?;
+    let voters = TestVoters::start_three().await?;
     let client = voters.client();
     // A small flow control window limits the data in flight to a watcher that does not read.
     let channel = Endpoint::from_shared(format!("http://{}", voters.addresses(&[1])[0]))?
@@ -270,10 +270,10 @@ async fn stalled_watcher_gets_snapshot_instead_of_backlog() -> Result<()> {
         }
     }
     ensure!(snapshots >= 2 && changes < CHANGES, "{snapshots} snapshots, {changes} changes");
-    let follower = voters.follow(&[2]);
-    let snapshot = follower.cache.wait_for(TIMEOUT, |c| c.revision >= newest).await?;
+    let watcher = voters.watch_catalog(&[2]);
+    let snapshot = watcher.cache.wait_for(TIMEOUT, |c| c.revision >= newest).await?;
     ensure!(snapshot.catalog == catalog, "the watcher's catalog differs from the committed one");
-    follower.shutdown().await
+    watcher.shutdown().await
 }
 
 fn foreign_catalog() -> Catalog {
@@ -290,7 +290,7 @@ fn foreign_catalog() -> Catalog {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn malformed_change_and_second_bootstrap_are_rejected() -> Result<()> {
-    let voters = Voters::start_three().await?;
+    let voters = TestVoters::start_three().await?;
     let leader = timeout(TIMEOUT, find_leader(&voters)).await??;
     let mut service = raw_client(&voters.addresses(&[leader])[0]).await?;
     for change in [Vec::new(), vec![1, 255, 3], vec![0; 2 << 20]] {
@@ -304,17 +304,17 @@ async fn malformed_change_and_second_bootstrap_are_rejected() -> Result<()> {
     assert!(matches!(rejected, Err(ProposeError::Rejected(_))), "{rejected:?}");
     let duplicate = Change::CreateRegistry(NewRegistry::named("federal", RegistryKind::State));
     let decision = client.propose(&duplicate, TIMEOUT).await?;
-    assert_eq!(decision, Decision::Refused(CatalogRejection::NameTaken));
+    assert_eq!(decision, Decision::Rejected(CatalogRejection::NameTaken));
     node_id(&client.propose(&register(1), TIMEOUT).await?)?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tenants_and_rules_survive_full_restart() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
+    let mut voters = TestVoters::start_three().await?;
     let client = voters.client();
     let commit = async |change: Change| match client.propose(&change, TIMEOUT).await? {
-        Decision::Refused(reason) => bail!("rejected: {reason}"),
+        Decision::Rejected(reason) => bail!("rejected: {reason}"),
         decision => anyhow::Ok(decision),
     };
     for name in ["acme", "zeta", "beta"] {
@@ -330,11 +330,11 @@ async fn tenants_and_rules_survive_full_restart() -> Result<()> {
     commit(Change::RemoveRule { rule: RequestId(2) }).await?;
     let revision = registration_revision(&commit(register(1)).await?)?;
 
-    let fetch_catalog = async |voters: &Voters| {
-        let follower = voters.follow(&[1, 2, 3]);
-        follower.cache.wait_for(TIMEOUT, |catalog| catalog.revision >= revision).await?;
-        let catalog = follower.cache.get().catalog.clone();
-        follower.shutdown().await?;
+    let fetch_catalog = async |voters: &TestVoters| {
+        let watcher = voters.watch_catalog(&[1, 2, 3]);
+        watcher.cache.wait_for(TIMEOUT, |catalog| catalog.revision >= revision).await?;
+        let catalog = watcher.cache.get().catalog.clone();
+        watcher.shutdown().await?;
         anyhow::Ok(catalog)
     };
     let before = fetch_catalog(&voters).await?;

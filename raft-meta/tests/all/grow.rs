@@ -7,25 +7,25 @@ use dnc_meta::{Error, Options};
 use dnc_meta_client::VoterChange;
 use dnc_proto::internal::VoterState::{self, New, Outside, Silent, Votes};
 
-use crate::kit::{TIMEOUT, Voters, eventually_ok, node_id, register};
+use crate::kit::{TIMEOUT, TestVoters, eventually_ok, node_id, register};
 
 /// Options for voter `id` that list only the first `count` voters.
-fn options_listing(voters: &Voters, id: u64, count: usize) -> Options {
+fn options_listing(voters: &TestVoters, id: u64, count: usize) -> Options {
     let mut options = voters.options(id);
     options.voters.truncate(count);
     options
 }
 
-async fn change_voter(voters: &Voters, id: u64, change: VoterChange) -> Result<()> {
+async fn change_voter(voters: &TestVoters, id: u64, change: VoterChange) -> Result<()> {
     match voters.client().change_voter(id, change, TIMEOUT).await? {
         Decision::Done { .. } => Ok(()),
         other => bail!("{change:?} {id}: {other:?}"),
     }
 }
 
-async fn expect_rejection(voters: &Voters, id: u64, change: VoterChange, reason: &str) -> Result<()> {
+async fn expect_rejection(voters: &TestVoters, id: u64, change: VoterChange, reason: &str) -> Result<()> {
     match voters.client().change_voter(id, change, TIMEOUT).await? {
-        Decision::Refused(
+        Decision::Rejected(
             rejection @ (CatalogRejection::VoterNotAdded(..) | CatalogRejection::VoterNotRemoved(..)),
         ) => {
             ensure!(rejection.to_string().contains(reason), "{rejection}");
@@ -35,8 +35,9 @@ async fn expect_rejection(voters: &Voters, id: u64, change: VoterChange, reason:
     }
 }
 
-/// Waits until the leader reports the `expected` voter states.
-async fn wait_for_states(voters: &Voters, expected: &[VoterState]) -> Result<()> {
+/// Waits until the leader reports the `expected` states, in voter ID order: `Votes` (voting), `Silent` (an unreachable
+/// member), `New` (ready to be added) or `Outside` (any other non-member).
+async fn wait_for_states(voters: &TestVoters, expected: &[VoterState]) -> Result<()> {
     eventually_ok(&format!("{expected:?}"), || async {
         let status = voters.client().voters().await.map_err(anyhow::Error::msg)?;
         let actual: Vec<VoterState> = status.voters.iter().map(dnc_proto::internal::VoterSeen::state).collect();
@@ -46,7 +47,7 @@ async fn wait_for_states(voters: &Voters, expected: &[VoterState]) -> Result<()>
     .await
 }
 
-async fn expect_removal_exit(voters: &mut Voters, id: u64) -> Result<()> {
+async fn expect_removal_exit(voters: &mut TestVoters, id: u64) -> Result<()> {
     match voters.wait_for_exit(id).await? {
         Err(Error::Bootstrap(BootstrapError::Rejected(JoinRejection::Removed { voter, .. }))) if voter == id => Ok(()),
         other => bail!("voter {id} did not exit with a removal error: {other:?}"),
@@ -55,7 +56,7 @@ async fn expect_removal_exit(voters: &mut Voters, id: u64) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_grows_from_three_to_five_and_shrinks_to_three_others() -> Result<()> {
-    let mut voters = Voters::new(5)?;
+    let mut voters = TestVoters::new(5)?;
     for id in 1..=3 {
         voters.start_with(id, options_listing(&voters, id, 3))?;
     }

@@ -1,8 +1,9 @@
-//! Tests that a shard recovery is rejected while the meta group can reach a node that it declares lost.
+//! Tests that a shard recovery (a forced restart from one surviving replica) is rejected while the meta group can reach
+//! a node that it declares lost.
 
 use std::net::SocketAddr;
 
-use crate::kit::{TIMEOUT, Voters, eventually, node_id, register};
+use crate::kit::{TIMEOUT, TestVoters, eventually, node_id, register};
 use anyhow::{Result, ensure};
 use dnc_core::catalog::{CatalogRejection, Change, Decision, NodeAddresses, Survivor};
 use dnc_core::ids::{Position, RequestId, ShardId};
@@ -78,8 +79,8 @@ fn recover(id: u128, lost: [u64; 2], survivor: u64) -> Change {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn recovery_is_rejected_while_lost_node_is_reachable() -> Result<()> {
-    let voters = Voters::start_three().await?;
-    let follower = voters.follow(&[1, 2, 3]);
+    let voters = TestVoters::start_three().await?;
+    let watcher = voters.watch_catalog(&[1, 2, 3]);
     let client = voters.client();
     let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await?;
     let addresses = NodeAddresses { service: listener.local_addr()?.to_string(), raft: "node-1:7502".into() };
@@ -88,14 +89,14 @@ async fn recovery_is_rejected_while_lost_node_is_reachable() -> Result<()> {
     let reachable = node_id(&client.propose(&register_stub, TIMEOUT).await?)?;
     let down = node_id(&client.propose(&register(2), TIMEOUT).await?)?;
     let survivor = node_id(&client.propose(&register(3), TIMEOUT).await?)?;
-    let cache = follower.cache.clone();
+    let cache = watcher.cache.clone();
     eventually("the shards are placed", || !cache.get().catalog.shard_map.replicas.is_empty()).await?;
 
     let incoming = TcpIncoming::from(listener);
     let server = tonic::transport::Server::builder().add_service(NodeServiceServer::new(StubNode(reachable)));
     let serving = tokio::spawn(server.serve_with_incoming(incoming));
     let rejected = client.propose(&recover(1, [reachable, down], survivor), TIMEOUT).await?;
-    let Decision::Refused(CatalogRejection::BadRecovery(reason)) = rejected else { anyhow::bail!("{rejected:?}") };
+    let Decision::Rejected(CatalogRejection::InvalidRecovery(reason)) = rejected else { anyhow::bail!("{rejected:?}") };
     ensure!(reason.contains(&format!("node {reachable} is reachable")), "{reason}");
     ensure!(cache.get().catalog.recoveries.past.is_empty());
 
@@ -107,5 +108,5 @@ async fn recovery_is_rejected_while_lost_node_is_reachable() -> Result<()> {
     }
     eventually("the recovery is applied exactly once", || cache.get().catalog.recoveries.past.len() == 1).await?;
     ensure!(cache.get().catalog.generation(ShardId(0)) == 1);
-    follower.shutdown().await
+    watcher.shutdown().await
 }

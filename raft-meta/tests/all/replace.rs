@@ -1,6 +1,6 @@
 //! Tests that a meta voter that lost its data directory can be replaced, and that a live voter is never displaced.
 
-use crate::kit::{TIMEOUT, Voters, eventually_ok, listen, node_id, port, register};
+use crate::kit::{TIMEOUT, TestVoters, eventually_ok, listen, node_id, port, register};
 use anyhow::{Result, bail, ensure};
 use dnc_consensus::DiskMonitor;
 use dnc_core::catalog::{CatalogRejection, Decision};
@@ -15,8 +15,9 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-/// The voter states that the leader reports.
-async fn states(voters: &Voters) -> Result<Vec<VoterState>> {
+/// The states that the leader reports, in voter ID order: `Votes` (voting), `Learns` (a learner), `Lost` (lost its data
+/// directory) or `Silent` (unreachable).
+async fn states(voters: &TestVoters) -> Result<Vec<VoterState>> {
     match voters.client().voters().await {
         Ok(response) if response.leader > 0 => {
             Ok(response.voters.iter().map(dnc_proto::internal::VoterSeen::state).collect())
@@ -25,7 +26,7 @@ async fn states(voters: &Voters) -> Result<Vec<VoterState>> {
     }
 }
 
-async fn wait_for_states(voters: &Voters, expected: [VoterState; 3]) -> Result<()> {
+async fn wait_for_states(voters: &TestVoters, expected: [VoterState; 3]) -> Result<()> {
     eventually_ok(&format!("{expected:?}"), || async {
         let actual = states(voters).await?;
         ensure!(actual == expected, "{actual:?}");
@@ -36,7 +37,7 @@ async fn wait_for_states(voters: &Voters, expected: [VoterState; 3]) -> Result<(
 
 /// Waits until the voter at this address has learned that it was admitted. If evicted before that, it would keep
 /// waiting instead of exiting.
-async fn wait_until_joined(voters: &Voters, id: u64) -> Result<()> {
+async fn wait_until_joined(voters: &TestVoters, id: u64) -> Result<()> {
     let address = voters.addresses(&[id]).remove(0);
     eventually_ok("the voter has joined its cluster", || async {
         let mut service = MetaServiceClient::connect(format!("http://{address}")).await?;
@@ -48,22 +49,24 @@ async fn wait_until_joined(voters: &Voters, id: u64) -> Result<()> {
 }
 
 /// Restarts a voter with its data directory deleted.
-async fn wipe_and_restart(voters: &mut Voters, id: u64) -> Result<()> {
+async fn wipe_and_restart(voters: &mut TestVoters, id: u64) -> Result<()> {
     voters.stop(id).await?;
     std::fs::remove_dir_all(voters.data_dir(id))?;
     voters.start(id)
 }
 
-async fn replace(voters: &Voters, id: u64) -> Result<()> {
+async fn replace(voters: &TestVoters, id: u64) -> Result<()> {
     match voters.client().change_voter(id, VoterChange::Replace, TIMEOUT).await? {
         Decision::Done { .. } => Ok(()),
         other => bail!("not replaced: {other:?}"),
     }
 }
 
-async fn expect_rejection(voters: &Voters, id: u64, reason: &str) -> Result<()> {
+async fn expect_rejection(voters: &TestVoters, id: u64, reason: &str) -> Result<()> {
     match voters.client().change_voter(id, VoterChange::Replace, TIMEOUT).await? {
-        Decision::Refused(rejection @ (CatalogRejection::VoterNotReplaced(..) | CatalogRejection::UnknownVoter(_))) => {
+        Decision::Rejected(
+            rejection @ (CatalogRejection::VoterNotReplaced(..) | CatalogRejection::UnknownVoter(_)),
+        ) => {
             ensure!(rejection.to_string().contains(reason), "{rejection}");
             Ok(())
         }
@@ -73,7 +76,7 @@ async fn expect_rejection(voters: &Voters, id: u64, reason: &str) -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wiped_voter_participates_only_after_replacement() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
+    let mut voters = TestVoters::start_three().await?;
     let client = voters.client();
     let first = node_id(&client.propose(&register(1), TIMEOUT).await?)?;
     wipe_and_restart(&mut voters, 3).await?;
@@ -104,7 +107,7 @@ async fn wiped_voter_participates_only_after_replacement() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replaced_dir_is_rejected_and_new_dir_is_accepted() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
+    let mut voters = TestVoters::start_three().await?;
     expect_rejection(&voters, 2, "it is voting").await?;
     expect_rejection(&voters, 4, "no meta voter 4").await?;
     voters.stop(2).await?;
@@ -132,7 +135,7 @@ async fn replaced_dir_is_rejected_and_new_dir_is_accepted() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn voter_wiped_during_replacement_can_be_replaced_again() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
+    let mut voters = TestVoters::start_three().await?;
     for _ in 0..3 {
         wipe_and_restart(&mut voters, 1).await?;
         replace(&voters, 1).await?;
@@ -147,7 +150,7 @@ async fn voter_wiped_during_replacement_can_be_replaced_again() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn duplicate_with_empty_dir_does_not_displace_live_voter() -> Result<()> {
-    let mut voters = Voters::start_three().await?;
+    let mut voters = TestVoters::start_three().await?;
     voters.stop(3).await?;
     let (service, raft) = (port(&voters.voters[2].service)?, port(&voters.voters[2].raft)?);
     let spawn_voter = |options, service, raft| {

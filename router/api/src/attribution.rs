@@ -1,6 +1,8 @@
-//! The name that a change is recorded under. A user who signed in through the identity provider cannot choose it.
+//! The author name that a change is recorded under. A user who signed in through the identity provider cannot choose
+//! it.
 //!
-//! Other clients can: a dialer names the agent who took the request. So can the rows of an imported file, which describe the past.
+//! Other clients can: a dialer names the agent who took the request. The rows of an imported file also keep their own
+//! authors, because they describe past changes.
 
 use dnc_pipeline::Session;
 use dnc_proto::v1;

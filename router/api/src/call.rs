@@ -11,7 +11,7 @@ use dnc_pipeline::Ticket;
 
 use crate::{Context, Result};
 
-/// One request to an operation. It dereferences to the router's [`Context`].
+/// One API call (not a phone call). It dereferences to the router's [`Context`].
 #[derive(Clone)]
 pub struct Call {
     /// The router's shared state.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_cluster::shares::Shares;
-use dnc_pipeline::{Mode, Pipeline};
+use dnc_cluster::shares::FairSemaphore;
+use dnc_pipeline::{AuthMode, Pipeline};
 use tokio_util::sync::CancellationToken;
 
 use crate::Origin;
@@ -19,27 +19,27 @@ pub struct Context {
     pub pipeline: Pipeline,
     /// The settings of the APIs.
     pub settings: Settings,
-    /// Limits concurrent uploads.
-    pub upload_slots: Arc<Shares>,
+    /// Limits concurrent uploads, with a fair share for each tenant.
+    pub upload_slots: Arc<FairSemaphore>,
     /// Canceled when the router starts to shut down.
     pub stop: CancellationToken,
-    /// Canceled when the router knows whether this cluster replaces a lost one.
-    pub predecessor_search: CancellationToken,
+    /// Used as a latch: canceled once the router knows whether this cluster replaces a lost one.
+    pub predecessor_search_done: CancellationToken,
 }
 
 /// The router settings that apply to every API.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Whether clients need a key.
-    pub authentication: Mode,
+    pub authentication: AuthMode,
     /// The other sites whose pages may use the REST API.
     pub allowed_origins: Vec<Origin>,
     /// The time limit of a check.
-    pub check_deadline: Duration,
+    pub check_timeout: Duration,
     /// The time limit of a write.
-    pub write_deadline: Duration,
+    pub write_timeout: Duration,
     /// The timeout for reading a request's headers.
-    pub header_read: Duration,
+    pub header_read_timeout: Duration,
     /// The age at which a client is asked to reconnect.
     pub max_connection_age: Duration,
     /// The largest REST body, except for bulk writes and uploads.
@@ -49,7 +49,7 @@ pub struct Settings {
     /// The size limit of an upload, both before and after decompression.
     pub max_upload_bytes: u64,
     /// The longest pause in an upload.
-    pub upload_idle: Duration,
+    pub upload_idle_timeout: Duration,
     /// The directory for temporary files.
     pub spool_dir: PathBuf,
     /// Whether unary gRPC checks bypass the general HTTP/2 server.
@@ -61,7 +61,7 @@ pub struct Settings {
 impl Context {
     /// Whether this router has finished starting.
     pub fn is_ready(&self) -> bool {
-        self.predecessor_search.is_cancelled()
+        self.predecessor_search_done.is_cancelled()
             && dnc_cluster::can_serve(&self.cluster.snapshot().catalog)
             && self.cluster.knows_time()
             && self.pipeline.audit().is_ready()

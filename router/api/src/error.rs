@@ -20,8 +20,8 @@ pub struct ErrorData {
     message: String,
     reason: Reason,
     retry_after: Option<Duration>,
-    invalid: Option<InvalidField>,
-    /// The bad lines or failed safety checks of an import or activation.
+    invalid_field: Option<InvalidField>,
+    /// The invalid lines or failed safety checks of a list import or activation.
     pub import: Option<v1::ImportFailure>,
 }
 
@@ -33,7 +33,7 @@ impl Error {
             message: failure.to_string(),
             reason: failure.reason(),
             retry_after: failure.retry_after(),
-            invalid: failure.invalid_field().cloned(),
+            invalid_field: failure.invalid_field().cloned(),
             import: None,
         }))
     }
@@ -70,7 +70,7 @@ impl Failure for ErrorData {
     }
 
     fn invalid_field(&self) -> Option<&InvalidField> {
-        self.invalid.as_ref()
+        self.invalid_field.as_ref()
     }
 }
 

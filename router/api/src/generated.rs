@@ -1,4 +1,4 @@
-//! The names that the code of `dnc_proto::handlers!` uses.
+//! Re-exports and helpers for the code that `dnc_proto::handlers!` generates.
 
 pub use std::sync::Arc;
 

@@ -65,21 +65,22 @@ pub fn name_and_options(
     Ok((if file_name.is_empty() { "upload".into() } else { file_name }, read_options))
 }
 
-/// Takes one of the tenant's slots, and stores the file.
+/// Takes one of the tenant's upload slots, and writes the chunks to a temporary file.
 pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + Unpin) -> Result<SpooledFile> {
     let slot = call.upload_slots.try_acquire(Account::Tenant(call.tenant()?), 1, &call.cluster.snapshot().catalog);
     let slot = slot.map_err(|error| UploadError::Busy(error.retry_after))?;
-    let (max, idle) = (call.settings.max_upload_bytes, call.settings.upload_idle);
+    let (max_bytes, idle_timeout) = (call.settings.max_upload_bytes, call.settings.upload_idle_timeout);
     let mut file =
         tokio::fs::File::from_std(tempfile::tempfile_in(&call.settings.spool_dir).map_err(UploadError::Spool)?);
     let (mut bytes, deadline) = (0, Instant::now() + UPLOAD_TIMEOUT);
-    while let Some(chunk) =
-        timeout_at(deadline.min(Instant::now() + idle), chunks.next()).await.map_err(|_| UploadError::Interrupted)?
+    while let Some(chunk) = timeout_at(deadline.min(Instant::now() + idle_timeout), chunks.next())
+        .await
+        .map_err(|_| UploadError::Interrupted)?
     {
         let chunk = chunk?;
         bytes += chunk.len() as u64;
-        if bytes > max {
-            return Err(UploadError::TooLarge(max).into());
+        if bytes > max_bytes {
+            return Err(UploadError::TooLarge(max_bytes).into());
         }
         file.write_all(&chunk).await.map_err(UploadError::Spool)?;
     }
@@ -127,11 +128,11 @@ impl Failure for UploadError {
 
 /// A completely received file, with the options for parsing it.
 pub struct UploadedFile<R> {
-    /// Its name, for messages.
+    /// The file name to use in messages.
     pub name: String,
-    /// Its bytes.
+    /// A reader for the file's bytes.
     pub content: R,
-    /// Its default country and limits.
+    /// The default country and size limits for parsing.
     pub read_options: dnc_files::Options,
 }
 

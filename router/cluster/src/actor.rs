@@ -13,36 +13,36 @@ tokio::task_local! {
     static KEY: Option<Arc<str>>;
 }
 
-static ROUTER: OnceLock<String> = OnceLock::new();
+static ROUTER_NAME: OnceLock<String> = OnceLock::new();
 
-/// Runs `work` on behalf of the key with this name.
-pub fn run_as<F: Future>(key: Arc<str>, work: F) -> impl Future<Output = F::Output> {
-    KEY.scope(Some(key), work)
+/// Runs `work` on behalf of the API key or token with this name.
+pub fn run_as<F: Future>(key_name: Arc<str>, work: F) -> impl Future<Output = F::Output> {
+    KEY.scope(Some(key_name), work)
 }
 
 /// Runs `work` on behalf of the current task's client. Use it when spawning a task.
 pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> + use<F> {
-    KEY.scope(key(), work)
+    KEY.scope(key_name(), work)
 }
 
 /// The current task's key name, with this router's name and the current time.
 pub fn current() -> Actor {
-    Actor { key: key().as_deref().unwrap_or_default().into(), router: router_name().into(), at_ms: now_ms() }
+    Actor { key: key_name().as_deref().unwrap_or_default().into(), router: router_name().into(), at_ms: now_ms() }
 }
 
 /// Names this router by its host name and port, because the listen address is the same for all pods.
 pub fn set_router_name(port: u16) {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     // Only tests run several routers in one process.
-    let _ = ROUTER.set(format!("{}:{port}", host.trim()));
+    let _ = ROUTER_NAME.set(format!("{}:{port}", host.trim()));
 }
 
 /// This router's name in audit records.
 pub fn router_name() -> &'static str {
-    ROUTER.get().map_or("", String::as_str)
+    ROUTER_NAME.get().map_or("", String::as_str)
 }
 
-fn key() -> Option<Arc<str>> {
+fn key_name() -> Option<Arc<str>> {
     KEY.try_with(Clone::clone).ok().flatten()
 }
 

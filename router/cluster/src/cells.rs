@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dnc_core::cell::{CELL_SHARD, Cell, CellName};
+use dnc_core::cell::{CELL_SHARD, CellName, CoordinationCell};
 use dnc_core::codec;
 use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_core::query::{QueryResponse, ShardQuery};
@@ -22,10 +22,12 @@ pub async fn read<T: DeserializeOwned + Default>(
     cluster: &SharedCluster,
     name: CellName,
 ) -> Result<(u64, T), QueryError> {
-    let decode_error = QueryError::BadResponse(CELL_SHARD);
+    let decode_error = QueryError::InvalidResponse(CELL_SHARD);
     match cluster.query(CELL_SHARD, &ShardQuery::Cell(name), Instant::now() + READ_TIMEOUT).await? {
-        QueryResponse::Cell(Cell { version: 0, .. }) => Ok((0, T::default())),
-        QueryResponse::Cell(Cell { version, bytes }) => Ok((version, codec::decode(&bytes).map_err(|_| decode_error)?)),
+        QueryResponse::Cell(CoordinationCell { version: 0, .. }) => Ok((0, T::default())),
+        QueryResponse::Cell(CoordinationCell { version, bytes }) => {
+            Ok((version, codec::decode(&bytes).map_err(|_| decode_error)?))
+        }
         _ => Err(decode_error),
     }
 }
@@ -38,10 +40,10 @@ pub async fn compare_and_swap(
     version: u64,
     value: &(impl Serialize + Sync),
 ) -> Result<bool, WriteError> {
-    let command = ShardCommand::SetCell(name, Cell { version: version + 1, bytes: codec::encode(value) });
+    let command = ShardCommand::SetCell(name, CoordinationCell { version: version + 1, bytes: codec::encode(value) });
     match cluster.write(CELL_SHARD, &command, Instant::now() + WRITE_TIMEOUT).await? {
         ShardReply::Done => Ok(true),
-        ShardReply::Refused(ShardRejection::ConcurrentChange) => Ok(false),
-        _ => Err(WriteError::BadReply(CELL_SHARD)),
+        ShardReply::Rejected(ShardRejection::ConcurrentChange) => Ok(false),
+        _ => Err(WriteError::InvalidReply(CELL_SHARD)),
     }
 }

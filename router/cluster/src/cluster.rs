@@ -22,13 +22,16 @@ use tokio::time::Instant;
 use crate::actor;
 use crate::{BarrierError, ClusterClient, NodeReplicas, NodeVersionStatus, NodeWarmResult, QueryError, WriteError};
 
-/// A new cluster reaches its feature level about 6 seconds after its shards are placed.
+/// A new cluster reaches its feature level (the features that all members support) about 6 seconds after its shards are
+/// placed.
 const LEVEL_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The operations that a router performs on the shards and the meta group.
+/// The operations that a router performs on the shards and on the meta group, which stores the catalog (cluster
+/// metadata).
 #[tonic::async_trait]
 pub trait Cluster: Send + Sync + 'static {
-    /// Evaluates numbers for one call scope against one view. Never fails: a number without a result is UNKNOWN.
+    /// Evaluates numbers for one tenant, brand and campaign against one catalog revision. Never fails: a number without
+    /// a result is UNKNOWN.
     async fn check(
         &self,
         numbers: &[PhoneNumber],
@@ -141,11 +144,11 @@ impl Cluster for ClusterClient {
 
     async fn write(&self, shard: ShardId, command: &ShardCommand, deadline: Instant) -> Result<ShardReply, WriteError> {
         let snapshot = self.snapshot();
-        if command.is_recorded() && snapshot.catalog.level >= feed::LEVEL {
-            let by = Attribution { actor: actor::current(), is_audited: snapshot.catalog.audit.log.is_some() };
-            let attributed = ShardCommand::Attributed { by, command: Box::new(command.clone()) };
-            let is_isolated = snapshot.catalog.level >= dnc_core::release::TENANT_ISOLATION;
-            let command = if is_isolated { ShardCommand::Level5(Box::new(attributed)) } else { attributed };
+        if command.is_recorded() && snapshot.catalog.level >= feed::EVENTS_LEVEL {
+            let attribution = Attribution { actor: actor::current(), is_audited: snapshot.catalog.audit.log.is_some() };
+            let attributed = ShardCommand::Attributed { attribution, command: Box::new(command.clone()) };
+            let uses_level_5_rules = snapshot.catalog.level >= dnc_core::release::LEVEL_5;
+            let command = if uses_level_5_rules { ShardCommand::Level5(Box::new(attributed)) } else { attributed };
             return ClusterClient::write(self, shard, &command, deadline).await;
         }
         ClusterClient::write(self, shard, command, deadline).await
@@ -179,15 +182,17 @@ impl Cluster for ClusterClient {
     async fn propose(&self, change: &Change, timeout: Duration) -> Result<Decision, ProposeError> {
         if self.snapshot().catalog.bootstrap.is_none() {
             // Without a cluster ID, a voter of another cluster could accept the proposal.
-            return Ok(Decision::Refused(CatalogRejection::NotBootstrapped));
+            return Ok(Decision::Rejected(CatalogRejection::NotBootstrapped));
         }
         if let Some(checked) = self.predecessor_checked.as_ref().filter(|_| change.prevents_restore()) {
-            let starting =
-                |_| ProposeError::TimedOut { limit: timeout, last_error: "the router is still starting".into() };
-            tokio::time::timeout(timeout, checked.cancelled()).await.map_err(starting)?;
+            let still_starting = |_| ProposeError::TimedOut {
+                total_timeout: timeout,
+                last_error: "the router is still starting".into(),
+            };
+            tokio::time::timeout(timeout, checked.cancelled()).await.map_err(still_starting)?;
         }
         if change.is_recorded() && self.snapshot().catalog.audit.log.is_some() {
-            let audited = Change::Audited { by: actor::current(), change: Box::new(change.clone()) };
+            let audited = Change::Audited { actor: actor::current(), change: Box::new(change.clone()) };
             return self.meta().propose(&audited, timeout).await;
         }
         self.meta().propose(change, timeout).await

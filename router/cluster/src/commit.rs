@@ -1,10 +1,10 @@
-//! Commits catalog changes. A change is acknowledged once the meta group has committed it, this router has seen it, and
-//! it is in effect everywhere.
+//! Commits changes to the catalog (cluster metadata). A change is acknowledged once the meta group (the catalog's Raft
+//! group) has committed it, this router has seen it, and it is in effect everywhere.
 //!
 //! A change that can list a number must not be acknowledged while any router could still evaluate checks against the
 //! previous catalog. So this router proposes the change, waits for it to reach its own catalog, and writes a barrier
-//! with its revision to every shard's log. From then on, every majority of every shard reports that revision (see
-//! `docs/adr/0007`). If the barrier does not reach all shards, the error reports the change as committed but not
+//! (an entry with the new revision) to every shard's log. From then on, every majority of every shard reports that
+//! revision (see ADR 0007). If the barrier does not reach all shards, the error reports the change as committed but not
 //! confirmed, and retrying the request confirms it.
 
 use std::sync::Arc;
@@ -80,7 +80,7 @@ fn rejection_kind(rejection: &CatalogRejection) -> FailureKind {
         | CatalogRejection::TenantNameTaken
         | CatalogRejection::RuleIdTaken
         | CatalogRejection::WebhookNameTaken => FailureKind::Exists,
-        CatalogRejection::BadName(_) | CatalogRejection::BadRule => FailureKind::Invalid,
+        CatalogRejection::InvalidName(_) | CatalogRejection::InvalidRule => FailureKind::Invalid,
         CatalogRejection::UnknownRegistry
         | CatalogRejection::UnknownVersion
         | CatalogRejection::UnknownTenant
@@ -125,7 +125,7 @@ pub async fn await_revision(
         | Decision::Tenant { revision, .. }
         | Decision::Node { revision, .. }
         | Decision::Version { revision, .. } => *revision,
-        Decision::Refused(error) => return Err(ChangeError::Rejected(error.clone())),
+        Decision::Rejected(error) => return Err(ChangeError::Rejected(error.clone())),
     };
     let result =
         cluster.wait_for(remaining(deadline).min(CATALOG_WAIT_TIMEOUT), |catalog| catalog.revision >= revision).await;
@@ -133,14 +133,15 @@ pub async fn await_revision(
     Ok((decision, snapshot))
 }
 
-/// Ensures that no later check uses a catalog older than `snapshot`.
+/// Ensures that no later check uses a catalog older than `snapshot`. Chaos test builds can skip this step as a
+/// deliberate ("planted") bug.
 pub async fn confirm(
     cluster: &SharedCluster,
     snapshot: &CatalogSnapshot,
     deadline: Instant,
 ) -> Result<(), ChangeError> {
     let revision = snapshot.catalog.revision;
-    if dnc_planted::is(Bug::RuleBeforeBarrier) {
+    if dnc_planted::is_bug_enabled(Bug::RuleBeforeBarrier) {
         return Ok(());
     }
     cluster
@@ -212,7 +213,7 @@ mod tests {
     #[tokio::test]
     async fn failed_barrier_leaves_change_committed_but_unconfirmed() {
         let fake = FakeCluster::bootstrapped();
-        fake.lose_barriers();
+        fake.fail_barriers();
         let error =
             propose_and_confirm(&fake.shared(), &change(), deadline()).await.expect_err("the barrier should fail");
         assert!(

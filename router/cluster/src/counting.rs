@@ -2,8 +2,8 @@
 //!
 //! Counts accumulate by day and tenant until they are written as one increment of the day's record. An increment is
 //! retried with the same request ID until it is confirmed, and newer counts wait for the next one. So nothing is
-//! counted twice, and there are at most 2 sums for each day and tenant, however long a shard is unavailable. A router
-//! that is killed loses only the counts of its last few seconds.
+//! counted twice, and the backlog has at most 2 sums for each day and tenant, however long a shard is unavailable. A
+//! router that is killed loses its unwritten counts, normally those of its last few seconds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const MAX_CONCURRENT_WRITES: usize = 8;
 /// The most pending sums: one week for the maximum number of tenants. The oldest are dropped first.
 const MAX_PENDING: usize = 7 * dnc_core::catalog::MAX_TENANTS;
 
-type Key = (Date, TenantId);
+type DayAndTenant = (Date, TenantId);
 
 /// A router's report counters. Clones share them.
 #[derive(Clone, Default)]
@@ -42,7 +42,7 @@ pub struct CheckCounters {
 
 #[derive(Default)]
 struct Inner {
-    stripes: [Mutex<BTreeMap<Key, Counts>>; STRIPES],
+    stripes: [Mutex<BTreeMap<DayAndTenant, Counts>>; STRIPES],
     next_stripe: AtomicUsize,
     backlog: tokio::sync::Mutex<Backlog>,
 }
@@ -51,9 +51,9 @@ struct Inner {
 #[derive(Default)]
 struct Backlog {
     /// Counts that are not part of an increment yet.
-    pending: BTreeMap<Key, Counts>,
+    pending: BTreeMap<DayAndTenant, Counts>,
     /// Increments that may have been sent, with their request IDs.
-    in_flight: BTreeMap<Key, (RequestId, Counts)>,
+    in_flight: BTreeMap<DayAndTenant, (RequestId, Counts)>,
 }
 
 // === impl CheckCounters ===
@@ -91,13 +91,14 @@ impl CheckCounters {
         let Ok(mut backlog) = tokio::time::timeout_at(deadline, self.inner.backlog.lock()).await else {
             return false;
         };
-        // The hour is set here, seconds after the checks, to keep it off their path.
-        let has_hours = cluster.snapshot().catalog.level >= dnc_core::release::TENANT_ISOLATION;
+        // Hourly counts need feature level 5. The hour is set here, seconds after the checks, to keep that work off
+        // their path. Counts from before midnight go to hour 23.
+        let supports_hourly_counts = cluster.snapshot().catalog.level >= dnc_core::release::LEVEL_5;
         for stripe in &self.inner.stripes {
             let counted = std::mem::take(&mut *stripe.lock());
             let now = jiff::tz::Offset::UTC.to_datetime(dnc_clock::timestamp());
             for (key, mut counts) in counted {
-                if has_hours {
+                if supports_hourly_counts {
                     counts.set_hour(if key.0 < now.date() { 23 } else { now.hour() });
                 }
                 backlog.pending.entry(key).or_default().add(&counts);
@@ -109,9 +110,9 @@ impl CheckCounters {
             return backlog.is_empty();
         }
         backlog.start_increments();
-        let increments: Vec<(Key, ShardCommand)> =
+        let increments: Vec<(DayAndTenant, ShardCommand)> =
             backlog.in_flight.iter().map(|(key, (request, counts))| (*key, command(*key, *request, counts))).collect();
-        let finished: Vec<Key> = futures::stream::iter(increments)
+        let finished: Vec<DayAndTenant> = futures::stream::iter(increments)
             .map(|(key, command)| async move {
                 let shard = shard_of(key.0, shards);
                 match cluster.write(shard, &command, deadline).await {
@@ -161,7 +162,8 @@ impl Backlog {
 
     /// Starts an increment for each day and tenant that has none in flight.
     fn start_increments(&mut self) {
-        let idle: Vec<Key> = self.pending.keys().filter(|key| !self.in_flight.contains_key(key)).copied().collect();
+        let idle: Vec<DayAndTenant> =
+            self.pending.keys().filter(|key| !self.in_flight.contains_key(key)).copied().collect();
         for key in idle {
             if let Some(counts) = self.pending.remove(&key) {
                 self.in_flight.insert(key, (RequestId(Uuid::now_v7().as_u128()), counts));
@@ -177,8 +179,8 @@ pub fn shard_of(day: Date, shards: u32) -> ShardId {
     ShardId(u32::try_from(shard).expect("less than the shard count"))
 }
 
-fn command((day, tenant): Key, request: RequestId, counts: &Counts) -> ShardCommand {
-    ShardCommand::Count { request, tenant, day, counts: Box::new(counts.clone()) }
+fn command((day, tenant): DayAndTenant, request: RequestId, counts: &Counts) -> ShardCommand {
+    ShardCommand::AddCounts { request, tenant, day, counts: Box::new(counts.clone()) }
 }
 
 #[cfg(test)]
@@ -201,7 +203,7 @@ mod tests {
 
     fn request_ids(fake: &FakeCluster) -> Vec<RequestId> {
         let id = |(_, command)| match command {
-            ShardCommand::Count { request, .. } => Some(request),
+            ShardCommand::AddCounts { request, .. } => Some(request),
             _ => None,
         };
         fake.written().into_iter().filter_map(id).collect()
@@ -228,7 +230,7 @@ mod tests {
     async fn lost_response_is_retried_with_same_id_and_counted_once() {
         let (fake, counters) = (FakeCluster::bootstrapped(), CheckCounters::default());
         counters.add(TenantId(1), &checks(3));
-        fake.lose_writes(2);
+        fake.lose_write_responses(2);
         assert!(!counters.flush(&fake.shared(), soon()).await);
         // New counts must not join an increment that may have been applied.
         counters.add(TenantId(1), &checks(4));

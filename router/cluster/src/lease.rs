@@ -1,8 +1,9 @@
 //! Leases: one router at a time does a job, and another takes over when it stops renewing.
 //!
-//! This module has the rules. Each job stores the holder with its own progress, so that one write does both: a sync in the catalog,
-//! webhook delivery in a cell, and the change log in its head file. A lease only avoids duplicate work. A paused router can outlive
-//! it, so the job's writes must be safe on their own.
+//! This module has only the timing rules. Each job stores the holder together with its own progress, so that one write
+//! updates both: a list sync in the catalog, webhook delivery in a shard's compare-and-swap register, and the backup
+//! change log in its head file. A lease only avoids duplicate work. A paused router can outlive it, so the job's writes
+//! must be safe on their own.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,13 +21,13 @@ pub struct Lease {
 
 /// The state of a stored lease, from this router's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Status {
+pub enum LeaseStatus {
     /// This router is the holder.
-    Own,
-    /// It was released, or its holder has stopped renewing it.
+    HeldBySelf,
+    /// The lease was released, or its holder has stopped renewing it.
     Free,
-    /// Another router holds it.
-    Taken,
+    /// Another router holds the lease.
+    HeldByOther,
 }
 
 /// Why a lease was not renewed.
@@ -50,11 +51,11 @@ impl Lease {
     }
 
     /// Evaluates a stored lease: its holder, and the time since it was last renewed.
-    pub fn status(&self, holder: Option<u64>, age: Duration) -> Status {
+    pub fn status(&self, holder: Option<u64>, age: Duration) -> LeaseStatus {
         match holder {
-            Some(id) if id == self.id => Status::Own,
-            Some(_) if age < self.duration => Status::Taken,
-            _ => Status::Free,
+            Some(id) if id == self.id => LeaseStatus::HeldBySelf,
+            Some(_) if age < self.duration => LeaseStatus::HeldByOther,
+            _ => LeaseStatus::Free,
         }
     }
 
@@ -81,15 +82,15 @@ impl Lease {
 
 /// Measures the age of a lease that stores a version instead of a time, without comparing clocks. Clones share the measurement.
 #[derive(Clone, Default)]
-pub struct VersionWatch(Arc<Mutex<Option<Sighting>>>);
+pub struct VersionWatch(Arc<Mutex<Option<VersionObservation>>>);
 
 /// When this router first read a version.
 #[derive(Clone, Copy)]
-pub struct Sighting {
+pub struct VersionObservation {
     version: u64,
-    /// By the monotonic clock.
+    /// The time on the monotonic clock.
     pub at: Instant,
-    /// In milliseconds since 1970, for display.
+    /// The time in Unix milliseconds, for display.
     pub at_ms: u64,
 }
 
@@ -98,11 +99,13 @@ impl VersionWatch {
     pub fn observe(&self, version: u64) -> Duration {
         let mut last = self.0.lock();
         last.take_if(|last| last.version != version);
-        last.get_or_insert_with(|| Sighting { version, at: Instant::now(), at_ms: dnc_clock::now_ms() }).at.elapsed()
+        last.get_or_insert_with(|| VersionObservation { version, at: Instant::now(), at_ms: dnc_clock::now_ms() })
+            .at
+            .elapsed()
     }
 
-    /// The first sighting of this version, if it is the last one observed.
-    pub fn sighting(&self, version: u64) -> Option<Sighting> {
+    /// When this version was first observed. `None` unless it is the most recently observed one.
+    pub fn first_observation(&self, version: u64) -> Option<VersionObservation> {
         self.0.lock().filter(|last| last.version == version)
     }
 
@@ -134,11 +137,11 @@ mod tests {
         watch.observe(1);
         holder.acquire(write(DURATION / 2)).await.unwrap();
         assert_eq!(holder.renew(pending::<Result<(), ()>>()).await, Err(RenewError::Expired));
-        assert_eq!(other.status(Some(holder.id()), watch.observe(1)), Status::Taken);
+        assert_eq!(other.status(Some(holder.id()), watch.observe(1)), LeaseStatus::HeldByOther);
         sleep(DURATION / 6).await;
-        assert_eq!(other.status(Some(holder.id()), watch.observe(1)), Status::Free);
-        assert_eq!(other.status(Some(holder.id()), watch.observe(2)), Status::Taken);
-        assert_eq!(other.status(None, watch.observe(3)), Status::Free);
+        assert_eq!(other.status(Some(holder.id()), watch.observe(1)), LeaseStatus::Free);
+        assert_eq!(other.status(Some(holder.id()), watch.observe(2)), LeaseStatus::HeldByOther);
+        assert_eq!(other.status(None, watch.observe(3)), LeaseStatus::Free);
     }
 
     #[tokio::test(start_paused = true)]

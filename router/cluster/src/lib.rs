@@ -1,9 +1,10 @@
 //! The cluster as a router's services see it: the [`Cluster`] trait, and its implementation over the network,
 //! [`ClusterClient`].
 //!
-//! Checks are delegated to `dnc_read`. Everything else is here: writes, queries, barriers and node status (`client`),
-//! catalog changes ([`commit`]), the identity recorded with a change ([`actor`]), shared values ([`cells`]), leases
-//! ([`lease`]), report counters ([`counting`]), and the tenants' shares of a router's limits ([`shares`]).
+//! Checks are delegated to `dnc_read`. Everything else is here: writes, queries and node status (`client`), changes to
+//! the catalog of cluster metadata ([`commit`]), the identity recorded with a change ([`actor`]), compare-and-swap
+//! registers ([`cells`]), leases ([`lease`]), report counters ([`counting`]), and the tenants' shares of a router's
+//! limits ([`shares`]).
 
 pub mod actor;
 pub mod cells;

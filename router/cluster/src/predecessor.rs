@@ -2,19 +2,20 @@
 //! restored.
 
 use dnc_core::catalog::{Change, PredecessorClue};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_planted::Bug;
 
 use crate::SharedCluster;
 use crate::commit::{self, ChangeError};
 
-/// Makes this cluster wait for a restore of cluster `other`, unless the catalog already knows that ID. Returns false if
-/// the feature level is too low.
+/// Makes this cluster wait for a restore of cluster `other`, unless the catalog already knows that ID. `clue` is how it
+/// was detected. Returns false below feature level 5, which added this state. Chaos test builds can skip the report as
+/// a deliberate ("planted") bug.
 pub async fn report(cluster: &SharedCluster, other: u128, clue: PredecessorClue) -> Result<bool, ChangeError> {
-    if cluster.snapshot().catalog.knows_cluster(other) || dnc_planted::is(Bug::PredecessorIgnored) {
+    if cluster.snapshot().catalog.knows_cluster(other) || dnc_planted::is_bug_enabled(Bug::PredecessorIgnored) {
         return Ok(true);
     }
-    if !cluster.reaches_level(TENANT_ISOLATION).await {
+    if !cluster.reaches_level(LEVEL_5).await {
         return Ok(false);
     }
     tracing::warn!(

@@ -1,4 +1,4 @@
-//! The metrics of shard reads and writes, and of the clock.
+//! The metrics for lost report counts, and for checks that needed further rounds ("waves") of requests to replicas.
 
 use metrics::counter;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dnc_core::failure::{FailureKind, MAX_ID_BYTES};
-use dnc_pipeline::{Api, Peer, RequestHead, Ticket};
+use dnc_pipeline::{Api, PeerState, RequestHead, Ticket};
 use dnc_proto::endpoint::{Access, Endpoint, NO_HANDLER, Permission, Reach, Weight};
 use tokio::time::Instant;
 
@@ -14,20 +14,20 @@ use crate::error::AdapterError;
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(20);
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// Checks.
-pub const CHECK: Endpoint = for_tenant(Permission::Check, Weight::Check);
+/// Checking numbers.
+pub const CHECK_ENDPOINT: Endpoint = for_tenant(Permission::Check, Weight::Check);
 /// Operations that need a dialer's key but do not count as checks: logging in, buffering input and reading opt-outs.
-pub const LOGIN: Endpoint = Endpoint { while_suspended: true, ..for_tenant(Permission::Check, Weight::Light) };
-/// A few opt-outs.
-pub const OPT_OUT: Endpoint = LOGIN;
-/// Many opt-outs, as in the REST API.
-pub const BULK_OPT_OUT: Endpoint = Endpoint { while_suspended: true, ..REMOVE };
-/// Removal of opt-outs.
-pub const REMOVE: Endpoint = for_tenant(Permission::Write, Weight::Light);
-/// Counts and settings.
-pub const READ: Endpoint = for_tenant(Permission::Read, Weight::Light);
+pub const LOGIN_ENDPOINT: Endpoint = Endpoint { while_suspended: true, ..for_tenant(Permission::Check, Weight::Light) };
+/// Adding a few opt-outs, which needs only the check permission and works while the tenant is suspended.
+pub const OPT_OUT_ENDPOINT: Endpoint = LOGIN_ENDPOINT;
+/// Adding many opt-outs, which needs the write permission, as in the REST API.
+pub const BULK_OPT_OUT_ENDPOINT: Endpoint = Endpoint { while_suspended: true, ..REMOVE_ENDPOINT };
+/// Removing opt-outs.
+pub const REMOVE_ENDPOINT: Endpoint = for_tenant(Permission::Write, Weight::Light);
+/// Reading counts and settings.
+pub const READ_ENDPOINT: Endpoint = for_tenant(Permission::Read, Weight::Light);
 /// Input that arrives before its key. It is charged to the client's address.
-pub const ANONYMOUS: Endpoint = Endpoint { weight: Weight::Light, ..NO_HANDLER };
+pub const ANONYMOUS_ENDPOINT: Endpoint = Endpoint { weight: Weight::Light, ..NO_HANDLER };
 
 const fn for_tenant(permission: Permission, weight: Weight) -> Endpoint {
     Endpoint { access: Access::Guarded(permission, Reach::Tenant), weight, takes_tenant: true, ..NO_HANDLER }
@@ -37,20 +37,20 @@ const fn for_tenant(permission: Permission, weight: Weight) -> Endpoint {
 #[derive(Clone, Copy)]
 pub struct Client<'a> {
     pub api: Api,
-    pub peer: &'a Peer,
+    pub peer: &'a PeerState,
     pub credential: Option<&'a [u8]>,
     pub tenant: Option<&'a [u8]>,
     pub request_id: &'a str,
 }
 
-/// A memory reservation for a request that is still arriving.
+/// Memory reserved for a request that is still arriving. It is released on drop.
 #[derive(Default)]
-pub struct MemoryLease(Option<Ticket>);
+pub struct MemoryReservation(Option<Ticket>);
 
 impl Integrations {
     /// Admits a check for a phone call in progress, with the `timeout_ms` deadline.
     pub(crate) fn admit_call(&self, client: Client<'_>) -> Result<Ticket, AdapterError> {
-        self.issue_ticket(client, &CHECK, Some(Duration::from_millis(self.settings().options.timeout_ms)))
+        self.issue_ticket(client, &CHECK_ENDPOINT, Some(Duration::from_millis(self.settings().options.timeout_ms)))
     }
 
     /// Admits any other request.
@@ -75,7 +75,7 @@ impl Integrations {
     }
 }
 
-impl MemoryLease {
+impl MemoryReservation {
     /// Reserves memory for `input_bytes` of input, its parsed form and the response. Waits if none is available.
     pub async fn reserve(
         &mut self,

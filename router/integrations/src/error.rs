@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use dnc_core::failure::{Failure, FailureKind};
 use dnc_pipeline::Api;
-use dnc_wire::Outcome;
+use dnc_wire::DialOutcome;
 use dnc_wire::dialed::DialError;
 use parking_lot::Mutex;
 
@@ -30,10 +30,10 @@ pub struct AdapterError {
     pub message: String,
     pub retry_after: Option<Duration>,
     /// The outcome to report if the failed request was a check.
-    pub outcome: Outcome,
+    pub outcome: DialOutcome,
 }
 
-/// Counts failures, and logs a sample of them.
+/// Counts failures, and logs each pair of API and reason at most once per `LOG_INTERVAL`.
 #[derive(Default)]
 pub struct FailureLog(Mutex<HashMap<(&'static str, &'static str), Instant>>);
 
@@ -45,7 +45,7 @@ impl AdapterError {
             kind,
             FailureKind::Exhausted | FailureKind::Unavailable | FailureKind::Aborted | FailureKind::Internal
         );
-        let outcome = if is_temporary { Outcome::Unknown } else { Outcome::Error };
+        let outcome = if is_temporary { DialOutcome::Unknown } else { DialOutcome::Error };
         Self { kind, message: message.into(), retry_after: None, outcome }
     }
 
@@ -54,7 +54,7 @@ impl AdapterError {
     }
 
     pub fn not_a_number(error: DialError) -> Self {
-        Self { outcome: Outcome::Invalid, ..Self::invalid(format!("not a valid number: {error}")) }
+        Self { outcome: DialOutcome::Invalid, ..Self::invalid(format!("not a valid number: {error}")) }
     }
 }
 

@@ -48,9 +48,9 @@ pub struct Integrations(Arc<Shared>);
 pub struct Services {
     /// Authentication, admission and checks.
     pub pipeline: Pipeline,
-    /// Opt-outs.
+    /// Adds, searches and removes opt-outs.
     pub suppressions: Suppressions,
-    /// The cluster.
+    /// Access to the shards and the catalog (the cluster metadata).
     pub cluster: SharedCluster,
     /// Whether the router can serve checks.
     pub ready: watch::Receiver<bool>,
@@ -68,14 +68,14 @@ pub struct Settings {
     pub listeners: Listeners,
     /// Whether clients need an API key.
     pub needs_key: bool,
-    /// Maximum phone numbers in one packed check.
-    pub max_packed: usize,
+    /// The most phone numbers in one packed (bulk) check.
+    pub max_packed_numbers: usize,
 }
 
 struct Shared {
     services: Services,
     settings: Settings,
-    failures: FailureLog,
+    failure_log: FailureLog,
 }
 
 impl Integrations {
@@ -96,7 +96,7 @@ impl Integrations {
                 tracing::info!(listener = name, %address, tls, "starting an integration listener");
             }
         }
-        Self(Arc::new(Shared { services, settings, failures: FailureLog::default() }))
+        Self(Arc::new(Shared { services, settings, failure_log: FailureLog::default() }))
     }
 
     fn services(&self) -> &Services {
@@ -107,8 +107,8 @@ impl Integrations {
         &self.0.settings
     }
 
-    fn failures(&self) -> &FailureLog {
-        &self.0.failures
+    fn failure_log(&self) -> &FailureLog {
+        &self.0.failure_log
     }
 
     fn is_ready(&self) -> bool {

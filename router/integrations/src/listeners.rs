@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_pipeline::Peer;
+use dnc_pipeline::PeerState;
 use serde::Serialize;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
@@ -15,7 +15,8 @@ use crate::Integrations;
 
 /// The delay after a failed accept, such as when file descriptors run out.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Idle connections stay open, because a switch may let a call through while it reconnects. Probes find the dead ones.
+/// Idle connections stay open, because a switch may let a call through while it reconnects. TCP keepalive probes find
+/// the dead ones.
 const KEEPALIVE: Duration = Duration::from_secs(60);
 /// How many times to try for an ephemeral port that is free for both UDP and TCP.
 const BIND_ATTEMPTS: usize = 16;
@@ -53,12 +54,12 @@ pub struct Listeners {
     pub sip_tls: Option<Listener>,
 }
 
-/// One listener.
+/// The description of an enabled listener, for logs and the web console.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Listener {
     /// The bound address.
     pub address: SocketAddr,
-    /// Whether it uses TLS.
+    /// Whether the listener uses TLS.
     pub tls: bool,
 }
 
@@ -97,7 +98,7 @@ impl Integrations {
         &self,
         listener: TcpListener,
         is_allowed: impl Fn(SocketAddr) -> bool,
-        serve: impl Fn(TcpStream, SocketAddr, Arc<Peer>) -> F,
+        serve: impl Fn(TcpStream, SocketAddr, Arc<PeerState>) -> F,
     ) -> io::Result<()>
     where
         F: Future<Output = io::Result<()>> + Send + 'static,

@@ -14,14 +14,14 @@ use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{CallScope, Evaluation, Reason, Verdict};
 use dnc_optouts::suppress::bulk::MAX_BULK_ITEMS;
-use dnc_optouts::suppress::{self, Addition, Bulk, Error, Outcome, SearchRequest};
+use dnc_optouts::suppress::{self, Addition, Bulk, BulkItemOutcome, Error, SearchRequest};
 use dnc_pipeline::{Rejection, Ticket};
 use dnc_proto::v1;
 use futures::{FutureExt, StreamExt, stream};
 use tokio::time::Instant;
 
 use crate::Integrations;
-use crate::admission::{BULK_OPT_OUT, Client, OPT_OUT};
+use crate::admission::{BULK_OPT_OUT_ENDPOINT, Client, OPT_OUT_ENDPOINT};
 use crate::error::AdapterError;
 
 /// A request with more numbers than this is a bulk write, which a key with only `dnc:check` cannot make.
@@ -43,11 +43,12 @@ impl Integrations {
                 "a request can add at most {MAX_BULK_ITEMS} numbers; none were added"
             )));
         }
-        self.admit_or_wait(client, if count > BULK_THRESHOLD { &BULK_OPT_OUT } else { &OPT_OUT }).await
+        self.admit_or_wait(client, if count > BULK_THRESHOLD { &BULK_OPT_OUT_ENDPOINT } else { &OPT_OUT_ENDPOINT })
+            .await
     }
 
     /// Stores opt-outs with these details, and returns how many of the numbers had none. Fails unless all are durable.
-    pub(crate) async fn opt_out(
+    pub(crate) async fn add_opt_outs(
         &self,
         ticket: Ticket,
         mut numbers: Vec<PhoneNumber>,
@@ -114,7 +115,7 @@ impl Integrations {
         let is_new = |index| results.evaluations.get(index).is_some_and(|result| lacks_opt_out(result.evaluation()));
         let (new, others): (Vec<_>, Vec<_>) =
             numbers.iter().copied().enumerate().partition(|(index, _)| is_new(*index));
-        let search = |(_, number)| self.equivalent_times(tenant, number).map(move |earlier| (number, earlier));
+        let search = |(_, number)| self.duplicate_times_ms(tenant, number).map(move |earlier| (number, earlier));
         let searches = stream::iter(others).map(search).buffer_unordered(CONCURRENCY);
         let mut existing: Vec<_> = searches.take_until(tokio::time::sleep(REQUEST_TIMEOUT / 4)).collect().await;
         existing.extend(new.into_iter().map(|(_, number)| (number, Vec::new())));
@@ -127,7 +128,8 @@ impl Integrations {
         if !needed.is_empty()
             && let Ok(response) = self.services().suppressions.add_bulk(tenant, bulk).await
         {
-            let written = needed.iter().zip(response.items).filter(|(_, item)| item.outcome == Outcome::Acknowledged);
+            let written =
+                needed.iter().zip(response.items).filter(|(_, item)| item.outcome == BulkItemOutcome::Acknowledged);
             stored.extend(written.map(|((number, earlier), _)| (*number, earlier.is_empty())));
         }
         stored
@@ -135,13 +137,13 @@ impl Integrations {
 
     /// Returns when the number's equivalent opt-outs were added. On a read error it returns none, so that the new
     /// opt-out is stored.
-    async fn equivalent_times(&self, tenant: TenantId, number: PhoneNumber) -> Vec<u64> {
+    async fn duplicate_times_ms(&self, tenant: TenantId, number: PhoneNumber) -> Vec<u64> {
         added_times(&self.active_opt_outs(tenant, number).await.unwrap_or_default())
     }
 
     /// Returns whether the opt-out is new.
     async fn add_one(&self, tenant: TenantId, number: PhoneNumber, details: &Addition) -> Result<bool, Error> {
-        let equivalents = || self.equivalent_times(tenant, number);
+        let equivalents = || self.duplicate_times_ms(tenant, number);
         let earlier = equivalents().await;
         if is_redundant(&earlier, dnc_clock::now_ms()) {
             return Ok(false);
@@ -194,10 +196,10 @@ mod tests {
 
     #[test]
     fn only_definite_verdict_without_opt_out_skips_search() {
-        use dnc_cluster::testing::{clear, listed};
-        let listed_for = |reason| Evaluation { reasons: vec![reason], ..listed("any") };
+        use dnc_cluster::testing::{clear_evaluation, listed_evaluation};
+        let listed_for = |reason| Evaluation { reasons: vec![reason], ..listed_evaluation("any") };
         let evaluations = [
-            clear("federal"),
+            clear_evaluation("federal"),
             listed_for(Reason::FederalDncRegistry),
             listed_for(Reason::ConsumerOptOut),
             Evaluation::unavailable(),

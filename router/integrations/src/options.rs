@@ -42,27 +42,27 @@ pub struct SipOptions {
     pub peers: BTreeMap<String, PeerOptions>,
     /// The certificate chain for SIP over TLS.
     pub tls_cert: PathBuf,
-    /// Its private key.
+    /// The private key of `tls_cert`.
     pub tls_key: PathBuf,
     /// The CAs of client certificates.
     pub tls_client_ca: PathBuf,
 }
 
-/// One switch, or a group of them.
+/// The settings of a SIP peer: one switch, or a group of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct PeerOptions {
-    /// Its source addresses.
+    /// The peer's source addresses.
     pub sources: Vec<Network>,
-    /// A DNS name in its client certificate.
+    /// A DNS name in the peer's client certificate.
     pub certificate: String,
-    /// Its tenant, if the API key does not determine one.
+    /// The peer's tenant, if the API key does not determine one.
     pub tenant: String,
-    /// The file with the API key under which its calls are checked.
+    /// The file with the API key under which the peer's calls are checked.
     pub key_file: PathBuf,
-    /// The brand of its calls.
+    /// The brand of the peer's calls.
     pub brand: String,
-    /// The campaign of its calls.
+    /// The campaign of the peer's calls.
     pub campaign: String,
     /// The prefixes to strip from numbers.
     pub dial_prefixes: Vec<DialPrefix>,
@@ -79,7 +79,7 @@ pub struct Network(pub IpNet);
 
 impl Default for IntegrationOptions {
     fn default() -> Self {
-        // Switches wait one second, and some treat a timeout as permission.
+        // `timeout_ms` is below 1 second, because switches wait that long, and some allow the call after a timeout.
         Self { on_rest_port: false, tls: true, timeout_ms: 800, allow_removal: false }
     }
 }

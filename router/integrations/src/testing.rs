@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use dnc_cluster::testing::{FakeCluster, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
 use dnc_core::access::{KeyId, Principal, Role};
 use dnc_core::command::ShardCommand;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_pipeline::{AuthSettings, Limits, Mode};
+use dnc_pipeline::{AuthMode, AuthSettings, Limits};
 use dnc_proto::v1;
 
 use super::*;
@@ -24,27 +24,27 @@ pub struct TestRouter {
 }
 
 impl TestRouter {
-    pub fn new(mode: Mode) -> Self {
+    pub fn new(mode: AuthMode) -> Self {
         Self::with(mode, |_, _| {})
     }
 
-    pub fn with(mode: Mode, adjust: impl FnOnce(&mut Settings, &mut Limits)) -> Self {
-        let fake = FakeCluster::upgraded();
-        fake.set_evaluation(number(LISTED), listed("federal"));
-        fake.set_evaluation(number(CLEAR), clear("federal"));
+    pub fn with(mode: AuthMode, adjust: impl FnOnce(&mut Settings, &mut Limits)) -> Self {
+        let fake = FakeCluster::at_latest_level();
+        fake.set_evaluation(number(LISTED), listed_evaluation("federal"));
+        fake.set_evaluation(number(CLEAR), clear_evaluation("federal"));
         let mut settings = Settings {
             options: IntegrationOptions { timeout_ms: 30_000, ..IntegrationOptions::default() },
             resp: RespOptions::default(),
             listeners: Listeners::default(),
-            needs_key: mode == Mode::Required,
-            max_packed: 1_000,
+            needs_key: mode == AuthMode::Required,
+            max_packed_numbers: 1_000,
         };
         let mut limits = Limits {
             deadline: TEST_TIMEOUT,
             max_in_flight: 64,
             max_request_memory: 96 << 20,
             max_connections: 8,
-            max_bulk_grpc: settings.max_packed,
+            max_bulk_grpc: settings.max_packed_numbers,
             max_bulk_rest: 1,
         };
         adjust(&mut settings, &mut limits);

@@ -1,5 +1,5 @@
-//! Responses to admitted gRPC and REST requests: the tenant headers, and a body that holds the request's admission
-//! ticket.
+//! Responses to gRPC and REST requests that passed authentication and admission control: the tenant headers, and a body
+//! that holds the request's admission ticket.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

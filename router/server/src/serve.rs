@@ -1,4 +1,7 @@
 //! The accept loops for gRPC and HTTP, with connection limits, header timeouts and graceful shutdown.
+//!
+//! The shortcut is the fast path that serves unary gRPC checks without the general HTTP/2 server. The integrations are
+//! adapters for dialers and phone switches.
 
 use std::convert::Infallible;
 use std::io;
@@ -11,10 +14,10 @@ use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use dnc_meta_client::CoalescedWrites;
-use dnc_pipeline::{ConnectionSlot, Peer, Pipeline, Ticket};
+use dnc_pipeline::{ConnectionSlot, PeerState, Pipeline, Ticket};
 use dnc_shortcut::call::Method;
 use dnc_shortcut::{CallHandler, Shortcut};
-use dnc_tls::{Port, Tls};
+use dnc_tls::{PortKind, Tls};
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -68,23 +71,23 @@ pub trait HttpAdapter: Send + Sync {
     /// Whether the path is one of the adapter's.
     fn serves(&self, path: &str) -> bool;
 
-    /// Serves a request for such a path.
-    fn respond<'a>(&'a self, peer: &'a Arc<Peer>, request: Request) -> BoxFuture<'a, Response>;
+    /// Serves a request for a path that [`Self::serves`] accepts.
+    fn respond<'a>(&'a self, peer: &'a Arc<PeerState>, request: Request) -> BoxFuture<'a, Response>;
 }
 
 /// A TCP listener with its TLS configuration.
 struct Listener {
     listener: TcpListener,
     tls: Tls,
-    port: Port,
+    port: PortKind,
 }
 
 /// How long a connection may stay open.
 #[derive(Clone, Copy, Default)]
-struct Lifetime {
-    max: Option<Duration>,
+struct ConnectionLifetime {
+    max_age: Option<Duration>,
     /// Applies if API keys are required and the connection has not sent a valid one.
-    anonymous: Option<Duration>,
+    max_anonymous_age: Option<Duration>,
 }
 
 /// Serves gRPC until `state.stop` is canceled, then finishes the calls in flight.
@@ -92,10 +95,12 @@ pub fn serve_grpc(listener: TcpListener, tls: Tls, services: Services, state: St
     Box::pin(async move {
         let stop = state.stop.clone();
         let pipeline = &state.pipeline;
-        let lifetime =
-            Lifetime { max: Some(state.settings.max_connection_age), anonymous: Some(state.settings.header_read) };
+        let lifetime = ConnectionLifetime {
+            max_age: Some(state.settings.max_connection_age),
+            max_anonymous_age: Some(state.settings.header_read_timeout),
+        };
         let services = |peer| TowerToHyperService::new(services.for_peer(peer));
-        let listener = Listener { listener, tls, port: Port::Grpc };
+        let listener = Listener { listener, tls, port: PortKind::Grpc };
         let mut server = http2::Builder::new(TokioExecutor::new());
         server
             .timer(TokioTimer::new())
@@ -127,13 +132,13 @@ pub fn serve_grpc(listener: TcpListener, tls: Tls, services: Services, state: St
 }
 
 /// Serves HTTP until `state.stop` is canceled, then finishes the requests in flight. A request's headers must arrive
-/// within the `header_read` setting.
+/// within `header_read_timeout`.
 ///
 /// A connection older than `max_connection_age` gets `Connection: close` on its next response. HTTP/1 has no other way
 /// to close it without losing a request.
 pub fn serve_http(listener: TcpListener, tls: Tls, app: HttpApp, state: State) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let (header_timeout, max_age) = (state.settings.header_read, state.settings.max_connection_age);
+        let (header_timeout, max_age) = (state.settings.header_read_timeout, state.settings.max_connection_age);
         let serve_connection = |connection: Connection| {
             let expires_at = Instant::now() + jittered(max_age);
             let client = Arc::new((app.clone(), connection.peer()));
@@ -155,13 +160,13 @@ pub fn serve_http(listener: TcpListener, tls: Tls, app: HttpApp, state: State) -
                 .serve_connection(TokioIo::new(connection), service)
                 .with_upgrades()
         };
-        let listener = Listener { listener, tls, port: Port::Http };
+        let listener = Listener { listener, tls, port: PortKind::Http };
         accept_loop(
             listener,
             &state.pipeline,
             serve_connection,
             |conn| conn.graceful_shutdown(),
-            Lifetime::default(),
+            ConnectionLifetime::default(),
             state.stop.clone(),
         )
         .await;
@@ -175,7 +180,7 @@ async fn accept_loop<F>(
     pipeline: &Pipeline,
     serve_connection: impl Fn(Connection) -> F,
     shutdown: fn(Pin<&mut F>),
-    lifetime: Lifetime,
+    lifetime: ConnectionLifetime,
     stop: CancellationToken,
 ) where
     F: Future<Output = hyper::Result<()>> + Send + 'static,
@@ -217,20 +222,20 @@ async fn drive_connection<F: Future<Output = hyper::Result<()>>>(
     conn: F,
     shutdown: fn(Pin<&mut F>),
     slot: Arc<ConnectionSlot>,
-    lifetime: Lifetime,
+    lifetime: ConnectionLifetime,
     stop: CancellationToken,
 ) {
     let (mut conn, mut evicted) = (pin!(conn), pin!(slot.evicted.cancelled()));
-    let anonymous_after = async |time: Option<Duration>| {
-        sleep_or_forever(time).await;
+    let anonymous_after = async |delay: Option<Duration>| {
+        sleep_or_forever(delay).await;
         sleep_or_forever(slot.is_anonymous().then_some(Duration::ZERO)).await;
     };
-    // Polled only when one of them wakes the task, instead of with every request.
+    // `FuturesUnordered` polls a trigger only when that trigger wakes the task, instead of with every request.
     let mut close_triggers: FuturesUnordered<BoxFuture<'_, ()>> = [
         stop.cancelled().boxed(),
         slot.evicted.cancelled().boxed(),
-        sleep_or_forever(lifetime.max.map(jittered)).boxed(),
-        anonymous_after(lifetime.anonymous).boxed(),
+        sleep_or_forever(lifetime.max_age.map(jittered)).boxed(),
+        anonymous_after(lifetime.max_anonymous_age).boxed(),
     ]
     .into_iter()
     .collect();
@@ -242,7 +247,7 @@ async fn drive_connection<F: Future<Output = hyper::Result<()>>>(
             tokio::select! {
                 result = conn => result,
                 () = &mut evicted => return,
-                () = anonymous_after(lifetime.anonymous.and(Some(ANONYMOUS_GRACE_PERIOD))) => return,
+                () = anonymous_after(lifetime.max_anonymous_age.and(Some(ANONYMOUS_GRACE_PERIOD))) => return,
             }
         }
     };
@@ -252,9 +257,9 @@ async fn drive_connection<F: Future<Output = hyper::Result<()>>>(
     }
 }
 
-async fn sleep_or_forever(time: Option<Duration>) {
-    match time {
-        Some(time) => tokio::time::sleep(time).await,
+async fn sleep_or_forever(delay: Option<Duration>) {
+    match delay {
+        Some(delay) => tokio::time::sleep(delay).await,
         None => std::future::pending().await,
     }
 }
@@ -279,7 +284,7 @@ async fn accept(listener: &TcpListener, pipeline: &Pipeline) -> (TcpStream, Conn
 // === impl HttpApp ===
 
 impl HttpApp {
-    async fn respond(&self, peer: &Arc<Peer>, request: Request) -> Response {
+    async fn respond(&self, peer: &Arc<PeerState>, request: Request) -> Response {
         if let Some(integrations) = &self.integrations
             && integrations.serves(request.uri().path())
         {
@@ -295,7 +300,7 @@ impl HttpApp {
 // === impl Connection ===
 
 impl Connection {
-    fn peer(&self) -> Arc<Peer> {
+    fn peer(&self) -> Arc<PeerState> {
         Arc::clone(&self.slot.peer)
     }
 }
@@ -358,8 +363,11 @@ mod tests {
     ) -> (SocketAddr, CancellationToken, tokio::task::JoinHandle<()>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound");
-        let settings =
-            dnc_api::Settings { header_read: header_timeout, max_connection_age: max_age, ..testing::settings() };
+        let settings = dnc_api::Settings {
+            header_read_timeout: header_timeout,
+            max_connection_age: max_age,
+            ..testing::settings()
+        };
         let state = testing::state(&FakeCluster::bootstrapped(), Limits { max_connections: 1, ..limits() }, settings);
         let app = crate::rest::router(state.clone(), &[], Arc::new(String::new), axum::Router::new());
         let app = HttpApp { rest: Some(app), integrations: None };

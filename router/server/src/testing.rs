@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_api::{Context, Settings};
-use dnc_cluster::shares::Shares;
+use dnc_cluster::shares::FairSemaphore;
 use dnc_cluster::testing::FakeCluster;
 use dnc_pipeline::testing::{limits, outputs};
-use dnc_pipeline::{Api, AuthSettings, Limits, Mode, Peer, Pipeline, RequestHead, Ticket};
+use dnc_pipeline::{Api, AuthMode, AuthSettings, Limits, PeerState, Pipeline, RequestHead, Ticket};
 use dnc_tls::Tls;
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -18,16 +18,16 @@ use crate::{State, grpc, serve_grpc};
 pub fn settings() -> Settings {
     let minute = Duration::from_secs(60);
     Settings {
-        authentication: Mode::Off,
+        authentication: AuthMode::Off,
         allowed_origins: Vec::new(),
-        check_deadline: limits().deadline,
-        write_deadline: minute,
-        header_read: minute,
+        check_timeout: limits().deadline,
+        write_timeout: minute,
+        header_read_timeout: minute,
         max_connection_age: minute,
         max_body_bytes: 1 << 20,
         max_bulk_rest: limits().max_bulk_rest,
         max_upload_bytes: 1 << 20,
-        upload_idle: minute,
+        upload_idle_timeout: minute,
         spool_dir: std::env::temp_dir(),
         shortcut: true,
         is_drill: false,
@@ -39,9 +39,9 @@ pub fn state(fake: &FakeCluster, limits: Limits, settings: Settings) -> State {
         cluster: fake.shared(),
         pipeline: Pipeline::new(fake.shared(), limits, AuthSettings::default(), outputs()),
         settings,
-        upload_slots: Shares::new(1),
+        upload_slots: FairSemaphore::new(1),
         stop: CancellationToken::new(),
-        predecessor_search: CancellationToken::new(),
+        predecessor_search_done: CancellationToken::new(),
     })
 }
 
@@ -54,10 +54,10 @@ pub async fn serve(fake: &FakeCluster) -> (SocketAddr, DropGuard) {
     (address, state.stop.clone().drop_guard())
 }
 
-/// The ticket of a request without a key, from a new pipeline.
+/// The admission ticket of a request without an API key, from a new pipeline.
 pub fn ticket(fake: &FakeCluster, limits: Limits, api: Api, timeout: Option<Duration>) -> Ticket {
     let state = state(fake, limits, settings());
-    let peer = &Peer::default();
+    let peer = &PeerState::default();
     let head = RequestHead { api, endpoint: None, peer, credential: None, tenant: None, request_id: "r", timeout };
     state.pipeline.admit(head).expect("admitted")
 }

@@ -1,4 +1,8 @@
 //! Authorization of every endpoint with every kind of credential, revocation and expiry, and rate limits.
+//!
+//! Tokens are JWTs whose issuer and key ID are both "login". In observed mode, the router validates credentials but
+//! serves the request anyway. The test servers always report that they are ready, and render empty metrics.
+//! `clear("federal")` is a CLEAR verdict based on the federal list.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
@@ -7,14 +11,14 @@ use std::time::Duration;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, Response, StatusCode};
 use dnc_clock::now_ms;
-use dnc_cluster::testing::{FakeCluster, clear, number};
+use dnc_cluster::testing::{FakeCluster, clear_evaluation, number};
 use dnc_core::access::{KeyId, Principal, Role};
 use dnc_core::catalog::Change;
 use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms};
 use dnc_keyring::api_key::read_key;
 use dnc_pipeline::jwt::testing::{self as jwt_testing, Signer, jwks, verifier};
 use dnc_pipeline::jwt::{PublicKeys, TokenVerifier};
-use dnc_pipeline::{Api, AuthError, CallDetails, Mode, Peer, Rejection, RequestHead, Ticket};
+use dnc_pipeline::{Api, AuthError, AuthMode, CallDetails, PeerState, Rejection, RequestHead, Ticket};
 use dnc_proto::endpoint::{self, Endpoint as Declaration};
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::{TENANT_KEY, v1};
@@ -36,38 +40,38 @@ const CONCURRENCY: usize = 64;
 /// A request that has not been rejected within this time counts as admitted.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
-const CHECK: &str = "/dnc.v1.CheckService/Check";
+const CHECK_PATH: &str = "/dnc.v1.CheckService/Check";
 
-static SIGNER: LazyLock<Signer> = LazyLock::new(|| Signer::new("login"));
+static SIGNER: LazyLock<Signer> = LazyLock::new(|| Signer::with_key_id("login"));
 
 #[derive(Clone)]
 struct TestClient {
     label: String,
-    key: Option<String>,
-    /// The value of the tenant header.
+    credential: Option<String>,
+    /// The value of the tenant header (`TENANT_KEY`).
     tenant: Option<&'static str>,
-    grant: Option<(Role, bool)>,
+    role_and_cluster_wide: Option<(Role, bool)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
+enum AuthOutcome {
     Admitted,
     Unauthenticated,
     Forbidden,
 }
 
-fn options(authentication: Mode) -> Options {
+fn options(authentication: AuthMode) -> Options {
     Options { authentication, ..Options::default() }
 }
 
-fn app(fake: &FakeCluster, mode: Mode) -> App {
+fn app(fake: &FakeCluster, mode: AuthMode) -> App {
     services(fake, options(mode), Some(verifier(&[&SIGNER]))).rest(Arc::new(String::new))
 }
 
-fn admit(state: &Services, path: &str, key: &str) -> Result<Ticket, Rejection> {
-    let (endpoint, peer, credential) = (endpoint::find("POST", path), &Peer::default(), Some(key.as_bytes()));
+fn admit(router: &Services, path: &str, key: &str) -> Result<Ticket, Rejection> {
+    let (endpoint, peer, credential) = (endpoint::find("POST", path), &PeerState::default(), Some(key.as_bytes()));
     let (api, request_id) = (Api::Grpc, "r");
-    state.context.pipeline.admit(RequestHead {
+    router.context.pipeline.admit(RequestHead {
         api,
         endpoint,
         peer,
@@ -79,19 +83,20 @@ fn admit(state: &Services, path: &str, key: &str) -> Result<Ticket, Rejection> {
 }
 
 /// Uses up a rate limit with a bulk check of 5,000 numbers.
-async fn exhaust(ticket: Ticket) {
+async fn exhaust_rate_limit(ticket: Ticket) {
     let context = ticket.context(CallDetails::default()).expect("a context");
     context.check_packed("numbers", &[12_015_550_100; 5_000]).await.expect("checked");
 }
 
-/// A cluster with a second tenant.
+/// An in-memory cluster at the latest feature level, with a second tenant, `acme`.
 fn cluster() -> FakeCluster {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     fake.change(Change::CreateTenant { name: "acme".into(), terms: ListTerms::everything() });
     fake
 }
 
-/// Creates an API key for the tenant `acme`, or a cluster-wide one.
+/// Creates an API key for the tenant `acme`, or a cluster-wide one. `numbers_per_s` is its rate limit; 0 means
+/// unlimited.
 async fn create_key(fake: &FakeCluster, role: Role, whole_cluster: bool, numbers_per_s: u32) -> (String, KeyId) {
     let acme = fake.snapshot().catalog.tenant_named("acme").map_or(DEFAULT_TENANT_ID, |tenant| tenant.id);
     let keys = dnc_tenants::keys::ApiKeys::new(fake.shared());
@@ -106,29 +111,32 @@ fn token(role: &str, tenant: Option<&str>, expires_in_ms: i64) -> String {
     SIGNER.sign(&json!({"iss": "login", "aud": "dnc", "exp": exp, "dnc_role": role, "dnc_tenant": tenant}))
 }
 
-async fn connect(fake: &FakeCluster, mode: Mode) -> (Channel, DropGuard) {
+async fn connect(fake: &FakeCluster, mode: AuthMode) -> (Channel, DropGuard) {
     connect_with(fake, mode, verifier(&[&SIGNER])).await
 }
 
-async fn connect_with(fake: &FakeCluster, mode: Mode, tokens: TokenVerifier) -> (Channel, DropGuard) {
+async fn connect_with(fake: &FakeCluster, mode: AuthMode, tokens: TokenVerifier) -> (Channel, DropGuard) {
     let (address, stop) = testing::serve_with_tokens(fake, true, options(mode), Some(tokens)).await;
     let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("an address");
-    (endpoint.connect().await.expect("connects"), stop)
+    (endpoint.connect().await.expect("the client should connect"), stop)
 }
 
 async fn clients(fake: &FakeCluster) -> Vec<TestClient> {
     let unauthenticated = |label: &str, key: Option<&str>| TestClient {
         label: label.into(),
-        key: key.map(str::to_owned),
+        credential: key.map(str::to_owned),
         tenant: None,
-        grant: None,
+        role_and_cluster_wide: None,
     };
     let unknown = dnc_keyring::api_key::generate();
     let mut clients = vec![
         unauthenticated("without a key", None),
         unauthenticated("with a mistyped key", Some("dnck_123456789012345678901234567890123456")),
         unauthenticated("with an unknown key", Some(unknown.expose())),
-        unauthenticated("with an untrusted token", Some(&Signer::new("login").sign(&json!({"dnc_role": "admin"})))),
+        unauthenticated(
+            "with an untrusted token",
+            Some(&Signer::with_key_id("login").sign(&json!({"dnc_role": "admin"}))),
+        ),
     ];
     for role in Role::ALL {
         for is_cluster_wide in [true, false] {
@@ -139,29 +147,43 @@ async fn clients(fake: &FakeCluster) -> Vec<TestClient> {
                 true => token(&format!("whole-cluster:{role}"), None, 3_600_000),
                 false => token(role.as_str(), Some("acme"), 3_600_000),
             };
-            let (tenant, grant) = (None, Some((role, is_cluster_wide)));
-            clients.push(TestClient { label: format!("{label} with a token"), key: Some(token), tenant, grant });
-            clients.push(TestClient { label, key, tenant, grant });
+            let (tenant, role_and_cluster_wide) = (None, Some((role, is_cluster_wide)));
+            clients.push(TestClient {
+                label: format!("{label} with a token"),
+                credential: Some(token),
+                tenant,
+                role_and_cluster_wide,
+            });
+            clients.push(TestClient { label, credential: key, tenant, role_and_cluster_wide });
         }
     }
     let key = Some(create_key(fake, Role::Admin, false, 0).await.0);
-    let grant = Some((Role::Admin, false));
-    clients.push(TestClient { label: "admin of acme for another tenant".into(), key, tenant: Some("default"), grant });
+    let role_and_cluster_wide = Some((Role::Admin, false));
+    clients.push(TestClient {
+        label: "admin of acme for another tenant".into(),
+        credential: key,
+        tenant: Some("default"),
+        role_and_cluster_wide,
+    });
     clients
 }
 
-/// The outcome that the endpoint's declaration implies, computed independently of the server.
-fn expected(endpoint: &Declaration, client: &TestClient) -> Outcome {
-    let Some(access) = dnc_pipeline::required_access(endpoint) else { return Outcome::Admitted };
-    let Some((role, is_cluster_wide)) = client.grant else { return Outcome::Unauthenticated };
+/// The outcome that the endpoint's declared permission and scope imply for this client.
+fn expected_outcome(endpoint: &Declaration, client: &TestClient) -> AuthOutcome {
+    let Some(access) = dnc_pipeline::required_access(endpoint) else { return AuthOutcome::Admitted };
+    let Some((role, is_cluster_wide)) = client.role_and_cluster_wide else { return AuthOutcome::Unauthenticated };
     let has_permission = role.permissions().contains(&access.permission);
     let is_in_scope = is_cluster_wide || access.scope == dnc_core::access::AccessScope::Tenant;
-    if has_permission && is_in_scope && client.tenant.is_none() { Outcome::Admitted } else { Outcome::Forbidden }
+    if has_permission && is_in_scope && client.tenant.is_none() {
+        AuthOutcome::Admitted
+    } else {
+        AuthOutcome::Forbidden
+    }
 }
 
 fn request(method: &str, path: &str, client: &TestClient) -> axum::http::request::Builder {
     let mut request = Request::builder().method(method).uri(path);
-    if let Some(key) = &client.key {
+    if let Some(key) = &client.credential {
         request = request.header("authorization", format!("Bearer {key}"));
     }
     if let Some(tenant) = client.tenant {
@@ -170,21 +192,21 @@ fn request(method: &str, path: &str, client: &TestClient) -> axum::http::request
     request
 }
 
-async fn call_grpc(mut channel: Channel, path: &str, client: &TestClient) -> Outcome {
+async fn call_grpc(mut channel: Channel, path: &str, client: &TestClient) -> AuthOutcome {
     // Send one empty message, so that single and packed checks take the HTTP/2 fast path.
     let body = tonic::body::Body::new(Body::from(vec![0; 5]));
     let request = request("POST", path, client).header("content-type", "application/grpc").header("te", "trailers");
     let request = request.body(body).expect("a request");
     let response = async { channel.ready().await.expect("connected").call(request).await };
-    let Ok(response) = tokio::time::timeout(REJECTION_TIMEOUT, response).await else { return Outcome::Admitted };
+    let Ok(response) = tokio::time::timeout(REJECTION_TIMEOUT, response).await else { return AuthOutcome::Admitted };
     match Status::from_header_map(response.expect("a response").headers()).map(|status| status.code()) {
-        Some(Code::Unauthenticated) => Outcome::Unauthenticated,
-        Some(Code::PermissionDenied) => Outcome::Forbidden,
-        _ => Outcome::Admitted,
+        Some(Code::Unauthenticated) => AuthOutcome::Unauthenticated,
+        Some(Code::PermissionDenied) => AuthOutcome::Forbidden,
+        _ => AuthOutcome::Admitted,
     }
 }
 
-async fn call_rest(app: App, method: &str, route: &str, client: &TestClient) -> Outcome {
+async fn call_rest(app: App, method: &str, route: &str, client: &TestClient) -> AuthOutcome {
     let path = route
         .replace("{phone}", "2015550100")
         .replace("{version}", "1")
@@ -192,14 +214,14 @@ async fn call_rest(app: App, method: &str, route: &str, client: &TestClient) -> 
         .replace("{tenant}", "acme");
     let request = request(method, &path.replace("{id}", "9").replace("{name}", "nobody"), client);
     let response = app.oneshot(request.body(Body::empty()).expect("a request"));
-    let Ok(response) = tokio::time::timeout(REJECTION_TIMEOUT, response).await else { return Outcome::Admitted };
+    let Ok(response) = tokio::time::timeout(REJECTION_TIMEOUT, response).await else { return AuthOutcome::Admitted };
 
     match response.status() {
         // A 401 or 403 from the gate's verdict, or from a webhook's signature check, comes after admission.
-        _ if response.headers().contains_key("dnc-verdict") || route.contains("/inbound/") => Outcome::Admitted,
-        StatusCode::UNAUTHORIZED => Outcome::Unauthenticated,
-        StatusCode::FORBIDDEN => Outcome::Forbidden,
-        _ => Outcome::Admitted,
+        _ if response.headers().contains_key("dnc-verdict") || route.contains("/inbound/") => AuthOutcome::Admitted,
+        StatusCode::UNAUTHORIZED => AuthOutcome::Unauthenticated,
+        StatusCode::FORBIDDEN => AuthOutcome::Forbidden,
+        _ => AuthOutcome::Admitted,
     }
 }
 
@@ -216,7 +238,7 @@ async fn served_endpoints() -> BTreeSet<(String, String)> {
         }
     }
     let document = Request::get("/api/v1/openapi.json").body(Body::empty()).expect("a request");
-    let document = app(&FakeCluster::bootstrapped(), Mode::Off).oneshot(document).await;
+    let document = app(&FakeCluster::bootstrapped(), AuthMode::Off).oneshot(document).await;
     let document = to_bytes(document.into_body(), 16 << 20).await.expect("a body");
     let document: serde_json::Value = serde_json::from_slice(&document).expect("JSON");
     for (path, item) in document["paths"].as_object().expect("paths") {
@@ -236,7 +258,8 @@ async fn every_served_endpoint_is_declared_and_every_declared_one_is_served() {
     ];
     let mut served = served_endpoints().await;
     served.extend(others.map(|(method, path)| (method.to_owned(), path.to_owned())));
-    let declared: BTreeSet<_> = endpoint::all().map(|it| (it.method.to_owned(), it.path.to_owned())).collect();
+    let declared: BTreeSet<_> =
+        endpoint::all().map(|endpoint| (endpoint.method.to_owned(), endpoint.path.to_owned())).collect();
     assert_eq!(served.difference(&declared).collect::<Vec<_>>(), Vec::<&(String, String)>::new(), "not declared");
     assert_eq!(declared.difference(&served).collect::<Vec<_>>(), Vec::<&(String, String)>::new(), "not served");
 }
@@ -245,8 +268,8 @@ async fn every_served_endpoint_is_declared_and_every_declared_one_is_served() {
 async fn every_endpoint_accepts_exactly_the_keys_that_its_declaration_allows() {
     let fake = cluster();
     let clients = clients(&fake).await;
-    let app = app(&fake, Mode::Required);
-    let (channel, _stop) = connect(&fake, Mode::Required).await;
+    let app = app(&fake, AuthMode::Required);
+    let (channel, _stop) = connect(&fake, AuthMode::Required).await;
     let calls = endpoint::all().flat_map(|endpoint| clients.iter().map(move |client| (endpoint, client)));
     let mismatches: Vec<String> = futures::stream::iter(calls)
         .map(|(endpoint, client)| {
@@ -258,13 +281,13 @@ async fn every_endpoint_accepts_exactly_the_keys_that_its_declaration_allows() {
                     true => call_grpc(channel, path, client).await,
                     false => call_rest(app, method, path, client).await,
                 };
-                let expected = expected(endpoint, client);
+                let expected = expected_outcome(endpoint, client);
                 (outcome != expected)
                     .then(|| format!("{method} {path} {}: {outcome:?}, not {expected:?}", client.label))
             }
         })
         .buffer_unordered(CONCURRENCY)
-        .filter_map(async |mismatches| mismatches)
+        .filter_map(async |mismatch| mismatch)
         .collect()
         .await;
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
@@ -276,21 +299,21 @@ fn check_request(phone_number: &str) -> v1::CheckRequest {
 
 fn with_key<T>(message: T, key: &str) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
-    request.metadata_mut().insert("authorization", format!("Bearer {key}").parse().expect("a value"));
+    request.metadata_mut().insert("authorization", format!("Bearer {key}").parse().expect("a valid header value"));
     request
 }
 
 #[tokio::test]
 async fn revoked_key_is_rejected_on_existing_connection() {
     let fake = cluster();
-    fake.set_evaluation(number("2015550101"), clear("federal"));
+    fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
     let (key, id) = create_key(&fake, Role::Telephony, false, 0).await;
     let (other, _) = create_key(&fake, Role::Telephony, false, 0).await;
-    let (channel, _stop) = connect(&fake, Mode::Required).await;
+    let (channel, _stop) = connect(&fake, AuthMode::Required).await;
     let mut client = CheckServiceClient::new(channel);
     // A request stream that stays open.
     let requests = futures::stream::once(async { check_request("2015550101") }).chain(futures::stream::pending());
-    let stream = client.check_stream(with_key(requests, &key)).await.expect("opens");
+    let stream = client.check_stream(with_key(requests, &key)).await.expect("the stream should open");
     let mut responses = stream.into_inner();
     assert_eq!(responses.next().await.expect("a stream item").expect("a response").verdict(), v1::Verdict::Clear);
     for _ in 0..3 {
@@ -308,15 +331,16 @@ async fn revoked_key_is_rejected_on_existing_connection() {
 #[tokio::test]
 async fn token_expires_on_open_stream_and_fails_after_key_rotation() {
     let fake = cluster();
-    fake.set_evaluation(number("2015550101"), clear("federal"));
+    fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
     let keys = PublicKeys::empty();
     keys.replace(&jwks(&[&SIGNER])).expect("a valid key set");
     let tokens = TokenVerifier::new(jwt_testing::options(), keys.clone());
-    let (channel, _stop) = connect_with(&fake, Mode::Required, tokens).await;
+    let (channel, _stop) = connect_with(&fake, AuthMode::Required, tokens).await;
     let mut client = CheckServiceClient::new(channel);
     let open = async |mut client: CheckServiceClient<Channel>, token: &str| {
         let requests = futures::stream::once(async { check_request("2015550101") }).chain(futures::stream::pending());
-        let mut responses = client.check_stream(with_key(requests, token)).await.expect("opens").into_inner();
+        let mut responses =
+            client.check_stream(with_key(requests, token)).await.expect("the stream should open").into_inner();
         assert_eq!(responses.next().await.expect("a stream item").expect("a response").verdict(), v1::Verdict::Clear);
         responses
     };
@@ -329,7 +353,7 @@ async fn token_expires_on_open_stream_and_fails_after_key_rotation() {
 
     let long_lived = token("telephony", Some("acme"), 3_600_000);
     client.check(with_key(check_request("2015550101"), &long_lived)).await.expect("a response");
-    keys.replace(&jwks(&[&Signer::new("login")])).expect("a valid key set");
+    keys.replace(&jwks(&[&Signer::with_key_id("login")])).expect("a valid key set");
     let rejection = client
         .check(with_key(check_request("2015550101"), &long_lived))
         .await
@@ -347,7 +371,7 @@ async fn rate_limit_counts_each_number_and_returns_retry_delay() {
         let request = Request::post("/api/v1/dnc/check/bulk").header("content-type", "application/json");
         request.header("x-api-key", &key).body(Body::from(body)).expect("a request")
     };
-    let app = app(&fake, Mode::Required);
+    let app = app(&fake, AuthMode::Required);
     let accepted = app.clone().oneshot(bulk()).await;
     assert_eq!(accepted.status(), StatusCode::OK);
     let rejection: Response<Body> = app.oneshot(bulk()).await;
@@ -356,7 +380,7 @@ async fn rate_limit_counts_each_number_and_returns_retry_delay() {
     assert!((8..=10).contains(&seconds), "{seconds}");
 
     let (key, _) = create_key(&fake, Role::Telephony, false, 10).await;
-    let (channel, _stop) = connect(&fake, Mode::Required).await;
+    let (channel, _stop) = connect(&fake, AuthMode::Required).await;
     let mut client = CheckServiceClient::new(channel);
     let numbers = (0..100).map(|i| 12_015_550_100 + i).collect();
     let packed = v1::PackedCheckRequest { numbers, ..v1::PackedCheckRequest::default() };
@@ -370,7 +394,7 @@ async fn rate_limit_counts_each_number_and_returns_retry_delay() {
 async fn observed_mode_serves_unauthorized_requests() {
     let fake = cluster();
     let (key, _) = create_key(&fake, Role::Reader, false, 0).await;
-    let (channel, _stop) = connect(&fake, Mode::Observed).await;
+    let (channel, _stop) = connect(&fake, AuthMode::Observed).await;
     let mut client = CheckServiceClient::new(channel);
     client.check(check_request("2015550101")).await.expect("a response");
     client.check(with_key(check_request("2015550101"), &key)).await.expect("served despite the missing permission");
@@ -383,16 +407,16 @@ async fn initial_admin_key_works_without_the_catalog() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(file.path(), format!("{}\n", key.expose())).expect("written");
     let loaded = read_key(file.path()).expect("a readable file").expect("a key");
-    let state = Services::new(
+    let router = Services::new(
         fake.shared(),
-        &options(Mode::Required),
+        &options(AuthMode::Required),
         Startup { admin_key: Some(loaded), ..Startup::default() },
     )
     .expect("valid");
-    let admitted = admit(&state, "/api/v1/cluster/plan", key.expose());
+    let admitted = admit(&router, "/api/v1/cluster/plan", key.expose());
     assert!(admitted.is_ok_and(|ticket| ticket.session().is_some()));
     std::fs::write(file.path(), "hush-hush").expect("written");
-    let message = read_key(file.path()).expect_err("no key").to_string();
+    let message = read_key(file.path()).expect_err("the file has no valid key").to_string();
     assert!(!message.contains("hush"), "{message}");
 }
 
@@ -400,22 +424,22 @@ async fn initial_admin_key_works_without_the_catalog() {
 async fn tenant_limit_covers_its_keys_and_tokens_but_not_opt_outs_or_other_tenants() {
     let fake = cluster();
     let tenant_limits = ["*=100", "acme=1"].map(|text| text.to_owned().try_into().expect("a limit")).to_vec();
-    let options = Options { tenant_limits, ..options(Mode::Required) };
-    let state = services(&fake, options, Some(verifier(&[&SIGNER])));
-    let try_admit = |path, key: &str| admit(&state, path, key);
+    let options = Options { tenant_limits, ..options(AuthMode::Required) };
+    let router = services(&fake, options, Some(verifier(&[&SIGNER])));
+    let try_admit = |path, key: &str| admit(&router, path, key);
     let (first, second) =
         (create_key(&fake, Role::Telephony, false, 0).await.0, create_key(&fake, Role::Admin, false, 0).await.0);
-    exhaust(try_admit(CHECK, &first).expect("admitted")).await;
+    exhaust_rate_limit(try_admit(CHECK_PATH, &first).expect("admitted")).await;
     for key in [first, second, token("telephony", Some("acme"), 3_600_000)] {
-        for check in [CHECK, "/api/v1/dnc/check/bulk", "/api/v1/dnc/registries/{id}/lookup"] {
+        for check in [CHECK_PATH, "/api/v1/dnc/check/bulk", "/api/v1/dnc/registries/{id}/lookup"] {
             assert!(matches!(try_admit(check, &key), Err(Rejection::Auth(AuthError::RateLimited(_)))), "{check}");
         }
         assert!(try_admit("/api/v1/dnc/suppression", &key).is_ok());
     }
     let other = token("telephony", Some("default"), 3_600_000);
-    exhaust(try_admit(CHECK, &other).expect("another tenant is admitted")).await;
+    exhaust_rate_limit(try_admit(CHECK_PATH, &other).expect("another tenant is admitted")).await;
     assert!(
-        matches!(try_admit(CHECK, &other), Err(Rejection::Auth(AuthError::RateLimited(_)))),
+        matches!(try_admit(CHECK_PATH, &other), Err(Rejection::Auth(AuthError::RateLimited(_)))),
         "the `*` limit should apply"
     );
 }
@@ -423,11 +447,11 @@ async fn tenant_limit_covers_its_keys_and_tokens_but_not_opt_outs_or_other_tenan
 #[tokio::test]
 async fn key_has_separate_rate_budgets_for_checks_and_opt_outs() {
     let fake = cluster();
-    let state = services(&fake, options(Mode::Required), None);
+    let router = services(&fake, options(AuthMode::Required), None);
     let (key, _) = create_key(&fake, Role::Telephony, false, 1).await;
-    let try_admit = |path| admit(&state, path, &key);
-    exhaust(try_admit(CHECK).expect("admitted")).await;
-    assert!(matches!(try_admit(CHECK), Err(Rejection::Auth(AuthError::RateLimited(_)))));
+    let try_admit = |path| admit(&router, path, &key);
+    exhaust_rate_limit(try_admit(CHECK_PATH).expect("admitted")).await;
+    assert!(matches!(try_admit(CHECK_PATH), Err(Rejection::Auth(AuthError::RateLimited(_)))));
     assert!(try_admit("/api/v1/dnc/suppression").is_ok());
     assert!(
         (0..100)
@@ -439,10 +463,11 @@ async fn key_has_separate_rate_budgets_for_checks_and_opt_outs() {
 async fn stream_over_its_limit_is_delayed_not_rejected() {
     let fake = cluster();
     let (key, _) = create_key(&fake, Role::Telephony, false, 100).await;
-    let (channel, _stop) = connect(&fake, Mode::Required).await;
+    let (channel, _stop) = connect(&fake, AuthMode::Required).await;
     let requests = with_key(futures::stream::repeat(check_request("2015550101")).take(200), &key);
     let started = std::time::Instant::now();
-    let responses = CheckServiceClient::new(channel).check_stream(requests).await.expect("opens").into_inner();
+    let responses =
+        CheckServiceClient::new(channel).check_stream(requests).await.expect("the stream should open").into_inner();
     assert_eq!(responses.map(|response| response.expect("a response")).count().await, 200);
     // The first 100 requests are the burst allowance.
     assert!(started.elapsed() >= Duration::from_millis(900));

@@ -1,4 +1,5 @@
-//! Tests of the Rust client against gRPC servers on loopback, backed by an in-memory cluster.
+//! Tests of the Rust client against gRPC servers on loopback, backed by an in-memory cluster. The shortcut is the
+//! router's HTTP/2 fast path for unary checks.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -7,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use dnc_client::{CaFile, Client, Error};
-use dnc_cluster::testing::{FakeCluster, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
 use dnc_core::command::ShardCommand;
 use dnc_core::registry::RegistryKind;
 use dnc_proto::v1;
@@ -25,7 +26,7 @@ use tonic::{Code, Status};
 use crate::options::Options;
 use crate::testing;
 
-/// Serves this cluster until the guard is dropped.
+/// Serves this cluster, and reports it as ready, until the guard is dropped.
 async fn serve(fake: &FakeCluster) -> (String, DropGuard) {
     let (address, stop) = testing::serve(fake, true).await;
     (format!("http://{address}"), stop)
@@ -45,8 +46,8 @@ fn check_request(phone_number: &str) -> v1::CheckRequest {
 #[tokio::test]
 async fn general_server_and_shortcut_return_the_same_responses() {
     let fake = FakeCluster::bootstrapped();
-    fake.set_evaluation(number("2015550100"), listed("federal"));
-    fake.set_evaluation(number("2015550101"), clear("federal"));
+    fake.set_evaluation(number("2015550100"), listed_evaluation("federal"));
+    fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
     let mut responses = Vec::new();
     for shortcut in [true, false] {
         let options = Options { shortcut, ..Options::default() };
@@ -71,7 +72,7 @@ async fn general_server_and_shortcut_return_the_same_responses() {
 #[tokio::test]
 async fn expired_connection_is_replaced_without_failed_calls() {
     let fake = FakeCluster::bootstrapped();
-    fake.set_evaluation(number("2015550101"), clear("federal"));
+    fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
     for shortcut in [true, false] {
         let options = Options { shortcut, max_connection_age_s: 1, ..Options::default() };
         let (address, _stop) = testing::serve_with(&fake, true, options).await;
@@ -109,8 +110,8 @@ async fn errors_include_the_request_id() {
 #[tokio::test]
 async fn all_calls_go_through_a_real_connection() {
     let fake = FakeCluster::bootstrapped();
-    fake.set_evaluation(number("2015550100"), listed("federal"));
-    fake.set_evaluation(number("2015550101"), clear("federal"));
+    fake.set_evaluation(number("2015550100"), listed_evaluation("federal"));
+    fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
     let (address, _stop) = serve(&fake).await;
     let client = Client::new([address]).expect("an address");
     let response = client.check(check_request("2015550100")).await.expect("a response");
@@ -123,8 +124,8 @@ async fn all_calls_go_through_a_real_connection() {
     assert_eq!((response.total_on_list, response.results.len()), (10_000, 10_000));
 
     let requests = futures::stream::iter((0..1_000).map(|i| check_request(&format!("201555{:04}", i % 102))));
-    let responses = client.check_stream(requests).await.expect("opens");
-    let verdicts: Vec<_> = responses.map(|a| a.expect("a response").verdict()).collect().await;
+    let responses = client.check_stream(requests).await.expect("the stream should open");
+    let verdicts: Vec<_> = responses.map(|response| response.expect("a response").verdict()).collect().await;
     assert_eq!(verdicts.len(), 1_000);
     assert_eq!(verdicts[101], v1::Verdict::Clear);
     assert_eq!(verdicts[100], v1::Verdict::Listed);
@@ -161,7 +162,7 @@ async fn all_calls_go_through_a_real_connection() {
 #[tokio::test]
 async fn unreachable_router_is_skipped() {
     let fake = FakeCluster::bootstrapped();
-    fake.set_evaluation(number("2015550100"), clear("federal"));
+    fake.set_evaluation(number("2015550100"), clear_evaluation("federal"));
     let (address, _stop) = serve(&fake).await;
     let client = Client::new([unused_address().await, address]).expect("addresses");
     for _ in 0..3 {
@@ -194,7 +195,7 @@ async fn write_fails_over_from_a_stalled_router() {
 #[tokio::test]
 async fn unavailable_verdict_is_retried_on_another_router() {
     let (unavailable, healthy) = (FakeCluster::bootstrapped(), FakeCluster::bootstrapped());
-    healthy.set_evaluation(number("2015550100"), listed("federal"));
+    healthy.set_evaluation(number("2015550100"), listed_evaluation("federal"));
     let (first, _stop) = serve(&unavailable).await;
     let (second, _stop) = serve(&healthy).await;
     let client = Client::new([&first, &second]).expect("addresses");
@@ -234,12 +235,12 @@ async fn rejection_is_returned_unchanged() {
 #[tokio::test]
 async fn write_with_lost_response_is_retried_with_the_same_id() {
     let fake = FakeCluster::bootstrapped();
-    fake.lose_writes(2);
+    fake.lose_write_responses(2);
     let (address, _stop) = serve(&fake).await;
     let client = Client::new([address]).expect("an address");
     let request =
         v1::AddSuppressionRequest { phone_number: "2015550100".into(), ..v1::AddSuppressionRequest::default() };
-    let added = client.add_suppression(request).await.expect("at the third attempt");
+    let added = client.add_suppression(request).await.expect("the third attempt should succeed");
     let ids: Vec<String> = fake
         .written()
         .into_iter()
@@ -265,7 +266,7 @@ fn opt_out_request(registry: &str) -> v1::AddSuppressionRequest {
 async fn outcome_stays_unknown_if_retry_after_lost_response_is_rejected() {
     let (accepting, rejecting) = (FakeCluster::bootstrapped(), FakeCluster::bootstrapped());
     accepting.create_registry("own", RegistryKind::Internal);
-    accepting.lose_writes(1);
+    accepting.lose_write_responses(1);
     let (first, _stop) = serve(&accepting).await;
     let (second, _stop) = serve(&rejecting).await;
     let client = Client::new([first, second]).expect("addresses");
@@ -286,7 +287,7 @@ async fn rejection_is_definite_if_no_other_router_received_the_write() {
 }
 
 #[tokio::test]
-async fn calls_can_be_spawned() {
+async fn client_futures_are_send() {
     fn is_send<T: Send>(_: &T) {}
     let client = Client::new([unused_address().await]).expect("an address");
     is_send(&client.check(check_request("2015550100")));
@@ -296,10 +297,10 @@ async fn calls_can_be_spawned() {
     is_send(&client.remove_suppression(v1::RemoveSuppressionRequest::default()));
     is_send(&client.create_registry(v1::CreateRegistryRequest::default()));
     is_send(&client.list_registries());
-    is_send(&client.import(header(), &[], |_| {}));
+    is_send(&client.import(import_header(), &[], |_| {}));
 }
 
-fn header() -> v1::ImportHeader {
+fn import_header() -> v1::ImportHeader {
     v1::ImportHeader { registry: "federal".into(), ..v1::ImportHeader::default() }
 }
 
@@ -313,7 +314,8 @@ async fn files_are_imported_with_progress() {
     let lines: String = (0..10_000).map(|n| format!("201,555{n:04}\n")).collect();
     std::fs::write(&path, lines.repeat(5)).expect("written");
     let mut phases = Vec::new();
-    let result = client.import(header(), &[path], |progress| phases.push(progress.phase())).await.expect("imported");
+    let result =
+        client.import(import_header(), &[path], |progress| phases.push(progress.phase())).await.expect("imported");
     assert_eq!((result.processed, result.numbers), (50_000, 10_000));
     assert_eq!(fake.numbers("federal").len(), 10_000);
     assert!(phases.contains(&v1::ImportPhase::Staging));
@@ -328,12 +330,12 @@ async fn import_with_unreadable_file_changes_nothing() {
     let good = dir.path().join("2026-11-9_201_x.txt");
     std::fs::write(&good, "201,5550100\n").expect("written");
     let missing = dir.path().join("2026-11-9_202_x.txt");
-    let outcome = client.import(header(), &[good.clone(), missing], |_| {}).await;
+    let outcome = client.import(import_header(), &[good.clone(), missing], |_| {}).await;
     assert!(matches!(outcome, Err(Error::File { .. })));
     // A directory opens like a file and fails only when it is read. By then, the first file has been sent.
     let dir_as_file: PathBuf = dir.path().join("2026-11-9_203_x.txt");
     std::fs::create_dir(&dir_as_file).expect("created");
-    let outcome = client.import(header(), &[good, dir_as_file], |_| {}).await;
+    let outcome = client.import(import_header(), &[good, dir_as_file], |_| {}).await;
     assert!(matches!(outcome, Err(Error::File { .. })));
     assert!(fake.numbers("federal").is_empty());
     assert!(fake.written().is_empty());

@@ -110,8 +110,9 @@ fn bulk_limit_matches_the_setting() {
 fn non_idempotent_writes_accept_an_idempotency_key() {
     let document = fetch_document();
     for (route, operation) in operations(&document) {
-        // These need no key: an import identifies its own entries, and removing a rule or erasing data twice has no
-        // further effect. Writes under other tags are naturally idempotent, unless they start a plan.
+        // Some writes need no key: an import identifies its own entries, and removing a rule or erasing data twice has
+        // no further effect. Writes under other tags are naturally idempotent, unless they start a plan that moves
+        // replicas.
         let is_entry_route = ["suppression", "exemption", "rule"].iter().any(|tag| operation["tags"][0] == *tag);
         let is_idempotent =
             ["/suppression/import", "/exemptions/upload", "/dnc/erase"].iter().any(|suffix| route.ends_with(suffix))
@@ -129,7 +130,7 @@ fn non_idempotent_writes_accept_an_idempotency_key() {
     }
 }
 
-/// A route that bypasses the document would still be served.
+/// A route added with axum's `route` method would be served, but missing from the OpenAPI document.
 #[test]
 fn every_route_is_added_together_with_its_description() {
     let mut paths = Vec::from(["server/src", "services"].map(|name| Path::new(env!("CARGO_MANIFEST_DIR")).join(name)));

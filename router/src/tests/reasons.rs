@@ -26,12 +26,12 @@ fn diagnostic<'a>(result: &'a Value, code: &str) -> &'a Value {
         .as_array()
         .into_iter()
         .flatten()
-        .find(|it| it["code"] == code)
+        .find(|diagnostic| diagnostic["code"] == code)
         .unwrap_or_else(|| panic!("no {code}: {result}"))
 }
 
 #[tokio::test]
-async fn a_rejected_file_has_a_reason_and_typed_parameters_and_names_no_flag() {
+async fn rejected_file_has_reason_and_typed_params_and_names_no_cli_flag() {
     for (path, file, reason, params, advice) in [
         (
             "import?registry=federal&file_name=a.txt&covers=201",
@@ -70,7 +70,7 @@ async fn a_rejected_file_has_a_reason_and_typed_parameters_and_names_no_flag() {
         ),
         ("calls/upload", "to,time\n2015550100,2026-01-05 10:00\n", "time_zone_missing", json!({}), "time_zone="),
     ] {
-        let problem = upload(&FakeCluster::upgraded(), path, file).await;
+        let problem = upload(&FakeCluster::at_latest_level(), path, file).await;
         assert_eq!((&problem["reason"], &problem["params"]), (&json!(reason), &params), "{problem}");
         let has_advice = |field: &str| problem[field].as_str().unwrap().contains(advice);
         assert!(has_advice("detail") && !has_advice("message") && !problem.to_string().contains("--"), "{problem}");
@@ -80,7 +80,8 @@ async fn a_rejected_file_has_a_reason_and_typed_parameters_and_names_no_flag() {
 #[tokio::test]
 async fn a_rejected_row_has_rest_advice_only_in_its_error() {
     let file = "phone,purchase_date,expires_at\n2012000000,2026-01-01,2026-02-01T00:00:00Z\n";
-    let result = upload(&FakeCluster::upgraded(), "exemptions/upload?source=crm&granted_by=a&dry_run=true", file).await;
+    let result =
+        upload(&FakeCluster::at_latest_level(), "exemptions/upload?source=crm&granted_by=a&dry_run=true", file).await;
     let has_advice = |field: &str| result["lines"][0][field].to_string().contains("replace=true");
     assert!(has_advice("error") && !has_advice("diagnostic"), "{result}");
     assert_eq!(result["lines"][0]["diagnostic"]["code"], "exemption_expired");
@@ -88,7 +89,7 @@ async fn a_rejected_row_has_rest_advice_only_in_its_error() {
 
 #[tokio::test]
 async fn selecting_the_phone_column_of_a_removal_file_warns_that_its_flags_are_ignored() {
-    let (fake, file) = (FakeCluster::upgraded(), "Kunde,Do Not Call\n2015590001,no\n2015590002,yes\n");
+    let (fake, file) = (FakeCluster::at_latest_level(), "Kunde,Do Not Call\n2015590001,no\n2015590002,yes\n");
     let path = "suppression/upload-removals?reason=a&removed_by=a&dry_run=true";
     let problem = upload(&fake, path, file).await;
     assert!(problem["detail"].as_str().unwrap().contains("ignores flag and status columns"), "{problem}");
@@ -99,18 +100,18 @@ async fn selecting_the_phone_column_of_a_removal_file_warns_that_its_flags_are_i
 #[tokio::test]
 async fn an_opt_out_file_with_an_action_column_gets_no_advice_about_lists() {
     let file = "phone,action\n2015560001,add\n2015560002,delete\n";
-    let problem = upload(&FakeCluster::upgraded(), "suppression/upload?reason=a&added_by=a", file).await;
+    let problem = upload(&FakeCluster::at_latest_level(), "suppression/upload?reason=a&added_by=a", file).await;
     assert_eq!(problem["reason"], "action_column", "{problem}");
 }
 
 #[tokio::test]
 async fn a_missing_parameter_is_named() {
-    assert_eq!(upload(&FakeCluster::upgraded(), "import", "").await["params"], json!({"field": "registry"}));
+    assert_eq!(upload(&FakeCluster::at_latest_level(), "import", "").await["params"], json!({"field": "registry"}));
 }
 
 #[tokio::test]
 async fn possibly_truncated_list_has_the_codes_that_the_console_checks() {
-    let (fake, today) = (FakeCluster::upgraded(), dnc_clock::today());
+    let (fake, today) = (FakeCluster::at_latest_level(), dnc_clock::today());
     let path = |registry| {
         format!(
             "import?registry={registry}&file_name=a.txt&covers=201&list_date={today}&dry_run=true&max_bad_lines=999"
@@ -123,14 +124,14 @@ async fn possibly_truncated_list_has_the_codes_that_the_console_checks() {
     let registry =
         v1::CreateRegistryRequest { name: "partners".into(), r#type: "partner".into(), ..Default::default() };
     services(&fake, Options::default(), None).lists.registries.create(registry).await.unwrap();
-    // The result names only the first bad lines.
+    // The result lists only the first invalid lines, so the truncated last line needs its own diagnostic.
     let result = upload(&fake, &path("partners"), numbers + &"x\n".repeat(500) + "2015560000\n20155").await;
     assert_eq!(diagnostic(&result, "last_line_truncated")["params"]["file"], "a.txt");
 }
 
 #[tokio::test]
 async fn a_grpc_error_has_its_reason_for_our_client_and_for_standard_ones() {
-    let (address, _stop) = serve(&FakeCluster::upgraded(), true).await;
+    let (address, _stop) = serve(&FakeCluster::at_latest_level(), true).await;
     let client = Client::new([format!("http://{address}")]).unwrap();
     let error =
         client.create_tenant(v1::CreateTenantRequest { name: "A B".into(), ..Default::default() }).await.unwrap_err();
@@ -140,7 +141,7 @@ async fn a_grpc_error_has_its_reason_for_our_client_and_for_standard_ones() {
 }
 
 #[test]
-fn a_long_error_keeps_its_end_and_fits_a_standard_clients_limit() {
+fn long_error_is_truncated_in_the_middle_to_fit_grpc_trailers() {
     let mut trailers = axum::http::HeaderMap::new();
     let status = dnc_api::grpc::status(&InvalidField::new("items", "a b ".repeat(9_000) + "WARNING"));
     assert!(status.message().ends_with("WARNING"));

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use dnc_cluster::testing::{FakeCluster, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use futures::StreamExt;
@@ -35,7 +35,7 @@ fn phone_number(index: usize) -> String {
     format!("201555{index:04}")
 }
 
-fn expected(index: usize) -> v1::Verdict {
+fn expected_verdict(index: usize) -> v1::Verdict {
     if index.is_multiple_of(3) { v1::Verdict::Listed } else { v1::Verdict::Clear }
 }
 
@@ -47,11 +47,15 @@ fn check_request(index: usize) -> v1::CheckRequest {
 /// The count of distinct test numbers.
 const NUMBERS: usize = 900;
 
-/// A cluster that returns the [`expected`] verdict for each test number.
+/// A cluster that returns the [`expected_verdict`] for each test number.
 fn cluster() -> FakeCluster {
     let fake = FakeCluster::bootstrapped();
     for index in 0..NUMBERS {
-        let evaluation = if expected(index) == v1::Verdict::Listed { listed("federal") } else { clear("federal") };
+        let evaluation = if expected_verdict(index) == v1::Verdict::Listed {
+            listed_evaluation("federal")
+        } else {
+            clear_evaluation("federal")
+        };
         fake.set_evaluation(number(&phone_number(index)), evaluation);
     }
     fake
@@ -64,11 +68,11 @@ async fn check_individually(client: &CheckServiceClient<Channel>, concurrency: u
         async move {
             let mut request = Request::new(check_request(index));
             let id = format!("request-{index}");
-            request.metadata_mut().insert("x-request-id", id.parse().expect("a value"));
+            request.metadata_mut().insert("x-request-id", id.parse().expect("a valid header value"));
             let response = client.check(request).await.expect("a response");
             assert_eq!(response.metadata().get("x-request-id").expect("a request ID"), id.as_str());
             let response = response.into_inner();
-            assert_eq!((response.verdict(), response.correlation_id), (expected(index), index.to_string()));
+            assert_eq!((response.verdict(), response.correlation_id), (expected_verdict(index), index.to_string()));
         }
     });
     let rejected = (0..20).map(|_| {
@@ -92,7 +96,7 @@ async fn check_packed(mut client: CheckServiceClient<Channel>, count: usize) -> 
     let request = v1::PackedCheckRequest { numbers: (0..count).map(digits).collect(), ..Default::default() };
     let response = client.packed_check(request).await?;
     assert!(response.metadata().contains_key("x-request-id"));
-    let packed = |index| match expected(index % NUMBERS) {
+    let packed = |index| match expected_verdict(index % NUMBERS) {
         v1::Verdict::Listed => v1::PackedVerdict::Listed as u8,
         _ => v1::PackedVerdict::Clear as u8,
     };
@@ -101,7 +105,7 @@ async fn check_packed(mut client: CheckServiceClient<Channel>, count: usize) -> 
 }
 
 async fn check_bulk_and_stream(mut client: CheckServiceClient<Channel>) {
-    let expected: Vec<_> = (0..NUMBERS).map(expected).collect();
+    let expected: Vec<_> = (0..NUMBERS).map(expected_verdict).collect();
     let item = |index| v1::BulkItem { phone_number: phone_number(index), correlation_id: index.to_string() };
     let bulk = v1::BulkCheckRequest { items: (0..NUMBERS).map(item).collect(), ..v1::BulkCheckRequest::default() };
     let responses = client.bulk_check(bulk).await.expect("a response").into_inner().results;
@@ -153,7 +157,7 @@ async fn headers_longer_than_a_frame_are_forwarded() {
     let (mut client, _stop) = connect(&fake, None).await;
     for length in [9_000, 15_000, 40_000] {
         let mut request = Request::new(check_request(0));
-        request.metadata_mut().insert("x-long", "x".repeat(length).parse().expect("a value"));
+        request.metadata_mut().insert("x-long", "x".repeat(length).parse().expect("a valid header value"));
         // The general server may reject the longer headers.
         let succeeded = client.check(request).await.is_ok();
         assert!(succeeded || length > 10_000, "{length}");
@@ -172,10 +176,10 @@ async fn relay(upstream: SocketAddr, mut forwarding: watch::Receiver<bool>) -> S
             (client.into_split(), server.into_split());
         tokio::spawn(async move { tokio::io::copy(&mut from_server, &mut to_client).await });
         while forwarding.wait_for(|forwarding| *forwarding).await.is_ok() {
-            let (mut buffer, mut gate) = ([0; 1_024], forwarding.clone());
+            let (mut buffer, mut pause_watch) = ([0; 1_024], forwarding.clone());
             let read = tokio::select! {
                 biased;
-                paused = gate.wait_for(|forwarding| !*forwarding) => match paused {
+                paused = pause_watch.wait_for(|forwarding| !*forwarding) => match paused {
                     Ok(_) => continue,
                     Err(_) => return,
                 },
@@ -193,7 +197,7 @@ async fn relay(upstream: SocketAddr, mut forwarding: watch::Receiver<bool>) -> S
 async fn calls_canceled_during_a_stall_do_not_fail_other_calls() {
     for shortcut in [true, false] {
         let (server, _stop) = serve_with(&cluster(), true, Options { shortcut, ..Options::default() }).await;
-        let (gate, forwarding) = watch::channel(true);
+        let (set_forwarding, forwarding) = watch::channel(true);
         let address = relay(server, forwarding).await;
         let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("an address");
         let client = CheckServiceClient::new(endpoint.connect().await.expect("connects"));
@@ -201,9 +205,9 @@ async fn calls_canceled_during_a_stall_do_not_fail_other_calls() {
         let (sender, requests) = tokio::sync::mpsc::channel(1);
         let requests = tokio_stream::wrappers::ReceiverStream::new(requests);
         sender.send(check_request(0)).await.expect("the channel has capacity");
-        let mut responses = client.clone().check_stream(requests).await.expect("opens").into_inner();
+        let mut responses = client.clone().check_stream(requests).await.expect("the stream should open").into_inner();
         responses.next().await.expect("a stream item").expect("a response");
-        gate.send_replace(false);
+        set_forwarding.send_replace(false);
         let item = |index| v1::BulkItem { phone_number: phone_number(index), ..v1::BulkItem::default() };
         let timed_out = (0..100).map(|index| {
             let mut client = client.clone();
@@ -217,9 +221,9 @@ async fn calls_canceled_during_a_stall_do_not_fail_other_calls() {
             }
         });
         join_all(timed_out).await;
-        gate.send_replace(true);
+        set_forwarding.send_replace(true);
         sender.send(check_request(1)).await.expect("the stream is open");
-        assert_eq!(responses.next().await.expect("a stream item").expect("a response").verdict(), expected(1));
+        assert_eq!(responses.next().await.expect("a stream item").expect("a response").verdict(), expected_verdict(1));
         client.clone().check(check_request(0)).await.expect("a response");
     }
 }
@@ -244,7 +248,7 @@ async fn slow_reader_gets_backpressure_and_stays_connected() {
             (index < TOTAL).then_some((request, index + 1))
         }
     });
-    let responses = client.check_stream(requests).await.expect("opens").into_inner();
+    let responses = client.check_stream(requests).await.expect("the stream should open").into_inner();
     progress.wait_for(|sent| *sent >= UNREAD).await.expect("the client keeps sending");
     while let Ok(changed) = tokio::time::timeout(STALL_TIMEOUT, progress.changed()).await {
         changed.expect("the client should be blocked before it has sent everything");
@@ -252,5 +256,5 @@ async fn slow_reader_gets_backpressure_and_stays_connected() {
     // Other calls on the same connection are not blocked.
     client.check(check_request(0)).await.expect("a response");
     let verdicts: Vec<_> = responses.map(|response| response.expect("a response").verdict()).collect().await;
-    assert_eq!(verdicts, (0..TOTAL).map(|index| expected(index % NUMBERS)).collect::<Vec<_>>());
+    assert_eq!(verdicts, (0..TOTAL).map(|index| expected_verdict(index % NUMBERS)).collect::<Vec<_>>());
 }

@@ -12,7 +12,7 @@ const READ_BUFFER_BYTES: usize = 16 << 10;
 pub struct BufferedConnection {
     stream: Connection,
     /// The bytes that the next [`Self::flush`] sends.
-    pub out: Vec<u8>,
+    pub write_buffer: Vec<u8>,
     read_buffer: Vec<u8>,
     consumed: usize,
 }
@@ -23,20 +23,21 @@ impl BufferedConnection {
     /// Connects to a loopback port. Uses TLS if there is a `ca` to verify the server, and plaintext otherwise.
     pub async fn connect(port: u16, ca: Option<&CaFile>) -> Result<Self> {
         // The ALPN protocol matters only to HTTP servers. Others ignore it.
-        let stream = dial(&format!("127.0.0.1:{port}"), ca, Protocol::Http).await.context("connect to the server")?;
+        let stream =
+            dial(&format!("127.0.0.1:{port}"), ca, Protocol::Http).await.context("failed to connect to the server")?;
         Ok(Self::new(stream))
     }
 
     /// Wraps a connection, with empty buffers.
     pub fn new(stream: Connection) -> Self {
-        Self { stream, out: Vec::new(), read_buffer: Vec::new(), consumed: 0 }
+        Self { stream, write_buffer: Vec::new(), read_buffer: Vec::new(), consumed: 0 }
     }
 
     /// Sends and clears the write buffer.
     pub async fn flush(&mut self) -> Result<()> {
-        self.stream.write_all(&self.out).await?;
+        self.stream.write_all(&self.write_buffer).await?;
         self.stream.flush().await?;
-        self.out.clear();
+        self.write_buffer.clear();
         Ok(())
     }
 

@@ -19,7 +19,8 @@ use crate::report::{self, thousands};
 
 /// The number of area codes that the opt-outs are spread over.
 const AREA_CODE_COUNT: usize = 50;
-/// The subscriber count and duration of the idle measurement. The duration spans 2 pings and 4 bookmarks.
+/// The subscriber count and duration of the idle measurement. The duration spans 2 pings and 4 bookmarks (messages that
+/// only advance a subscriber's cursor).
 const IDLE_MEASUREMENT: (usize, Duration) = (1_000, Duration::from_secs(60));
 /// The run has 2 phases: steady state, then a router failure.
 const OPT_OUTS_PER_PHASE: usize = 1_000;
@@ -144,7 +145,8 @@ async fn listen(
     }
 }
 
-/// Adds one opt-out per index, sequentially, and returns them by ID.
+/// Adds one opt-out per index, sequentially, and returns them by ID. Multiplying by the prime 7,919 scatters the last 4
+/// digits without repeating any.
 async fn add_opt_outs(client: &Client, indexes: std::ops::Range<usize>) -> Result<HashMap<String, OptOut>> {
     let (mut opt_outs, mut ticker) = (HashMap::new(), interval(OPT_OUT_INTERVAL));
     for index in indexes {

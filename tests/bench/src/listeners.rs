@@ -1,4 +1,5 @@
-//! Compares the Redis and SIP listeners with Valkey and Kamailio under the same clients, and times the scrub URL.
+//! Compares dnc's Redis and SIP listeners with Valkey and Kamailio (the "peers" in the table) under the same clients.
+//! Also times the scrub URL, where VICIdial checks a list of leads.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -71,7 +72,7 @@ pub async fn run(args: &ListenersArgs) -> Result<()> {
     let list = NationalList::new(SEED, args.numbers).context("read --numbers")?;
     let (mut pool, started) = (QueryPool::new(&list, SEED), Instant::now());
     let mut servers = Servers::start(args, &list).await?;
-    let (mut samples, mut scrubs) = (ROWS.map(|_| Samples::default()), Vec::new());
+    let (mut samples, mut scrub_times_ms) = (ROWS.map(|_| Samples::default()), Vec::new());
     for round in 1..=args.rounds {
         for ((title, load, _), samples) in ROWS.iter().zip(&mut samples) {
             // Neither server always runs first.
@@ -83,12 +84,12 @@ pub async fn run(args: &ListenersArgs) -> Result<()> {
             }
         }
         servers.cluster.resume().await?;
-        scrubs.push(
+        scrub_times_ms.push(
             scrub(servers.listeners.http, pool.next_batch(NUMBERS_PER_SCRUB)).await.context("measure the scrub URL")?,
         );
         report::log(format_args!("round {round} is done after {:.0?}", started.elapsed()));
     }
-    let section = section(args, &servers, &samples, &scrubs);
+    let section = section(args, &servers, &samples, &scrub_times_ms);
     report::print(&section);
     servers.cluster.finish()?;
     args.markdown.as_ref().map_or(Ok(()), |path| report::replace_section(path, "listeners", &section))
@@ -97,13 +98,14 @@ pub async fn run(args: &ListenersArgs) -> Result<()> {
 // === impl Listeners ===
 
 impl ClusterEnv for Listeners {
-    fn place(&mut self, process: ProcessRef, data: &Path) -> Result<Placement> {
-        let mut placement = Loopback.place(process, data)?;
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = Loopback.place(process, data_dir)?;
         if process.role == Role::Router {
             for (name, address) in [("INTEGRATIONS", self.http), ("RESP", self.resp), ("SIP", self.sip)] {
                 placement.options.env_vars.push((format!("DNC_{name}_LISTEN"), address.to_string()));
             }
-            // A check that times out reads as listed. A stall of the machine should lower the rate, not fail the run.
+            // The listeners report a number as listed if its check times out. A stall of the machine should lower the
+            // rate, not fail the run.
             for name in ["DNC_DEADLINE_MS", "DNC_INTEGRATIONS__TIMEOUT_MS"] {
                 placement.options.env_vars.push((name.into(), "10000".into()));
             }
@@ -165,7 +167,8 @@ fn cpu_ticks(core: usize) -> Result<(f64, f64)> {
     Ok((ticks.iter().skip(3).take(2).sum(), ticks.iter().sum()))
 }
 
-/// Scrubs the numbers as VICIdial does, verifies every row, and returns the milliseconds that the request took.
+/// Scrubs the numbers as VICIdial does, verifies every row (`D` for do not call, `C` for clear), and returns the
+/// milliseconds that the request took.
 async fn scrub(router: SocketAddr, queries: &[Query]) -> Result<f64> {
     let numbers: Vec<_> = queries.iter().map(|query| (query.digits % 10_000_000_000).to_string()).collect();
     let part = "Content-Disposition: form-data; name=\"phoneList\"";
@@ -186,7 +189,7 @@ async fn scrub(router: SocketAddr, queries: &[Query]) -> Result<f64> {
     Ok(elapsed.as_secs_f64() * 1e3)
 }
 
-fn section(args: &ListenersArgs, servers: &Servers, samples: &[Samples], scrubs: &[f64]) -> String {
+fn section(args: &ListenersArgs, servers: &Servers, samples: &[Samples], scrub_times_ms: &[f64]) -> String {
     let mut text = format!(
         "{} listed numbers; medians of {} rounds of {} ms or {} calls. {} {}, {}.\n\n\
          | workload | `dnc` | peer | ratio (range) | target | server core busy: `dnc`, peer |\n| --- | --- | --- | --- | --- | --- |\n",
@@ -215,6 +218,6 @@ fn section(args: &ListenersArgs, servers: &Servers, samples: &[Samples], scrubs:
             busy(peer),
         );
     }
-    let (ms, numbers) = (median(scrubs.iter().copied()), thousands(NUMBERS_PER_SCRUB as f64));
+    let (ms, numbers) = (median(scrub_times_ms.iter().copied()), thousands(NUMBERS_PER_SCRUB as f64));
     text + &format!("| scrub URL, {numbers} numbers | {ms:.0} ms | | | under 1 s: {} | |\n", outcome(ms < 1e3))
 }

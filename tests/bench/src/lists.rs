@@ -17,7 +17,7 @@ pub fn write_full(list: &NationalList, file: &Path) -> Result<()> {
     write(file, list.ascending())
 }
 
-/// Writes a later version of the list, in which 1% of the numbers were added or removed.
+/// Writes a later version of the list, in which 0.5% of the numbers were removed and as many were added.
 pub fn write_updated(list: &NationalList, seed: u64, file: &Path) -> Result<()> {
     let kept = (0..).zip(list.ascending()).filter(|(index, _)| index % REPLACE_ONE_IN != 0).map(|(_, number)| number);
     let new = unlisted_numbers(list, seed, list.numbers().div_ceil(REPLACE_ONE_IN));

@@ -30,8 +30,8 @@ impl Rate {
     pub fn from_tallies(window: Window, tallies: Vec<Tally>) -> Result<Self> {
         let mut sum = Tally::new(window);
         tallies.into_iter().for_each(|tally| sum.merge(tally));
-        if let Some(fault) = sum.first_error {
-            bail!(fault);
+        if let Some(error) = sum.first_error {
+            bail!(error);
         }
         ensure!(sum.numbers > 0, "no response arrived in the measurement window");
         let latency_us = |quantile| sum.latency.value_at_quantile(quantile) as f64 / 1_000.0;

@@ -38,9 +38,9 @@ pub async fn run(args: &NationalArgs) -> Result<()> {
             "| {title} | {:.1} s | {detail} | {} | {} | {} | {} |",
             elapsed.as_secs_f64(),
             mb(node.memory),
-            mb(node.peak),
+            mb(node.peak_memory),
             mb(node.disk),
-            mb(router.peak)
+            mb(router.peak_memory)
         );
         report::log(&line);
         lines.push(line);

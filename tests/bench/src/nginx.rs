@@ -18,7 +18,7 @@ pub struct Nginx {
     plaintext: SocketAddr,
     tls: SocketAddr,
     pub server: Server,
-    _directory: TempDir,
+    _dir: TempDir,
 }
 
 // === impl Nginx ===
@@ -26,9 +26,9 @@ pub struct Nginx {
 impl Nginx {
     /// Starts nginx in a temporary directory, on free ports.
     pub async fn start() -> Result<Self> {
-        let directory = tempfile::Builder::new().prefix("dnc-bench-nginx-").tempdir()?;
+        let dir = tempfile::Builder::new().prefix("dnc-bench-nginx-").tempdir()?;
         let (plaintext, tls) = (dnc_tests::ports::free()?, dnc_tests::ports::free()?);
-        let files = server::write_certificate(directory.path())?;
+        let files = server::write_certificate(dir.path())?;
         let (cert, key) = (files.cert.display(), files.key.display());
         // By default nginx closes a connection after 1,000 requests, and writes to system directories.
         let config = format!(
@@ -41,11 +41,11 @@ impl Nginx {
                 server {{ listen {plaintext}; listen {tls} ssl; return 204; }}
             }}"#
         );
-        std::fs::write(directory.path().join("nginx.conf"), config)?;
+        std::fs::write(dir.path().join("nginx.conf"), config)?;
         let mut command = Command::new("nginx");
-        command.arg("-p").arg(directory.path()).args(["-c", "nginx.conf", "-e", "stderr"]);
+        command.arg("-p").arg(dir.path()).args(["-c", "nginx.conf", "-e", "stderr"]);
         let server = Server::start("nginx", command, plaintext.port()).await?;
-        Ok(Self { plaintext, tls, server, _directory: directory })
+        Ok(Self { plaintext, tls, server, _dir: dir })
     }
 
     /// Measures nginx with the same requests that a router gets.

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use crate::args::Args;
 use crate::cluster::CheckMode;
 use crate::setup::{Setup, Transport};
-use crate::workloads::{Peer, WORKLOADS, Workload};
+use crate::workloads::{Reference, WORKLOADS, Workload};
 use crate::{postgres, redis};
 
 /// Which `dnc` binary a cluster runs.
@@ -27,16 +27,16 @@ pub enum Load {
 }
 
 /// One workload on one setup.
-pub struct Cell {
+pub struct TableCell {
     pub workload: &'static Workload,
     pub setup: Setup,
     pub load: Load,
-    /// The loads that it is compared with, by name.
+    /// The loads that `load` is compared with, each with its name in the reports.
     pub references: Vec<(String, Load)>,
 }
 
 /// The cells that the command line selects, row by row.
-pub fn cells(args: &Args) -> Result<Vec<Cell>> {
+pub fn cells(args: &Args) -> Result<Vec<TableCell>> {
     let names: Vec<&str> = WORKLOADS.iter().map(|workload| workload.name).collect();
     for name in &args.only {
         ensure!(names.contains(&name.as_str()), "--only: unknown workload {name:?}; choose from {}", names.join(", "));
@@ -54,7 +54,7 @@ pub fn cells(args: &Args) -> Result<Vec<Cell>> {
 }
 
 /// The loads of one round, each next to those that it is compared with.
-pub fn loads(cells: &[Cell]) -> Vec<Load> {
+pub fn loads(cells: &[TableCell]) -> Vec<Load> {
     let mut loads = Vec::new();
     for cell in cells {
         for load in std::iter::once(cell.load).chain(cell.references.iter().map(|(_, load)| *load)) {
@@ -66,23 +66,26 @@ pub fn loads(cells: &[Cell]) -> Vec<Load> {
     loads
 }
 
-fn cell(args: &Args, workload: &'static Workload, setup: Setup, baseline: Setup) -> Cell {
-    let with_servers = !args.alone && args.against.is_none();
-    let peers = workload.peers.iter().filter(|peer| with_servers || matches!(peer, Peer::Cluster(..)));
-    let load_of = |peer: Peer| match peer {
-        Peer::Redis(flavor, mode) => Load::Redis(flavor, mode, setup.transport),
-        Peer::Postgres(mode) => Load::Postgres(mode),
-        Peer::Nginx => Load::Nginx(setup.transport),
-        Peer::Cluster(_, mode) => Load::Cluster(setup, Build::Tested, mode),
+fn cell(args: &Args, workload: &'static Workload, setup: Setup, baseline: Setup) -> TableCell {
+    let with_other_servers = !args.alone && args.against.is_none();
+    let selected = workload
+        .references
+        .iter()
+        .filter(|reference| with_other_servers || matches!(reference, Reference::Cluster(..)));
+    let load_of = |reference: Reference| match reference {
+        Reference::Redis(flavor, mode) => Load::Redis(flavor, mode, setup.transport),
+        Reference::Postgres(mode) => Load::Postgres(mode),
+        Reference::Nginx => Load::Nginx(setup.transport),
+        Reference::Cluster(_, mode) => Load::Cluster(setup, Build::Tested, mode),
     };
-    let mut references: Vec<_> = peers.map(|peer| (peer.name(), load_of(*peer))).collect();
+    let mut references: Vec<_> = selected.map(|reference| (reference.name(), load_of(*reference))).collect();
     if args.against.is_some() {
         references.push(("the other build".into(), Load::Cluster(setup, Build::Other, workload.mode)));
     }
     if setup != baseline {
         references.push((baseline.name.into(), Load::Cluster(baseline, Build::Tested, workload.mode)));
     }
-    Cell { workload, setup, load: Load::Cluster(setup, Build::Tested, workload.mode), references }
+    TableCell { workload, setup, load: Load::Cluster(setup, Build::Tested, workload.mode), references }
 }
 
 #[cfg(test)]
@@ -91,16 +94,16 @@ pub mod tests {
 
     use super::*;
 
-    /// The cells of a command line.
-    pub fn cells_for_flags(flags: &str) -> Result<Vec<Cell>> {
+    /// Returns the table cells that these command-line flags select.
+    pub fn cells_for_flags(flags: &str) -> Result<Vec<TableCell>> {
         cells(&Args::try_parse_from(format!("dnc-bench {flags}").split(' '))?)
     }
 
     #[test]
-    fn a_peer_uses_the_transport_of_the_setup_and_is_measured_once_a_round() {
+    fn reference_server_uses_setup_transport_and_is_measured_once_per_round() {
         let cells = cells_for_flags("--production --dev --only rest_check,rest_gate").unwrap();
-        let peers: Vec<_> = loads(&cells).into_iter().filter(|load| !matches!(load, Load::Cluster(..))).collect();
-        assert_eq!(peers, [Load::Nginx(Transport::Plaintext), Load::Nginx(Transport::Tls)]);
+        let references: Vec<_> = loads(&cells).into_iter().filter(|load| !matches!(load, Load::Cluster(..))).collect();
+        assert_eq!(references, [Load::Nginx(Transport::Plaintext), Load::Nginx(Transport::Tls)]);
         assert_eq!((cells[1].setup.name, cells[1].references[0].1), ("production", Load::Nginx(Transport::Tls)));
     }
 
@@ -115,7 +118,7 @@ pub mod tests {
     }
 
     #[test]
-    fn alone_needs_wrk_only_for_a_workload_that_is_named() {
+    fn alone_flag_skips_wrk_workloads_unless_selected() {
         let uses_wrk =
             |flags| cells_for_flags(flags).unwrap().iter().any(|cell| matches!(cell.workload.mode, CheckMode::Wrk(_)));
         assert!(!uses_wrk("--alone") && uses_wrk("--alone --only rest_gate"));

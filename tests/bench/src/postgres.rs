@@ -1,7 +1,10 @@
 //! Benchmarks PostgreSQL with one table whose primary key is the phone number.
 //!
-//! A minimal client (protocol 3.0, extended queries in binary format, each statement prepared once) keeps the client's
-//! CPU cost below the server's.
+//! A minimal client (extended queries in binary format, each statement prepared once) keeps the client's CPU cost below
+//! the server's. It uses protocol 3.0, which is encoded as 196,608, and these message types:
+//!
+//! - Sent: `Q` query, `P` parse, `B` bind, `E` execute, `S` sync, `d` copy data, `c` copy done.
+//! - Received: `D` data row, `G` ready for copy data, `Z` ready for a query, `E` error.
 
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -74,13 +77,13 @@ impl Postgres {
             }
             command
         };
-        let data = dir.path().join("data");
+        let data_dir = dir.path().join("data");
         let mut initdb = as_owner("initdb");
-        initdb.arg("--pgdata").arg(&data).args(["--username", USER, "--auth", "trust", "--encoding", "UTF8"]);
+        initdb.arg("--pgdata").arg(&data_dir).args(["--username", USER, "--auth", "trust", "--encoding", "UTF8"]);
         ensure!(initdb.stdout(Stdio::null()).status().context("run initdb")?.success(), "initdb failed");
         let port = dnc_tests::ports::free()?.port();
         let mut command = as_owner("postgres");
-        command.arg("-D").arg(&data).args(["-p", &port.to_string(), "-k", ""]);
+        command.arg("-D").arg(&data_dir).args(["-p", &port.to_string(), "-k", ""]);
         // Keep the whole table in memory, and disable anything that would slow the load down: only reads are measured.
         for setting in [
             "listen_addresses=127.0.0.1",
@@ -177,8 +180,8 @@ impl Postgres {
         let mut connection = Connection(BufferedConnection::connect(self.port, None).await?);
         let mut startup = 196_608_u32.to_be_bytes().to_vec();
         startup.extend_from_slice(b"user\0postgres\0database\0postgres\0\0");
-        connection.0.out.extend_from_slice(&(startup.len() as u32 + 4).to_be_bytes());
-        connection.0.out.extend_from_slice(&startup);
+        connection.0.write_buffer.extend_from_slice(&(startup.len() as u32 + 4).to_be_bytes());
+        connection.0.write_buffer.extend_from_slice(&startup);
         connection.0.flush().await?;
         connection.read_until(b'Z').await?;
         Ok(connection)
@@ -201,9 +204,9 @@ fn version(bin: &Path) -> Option<u32> {
 
 impl Connection {
     fn write_message(&mut self, kind: u8, body: &[u8]) {
-        self.0.out.push(kind);
-        self.0.out.extend_from_slice(&(body.len() as u32 + 4).to_be_bytes());
-        self.0.out.extend_from_slice(body);
+        self.0.write_buffer.push(kind);
+        self.0.write_buffer.extend_from_slice(&(body.len() as u32 + 4).to_be_bytes());
+        self.0.write_buffer.extend_from_slice(body);
     }
 
     async fn prepare(&mut self, mode: LookupMode) -> Result<()> {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use dnc_core::generate::NationalList;
 use dnc_load::{Query, Tally};
-use dnc_tls::{CaFile, Files};
+use dnc_tls::{CaFile, PemFiles};
 use futures::future::try_join_all;
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -46,7 +46,7 @@ pub enum LookupMode {
     /// `SISMEMBER`, with this pipeline depth on each connection.
     Pipelined(usize),
     /// Like `Pipelined`, but on the per-block sets.
-    SmallSets(usize),
+    PerBlockSets(usize),
 }
 
 /// A running Redis or Valkey server.
@@ -90,12 +90,12 @@ impl Redis {
         ensure!(connection.add_all(list).await? == 0, "a number was lost");
         let with_single_set = connection.used_memory().await?;
         let mut numbers = list.ascending().map(|number| (number.block().0, u64::from(number.line()))).peekable();
-        while let Some((block, line)) = numbers.next() {
-            let mut lines = vec![line];
-            while let Some((_, line)) = numbers.next_if(|(next, _)| *next == block) {
-                lines.push(line);
+        while let Some((block, suffix)) = numbers.next() {
+            let mut suffixes = vec![suffix];
+            while let Some((_, suffix)) = numbers.next_if(|(next, _)| *next == block) {
+                suffixes.push(suffix);
             }
-            connection.write_command("SADD", &block.to_string(), &lines);
+            connection.write_command("SADD", &block.to_string(), &suffixes);
             connection.0.flush().await?;
             connection.read_integer().await?;
         }
@@ -154,7 +154,7 @@ async fn measure_connections(
     let tasks = connections.into_iter().map(|mut connection| {
         let (mut tally, pool) = (Tally::new(window), &pool);
         async move {
-            let (LookupMode::Batch(size) | LookupMode::Pipelined(size) | LookupMode::SmallSets(size)) = mode;
+            let (LookupMode::Batch(size) | LookupMode::Pipelined(size) | LookupMode::PerBlockSets(size)) = mode;
             let mut queries: Vec<Query> = Vec::with_capacity(size);
             while window.is_running() {
                 queries.clear();
@@ -179,7 +179,7 @@ async fn measure_connections(
 /// Adds a TLS listener to the server's command line, and returns its port and CA.
 fn with_tls(command: &mut Command, dir: &Path) -> Result<(u16, CaFile)> {
     let port = dnc_tests::ports::free()?.port();
-    let Files { cert, key, ca } = server::write_certificate(dir)?;
+    let PemFiles { cert, key, ca } = server::write_certificate(dir)?;
     command.args(["--tls-port", &port.to_string(), "--tls-auth-clients", "no"]);
     command.arg("--tls-cert-file").arg(cert).arg("--tls-key-file").arg(key);
     Ok((port, CaFile::new(ca)))
@@ -208,7 +208,7 @@ impl Connection {
             LookupMode::Pipelined(_) => {
                 queries.iter().for_each(|query| self.write_command("SISMEMBER", ALL_NUMBERS_KEY, [&query.digits]))
             }
-            LookupMode::SmallSets(_) => queries.iter().for_each(|query| {
+            LookupMode::PerBlockSets(_) => queries.iter().for_each(|query| {
                 self.write_command("SISMEMBER", &(query.digits / 10_000).to_string(), [&(query.digits % 10_000)]);
             }),
         }
@@ -219,7 +219,7 @@ impl Connection {
         I: IntoIterator<Item = &'a u64, IntoIter: ExactSizeIterator>,
     {
         let members = members.into_iter();
-        let out = &mut self.0.out;
+        let out = &mut self.0.write_buffer;
         let written = write!(out, "*{}\r\n${}\r\n{name}\r\n${}\r\n{key}\r\n", members.len() + 2, name.len(), key.len());
         written.expect("writing to a Vec cannot fail");
         for member in members {
@@ -251,7 +251,7 @@ impl Connection {
 
     /// Returns the server's allocated memory in bytes.
     async fn used_memory(&mut self) -> Result<u64> {
-        self.0.out.extend_from_slice(b"INFO memory\r\n");
+        self.0.write_buffer.extend_from_slice(b"INFO memory\r\n");
         self.0.flush().await?;
         let length = usize::try_from(self.read_line(b'$').await?)?;
         let text = String::from_utf8_lossy(&self.0.await_bytes(length + 2).await?[..length]).into_owned();

@@ -44,7 +44,7 @@ pub async fn run(args: &Args) -> Result<()> {
     let (mut servers, started) = (Servers::default(), Instant::now());
     servers.start_clusters(args, &loads, &list, &pool).await?;
     report::log(format_args!("the cluster is loaded after {:.0?}", started.elapsed()));
-    servers.start_peers(args, &loads, &list).await?;
+    servers.start_reference_servers(args, &loads, &list).await?;
     report::log(format_args!("all servers are loaded after {:.0?}", started.elapsed()));
     let mut samples = Samples::new();
     for round in 1..=args.rounds {
@@ -76,15 +76,15 @@ impl Servers {
         list: &NationalList,
         pool: &QueryPool,
     ) -> Result<()> {
-        let directory = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
-        let file = directory.path().join("list.txt");
+        let dir = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
+        let file = dir.path().join("list.txt");
         lists::write_full(list, &file)?;
         for load in loads {
             if let Load::Cluster(setup, build, _) = *load
                 && !self.clusters.contains_key(&(setup, build))
             {
-                let started = self.start_cluster(args, setup, build, &file, pool).await;
-                started.with_context(|| format!("start the setup {:?} ({build:?} build)", setup.name))?;
+                let result = self.start_cluster(args, setup, build, &file, pool).await;
+                result.with_context(|| format!("start the setup {:?} ({build:?} build)", setup.name))?;
             }
         }
         Ok(())
@@ -114,23 +114,24 @@ impl Servers {
             cluster.archive().await?;
         }
         if build == Build::Tested {
-            self.memory.push((setup.name.into(), cluster.memory()?));
+            self.memory.push((setup.name.into(), cluster.resident_bytes()?));
         }
         cluster.pause()?;
         self.clusters.insert((setup, build), cluster);
         Ok(())
     }
 
-    async fn start_peers(&mut self, args: &Args, loads: &[Load], list: &NationalList) -> Result<()> {
+    async fn start_reference_servers(&mut self, args: &Args, loads: &[Load], list: &NationalList) -> Result<()> {
         let (server_core, load_core) = (args.server_core, args.load_core);
         for load in loads {
             match *load {
                 Load::Redis(flavor, ..) if !self.redis.contains_key(&flavor) => {
                     let with_tls = loads.iter().any(|load| matches!(load, Load::Redis(.., Transport::Tls)));
                     let redis = pin::on_core(server_core, load_core, Redis::start(flavor, with_tls)).await?;
-                    let (one_set, small_sets) = redis.load(list).await.with_context(|| format!("load {flavor:?}"))?;
+                    let (one_set, per_block_sets) =
+                        redis.load(list).await.with_context(|| format!("load {flavor:?}"))?;
                     self.memory.push((format!("{flavor:?} in one set"), one_set));
-                    self.memory.push((format!("{flavor:?} in small sets"), small_sets));
+                    self.memory.push((format!("{flavor:?} in small sets"), per_block_sets));
                     self.versions.push(redis.server.version.clone());
                     self.redis.insert(flavor, redis);
                 }
@@ -191,9 +192,13 @@ async fn measure_cluster(
     }
     let started = Instant::now();
     let load = cluster.measure(mode, pool, window);
-    // A sequential client sleeps between responses, as the clients of an idle cluster do. `wrk` needs the load's core for itself.
-    let mut rate =
-        if matches!(mode, CheckMode::Idle | CheckMode::Wrk(_)) { load.await } else { pin::keep_awake(load).await }?;
+    // No spinning in two modes: a sequential client should sleep between responses, as the clients of an idle cluster
+    // do, and `wrk` needs the load generator's core for itself.
+    let mut rate = if matches!(mode, CheckMode::Sequential | CheckMode::Wrk(_)) {
+        load.await
+    } else {
+        pin::keep_awake(load).await
+    }?;
     if setup.has_audit_log {
         // Archiving the records that are left over is part of this load's cost, not of the next one's.
         let elapsed = started.elapsed();

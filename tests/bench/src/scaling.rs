@@ -23,8 +23,8 @@ use crate::{lists, pin};
 const SEED: u64 = 1;
 const WORKLOAD_NAMES: [&str; 5] = ["packed_bulk", "stream", "unary", "unary_frames", "json_bulk"];
 /// The servers' dedicated core, and the core that they share with the load generator.
-const DEDICATED: usize = 1;
-const SHARED: usize = 0;
+const DEDICATED_CORE: usize = 1;
+const SHARED_CORE: usize = 0;
 
 /// The cores of each process of a role.
 type Cores = &'static [&'static [usize]];
@@ -38,10 +38,22 @@ struct Layout {
 
 /// The first layout is the baseline for the others.
 static LAYOUTS: [Layout; 4] = [
-    Layout { name: "a router and a node on one core", routers: &[&[DEDICATED]], nodes: &[&[DEDICATED]] },
-    Layout { name: "a second core for both", routers: &[&[DEDICATED, SHARED]], nodes: &[&[DEDICATED, SHARED]] },
-    Layout { name: "a second node, on the second core", routers: &[&[DEDICATED]], nodes: &[&[DEDICATED], &[SHARED]] },
-    Layout { name: "a second router, on the second core", routers: &[&[DEDICATED], &[SHARED]], nodes: &[&[DEDICATED]] },
+    Layout { name: "a router and a node on one core", routers: &[&[DEDICATED_CORE]], nodes: &[&[DEDICATED_CORE]] },
+    Layout {
+        name: "a second core for both",
+        routers: &[&[DEDICATED_CORE, SHARED_CORE]],
+        nodes: &[&[DEDICATED_CORE, SHARED_CORE]],
+    },
+    Layout {
+        name: "a second node, on the second core",
+        routers: &[&[DEDICATED_CORE]],
+        nodes: &[&[DEDICATED_CORE], &[SHARED_CORE]],
+    },
+    Layout {
+        name: "a second router, on the second core",
+        routers: &[&[DEDICATED_CORE], &[SHARED_CORE]],
+        nodes: &[&[DEDICATED_CORE]],
+    },
 ];
 
 /// Runs each process in a network namespace, pinned according to a layout.
@@ -61,7 +73,7 @@ struct Sample {
 
 /// Measures all layouts in interleaved rounds and writes the report.
 pub async fn run(args: &ScalingArgs) -> Result<()> {
-    pin::to_core(SHARED)?;
+    pin::to_core(SHARED_CORE)?;
     let window = Duration::from_secs_f64(args.seconds.clamp(0.5, 600.0));
     let list = NationalList::new(SEED, args.numbers).context("read --numbers")?;
     let dir = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
@@ -97,7 +109,12 @@ pub async fn run(args: &ScalingArgs) -> Result<()> {
             }
         }
         log(format_args!("{} is measured", workload.name));
-        table.extend(LAYOUTS.iter().zip(&samples).map(|(layout, own)| row(workload.title, layout, own, &samples[0])));
+        table.extend(
+            LAYOUTS
+                .iter()
+                .zip(&samples)
+                .map(|(layout, layout_samples)| row(workload.title, layout, layout_samples, &samples[0])),
+        );
     }
     for (mut cluster, _network) in clusters {
         cluster.resume().await?;
@@ -124,7 +141,7 @@ async fn sample(cluster: &mut BenchCluster, mode: CheckMode, pool: &mut QueryPoo
 
 fn row(workload: &str, layout: &Layout, samples: &[Sample], baseline: &[Sample]) -> String {
     let median_of = |field: fn(&Sample) -> f64| median(samples.iter().map(field));
-    let ratio = median(samples.iter().zip(baseline).map(|(own, baseline)| own.per_second / baseline.per_second));
+    let ratio = median(samples.iter().zip(baseline).map(|(sample, baseline)| sample.per_second / baseline.per_second));
     let (routers_us, nodes_us) = (median_of(|sample| sample.routers_us), median_of(|sample| sample.nodes_us));
     // The role that runs out of cores first sets the rate.
     let max_rate = |cores: Cores, micros: f64| cores.concat().len() as f64 * 1e6 / micros;
@@ -137,10 +154,10 @@ fn row(workload: &str, layout: &Layout, samples: &[Sample], baseline: &[Sample])
 // === impl ClusterEnv for PinnedEnv ===
 
 impl ClusterEnv for PinnedEnv {
-    fn place(&mut self, process: ProcessRef, data: &Path) -> Result<Placement> {
-        let mut placement = self.network.place(process, data)?;
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = self.network.place(process, data_dir)?;
         placement.options.cores = match process.role {
-            Role::Meta => vec![DEDICATED],
+            Role::Meta => vec![DEDICATED_CORE],
             Role::Node => self.layout.nodes[process.index].to_vec(),
             Role::Router => self.layout.routers[process.index].to_vec(),
         };

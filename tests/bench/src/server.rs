@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use dnc_tests::cluster::tls::test_ca;
-use dnc_tls::{Files, Role};
+use dnc_tls::{PemFiles, Role};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::net::TcpStream;
@@ -20,20 +20,20 @@ const CERT_VALIDITY: Duration = Duration::from_secs(86_400);
 /// A running server process, which is stopped on drop.
 pub struct Server {
     name: &'static str,
-    /// Its name and version, such as `nginx 1.22.1`.
+    /// The server's name and version, such as `nginx 1.22.1`.
     pub version: String,
     child: Child,
 }
 
 /// Writes a certificate for 127.0.0.1, its key and its CA into a directory.
-pub fn write_certificate(directory: &Path) -> Result<Files> {
+pub fn write_certificate(dir: &Path) -> Result<PemFiles> {
     let authority = test_ca(1)?;
     let issued = authority.issue(Role::Router, "peer", &["127.0.0.1".into()], CERT_VALIDITY)?;
-    let [cert, key, ca] = ["cert.pem", "key.pem", "ca.pem"].map(|name| directory.join(name));
+    let [cert, key, ca] = ["cert.pem", "key.pem", "ca.pem"].map(|name| dir.join(name));
     for (path, text) in [(&cert, &*issued.cert), (&key, &*issued.key), (&ca, authority.pem())] {
         std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;
     }
-    Ok(Files { cert, key, ca })
+    Ok(PemFiles { cert, key, ca })
 }
 
 /// The first version number that the program prints.

@@ -18,14 +18,14 @@ pub enum Transport {
 /// One configuration of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct Setup {
-    /// The heading of its column.
+    /// The column heading in the table.
     pub name: &'static str,
     pub nodes: usize,
     pub transport: Transport,
     pub has_audit_log: bool,
-    /// Opt-outs that it stores. The load checks none of their numbers.
+    /// The number of stored opt-outs. The load checks none of their phone numbers.
     pub opt_outs: usize,
-    /// Whether it is `dnc dev`, which runs all roles in one process.
+    /// Whether the cluster is `dnc dev`, which runs all roles in one process.
     pub is_dev: bool,
 }
 
@@ -56,7 +56,7 @@ impl Setup {
         all.into_iter().filter_map(|(is_selected, setup)| is_selected.then_some(setup)).collect()
     }
 
-    /// Its features, for the legend of the table.
+    /// Lists the setup's features, for the legend of the table.
     pub fn description(&self) -> String {
         let features = [
             (true, format!("{} node{}", self.nodes, if self.nodes == 1 { "" } else { "s" })),

@@ -16,7 +16,7 @@ const IN_FLIGHT: &str = "64";
 pub struct Kamailio {
     pub address: SocketAddr,
     pub server: Server,
-    _directory: TempDir,
+    _dir: TempDir,
 }
 
 // === impl Kamailio ===
@@ -24,9 +24,10 @@ pub struct Kamailio {
 impl Kamailio {
     /// Starts Kamailio in a temporary directory, on a free port.
     pub async fn start() -> Result<Self> {
-        let directory = tempfile::Builder::new().prefix("dnc-bench-kamailio-").tempdir()?;
+        let dir = tempfile::Builder::new().prefix("dnc-bench-kamailio-").tempdir()?;
         let address = dnc_tests::ports::free()?;
-        // The TCP port only shows that it has started. The rewritten URI becomes the Contact; without one, it logs a warning for each call.
+        // The TCP port only shows that Kamailio has started. The rewritten URI becomes the Contact header; without one,
+        // Kamailio logs a warning for each call.
         let config = format!(
             r#"children=1
             tcp_children=1
@@ -39,31 +40,31 @@ impl Kamailio {
             }}
             "#
         );
-        let file = directory.path().join("kamailio.cfg");
+        let file = dir.path().join("kamailio.cfg");
         std::fs::write(&file, config)?;
         let mut command = Command::new("kamailio");
-        command.args(["-DD", "-E", "-f"]).arg(file).arg("-Y").arg(directory.path());
+        command.args(["-DD", "-E", "-f"]).arg(file).arg("-Y").arg(dir.path());
         let server = Server::start("Kamailio", command, address.port()).await?;
-        Ok(Self { address, server, _directory: directory })
+        Ok(Self { address, server, _dir: dir })
     }
 }
 
-/// Calls each number once, on the core of this thread, and returns the calls per second. Fails unless each listed number gets 603 and
-/// each other number 302.
+/// Calls each number once, on the core of this thread, and returns the calls per second. Fails unless each listed
+/// number gets 603 (Decline) and each other number 302 (Moved Temporarily).
 pub fn call(server: SocketAddr, queries: &[Query]) -> Result<f64> {
-    let directory = tempfile::tempdir()?;
+    let dir = tempfile::tempdir()?;
     let lines: String = queries.iter().map(|query| format!("{};{}\n", query.digits, u8::from(query.listed))).collect();
-    std::fs::write(directory.path().join("numbers.csv"), format!("SEQUENTIAL\n{lines}"))?;
-    std::fs::write(directory.path().join("scenario.xml"), include_str!("sipp.xml"))?;
+    std::fs::write(dir.path().join("numbers.csv"), format!("SEQUENTIAL\n{lines}"))?;
+    std::fs::write(dir.path().join("scenario.xml"), include_str!("sipp.xml"))?;
     let mut command = Command::new("sipp");
     command.args(["-sf", "scenario.xml", "-inf", "numbers.csv", "-trace_stat", "-stf", "statistics.csv", "-nostdin"]);
     command.args(["-users", IN_FLIGHT, "-m", &queries.len().to_string(), "-buff_size", "1048576"]);
     command.args(["-timeout", "600s", "-timeout_error", "-i", "127.0.0.1", "-ci", "127.0.0.1"]);
     command.args(["-p", &dnc_tests::ports::free()?.port().to_string(), &server.to_string()]);
-    let output = command.current_dir(directory.path()).stdout(Stdio::null()).output();
+    let output = command.current_dir(dir.path()).stdout(Stdio::null()).output();
     let output = output.context("run SIPp; `tools/setup.sh --bench` installs it")?;
     ensure!(output.status.success(), "SIPp failed: {}", String::from_utf8_lossy(&output.stderr));
-    rate(&std::fs::read_to_string(directory.path().join("statistics.csv"))?, queries.len())
+    rate(&std::fs::read_to_string(dir.path().join("statistics.csv"))?, queries.len())
 }
 
 /// The rate in the last row of SIPp's statistics.

@@ -1,4 +1,5 @@
-//! The workloads, and the peers that each is compared with. Each workload is one group of rows in the table.
+//! The benchmark's workloads, and the reference loads that each is compared with. Each workload is one group of rows in
+//! the results table.
 
 use crate::cluster::{CheckMode, Rpc};
 use crate::postgres;
@@ -10,22 +11,23 @@ use crate::wrk::Endpoint;
 const BULK_SIZE: usize = 1_000;
 /// Pipelined commands on each connection to Redis or Valkey.
 const PIPELINE_DEPTH: usize = 100;
-/// Concurrent single calls on each gRPC connection.
+/// Concurrent single calls on each of the 4 gRPC connections, which makes the "64 in flight" of the titles.
 const CALLS_IN_FLIGHT: usize = 16;
 
-/// One way to load a cluster.
+/// A kind of check traffic that is sent to a dnc cluster.
 pub struct Workload {
-    /// Its name for `--only` and in the JSON report.
+    /// The identifier for `--only` and the JSON report.
     pub name: &'static str,
-    /// Its name in the table.
+    /// The row heading in the table.
     pub title: &'static str,
     pub mode: CheckMode,
-    pub peers: &'static [Peer],
+    pub references: &'static [Reference],
 }
 
-/// A load that a workload is compared with.
+/// A load that a workload is compared with, usually on a third-party server. `PerBlockSets` stores one small Redis set
+/// per 10,000 consecutive phone numbers.
 #[derive(Clone, Copy)]
-pub enum Peer {
+pub enum Reference {
     Redis(Flavor, redis::LookupMode),
     Postgres(postgres::LookupMode),
     Nginx,
@@ -39,86 +41,89 @@ pub static WORKLOADS: [Workload; 9] = [
         name: "rest_check",
         title: "REST check, wrk",
         mode: CheckMode::Wrk(Endpoint::Check),
-        peers: &[Peer::Nginx],
+        references: &[Reference::Nginx],
     },
     Workload {
         name: "rest_gate",
         title: "REST gate, wrk",
         mode: CheckMode::Wrk(Endpoint::Gate),
-        peers: &[Peer::Nginx],
+        references: &[Reference::Nginx],
     },
     Workload {
         name: "packed_bulk",
         title: "PackedCheck of 1,000",
         mode: CheckMode::Packed(BULK_SIZE),
-        peers: &[
-            Peer::Redis(Redis, redis::LookupMode::Batch(BULK_SIZE)),
-            Peer::Redis(Valkey, redis::LookupMode::Batch(BULK_SIZE)),
+        references: &[
+            Reference::Redis(Redis, redis::LookupMode::Batch(BULK_SIZE)),
+            Reference::Redis(Valkey, redis::LookupMode::Batch(BULK_SIZE)),
         ],
     },
     Workload {
         name: "stream",
         title: "CheckStream, window 256",
         mode: CheckMode::Stream(256),
-        peers: &[
-            Peer::Redis(Redis, redis::LookupMode::Pipelined(PIPELINE_DEPTH)),
-            Peer::Redis(Valkey, redis::LookupMode::Pipelined(PIPELINE_DEPTH)),
-            Peer::Redis(Redis, redis::LookupMode::SmallSets(PIPELINE_DEPTH)),
-            Peer::Redis(Valkey, redis::LookupMode::SmallSets(PIPELINE_DEPTH)),
+        references: &[
+            Reference::Redis(Redis, redis::LookupMode::Pipelined(PIPELINE_DEPTH)),
+            Reference::Redis(Valkey, redis::LookupMode::Pipelined(PIPELINE_DEPTH)),
+            Reference::Redis(Redis, redis::LookupMode::PerBlockSets(PIPELINE_DEPTH)),
+            Reference::Redis(Valkey, redis::LookupMode::PerBlockSets(PIPELINE_DEPTH)),
         ],
     },
     Workload {
         name: "unary",
         title: "Check, 64 in flight",
         mode: CheckMode::Unary(CALLS_IN_FLIGHT),
-        peers: &[
-            Peer::Redis(Redis, redis::LookupMode::Pipelined(1)),
-            Peer::Redis(Valkey, redis::LookupMode::Pipelined(1)),
-            Peer::Postgres(postgres::LookupMode::Single),
+        references: &[
+            Reference::Redis(Redis, redis::LookupMode::Pipelined(1)),
+            Reference::Redis(Valkey, redis::LookupMode::Pipelined(1)),
+            Reference::Postgres(postgres::LookupMode::Single),
         ],
     },
     Workload {
         name: "unary_frames",
         title: "Check, 64 in flight, minimal client",
-        mode: CheckMode::Frames(Rpc::Check, CALLS_IN_FLIGHT),
-        peers: &[
-            Peer::Redis(Redis, redis::LookupMode::Pipelined(1)),
-            Peer::Redis(Valkey, redis::LookupMode::Pipelined(1)),
+        mode: CheckMode::RawHttp2(Rpc::Check, CALLS_IN_FLIGHT),
+        references: &[
+            Reference::Redis(Redis, redis::LookupMode::Pipelined(1)),
+            Reference::Redis(Valkey, redis::LookupMode::Pipelined(1)),
         ],
     },
     Workload {
         name: "grpc_gate",
         title: "Gate, 64 in flight, minimal client",
-        mode: CheckMode::Frames(Rpc::Gate, CALLS_IN_FLIGHT),
-        peers: &[Peer::Cluster("Check of CLEAR numbers", CheckMode::Frames(Rpc::CheckClear, CALLS_IN_FLIGHT))],
+        mode: CheckMode::RawHttp2(Rpc::Gate, CALLS_IN_FLIGHT),
+        references: &[Reference::Cluster(
+            "Check of CLEAR numbers",
+            CheckMode::RawHttp2(Rpc::CheckClear, CALLS_IN_FLIGHT),
+        )],
     },
     Workload {
         name: "json_bulk",
         title: "REST bulk of 1,000",
-        mode: CheckMode::Json(BULK_SIZE),
-        peers: &[Peer::Postgres(postgres::LookupMode::Any(BULK_SIZE))],
+        mode: CheckMode::RestBulk(BULK_SIZE),
+        references: &[Reference::Postgres(postgres::LookupMode::Any(BULK_SIZE))],
     },
-    Workload { name: "idle", title: "Check, sequential", mode: CheckMode::Idle, peers: &[] },
+    Workload { name: "idle", title: "Check, sequential", mode: CheckMode::Sequential, references: &[] },
 ];
 
-// === impl Peer ===
+// === impl Reference ===
 
-impl Peer {
-    /// Its name in the reports.
+impl Reference {
+    /// Returns the label that the reports use.
     pub fn name(self) -> String {
         match self {
-            Peer::Redis(flavor, redis::LookupMode::Batch(_)) => format!("{flavor:?} SMISMEMBER"),
-            Peer::Redis(flavor, redis::LookupMode::Pipelined(1)) => format!("{flavor:?} SISMEMBER"),
-            Peer::Redis(flavor, redis::LookupMode::Pipelined(depth)) => {
+            Reference::Redis(flavor, redis::LookupMode::Batch(_)) => format!("{flavor:?} SMISMEMBER"),
+            Reference::Redis(flavor, redis::LookupMode::Pipelined(1)) => format!("{flavor:?} SISMEMBER"),
+            Reference::Redis(flavor, redis::LookupMode::Pipelined(depth)) => {
                 format!("{flavor:?} SISMEMBER, pipeline of {depth}")
             }
-            Peer::Redis(flavor, redis::LookupMode::SmallSets(depth)) => {
+            Reference::Redis(flavor, redis::LookupMode::PerBlockSets(depth)) => {
                 format!("{flavor:?} small sets, pipeline of {depth}")
             }
-            Peer::Postgres(postgres::LookupMode::Single) => "PostgreSQL by primary key".into(),
-            Peer::Postgres(postgres::LookupMode::Any(_)) => "PostgreSQL = ANY".into(),
-            Peer::Nginx => "nginx return 204".into(),
-            Peer::Cluster(name, _) => name.into(),
+            Reference::Postgres(postgres::LookupMode::Single) => "PostgreSQL by primary key".into(),
+            Reference::Postgres(postgres::LookupMode::Any(_)) => "PostgreSQL = ANY".into(),
+            Reference::Nginx => "nginx return 204".into(),
+            Reference::Cluster(name, _) => name.into(),
         }
     }
 }

@@ -21,7 +21,8 @@ const NUMBERS_PER_RUN: usize = 50_000;
 pub enum Endpoint {
     Check,
     Gate,
-    /// A server that returns a fixed response. `wrk` does not pass responses to the script, so that it limits the server less.
+    /// A server that returns a fixed response. The script does not verify these responses, which makes `wrk` less of a
+    /// bottleneck.
     Static,
 }
 

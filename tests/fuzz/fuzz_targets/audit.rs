@@ -8,9 +8,9 @@ use std::sync::LazyLock;
 use arbitrary::Arbitrary;
 use dnc_proof::block::{BlockKey, SealedBlock, seal};
 use dnc_proof::checkpoint::Checkpoint;
-use dnc_proof::entry::{BlockEntry, Entry, Partition, RecordKind, Statement};
+use dnc_proof::entry::{BlockEntry, Entry, LogEvent, Partition, RecordKind};
 use dnc_proof::merkle::{self, Tree};
-use dnc_proof::note::{PublicKey, Role, SigningKey};
+use dnc_proof::note::{KeyRole, PublicKey, SigningKey};
 use dnc_proof::proof::{LogInclusion, Proof};
 use dnc_proof::records::{Record, Records};
 use dnc_proof::{tiles, witness};
@@ -29,7 +29,8 @@ enum FileKind {
 /// A splice: the offset, the number of bytes to remove, and the bytes to insert.
 type Edit<'a> = (u16, u8, &'a [u8]);
 
-/// A valid log with 2 entries, the second of which is a block of records.
+/// A valid log with 2 entries, the second of which is a sealed (encrypted) block of records. `request` asks a witness
+/// to co-sign the log's checkpoint.
 struct ValidLog {
     key: SigningKey,
     records: Records,
@@ -44,21 +45,17 @@ static VALID_LOG: LazyLock<ValidLog> = LazyLock::new(|| {
     let record = |(number, id)| Record { at_ms: number, micros: 90, number, id, context: "{}", outcome: "{}" };
     let records: Records = [(1, "é"), (2, ""), (3, "c-3")].into_iter().map(record).collect();
     let SealedBlock { file, key, tree } = seal(&records, [7; 32]);
-    let shelf = Partition { tenant: "acme".into(), day: jiff::civil::date(2026, 12, 21), kind: RecordKind::Checks };
-    let statement = Statement::Block(BlockEntry {
-        partition: shelf,
-        records: tree.size,
-        root: tree.root,
-        sha256: merkle::sha256(&file),
-    });
-    let entry = Entry { at: jiff::Timestamp::UNIX_EPOCH, statement }.encode();
+    let partition = Partition { tenant: "acme".into(), day: jiff::civil::date(2026, 12, 21), kind: RecordKind::Checks };
+    let statement =
+        LogEvent::Block(BlockEntry { partition, records: tree.size, root: tree.root, sha256: merkle::sha256(&file) });
+    let entry = Entry { at: jiff::Timestamp::UNIX_EPOCH, event: statement }.encode();
     let block = key
         .open(file, None)
         .expect("the block should decrypt")
         .expect("without a filter, the block is always returned");
     let leaves = [merkle::leaf(b"first"), merkle::leaf(entry.as_bytes())];
     let trees = [1, 2].map(|size| Tree { size: size as u64, root: merkle::root(&leaves[..size]) });
-    let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("the key name is valid");
+    let key = SigningKey::new("log", KeyRole::Log, &[1; 32]).expect("the key name is valid");
     let checkpoint = Checkpoint::sign(trees[1], &key);
     let request = witness::request(1, &leaves[1..], &checkpoint);
     let inclusion = LogInclusion { entry: entry.clone(), index: 1, path: vec![leaves[0]], checkpoint };
@@ -110,7 +107,7 @@ fuzz_target!(|input: (FileKind, Vec<Edit<'_>>)| {
             let length = u16::try_from(valid.entry.len()).expect("an entry is short").to_be_bytes();
             let bundle = apply_edits([&length, valid.entry.as_bytes()].concat(), &edits);
             for entry in tiles::entries(&bundle).into_iter().flatten().filter_map(Entry::decode) {
-                assert!(entry.statement == Statement::Other || Entry::decode(entry.encode().as_bytes()) == Some(entry));
+                assert!(entry.event == LogEvent::Other || Entry::decode(entry.encode().as_bytes()) == Some(entry));
             }
         }
     }

@@ -1,5 +1,5 @@
-//! Fuzzes the lead file reader. Rows must arrive in order, and every phone number must be in a cell that a scrub can
-//! locate again.
+//! Fuzzes the reader for files of sales leads. Rows must arrive in order, and every phone number must be in a cell that
+//! can be located again when the scrubbed file is written.
 
 #![no_main]
 

@@ -19,7 +19,7 @@ fuzz_target!(|input: &[u8]| {
             encoded.bulk(word);
             let parsed = str::from_utf8(word).ok().and_then(|text| dialed::parse(text, &[]).ok());
             assert_eq!(
-                PhoneNumber::from_u64_strict(dialed::packed(word, &[])).ok(),
+                PhoneNumber::from_u64_strict(dialed::parse_to_u64(word, &[])).ok(),
                 parsed,
                 "the fast path should agree with the full parser"
             );

@@ -4,9 +4,9 @@
 
 use std::net::SocketAddr;
 
-use dnc_wire::Outcome;
+use dnc_wire::DialOutcome;
 use dnc_wire::dialed::{self, DialPrefix};
-use dnc_wire::sip::{Message, Response, head_bytes};
+use dnc_wire::sip::{Message, Response, head_len};
 use libfuzzer_sys::fuzz_target;
 
 const TEMPLATE: [&str; 6] = [
@@ -28,13 +28,13 @@ fuzz_target!(|input: &[u8]| {
 });
 
 fn verify_response(input: &[u8]) {
-    let Some(request) = head_bytes(input).and_then(|size| Message::parse(&input[..size]).request) else { return };
+    let Some(request) = head_len(input).and_then(|size| Message::parse(&input[..size]).request) else { return };
     let source = SocketAddr::from(([192, 0, 2, 7], 40_000));
     assert_eq!(request.reply_address(source).ip(), source.ip());
     let prefixes = DialPrefix::parse_list("9,011+").expect("valid prefixes");
     let number = dialed::parse(&request.uri, &prefixes).ok().filter(|_| request.can_redirect());
-    let (status, outcome) = if number.is_some() { (302, Outcome::Clear) } else { (603, Outcome::Invalid) };
-    let response = request.respond(Response { status, outcome: Some(outcome), ..Response::default() }, source);
+    let (status, outcome) = if number.is_some() { (302, DialOutcome::Clear) } else { (603, DialOutcome::Invalid) };
+    let response = request.encode_response(Response { status, outcome: Some(outcome), ..Response::default() }, source);
 
     let head = response.strip_suffix("\r\nContent-Length: 0\r\n\r\n").expect("a complete response");
     let allowed_headers = ["Via:", "From:", "To:", "Call-ID:", "CSeq:", "Contact:", "X-DNC-Verdict:", "Reason:"];

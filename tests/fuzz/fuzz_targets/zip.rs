@@ -29,7 +29,7 @@ fuzz_target!(|input: Input<'_>| {
             let _ = read_twice("list.zip", &bytes, &options);
             verify_preview("list.zip", &bytes, &options, 4);
         }
-        Input::Files { files, bit_flips: damage, truncate_at: cut } => {
+        Input::Files { files, bit_flips, truncate_at } => {
             let files: Vec<_> =
                 files.into_iter().map(|(name, stored, content)| (name, stored, content.bytes())).collect();
             let Some(mut bytes) = build_archive(&files) else { return };

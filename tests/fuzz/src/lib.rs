@@ -24,7 +24,7 @@ use jiff::civil::DateTime;
 pub type ReadResult = Result<(Summary, Vec<Entry>), ListFileError>;
 
 /// Picks options by the content's length, so that every way to parse a number is exercised. The short line limit keeps
-/// the read buffer small (see `input.rs`), so even a small file takes several reads.
+/// the read buffer of `dnc_files` small, so even a small file takes several reads.
 pub fn options_for(content: &[u8]) -> Options {
     let (default_country, max_bad_lines) = [(1, 0), (65, 0), (353, 2), (7, 0)][content.len() % 4];
     Options { default_country, max_bad_lines, max_line_bytes: 100, ..Options::default() }
@@ -79,15 +79,16 @@ pub fn verify_preview(name: &str, content: &[u8], options: &Options, rows: usize
     }
 }
 
-/// Asserts that every line with a digit produced at least one entry, was reported as bad, or was counted as a title.
+/// Asserts that every line with a digit produced at least one entry, was reported as bad, or was counted as a row
+/// without a phone number, such as a title or a total.
 pub fn assert_no_line_lost(content: &[u8], summary: &Summary) {
     if is_archive(content) || summary.files.iter().any(|file| file.read_as.encoding == Encoding::Utf16) {
         return;
     }
     let content = content.strip_prefix(b"\xef\xbb\xbf").unwrap_or(content);
     let lines = content.split(|&byte| byte == b'\n').filter(|line| line.iter().any(u8::is_ascii_digit)).count() as u64;
-    let titles: u64 = summary.files.iter().map(|file| file.read_as.blank).sum();
-    assert!(summary.numbers + summary.bad_count + titles >= lines);
+    let skipped_rows: u64 = summary.files.iter().map(|file| file.read_as.blank).sum();
+    assert!(summary.numbers + summary.bad_count + skipped_rows >= lines);
 }
 
 /// Asserts that reducing a change list to the latest action per number agrees with a simple reference model.

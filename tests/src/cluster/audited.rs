@@ -11,11 +11,11 @@ use crate::process::Role;
 pub const ARCHIVE_DIR: &str = "archive";
 const KEY_FILE: &str = "audit.key";
 
-/// Wraps an environment to give all routers a shared audit archive. The second field is the archiving interval in
-/// seconds.
-pub struct WithAuditLog<P>(pub P, pub u32);
+/// Wraps an environment to give all routers a shared audit archive (the `PLACE` setting is its URL) and a fixed 32-byte
+/// key. The second field is the archiving interval in seconds.
+pub struct WithAuditLog<E>(pub E, pub u32);
 
-impl<P: ClusterEnv> ClusterEnv for WithAuditLog<P> {
+impl<E: ClusterEnv> ClusterEnv for WithAuditLog<E> {
     fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
         let mut placement = self.0.place(process, data_dir)?;
         if process.role == Role::Router {

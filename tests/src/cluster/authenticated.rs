@@ -31,7 +31,7 @@ pub struct AuthenticatedEnv {
 // === impl AuthenticatedEnv ===
 
 impl AuthenticatedEnv {
-    /// Creates the environment with a new CA.
+    /// Creates the environment with a new CA that is valid for 30 days.
     pub fn new() -> Result<AuthenticatedEnv> {
         Ok(AuthenticatedEnv { ca: test_ca(30)?, credentials: None })
     }

@@ -17,10 +17,11 @@ const KEY_FILE: &str = "backup.key";
 /// How long a change may take to reach the backup location.
 const MAX_BACKUP_LAG: Duration = Duration::from_secs(30);
 
-/// Wraps an environment to give all routers a shared backup location.
-pub struct WithBackup<P>(pub P);
+/// Wraps an environment to give all routers a shared backup location (`place` in settings and the API) and a fixed
+/// 32-byte key.
+pub struct WithBackup<E>(pub E);
 
-impl<P: ClusterEnv> ClusterEnv for WithBackup<P> {
+impl<E: ClusterEnv> ClusterEnv for WithBackup<E> {
     fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
         let mut placement = self.0.place(process, data_dir)?;
         if process.role == Role::Router {
@@ -46,13 +47,13 @@ impl<P: ClusterEnv> ClusterEnv for WithBackup<P> {
 
 impl Cluster {
     /// The directory that contains the cluster's backups.
-    pub fn backup_directory(&self) -> PathBuf {
+    pub fn backup_dir(&self) -> PathBuf {
         self.dir().join(BACKUP_DIR)
     }
 
     /// The backup directory as a `file://` URL.
     pub fn backup_url(&self) -> String {
-        format!("file://{}", self.backup_directory().display())
+        format!("file://{}", self.backup_dir().display())
     }
 
     /// The file that contains the backup encryption key.
@@ -73,7 +74,8 @@ impl Cluster {
         .await
     }
 
-    /// Kills every process, and deletes the data of all voters and nodes. The archive and the backups remain.
+    /// Kills every process, and deletes the data of all meta voters and nodes. The audit archive and the backups
+    /// remain.
     pub fn lose_all_data(&mut self) -> Result<()> {
         self.kill_all()?;
         for process in self.meta.iter().chain(&self.nodes) {

@@ -58,17 +58,17 @@ impl DevCluster {
         })?;
         let mut dev = DevCluster { process, _dir: dir, _lock: lock };
         dev.process.wait_ready(READY_TIMEOUT).await?;
-        wait_healthy(dev.rest()).await?;
+        wait_healthy(dev.rest_addr()).await?;
         Ok(dev)
     }
 
     /// The router's REST address.
-    pub fn rest(&self) -> SocketAddr {
+    pub fn rest_addr(&self) -> SocketAddr {
         self.process.http
     }
 
     /// The router's gRPC address.
-    pub fn grpc(&self) -> SocketAddr {
+    pub fn grpc_addr(&self) -> SocketAddr {
         self.process.grpc
     }
 

@@ -24,7 +24,7 @@ pub struct Placement {
     pub options: ProcessOptions,
 }
 
-/// The environment that a test cluster runs in. It places every process before any is started.
+/// The environment that a test cluster runs in. All initial processes are placed before any is started.
 pub trait ClusterEnv {
     /// Assigns addresses and options to a process that will store its data in `data_dir`.
     fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement>;
@@ -50,7 +50,7 @@ pub struct LoopbackWith(pub Role, pub &'static str, pub &'static str);
 
 // === impl ClusterEnv ===
 
-impl<P: ClusterEnv> ClusterEnv for &mut P {
+impl<E: ClusterEnv> ClusterEnv for &mut E {
     fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
         (**self).place(process, data_dir)
     }

@@ -5,7 +5,8 @@ use std::fs::File;
 
 use anyhow::{Context, Result};
 
-/// Held while a cluster runs. It is exclusive, except among the tests of nextest, which `.config/nextest.toml` schedules.
+/// Held while a cluster runs. The lock is exclusive, except that tests under nextest share it, because
+/// `.config/nextest.toml` limits their concurrency.
 #[derive(Debug)]
 pub struct MachineLock {
     // The kernel releases the lock when the file is closed, even if this process is killed.

@@ -1,8 +1,9 @@
-//! A test cluster of real processes on loopback, in one temporary directory.
+//! A test cluster of real processes, by default on loopback, in one temporary directory.
 //!
 //! [`Cluster::start`] returns a ready cluster, and tests inject faults into its individual processes. Dropping a
 //! cluster kills all of its processes. Unless [`Cluster::passed`] was called, its directory with all data and logs is
-//! kept and the path is printed. A machine-wide lock keeps clusters from disturbing each other's timing.
+//! kept and the path is printed. A machine-wide lock keeps clusters from disturbing each other's timing; tests under
+//! nextest share it.
 
 mod audited;
 mod authenticated;
@@ -53,11 +54,11 @@ const MAX_START_ATTEMPTS: usize = 3;
 /// The number of processes in each role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterSize {
-    /// Voters of the meta group.
+    /// Voters of the meta group, the Raft group that stores the cluster's metadata.
     pub meta: usize,
     /// Storage nodes.
     pub nodes: usize,
-    /// Routers.
+    /// Stateless processes that serve clients.
     pub routers: usize,
 }
 
@@ -68,7 +69,7 @@ pub struct Cluster {
     pub meta: Vec<Process>,
     /// Storage nodes.
     pub nodes: Vec<Process>,
-    /// Routers.
+    /// Stateless processes that serve clients.
     pub routers: Vec<Process>,
     binary: PathBuf,
     credentials: Option<Credentials>,
@@ -80,7 +81,7 @@ pub struct Cluster {
 /// Identifies one process of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProcessRef {
-    /// The process's role.
+    /// Meta voter, node or router.
     pub role: Role,
     /// The zero-based index among the processes of that role.
     pub index: usize,

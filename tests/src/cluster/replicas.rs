@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use dnc_core::catalog::Catalog;
 use dnc_core::codec;
-use dnc_core::release::LEVEL;
+use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_proto::CLUSTER_KEY;
 use dnc_proto::internal::meta_service_client::MetaServiceClient;
 use dnc_proto::internal::node_service_client::NodeServiceClient;
@@ -29,11 +29,11 @@ pub struct ClusterId(pub String);
 /// The state of one replica, as reported by its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaState {
-    /// Last entry in its log, as (term, index).
+    /// The last entry in the replica's log, as (term, index).
     pub last: (u64, u64),
-    /// Last entry that it applied.
+    /// The last applied entry, as (term, index).
     pub applied: (u64, u64),
-    /// The checksum of all of its data, or 0 if none was requested.
+    /// The checksum of all of the replica's data, or 0 if none was requested.
     pub checksum: u64,
     /// The number of active suppressions (opt-outs).
     pub suppressions: u64,
@@ -85,7 +85,7 @@ impl Cluster {
                     return Ok(None);
                 }
             }
-            Ok((catalog.level == LEVEL).then_some(()))
+            Ok((catalog.level == MAX_FEATURE_LEVEL).then_some(()))
         })
         .await
     }
@@ -97,7 +97,8 @@ impl Cluster {
         Ok(ClusterId(format!("{:032x}", bootstrap.cluster)))
     }
 
-    /// Fetches the state of all replicas, keyed by shard and then by node index.
+    /// Fetches the state of all replicas, keyed by shard and then by node index. With `checksums`, the nodes also
+    /// compute a checksum of each replica's data.
     pub async fn replicas(
         &self,
         cluster_id: &ClusterId,

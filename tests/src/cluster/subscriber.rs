@@ -82,7 +82,8 @@ impl Subscriber {
         Ok(())
     }
 
-    /// Returns the next event or gap notice, resubscribing if the connection is lost.
+    /// Returns the next event or gap notice, resubscribing if the connection is lost. Skips bookmarks, which only
+    /// advance the cursor.
     pub async fn next(&mut self) -> Result<Value> {
         loop {
             let Some(event) = self.read().await else {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use dnc_tls::issue::Authority;
-use dnc_tls::{Files, Role as TlsRole};
+use dnc_tls::{PemFiles, Role as TlsRole};
 
 use super::environment::{ClusterEnv, Loopback, Placement};
 use super::{Cluster, ProcessRef};
@@ -47,9 +47,9 @@ fn host(process: ProcessRef) -> IpAddr {
 }
 
 /// Returns the paths of the TLS files for the process with this data directory.
-pub fn tls_files(data_dir: &Path) -> Files {
+pub fn tls_files(data_dir: &Path) -> PemFiles {
     let path = |name: &str| data_dir.with_extension("tls").join(name);
-    Files { cert: path("cert.pem"), key: path("key.pem"), ca: path("ca.pem") }
+    PemFiles { cert: path("cert.pem"), key: path("key.pem"), ca: path("ca.pem") }
 }
 
 /// Replaces the CAs that a process trusts.
@@ -84,7 +84,7 @@ impl CertSubject {
         CertSubject { role: TlsRole::Operator, name: "tests".into(), host }
     }
 
-    /// Writes the certificate, key and CA to the paths from [`tls_files`].
+    /// Writes a 20-day certificate, its key and the CA to the paths from [`tls_files`].
     pub(super) fn write_tls_files(&self, data_dir: &Path, ca: &Authority) -> Result<()> {
         fs::create_dir_all(tls_files(data_dir).cert.parent().context("the certificate path has no parent")?)?;
         trust(data_dir, &[ca])?;
@@ -102,7 +102,7 @@ impl CertSubject {
 // === impl TlsEnv ===
 
 impl TlsEnv {
-    /// Creates the environment with a new CA.
+    /// Creates the environment with a new CA that is valid for 30 days.
     pub fn new() -> Result<TlsEnv> {
         Ok(TlsEnv(test_ca(30)?))
     }
@@ -126,7 +126,7 @@ pub(super) fn place_on_own_address(process: ProcessRef, data_dir: &Path) -> Resu
 
 /// Returns the environment variables that point a process to its TLS files.
 pub(super) fn tls_env_vars(data_dir: &Path) -> [(&'static str, String); 3] {
-    let Files { cert, key, ca } = tls_files(data_dir);
+    let PemFiles { cert, key, ca } = tls_files(data_dir);
     [("DNC_TLS__CERT", cert), ("DNC_TLS__KEY", key), (TLS_CA_VAR, ca)]
         .map(|(name, path)| (name, path.display().to_string()))
 }

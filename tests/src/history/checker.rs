@@ -2,7 +2,7 @@
 //!
 //! Each phone number is validated independently. For each check, the checker determines whether the number must be
 //! LISTED and whether it may be. A write with an unknown outcome only allows more results: requirements come from
-//! acknowledged writes alone.
+//! imported lists and acknowledged writes alone.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 
-use super::event::{Event, GroundTruth, MIXED_REVISIONS_ERROR, Moment, Operation, Outcome};
+use super::event::{Event, GroundTruth, MIXED_REVISIONS_ERROR, Moment, Operation, WriteOutcome};
 use super::report::{Report, Violation, ViolationKind};
 
 /// How long a number may still be LISTED after a removal. The queried replica must first apply the removal, which a
@@ -27,7 +27,7 @@ pub fn check(truth: &GroundTruth, history: &[Event], sweep: &[Event], deadline: 
         let writes = writes.entry(event.number).or_default();
         match event.operation {
             // A rejected write never took effect, so it cannot justify any result.
-            Operation::Suppress(Outcome::Rejected) | Operation::Remove(Outcome::Rejected) => {}
+            Operation::Suppress(WriteOutcome::Rejected) | Operation::Remove(WriteOutcome::Rejected) => {}
             Operation::Suppress(_) => writes.suppressions.push(event),
             Operation::Remove(_) => writes.removals.push(event),
             Operation::Check(_) => {}
@@ -101,7 +101,10 @@ impl Writes<'_> {
 }
 
 fn is_acknowledged(write: &Event) -> bool {
-    matches!(write.operation, Operation::Suppress(Outcome::Acknowledged) | Operation::Remove(Outcome::Acknowledged))
+    matches!(
+        write.operation,
+        Operation::Suppress(WriteOutcome::Acknowledged) | Operation::Remove(WriteOutcome::Acknowledged)
+    )
 }
 
 /// Whether a removal may have deleted a suppression before `until`. An acknowledged removal took effect before it

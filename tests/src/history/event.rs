@@ -36,14 +36,14 @@ pub enum Operation {
     /// A check, with its verdict or error message.
     Check(Result<Verdict, String>),
     /// A request to add a suppression (opt-out).
-    Suppress(Outcome),
+    Suppress(WriteOutcome),
     /// A request to remove all suppressions of a number.
-    Remove(Outcome),
+    Remove(WriteOutcome),
 }
 
 /// The outcome of a write, as far as its client knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum WriteOutcome {
     /// The write took effect between its start and its end.
     Acknowledged,
     /// The write did not take effect and never will.

@@ -13,5 +13,5 @@ mod report;
 mod tests;
 
 pub use self::checker::check;
-pub use self::event::{Event, GroundTruth, MIXED_REVISIONS_ERROR, Moment, Operation, Outcome};
+pub use self::event::{Event, GroundTruth, MIXED_REVISIONS_ERROR, Moment, Operation, WriteOutcome};
 pub use self::report::{Counts, Report, Violation, ViolationKind};

@@ -11,7 +11,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 use proptest::prelude::*;
 
-use super::event::{Event, GroundTruth, Moment, Operation, Outcome};
+use super::event::{Event, GroundTruth, Moment, Operation, WriteOutcome};
 
 /// Longer than any of the model's checks takes.
 pub const DEADLINE: Duration = Duration::from_nanos(1_000);
@@ -89,26 +89,26 @@ pub fn run(plans: &[PlannedOperation]) -> (Vec<Event>, Vec<Event>) {
             Action::Suppress | Action::UnknownSuppress(_) => {
                 *suppressed.entry(number).or_default() += 1;
                 match plan.action {
-                    Action::Suppress => Operation::Suppress(Outcome::Acknowledged),
-                    _ => Operation::Suppress(Outcome::Unknown),
+                    Action::Suppress => Operation::Suppress(WriteOutcome::Acknowledged),
+                    _ => Operation::Suppress(WriteOutcome::Unknown),
                 }
             }
             Action::Remove | Action::UnknownRemove(_) => {
                 suppressed.remove(&number);
                 match plan.action {
-                    Action::Remove => Operation::Remove(Outcome::Acknowledged),
-                    _ => Operation::Remove(Outcome::Unknown),
+                    Action::Remove => Operation::Remove(WriteOutcome::Acknowledged),
+                    _ => Operation::Remove(WriteOutcome::Unknown),
                 }
             }
-            Action::RejectedSuppress => Operation::Suppress(Outcome::Rejected),
+            Action::RejectedSuppress => Operation::Suppress(WriteOutcome::Rejected),
         };
         history.push(plan.event(number, operation));
     }
     // Writes that never took effect were still sent, so they belong in the history.
     for plan in plans.iter().filter(|p| p.effect_time().is_none()) {
         let operation = match plan.action {
-            Action::UnknownRemove(_) => Operation::Remove(Outcome::Unknown),
-            _ => Operation::Suppress(Outcome::Unknown),
+            Action::UnknownRemove(_) => Operation::Remove(WriteOutcome::Unknown),
+            _ => Operation::Suppress(WriteOutcome::Unknown),
         };
         history.push(plan.event(numbers[plan.number], operation));
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::event::{Event, Operation, Outcome};
+use super::event::{Event, Operation, WriteOutcome};
 
 /// Further violations are only counted.
 const MAX_PRINTED_VIOLATIONS: usize = 20;
@@ -72,12 +72,12 @@ impl Counts {
                 self.listed += usize::from(*result == Ok(dnc_core::verdict::Verdict::Listed));
                 self.slowest_check = self.slowest_check.max(event.latency());
             }
-            Operation::Suppress(Outcome::Acknowledged) => self.suppressed += 1,
-            Operation::Remove(Outcome::Acknowledged) => self.removed += 1,
-            Operation::Suppress(Outcome::Rejected) | Operation::Remove(Outcome::Rejected) => {
+            Operation::Suppress(WriteOutcome::Acknowledged) => self.suppressed += 1,
+            Operation::Remove(WriteOutcome::Acknowledged) => self.removed += 1,
+            Operation::Suppress(WriteOutcome::Rejected) | Operation::Remove(WriteOutcome::Rejected) => {
                 self.rejected += 1;
             }
-            Operation::Suppress(Outcome::Unknown) | Operation::Remove(Outcome::Unknown) => {
+            Operation::Suppress(WriteOutcome::Unknown) | Operation::Remove(WriteOutcome::Unknown) => {
                 self.unknown += 1;
             }
         }
@@ -131,7 +131,7 @@ impl fmt::Display for Report {
 }
 
 impl fmt::Display for Violation {
-    // Test numbers are fictional, so this is the only place that prints them unredacted.
+    // Test numbers are fictional, so they can be printed unredacted.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = match self.kind {
             ViolationKind::FalseClear => "FALSE CLEAR",

@@ -4,15 +4,15 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 use proptest::prelude::*;
 
-use super::event::{Event, Moment, Operation, Outcome};
+use super::event::{Event, Moment, Operation, WriteOutcome};
 use super::model::{self, DEADLINE};
 use super::{Report, ViolationKind, check};
 
 const CLEAR: Operation = Operation::Check(Ok(Verdict::Clear));
 const LISTED: Operation = Operation::Check(Ok(Verdict::Listed));
 const NOT_COVERED: Operation = Operation::Check(Ok(Verdict::Unknown(Cause::NotCovered)));
-const SUPPRESSED: Operation = Operation::Suppress(Outcome::Acknowledged);
-const REMOVED: Operation = Operation::Remove(Outcome::Acknowledged);
+const SUPPRESSED: Operation = Operation::Suppress(WriteOutcome::Acknowledged);
+const REMOVED: Operation = Operation::Remove(WriteOutcome::Acknowledged);
 
 fn listed() -> PhoneNumber {
     model::numbers()[0]
@@ -109,7 +109,7 @@ fn detects_listed_verdict_without_list_or_suppression() {
         assert_eq!(violations(&[event(number, 0, 1, LISTED)], &[]), [ViolationKind::FalseListed]);
     }
     // LISTED is not justified by a rejected suppression, or by one that started after the check finished.
-    for operation in [Operation::Suppress(Outcome::Rejected), SUPPRESSED] {
+    for operation in [Operation::Suppress(WriteOutcome::Rejected), SUPPRESSED] {
         let history = unlisted_events(&[(10, 20, operation), (0, 5, LISTED)]);
         assert_eq!(violations(&history, &[]), [ViolationKind::FalseListed]);
     }
@@ -159,8 +159,8 @@ fn check_concurrent_with_write_may_see_either_state() {
 
 #[test]
 fn write_with_unknown_outcome_allows_either_verdict() {
-    let unknown_suppression = Operation::Suppress(Outcome::Unknown);
-    let unknown_removal = Operation::Remove(Outcome::Unknown);
+    let unknown_suppression = Operation::Suppress(WriteOutcome::Unknown);
+    let unknown_removal = Operation::Remove(WriteOutcome::Unknown);
     for result in [CLEAR, LISTED] {
         let sweep = unlisted_events(&[(900, 901, result.clone())]);
         let history = unlisted_events(&[(0, 10, unknown_suppression.clone()), (11, 20, result.clone())]);
@@ -177,7 +177,7 @@ fn write_with_unknown_outcome_allows_either_verdict() {
 
 #[test]
 fn rejected_removal_does_not_justify_clear() {
-    let rejected = Operation::Remove(Outcome::Rejected);
+    let rejected = Operation::Remove(WriteOutcome::Rejected);
     let history = unlisted_events(&[(0, 10, SUPPRESSED), (11, 20, rejected), (21, 30, CLEAR)]);
     assert_eq!(violations(&history, &[]), [ViolationKind::FalseClear]);
 }
@@ -207,7 +207,7 @@ proptest! {
             self::listed()
         } else {
             // Add a suppression after all other writes, which no removal can delete.
-            history.retain(|e| e.operation != Operation::Remove(Outcome::Unknown));
+            history.retain(|e| e.operation != Operation::Remove(WriteOutcome::Unknown));
             history.push(event(unlisted(), 5_000, 5_010, SUPPRESSED));
             unlisted()
         };

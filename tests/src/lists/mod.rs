@@ -63,7 +63,8 @@ impl ListGenerator {
         listed.into_iter().collect()
     }
 
-    /// Generates about `count` deletions and `count` additions. Some of the added numbers are deleted again.
+    /// Generates about `count` deletions and `count` additions. 1 in 7 of the added numbers is deleted again. Their
+    /// indexes start far above those of the other lists, so that the numbers are new.
     pub fn changes(self, before: &ListContents, count: usize) -> Changes {
         let deletions = before.iter().step_by((before.len() / count).max(1)).map(|number| (*number, false));
         let mut entries: Vec<(u64, bool)> = deletions.collect();

@@ -1,4 +1,7 @@
 //! Performs everyday operations on a cluster, chosen at random from a seed.
+//!
+//! In the API, `holds` are a tenant's list subscriptions, and `ground` is the basis of an exemption. A litigator is a
+//! known plaintiff, who must never be called.
 
 use anyhow::{Context, Result};
 use dnc_client::{Client, Error};
@@ -22,7 +25,8 @@ pub const BRANDS: [(&str, &str); 6] = [
     ("The South Co.", "south"),
     ("undefined", ""),
 ];
-/// The second is subscribed to the federal lists only, and has neither subscribed to nor declined the others.
+/// Tenant names. The second tenant subscribes to the federal lists only, and has neither subscribed to nor declined the
+/// others.
 pub const TENANTS: [&str; 2] = ["default", "east"];
 /// The consent file contains this many numbers, from the start of `all_numbers()`.
 const CONSENT_COUNT: usize = 6;

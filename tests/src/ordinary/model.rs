@@ -16,15 +16,15 @@ const LINES: std::ops::Range<u16> = 100..140;
 /// A registry and the area codes that it publishes lists for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListSource {
-    /// Its name in the cluster.
+    /// The registry's name in the cluster.
     pub registry: &'static str,
-    /// Its type and jurisdiction.
+    /// The registry's type and jurisdiction.
     pub kind: (&'static str, &'static str),
-    /// Its area codes.
+    /// The area codes that the registry covers.
     pub areas: &'static [u16],
 }
 
-/// The modeled registries. Dallas (214) is covered by 2 of them.
+/// The modeled registries. `dncl` is Canada's national list. Dallas (214) is covered by 2 of them.
 pub const SOURCES: [ListSource; 3] = [
     ListSource { registry: "federal", kind: ("federal", "US"), areas: &[201, 212, 214] },
     ListSource { registry: "dncl", kind: ("federal", "CA"), areas: &[416] },

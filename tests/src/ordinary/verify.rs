@@ -18,17 +18,18 @@ const MAX_LIST_AGE_DAYS: i32 = 31;
 pub struct ExpectedEntries {
     /// Active opt-outs, each with its lowercase brand. `None` applies to all brands.
     pub opt_outs: BTreeMap<PhoneNumber, Vec<Option<String>>>,
-    /// Numbers with an exemption that was granted after their last opt-out.
+    /// Numbers with an exemption that was granted after their last opt-out, each with its purchase date.
     pub exempt: BTreeMap<PhoneNumber, String>,
-    /// The ids of the consents from a file that were not withdrawn.
+    /// The exemption IDs of the imported consents that were not withdrawn.
     pub consents: BTreeMap<PhoneNumber, String>,
     /// The numbers whose consent was withdrawn.
     pub withdrawn: BTreeSet<PhoneNumber>,
-    /// The litigators that were added individually.
+    /// The numbers of known plaintiffs that were added individually.
     pub litigators: BTreeSet<PhoneNumber>,
 }
 
-/// Fails unless a CLEAR response for `number` is justified. `brand` is empty if the check specified none.
+/// Fails unless a CLEAR response for `number` is justified. `brand` is empty if the check specified none. Evidence is
+/// `lifted` if an exemption overrides the listing.
 pub fn verify_clear(
     model: ListModel,
     entries: &ExpectedEntries,

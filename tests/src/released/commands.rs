@@ -61,19 +61,19 @@ pub fn write(commands: &Commands) -> String {
 }
 
 /// Describes removed commands and flags, and arguments that have become required.
-pub fn breaking_changes(before: &Commands, now: &Commands) -> Vec<String> {
+pub fn breaking_changes(before: &Commands, current: &Commands) -> Vec<String> {
     let mut changes = Vec::new();
     for (path, before) in before {
-        let Some(now) = now.get(path) else {
+        let Some(current) = current.get(path) else {
             changes.push(format!("dnc {path}: gone"));
             continue;
         };
-        changes.extend(before.flags.difference(&now.flags).map(|flag| format!("dnc {path} {flag}: gone")));
+        changes.extend(before.flags.difference(&current.flags).map(|flag| format!("dnc {path} {flag}: gone")));
         let mut previously_required = before.required.clone();
-        for argument in &now.required {
+        for argument in &current.required {
             match previously_required
                 .iter()
-                .position(|previous| now.aliases.get(previous).unwrap_or(previous) == argument)
+                .position(|previous| current.aliases.get(previous).unwrap_or(previous) == argument)
             {
                 Some(index) => drop(previously_required.swap_remove(index)),
                 None => changes.push(format!("dnc {path}: {argument} is required now")),
@@ -197,9 +197,9 @@ Options:
     fn reports_removals_and_newly_required_arguments() {
         let read = |text| read(text).expect("the commands should parse");
         let before = read("add | --a --b | add [OPTIONS] --a <A> <NUMBER>\nlist | --help | list");
-        let now = read("add | --a --c | add [OPTIONS] --a <A> --c <C> <NUMBER>");
+        let current = read("add | --a --c | add [OPTIONS] --a <A> --c <C> <NUMBER>");
         assert_eq!(
-            breaking_changes(&before, &now),
+            breaking_changes(&before, &current),
             ["dnc add --b: gone", "dnc add: --c is required now", "dnc list: gone"]
         );
         assert_eq!(breaking_changes(&before, &before), Vec::<String>::new());

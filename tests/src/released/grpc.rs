@@ -16,13 +16,14 @@ const PUBLIC_PACKAGE: &str = "dnc.v1.";
 
 /// Describes removed or changed definitions. Internal protocols count only if the release supports rolling upgrades.
 pub fn breaking_changes(release: &Release) -> Result<Vec<String>> {
-    let now = schema_lines(&descriptors("today")?);
+    let current = schema_lines(&descriptors("today")?);
     let before = schema_lines(&descriptors(&release.commit)?);
-    let missing = before.difference(&now).filter(|line| release.rolling || line.starts_with(PUBLIC_PACKAGE));
+    let missing = before.difference(&current).filter(|line| release.rolling || line.starts_with(PUBLIC_PACKAGE));
     Ok(missing.map(|line| format!("{line}: gone or changed")).collect())
 }
 
-/// Loads a descriptor set that the build script generated.
+/// Loads a descriptor set that the build script generated. `name` is a release's commit, or `today` for the current
+/// .proto files.
 fn descriptors(name: &str) -> Result<FileDescriptorSet> {
     let path = Path::new(env!("OUT_DIR")).join(format!("{name}.protos"));
     let bytes = fs::read(&path).with_context(|| format!("read {}", path.display()))?;

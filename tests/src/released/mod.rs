@@ -30,9 +30,9 @@ pub use self::write::{CHANGE_LOG, EXPORTS, write};
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Release {
-    /// The commit that it was built from.
+    /// The commit that the release was built from.
     pub commit: String,
-    /// Whether its processes can run alongside the current version. If not, an upgrade requires a full stop.
+    /// Whether the release's processes can run alongside the current version. If not, an upgrade requires a full stop.
     pub rolling: bool,
 }
 
@@ -75,7 +75,7 @@ impl Release {
     }
 }
 
-/// Runs the system's `tar`. It and `gzip` are available on every machine.
+/// Runs a `tar` command, and fails with its stderr if it does not succeed.
 fn tar(command: &mut Command) -> Result<()> {
     let output = command.output().context("run tar")?;
     ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -15,11 +15,11 @@ use super::responses::{self, RecordedResponse, RestQuery};
 use crate::wait::until;
 use crate::{command, http};
 
-/// A proof of one audit record, in a release's directory.
-pub const PROOF: &str = "proof.json";
+/// The name of the fixture file with the proof of one audit record.
+pub const PROOF_FILE: &str = "proof.json";
 
-/// The public key of the audit log that [`PROOF`] is from.
-pub const PUBLIC_KEY: &str = "public-key";
+/// The name of the fixture file with the public key that verifies [`PROOF_FILE`].
+pub const PUBLIC_KEY_FILE: &str = "public-key";
 
 const REQUESTS: &str = include_str!("../../released/fill-operations.txt");
 
@@ -59,24 +59,28 @@ pub async fn fill(router: SocketAddr) -> Result<Vec<RecordedResponse>> {
     ];
     let mut responses = responses::record(router, queries.map(|(tenant, path, _)| query(tenant, path))).await?;
     for (response, (_, _, changing)) in responses.iter_mut().zip(queries) {
-        response.body.as_object_mut().context("a JSON object")?.retain(|name, _| !changing.contains(&name.as_str()));
+        response
+            .body
+            .as_object_mut()
+            .context("the response is not a JSON object")?
+            .retain(|name, _| !changing.contains(&name.as_str()));
     }
     Ok(responses)
 }
 
-/// Writes [`PROOF`] for the recorded check, and [`PUBLIC_KEY`], into a directory.
-pub async fn write_proof(router: SocketAddr, directory: &Path) -> Result<()> {
+/// Writes [`PROOF_FILE`] for the recorded check, and [`PUBLIC_KEY_FILE`], into a directory.
+pub async fn write_proof(router: SocketAddr, dir: &Path) -> Result<()> {
     let records = get(router, RECORDS_PATH).await?;
     let check = records["records"].as_array().into_iter().flatten().find(|record| record["event"] == "check");
-    let id = check.and_then(|record| record["id"].as_str()).context("the recorded check")?;
-    fs::write(directory.join(PROOF), get(router, &format!("audit/records/{id}/proof")).await?.to_string())?;
+    let id = check.and_then(|record| record["id"].as_str()).context("the check was not recorded")?;
+    fs::write(dir.join(PROOF_FILE), get(router, &format!("audit/records/{id}/proof")).await?.to_string())?;
     let status = get(router, "audit").await?;
-    Ok(fs::write(directory.join(PUBLIC_KEY), status["public_key"].as_str().context("the log's public key")?)?)
+    Ok(fs::write(dir.join(PUBLIC_KEY_FILE), status["public_key"].as_str().context("the status has no public key")?)?)
 }
 
 /// Verifies the proof in a directory with the binary and with the standalone script.
-pub fn verify_proof(binary: &Path, directory: &Path, public_key: &str) -> Result<()> {
-    let proof = directory.join(PROOF).display().to_string();
+pub fn verify_proof(binary: &Path, dir: &Path, public_key: &str) -> Result<()> {
+    let proof = dir.join(PROOF_FILE).display().to_string();
     command::run(&binary.display().to_string(), &["audit", "verify", &proof, "--public-key", public_key])?;
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/verify_proof.py");
     command::run("python3", &[script, &proof, public_key]).map(drop)
@@ -94,5 +98,5 @@ fn query(tenant: &str, path: &str) -> RestQuery {
 }
 
 async fn get(router: SocketAddr, path: &str) -> Result<Value> {
-    Ok(responses::record(router, [query("acme", path)]).await?.pop().context("a response")?.body)
+    Ok(responses::record(router, [query("acme", path)]).await?.pop().context("no response was recorded")?.body)
 }

@@ -73,8 +73,8 @@ pub async fn record(router: SocketAddr, queries: impl IntoIterator<Item = RestQu
 
 /// Repeats the recorded queries, and fails if a value is missing or has changed.
 pub async fn replay(router: SocketAddr, before: &[RecordedResponse]) -> Result<Comparison> {
-    let now = record(router, before.iter().map(|response| response.query.clone())).await?;
-    let comparison = Comparison::new(before, &now);
+    let current = record(router, before.iter().map(|response| response.query.clone())).await?;
+    let comparison = Comparison::new(before, &current);
     comparison.verify()?;
     Ok(comparison)
 }
@@ -116,12 +116,12 @@ pub fn expected_after_restore(mut responses: Vec<RecordedResponse>) -> Vec<Recor
 
 impl Comparison {
     /// Compares two sets of responses to the same queries, in the same order.
-    pub fn new(before: &[RecordedResponse], now: &[RecordedResponse]) -> Comparison {
-        assert_eq!(before.len(), now.len(), "each query needs one response");
+    pub fn new(before: &[RecordedResponse], current: &[RecordedResponse]) -> Comparison {
+        assert_eq!(before.len(), current.len(), "each query needs one response");
         let mut comparison = Comparison::default();
-        for (before, now) in before.iter().zip(now) {
+        for (before, current) in before.iter().zip(current) {
             let RestQuery { tenant, path } = &before.query;
-            comparison.compare_values(&format!("{tenant}: {path}"), &before.body, &now.body);
+            comparison.compare_values(&format!("{tenant}: {path}"), &before.body, &current.body);
         }
         comparison
     }
@@ -146,44 +146,44 @@ impl Comparison {
         Ok(())
     }
 
-    fn compare_values(&mut self, location: &str, before: &Value, now: &Value) {
-        match (before, now) {
+    fn compare_values(&mut self, location: &str, before: &Value, current: &Value) {
+        match (before, current) {
             (Value::Object(fields), Value::Object(_)) => {
                 if before["verdict"] == "CLEAR" {
                     self.clear += 1;
-                    if now["verdict"] != "CLEAR" {
-                        return self.record_no_longer_clear(location, before, now);
+                    if current["verdict"] != "CLEAR" {
+                        return self.record_no_longer_clear(location, before, current);
                     }
                 }
                 for (name, before) in fields.iter().filter(|(name, _)| !is_time_dependent(fields, name)) {
-                    match now.get(name) {
-                        Some(now) if is_intended_change(fields, name, before, now) => {}
-                        Some(now) => self.compare_values(&format!("{location} {name}"), before, now),
+                    match current.get(name) {
+                        Some(current) if is_intended_change(fields, name, before, current) => {}
+                        Some(current) => self.compare_values(&format!("{location} {name}"), before, current),
                         None => self.breaking.push(format!("{location} {name}: gone")),
                     }
                 }
             }
-            (Value::Array(before), Value::Array(now)) if before.len() == now.len() => {
-                for (index, (before, now)) in before.iter().zip(now).enumerate() {
-                    self.compare_values(&format!("{location}[{index}]"), before, now);
+            (Value::Array(before), Value::Array(current)) if before.len() == current.len() => {
+                for (index, (before, current)) in before.iter().zip(current).enumerate() {
+                    self.compare_values(&format!("{location}[{index}]"), before, current);
                 }
             }
-            (Value::Array(before), Value::Array(now)) => {
-                let is_present = |expected: &&Value| now.iter().any(|actual| is_compatible(expected, actual));
+            (Value::Array(before), Value::Array(current)) => {
+                let is_present = |expected: &&Value| current.iter().any(|actual| is_compatible(expected, actual));
                 let missing = before.iter().filter(|expected| !is_present(expected));
                 self.breaking.extend(missing.map(|missing| format!("{location}: {missing} is gone")));
             }
-            _ if before == now => {}
-            _ => self.breaking.push(format!("{location}: was {before}, is {now}")),
+            _ if before == current => {}
+            _ => self.breaking.push(format!("{location}: was {before}, is {current}")),
         }
     }
 
-    fn record_no_longer_clear(&mut self, location: &str, before: &Value, now: &Value) {
-        let difference = format!("{location}: was CLEAR, is {now}");
-        match now["unknown_cause"].as_str() {
+    fn record_no_longer_clear(&mut self, location: &str, before: &Value, current: &Value) {
+        let difference = format!("{location}: was CLEAR, is {current}");
+        match current["unknown_cause"].as_str() {
             // Unavailable replicas are a failure, not a correction.
             Some("unavailable") => self.breaking.push(difference),
-            Some("stale") if time_between(before, now) > Some(MAX_LIST_AGE) => {}
+            Some("stale") if time_between(before, current) > Some(MAX_LIST_AGE) => {}
             _ => self.corrected.push(difference),
         }
     }
@@ -197,26 +197,27 @@ fn is_time_dependent(object: &Map<String, Value>, name: &str) -> bool {
 }
 
 /// Whether later releases changed this field on purpose because it was misleading: any verdict other than CLEAR now
-/// reads as "do not call", and state registries limit business relationships according to their own laws.
-fn is_intended_change(object: &Map<String, Value>, name: &str, before: &Value, now: &Value) -> bool {
+/// reads as "do not call", and state registries limit business relationships according to their own laws. `edition` is
+/// a registry's resource version.
+fn is_intended_change(object: &Map<String, Value>, name: &str, before: &Value, current: &Value) -> bool {
     let field_equals = |field: &str, expected: &str| object.get(field).is_some_and(|value| value == expected);
     match name {
-        "on_dnc_list" => before.is_null() && *now == true,
+        "on_dnc_list" => before.is_null() && *current == true,
         "reasons" => field_equals("verdict", "UNKNOWN"),
         "exemption_months" | "edition" => field_equals("type", "state"),
         _ => false,
     }
 }
 
-fn is_compatible(before: &Value, now: &Value) -> bool {
+fn is_compatible(before: &Value, current: &Value) -> bool {
     let mut comparison = Comparison::default();
-    comparison.compare_values("", before, now);
+    comparison.compare_values("", before, current);
     comparison.breaking.is_empty()
 }
 
-fn time_between(before: &Value, now: &Value) -> Option<SignedDuration> {
+fn time_between(before: &Value, current: &Value) -> Option<SignedDuration> {
     let time = |body: &Value| body["checked_at"].as_str()?.parse::<Timestamp>().ok();
-    Some(time(now)?.duration_since(time(before)?))
+    Some(time(current)?.duration_since(time(before)?))
 }
 
 #[cfg(test)]
@@ -225,12 +226,12 @@ mod tests {
 
     use super::*;
 
-    fn compare(before: Value, now: Value) -> Comparison {
+    fn compare(before: Value, current: Value) -> Comparison {
         let response = |response| {
             let query = RestQuery { tenant: "default".into(), path: "/".into() };
             [RecordedResponse { query, body: response }]
         };
-        Comparison::new(&response(before), &response(now))
+        Comparison::new(&response(before), &response(current))
     }
 
     fn check_response(verdict: &str, cause: Option<&str>, day: &str) -> Value {
@@ -240,15 +241,15 @@ mod tests {
     #[test]
     fn ignores_additions_and_time_dependent_fields() {
         let before = json!({ "revision": 4, "rules": [{ "id": "a" }, { "id": "b" }] });
-        let now = json!({ "revision": 9, "rules": [{ "id": "b", "new": 1 }, { "id": "c" }, { "id": "a" }] });
-        assert_eq!(compare(before, now), Comparison::default());
+        let current = json!({ "revision": 9, "rules": [{ "id": "b", "new": 1 }, { "id": "c" }, { "id": "a" }] });
+        assert_eq!(compare(before, current), Comparison::default());
     }
 
     #[test]
     fn reports_missing_and_changed_values() {
         let before = json!({ "name": "tx", "numbers": 2, "versions": [{ "id": 1 }, { "id": 2 }] });
-        let now = json!({ "numbers": 3, "versions": [{ "id": 2 }] });
-        let comparison = compare(before, now);
+        let current = json!({ "numbers": 3, "versions": [{ "id": 2 }] });
+        let comparison = compare(before, current);
         let breaking = ["/ name: gone", "/ numbers: was 2, is 3", "/ versions: {\"id\":1} is gone"];
         assert_eq!(comparison.breaking, breaking.map(|difference| format!("default: {difference}")));
         assert!(comparison.verify().is_err());
@@ -273,8 +274,8 @@ mod tests {
     #[test]
     fn unknown_verdict_may_gain_do_not_call_fields() {
         let before = json!({ "verdict": "UNKNOWN", "on_dnc_list": null, "reasons": [] });
-        let now = json!({ "verdict": "UNKNOWN", "on_dnc_list": true, "reasons": ["unknown_stale"] });
-        assert_eq!(compare(before.clone(), now), Comparison::default());
+        let current = json!({ "verdict": "UNKNOWN", "on_dnc_list": true, "reasons": ["unknown_stale"] });
+        assert_eq!(compare(before.clone(), current), Comparison::default());
         let clear = json!({ "verdict": "UNKNOWN", "on_dnc_list": false, "reasons": [] });
         assert_eq!(compare(before, clear).breaking.len(), 1);
     }

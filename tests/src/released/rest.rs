@@ -31,15 +31,15 @@ struct Operation {
     responses: BTreeMap<String, Fields>,
 }
 
-/// Describes the incompatible changes from `before` to `now`.
-pub fn breaking_changes(before: &Value, now: &Value) -> Vec<String> {
-    let (before, now) = (operations(before), operations(now));
+/// Describes the incompatible changes from `before` to `current`.
+pub fn breaking_changes(before: &Value, current: &Value) -> Vec<String> {
+    let (before, current) = (operations(before), operations(current));
     let mut changes = Vec::new();
     for (name, before) in &before {
-        match now.get(name) {
+        match current.get(name) {
             None => changes.push(format!("{name}: gone")),
-            Some(now) => {
-                changes.extend(before.breaking_changes(now).into_iter().map(|change| format!("{name}: {change}")))
+            Some(current) => {
+                changes.extend(before.breaking_changes(current).into_iter().map(|change| format!("{name}: {change}")))
             }
         }
     }
@@ -88,29 +88,31 @@ impl Operation {
         }
     }
 
-    fn breaking_changes(&self, now: &Operation) -> Vec<String> {
+    fn breaking_changes(&self, current: &Operation) -> Vec<String> {
         let mut changes = Vec::new();
-        for name in self.parameters.keys().filter(|name| !now.parameters.contains_key(*name)) {
+        for name in self.parameters.keys().filter(|name| !current.parameters.contains_key(*name)) {
             changes.push(format!("parameter {name} is gone"));
         }
-        for (name, _) in now.parameters.iter().filter(|(_, required)| **required) {
+        for (name, _) in current.parameters.iter().filter(|(_, required)| **required) {
             if self.parameters.get(name) != Some(&true) {
                 changes.push(format!("parameter {name} is required now"));
             }
         }
         for (content_type, before) in &self.requests {
-            match now.requests.get(content_type) {
+            match current.requests.get(content_type) {
                 None => changes.push(format!("no longer accepts {content_type}")),
-                Some(now) => {
-                    changes.extend(changed_fields(before, now, |before, now| before.is_subset(now)));
-                    changes.extend(newly_required_fields(before, now));
+                Some(current) => {
+                    changes.extend(changed_fields(before, current, |before, current| before.is_subset(current)));
+                    changes.extend(newly_required_fields(before, current));
                 }
             }
         }
         for (content_type, before) in &self.responses {
-            match now.responses.get(content_type) {
+            match current.responses.get(content_type) {
                 None => changes.push(format!("no longer returns {content_type}")),
-                Some(now) => changes.extend(changed_fields(before, now, |before, now| now.is_subset(before))),
+                Some(current) => {
+                    changes.extend(changed_fields(before, current, |before, current| current.is_subset(before)))
+                }
             }
         }
         changes
@@ -120,22 +122,24 @@ impl Operation {
 /// Describes fields that were removed or whose types changed incompatibly.
 fn changed_fields(
     before: &Fields,
-    now: &Fields,
+    current: &Fields,
     is_compatible: fn(&BTreeSet<String>, &BTreeSet<String>) -> bool,
 ) -> Vec<String> {
-    let change = |(name, before): (&String, &Field)| match now.get(name) {
+    let change = |(name, before): (&String, &Field)| match current.get(name) {
         None => Some(format!("field {name} is gone")),
-        Some(now) if before.types.is_empty() || now.types.is_empty() || is_compatible(&before.types, &now.types) => {
+        Some(current)
+            if before.types.is_empty() || current.types.is_empty() || is_compatible(&before.types, &current.types) =>
+        {
             None
         }
-        Some(now) => Some(format!("field {name} was {:?}, is {:?}", before.types, now.types)),
+        Some(current) => Some(format!("field {name} was {:?}, is {:?}", before.types, current.types)),
     };
     before.iter().filter_map(change).collect()
 }
 
 /// Describes fields that have become required, except in objects that are themselves new.
-fn newly_required_fields(before: &Fields, now: &Fields) -> Vec<String> {
-    let needed = now.iter().filter(|(name, field)| {
+fn newly_required_fields(before: &Fields, current: &Fields) -> Vec<String> {
+    let needed = current.iter().filter(|(name, field)| {
         let parent = name.rsplit_once('.').map_or("", |(parent, _)| parent);
         field.required && before.contains_key(parent) && !before.get(*name).is_some_and(|field| field.required)
     });
@@ -223,9 +227,9 @@ mod tests {
         });
         let response =
             json!({ "properties": { "id": { "type": "string" }, "size": { "type": "integer" }, "more": {} } });
-        let mut now = document(&json!({ "in": "query", "name": "force" }), &request, &response);
-        now["paths"]["/rules/{rule}"] = now["paths"]["/rules/{id}"].take();
-        assert_eq!(breaking_changes(&released_document(), &now), Vec::<String>::new());
+        let mut current = document(&json!({ "in": "query", "name": "force" }), &request, &response);
+        current["paths"]["/rules/{rule}"] = current["paths"]["/rules/{id}"].take();
+        assert_eq!(breaking_changes(&released_document(), &current), Vec::<String>::new());
     }
 
     #[test]
@@ -235,8 +239,8 @@ mod tests {
             "required": ["author"],
         });
         let response = json!({ "properties": { "size": { "type": "string" } } });
-        let now = document(&json!({ "in": "query", "name": "why", "required": true }), &request, &response);
-        let changes = breaking_changes(&released_document(), &now);
+        let current = document(&json!({ "in": "query", "name": "why", "required": true }), &request, &response);
+        let changes = breaking_changes(&released_document(), &current);
         let expected = [
             "parameter query force is gone",
             "parameter query why is required now",

@@ -15,7 +15,8 @@ use crate::{command, http};
 /// Formats in which opt-outs are exported, and their content types.
 pub const EXPORTS: [(&str, &str); 2] = [("csv", "text/csv"), ("jsonl", "application/x-ndjson")];
 
-/// A backup location with a change log, since 792088e1.
+/// The fixture archive of a backup location (`place` in the API) with a change log. Releases since commit 792088e1 have
+/// one.
 pub const CHANGE_LOG: &str = "change-log.tar.gz";
 
 /// Creates the directory of a release from its binary and the .proto files of its commit.
@@ -39,23 +40,23 @@ pub async fn write(commit: &str, binary: &Path) -> Result<()> {
         DevCluster::start_with(binary, &data, &[("--backup-place", format!("file://{}", log.display()))]).await?;
     // The full backup that the log starts from is empty, so a restore must take everything from the log.
     until(READY_TIMEOUT, "the change log to start", || async {
-        let status = http::get(cluster.rest(), "/api/v1/cluster/backups/status").await?.json()?;
+        let status = http::get(cluster.rest_addr(), "/api/v1/cluster/backups/status").await?.json()?;
         Ok(status["recovery_point"].as_str().filter(|time| !time.is_empty()).map(drop))
     })
     .await?;
-    let document = http::get(cluster.rest(), "/api/v1/openapi.json").await?;
+    let document = http::get(cluster.rest_addr(), "/api/v1/openapi.json").await?;
     fs::write(out_dir.join("openapi.json"), &document.body)?;
-    let queries = fill(cluster.rest()).await?;
-    let mut responses = operations::fill(cluster.rest()).await?;
-    responses.extend(responses::record(cluster.rest(), queries).await?);
-    operations::write_proof(cluster.rest(), &out_dir).await?;
+    let queries = fill(cluster.rest_addr()).await?;
+    let mut responses = operations::fill(cluster.rest_addr()).await?;
+    responses.extend(responses::record(cluster.rest_addr(), queries).await?);
+    operations::write_proof(cluster.rest_addr(), &out_dir).await?;
     fs::write(out_dir.join("answers.jsonl"), responses::write(&responses)?)?;
     for (format, _) in EXPORTS {
         let path = format!("/api/v1/dnc/suppression/export?format={format}");
-        fs::write(out_dir.join(format!("opt-outs.{format}")), http::get(cluster.rest(), &path).await?.body)?;
+        fs::write(out_dir.join(format!("opt-outs.{format}")), http::get(cluster.rest_addr(), &path).await?.body)?;
     }
     let request = json!({ "place": format!("file://{}", backups.display()) });
-    let response = http::post(cluster.rest(), "/api/v1/cluster/backups", &request).await?;
+    let response = http::post(cluster.rest_addr(), "/api/v1/cluster/backups", &request).await?;
     ensure!(response.status == 200, "create a backup: {} {}", response.status, response.text());
     cluster.stop().await?;
     for (archive, name) in [("data.tar.gz", "data"), ("backup.tar.gz", "backups"), (CHANGE_LOG, "change-log")] {

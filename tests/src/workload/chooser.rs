@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
-use crate::history::Outcome;
+use crate::history::WriteOutcome;
 use crate::numbers::TestNumbers;
 
 /// How many recently suppressed numbers are remembered. Checks favor them.
@@ -141,15 +141,17 @@ impl WriteChooser {
     }
 
     /// Updates the number's state with the outcome of the last write.
-    pub fn record_outcome(&mut self, write: Write, outcome: Outcome) {
+    pub fn record_outcome(&mut self, write: Write, outcome: WriteOutcome) {
         match (write, outcome) {
             (Write::SuppressPermanently(_), _) => {}
             // A suppression that may have taken effect is later removed like one that did.
-            (Write::Suppress(number), Outcome::Acknowledged | Outcome::Unknown) => self.suppressed.push(number),
-            (Write::Remove(number), Outcome::Rejected) => self.suppressed.push(number),
-            (Write::Suppress(number), Outcome::Rejected) => self.unsuppressed.push(number),
-            (Write::Remove(number), Outcome::Acknowledged) => self.unsuppressed.push(number),
-            (Write::Remove(_), Outcome::Unknown) => {}
+            (Write::Suppress(number), WriteOutcome::Acknowledged | WriteOutcome::Unknown) => {
+                self.suppressed.push(number)
+            }
+            (Write::Remove(number), WriteOutcome::Rejected) => self.suppressed.push(number),
+            (Write::Suppress(number), WriteOutcome::Rejected) => self.unsuppressed.push(number),
+            (Write::Remove(number), WriteOutcome::Acknowledged) => self.unsuppressed.push(number),
+            (Write::Remove(_), WriteOutcome::Unknown) => {}
         }
     }
 }

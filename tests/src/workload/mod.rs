@@ -2,8 +2,8 @@
 //!
 //! Each client has its own thread with 2 loops: one sends checks, and one adds and removes suppressions (opt-outs).
 //! Checks therefore continue while a write waits for an election, and one client's work does not distort another's
-//! timing. [`Workload::start`] starts the clients, [`Workload::stop`] returns the history, and [`sweep`] checks every
-//! number once more at the end.
+//! timing. [`Workload::start`] starts the clients, [`Workload::stop`] returns the history, and [`History::sweep`]
+//! checks every number once more at the end.
 
 mod chooser;
 mod recorder;
@@ -23,7 +23,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use self::chooser::{CheckChooser, RecentSuppressions, Write, WriteChooser};
 use self::recorder::Recorder;
 pub use self::target::{ClusterTarget, Target};
-use crate::history::{self, Event, Operation, Outcome, Report};
+use crate::history::{self, Event, Operation, Report, WriteOutcome};
 use crate::numbers::TestNumbers;
 
 /// The maximum acceptable latency of a check.
@@ -111,7 +111,7 @@ impl Workload {
         self.recorder.mark_removals_unknown(window.start);
         let mut events = self.recorder.events();
         events.retain(|event| {
-            event.operation == Operation::Suppress(Outcome::Acknowledged) && window.contains(&event.ended)
+            event.operation == Operation::Suppress(WriteOutcome::Acknowledged) && window.contains(&event.ended)
         });
         for Event { client, number, .. } in events.iter().cloned() {
             let started = self.now();
@@ -123,7 +123,7 @@ impl Workload {
                 ended: self.now(),
                 operation: Operation::Suppress(outcome),
             });
-            if outcome != Outcome::Acknowledged {
+            if outcome != WriteOutcome::Acknowledged {
                 bail!("a suppression could not be sent again");
             }
         }
@@ -180,7 +180,7 @@ impl History {
     }
 }
 
-/// Checks every number of the workload, in bulk.
+/// Checks every number of the workload, in bulk. The events belong to no client, which `u32::MAX` stands for.
 async fn sweep<T: Target>(target: &T, numbers: &TestNumbers, recorder: Arc<Recorder>) -> Vec<Event> {
     let all: Vec<PhoneNumber> = numbers
         .writable
@@ -238,7 +238,7 @@ impl<T: Target> Client<T> {
             };
             let outcome = self.write(write).await;
             writer.record_outcome(write, outcome);
-            if let (Write::Suppress(number) | Write::SuppressPermanently(number), Outcome::Acknowledged) =
+            if let (Write::Suppress(number) | Write::SuppressPermanently(number), WriteOutcome::Acknowledged) =
                 (write, outcome)
             {
                 self.recent.push(number);
@@ -274,9 +274,9 @@ impl<T: Target> Client<T> {
         }
     }
 
-    async fn write(&self, write: Write) -> Outcome {
+    async fn write(&self, write: Write) -> WriteOutcome {
         let started = self.recorder.now();
-        let (number, outcome, operation): (_, _, fn(Outcome) -> Operation) = match write {
+        let (number, outcome, operation): (_, _, fn(WriteOutcome) -> Operation) = match write {
             Write::Suppress(number) | Write::SuppressPermanently(number) => {
                 (number, self.target.suppress(number).await, Operation::Suppress)
             }

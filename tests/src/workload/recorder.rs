@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::Instant;
 
-use crate::history::{Event, Moment, Operation, Outcome};
+use crate::history::{Event, Moment, Operation, WriteOutcome};
 
 /// A growing history, with the single clock that timestamps its events.
 #[derive(Debug)]
@@ -34,8 +34,8 @@ impl Recorder {
     /// Changes the outcome of removals that were acknowledged later than `after` to unknown.
     pub fn mark_removals_unknown(&self, after: Moment) {
         for event in self.events.lock().expect("the lock is not poisoned").iter_mut() {
-            if event.ended > after && event.operation == Operation::Remove(Outcome::Acknowledged) {
-                event.operation = Operation::Remove(Outcome::Unknown);
+            if event.ended > after && event.operation == Operation::Remove(WriteOutcome::Acknowledged) {
+                event.operation = Operation::Remove(WriteOutcome::Unknown);
             }
         }
     }

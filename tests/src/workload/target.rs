@@ -12,7 +12,7 @@ use tonic::Code;
 
 use crate::cluster::RouterEndpoint;
 use crate::grpc;
-use crate::history::{MIXED_REVISIONS_ERROR, Outcome};
+use crate::history::{MIXED_REVISIONS_ERROR, WriteOutcome};
 
 /// A system that serves checks and writes.
 pub trait Target: Send + Sync + 'static {
@@ -23,10 +23,10 @@ pub trait Target: Send + Sync + 'static {
     fn check_all(&self, numbers: &[PhoneNumber]) -> impl Future<Output = Vec<Result<Verdict, String>>>;
 
     /// Suppresses a number.
-    fn suppress(&self, number: PhoneNumber) -> impl Future<Output = Outcome>;
+    fn suppress(&self, number: PhoneNumber) -> impl Future<Output = WriteOutcome>;
 
     /// Removes all suppressions of a number.
-    fn remove_suppression(&self, number: PhoneNumber) -> impl Future<Output = Outcome>;
+    fn remove_suppression(&self, number: PhoneNumber) -> impl Future<Output = WriteOutcome>;
 }
 
 /// A real cluster, accessed through its routers with the documented retry policy.
@@ -80,7 +80,7 @@ impl Target for ClusterTarget {
         }
     }
 
-    async fn suppress(&self, number: PhoneNumber) -> Outcome {
+    async fn suppress(&self, number: PhoneNumber) -> WriteOutcome {
         let request = v1::AddSuppressionRequest {
             phone_number: number.to_string(),
             reason: "asked not to be called".into(),
@@ -90,7 +90,7 @@ impl Target for ClusterTarget {
         outcome(self.client.add_suppression(request).await)
     }
 
-    async fn remove_suppression(&self, number: PhoneNumber) -> Outcome {
+    async fn remove_suppression(&self, number: PhoneNumber) -> WriteOutcome {
         let request = v1::RemoveSuppressionRequest {
             phone_number: number.to_string(),
             reason: "entered by mistake".into(),
@@ -109,15 +109,15 @@ fn extract_verdict(number: PhoneNumber, response: &v1::CheckResponse) -> Result<
 }
 
 /// A write counts as rejected only if the error guarantees that it had no effect.
-fn outcome<T>(result: Result<T, Error>) -> Outcome {
+fn outcome<T>(result: Result<T, Error>) -> WriteOutcome {
     let Err(error) = result else {
-        return Outcome::Acknowledged;
+        return WriteOutcome::Acknowledged;
     };
     match error {
         Error::Status(status) => match status.code() {
-            Code::InvalidArgument | Code::NotFound | Code::FailedPrecondition => Outcome::Rejected,
-            _ => Outcome::Unknown,
+            Code::InvalidArgument | Code::NotFound | Code::FailedPrecondition => WriteOutcome::Rejected,
+            _ => WriteOutcome::Unknown,
         },
-        _ => Outcome::Unknown,
+        _ => WriteOutcome::Unknown,
     }
 }

@@ -7,7 +7,7 @@ use dnc_core::verdict::{Cause, Verdict};
 
 use super::chooser::{CheckChooser, RecentSuppressions, Write, WriteChooser};
 use super::{Target, Workload, WorkloadConfig};
-use crate::history::{GroundTruth, Outcome, Report, ViolationKind};
+use crate::history::{GroundTruth, Report, ViolationKind, WriteOutcome};
 use crate::numbers::TestNumbers;
 use crate::wait::until;
 
@@ -54,16 +54,16 @@ impl Target for FakeTarget {
         numbers.iter().map(|number| self.verdict(*number)).collect()
     }
 
-    async fn suppress(&self, number: PhoneNumber) -> Outcome {
+    async fn suppress(&self, number: PhoneNumber) -> WriteOutcome {
         if self.bug != InjectedBug::LoseWrites || !number.to_u64().is_multiple_of(5) {
             self.suppressed.lock().expect("not poisoned").insert(number);
         }
-        Outcome::Acknowledged
+        WriteOutcome::Acknowledged
     }
 
-    async fn remove_suppression(&self, number: PhoneNumber) -> Outcome {
+    async fn remove_suppression(&self, number: PhoneNumber) -> WriteOutcome {
         self.suppressed.lock().expect("not poisoned").remove(&number);
-        Outcome::Acknowledged
+        WriteOutcome::Acknowledged
     }
 }
 
@@ -127,25 +127,25 @@ fn writer_never_reuses_permanent_or_uncertain_numbers() {
     for step in 0..2_000 {
         let Some(write) = writer.next() else { break };
         let outcome = match step % 10 {
-            0 => Outcome::Unknown,
-            1 => Outcome::Rejected,
-            _ => Outcome::Acknowledged,
+            0 => WriteOutcome::Unknown,
+            1 => WriteOutcome::Rejected,
+            _ => WriteOutcome::Acknowledged,
         };
         match write {
             Write::SuppressPermanently(number) => {
                 assert!(permanent.insert(number), "a number should be permanently suppressed only once")
             }
             Write::Suppress(number) => {
-                assert_ne!(suppressed.insert(number, outcome != Outcome::Rejected), Some(true));
+                assert_ne!(suppressed.insert(number, outcome != WriteOutcome::Rejected), Some(true));
                 assert!(!uncertain.contains(&number) && !permanent.contains(&number));
             }
             Write::Remove(number) => {
                 assert_eq!(suppressed.get(&number), Some(&true));
                 assert!(!uncertain.contains(&number) && !permanent.contains(&number));
                 match outcome {
-                    Outcome::Acknowledged => drop(suppressed.insert(number, false)),
-                    Outcome::Unknown => drop(uncertain.insert(number)),
-                    Outcome::Rejected => {}
+                    WriteOutcome::Acknowledged => drop(suppressed.insert(number, false)),
+                    WriteOutcome::Unknown => drop(uncertain.insert(number)),
+                    WriteOutcome::Rejected => {}
                 }
             }
         }

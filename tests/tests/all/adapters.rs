@@ -1,4 +1,5 @@
-//! The integrations on a real cluster. `tests/integrations/` has the tests with real switches and clients.
+//! Tests the dialer and phone switch integrations on a real cluster. `tests/integrations/` has the tests with real
+//! switches and clients.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::LEVEL;
+use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_tests::cluster::{Cluster, ClusterSize, Loopback, READY_TIMEOUT, WithAuditLog};
 use dnc_tests::http;
 use dnc_tests::numbers::TestNumbers;
@@ -18,7 +19,7 @@ use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A dialer that uses every integration.
+/// A dialer that uses every integration. `resp` is the address of the Redis protocol (RESP) listener.
 struct Dialer {
     http: SocketAddr,
     resp: SocketAddr,
@@ -53,7 +54,10 @@ impl Dialer {
         Ok(String::from_utf8_lossy(&response[8..11]).into())
     }
 
-    /// The replies of SIP, the switch check, the proxy check, the scrub and Redis.
+    /// Checks `number` through every integration, and joins the replies: the SIP status, the switch check's verdict,
+    /// the proxy check's HTTP status, the DNCScrub code and the Redis reply (`:1` means do not call).
+    ///
+    /// The DNCScrub codes are `C` (clear), `D` (on a list), `P` (the tenant's own opt-out) and `B` (unknown).
     async fn check(&self, number: PhoneNumber) -> Result<String> {
         let sip = self.invite(number).await?;
         let switch = self.get(&format!("/switch/check/{number}"), &[]).await?.text();
@@ -68,8 +72,10 @@ impl Dialer {
 async fn every_integration_is_audited_sees_opt_outs_and_blocks_when_the_nodes_are_down() -> Result<()> {
     let mut cluster =
         Cluster::start_in(ClusterSize { meta: 1, nodes: 3, routers: 1 }, &mut WithAuditLog(Loopback, 1)).await?;
-    until(TIMEOUT, "the feature level", || async { Ok((cluster.catalog().await?.level == LEVEL).then_some(())) })
-        .await?;
+    until(TIMEOUT, "the feature level", || async {
+        Ok((cluster.catalog().await?.level == MAX_FEATURE_LEVEL).then_some(()))
+    })
+    .await?;
     let (numbers, rest) = (TestNumbers::for_clients(1), cluster.routers[0].http);
     cluster.import(&numbers.list_files()).await?;
     let created =
@@ -83,18 +89,18 @@ async fn every_integration_is_audited_sees_opt_outs_and_blocks_when_the_nodes_ar
         router.set_env(name, "127.0.0.1:0");
     }
     router.restart(READY_TIMEOUT).await?;
-    let read = async |path: &str| http::send(rest, "GET", path, &[("x-api-key", key)], "").await;
-    let status = read("/integrations/status").await?.json()?;
+    let rest_get = async |path: &str| http::send(rest, "GET", path, &[("x-api-key", key)], "").await;
+    let status = rest_get("/integrations/status").await?.json()?;
     let address = |name: &str| anyhow::Ok(status[name]["address"].as_str().context("an address")?.parse()?);
     let dialer = Dialer { http: address("http")?, resp: address("resp")?, sip: address("sip")?, key: key.into() };
 
-    assert_eq!(read("/switch/check/2015550100").await?.status, 404, "not on the REST port");
+    assert_eq!(rest_get("/switch/check/2015550100").await?.status, 404, "not on the REST port");
     assert_eq!(dialer.get("/api/v1/dnc/stats", &[]).await?.status, 404, "no REST API on the integrations port");
     assert_eq!(dialer.check(numbers.clear[0]).await?, "302 CLEAR 200 C :0");
     assert_eq!(dialer.check(numbers.listed[0]).await?, "603 LISTED 403 D :1");
     assert_eq!(dialer.check(numbers.uncovered[0]).await?, "603 UNKNOWN 403 B :1");
     let by_api = until(TIMEOUT, "the audit records", || async {
-        let (page, mut by_api) = (read("/api/v1/dnc/audit/records?kind=checks").await?.json()?, BTreeMap::new());
+        let (page, mut by_api) = (rest_get("/api/v1/dnc/audit/records?kind=checks").await?.json()?, BTreeMap::new());
         let records = page["records"].as_array().with_context(|| page.to_string())?;
         records.iter().for_each(|record| *by_api.entry(record["api"].as_str().map(String::from)).or_insert(0) += 1);
         Ok((by_api.get(&Some("resp".into())) == Some(&3) && records.len() >= 15).then_some(by_api))
@@ -106,8 +112,8 @@ async fn every_integration_is_audited_sees_opt_outs_and_blocks_when_the_nodes_ar
     assert_eq!(dialer.redis(&format!("SADD dnc {first}")).await?, ":1");
     assert_eq!(dialer.redis(&format!("SADD dnc {first}")).await?, ":0");
     assert_eq!(dialer.get(&format!("/vicidial/opt-out?number={second}&status=DNC"), &[]).await?.text(), "ADDED");
-    let pdnc = format!("/app/main/rpc/pdnc?actionType=add&phoneList={}", third.to_u64());
-    assert_eq!(dialer.get(&pdnc, &[]).await?.status, 200);
+    let add_path = format!("/app/main/rpc/pdnc?actionType=add&phoneList={}", third.to_u64());
+    assert_eq!(dialer.get(&add_path, &[]).await?.status, 200);
     assert_eq!(dialer.get("/app/main/rpc/pdnc?actionType=count", &[]).await?.text(), "3");
     for number in [first, second, third] {
         assert_eq!(dialer.check(number).await?, "603 LISTED 403 P :1");

@@ -1,4 +1,8 @@
 //! Tests the audit log: a compliance officer's workflows, and which records survive crashes and restores.
+//!
+//! A *witness* is a third party that co-signs the log while it stays append-only. With *strict* recording, a check
+//! waits until its record is replicated. A *gap* is a range of records that the log knows to be missing.
+//! `DNC_AUDIT__PLACE` is the archive's URL, and `WithAuditLog(_, 1)` archives every second.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -133,13 +137,13 @@ async fn full_crash_keeps_strict_check_and_opt_out_records_and_reports_gap() -> 
     cluster.import(&numbers.list_files()).await?;
     expect_cli(&cluster, "audit policy --recording strict", 0, &["strict"]).await?;
     let (client, number) = (dnc_client::Client::new([&cluster.router_urls()[1]])?, numbers.writable[0][0]);
-    let (mut cleared, mut opted_out) = (BTreeSet::new(), BTreeSet::new());
+    let (mut clear_call_ids, mut opted_out) = (BTreeSet::new(), BTreeSet::new());
     for index in 0..300 {
         let call_id = format!("call-{index}");
         let request =
             v1::CheckRequest { phone_number: number.to_string(), call_id: call_id.clone(), ..Default::default() };
         if client.check(request).await.is_ok_and(|response| response.may_call) {
-            cleared.insert(call_id);
+            clear_call_ids.insert(call_id);
         }
         let other = format!("+1303555{index:04}");
         if index % 10 == 9 && cluster.router(1).await?.suppress(&other, "").await.is_ok() {
@@ -151,9 +155,9 @@ async fn full_crash_keeps_strict_check_and_opt_out_records_and_reports_gap() -> 
     }
     cluster.kill_all()?;
     ensure!(
-        cleared.len() > 250 && opted_out.len() > 20,
+        clear_call_ids.len() > 250 && opted_out.len() > 20,
         "{} CLEAR results, {} opt-outs",
-        cleared.len(),
+        clear_call_ids.len(),
         opted_out.len()
     );
     cluster.start_all().await?;
@@ -164,7 +168,7 @@ async fn full_crash_keeps_strict_check_and_opt_out_records_and_reports_gap() -> 
     let checks =
         until(TIMEOUT, "all records to be archived", || async { records(&cluster, "verdict=CLEAR").await.map(Some) })
             .await?;
-    ensure!(cleared.is_subset(&field_values(checks, "call_id").into_iter().collect()), "a CLEAR has no record");
+    ensure!(clear_call_ids.is_subset(&field_values(checks, "call_id").into_iter().collect()), "a CLEAR has no record");
     let changed = field_values(records(&cluster, "kind=changes").await?, "phone_number");
     let unique: BTreeSet<String> = changed.iter().cloned().collect();
     ensure!(opted_out.is_subset(&unique) && unique.len() == changed.len(), "{changed:?}");

@@ -1,4 +1,4 @@
-//! Tests CLI commands against a cluster that requires TLS and API keys.
+//! Tests CLI commands against a cluster that requires TLS and API keys. `first.key` contains the initial admin key.
 
 use anyhow::{Context, Result, ensure};
 use dnc_tests::binary::dnc;
@@ -36,16 +36,16 @@ async fn cli_creates_rotates_and_revokes_keys_and_encrypts_exports() -> Result<(
     let cluster =
         Cluster::start_in(ClusterSize { meta: 1, nodes: 3, routers: 1 }, &mut AuthenticatedEnv::new()?).await?;
     cluster.wait_settled().await?;
-    let run = async |key: &str, line: &str| -> Result<String> {
+    let run = async |key_file: &str, line: &str| -> Result<String> {
         let mut command = Command::new(dnc()?);
-        command.args(line.split(' ')).current_dir(cluster.dir()).env("DNC_KEY_FILE", key);
+        command.args(line.split(' ')).current_dir(cluster.dir()).env("DNC_KEY_FILE", key_file);
         let output =
             command.env("DNC_ROUTER", cluster.tls_urls().join(",")).env("DNC_CA", cluster.ca()).output().await?;
         ensure!(output.status.success(), "dnc {line}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(String::from_utf8(output.stdout)?)
     };
-    let expect_failure = async |key: &str, line: &str, expected: &str| -> Result<()> {
-        let error = run(key, line).await.err().with_context(|| format!("dnc {line} should have failed"))?;
+    let expect_failure = async |key_file: &str, line: &str, expected: &str| -> Result<()> {
+        let error = run(key_file, line).await.err().with_context(|| format!("dnc {line} should have failed"))?;
         ensure!(error.to_string().contains(expected), "{error}");
         Ok(())
     };

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use dnc_core::release::LEVEL;
+use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_tests::binary::dnc;
@@ -71,7 +71,7 @@ async fn every_router_rejects_key_after_revocation_is_acknowledged() -> Result<(
     let admin_key = std::fs::read_to_string(&file)?.trim().to_owned();
     let mut cluster = Cluster::start_in(ClusterSize::default(), &mut ApiKeyEnv(file)).await?;
     wait::until(FEATURE_LEVEL_TIMEOUT, "all members to support API keys", || async {
-        Ok((cluster.catalog().await?.level == LEVEL).then_some(()))
+        Ok((cluster.catalog().await?.level == MAX_FEATURE_LEVEL).then_some(()))
     })
     .await?;
 

@@ -2,6 +2,9 @@
 //!
 //! Everything acknowledged before the backup started must be restored, with the same verdicts and API responses. A
 //! corrupt or incomplete backup is rejected, as is a restore into a cluster that is not empty.
+//!
+//! In the API, a suppression is an opt-out, `holds` are a tenant's list subscriptions, and `ground` is an exemption's
+//! legal basis.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -129,8 +132,10 @@ pub async fn populate(cluster: &Cluster, numbers: &TestNumbers) -> Result<Verdic
     model.covered.extend(covered.copied().chain((100..200).map(|line| number(301, line))));
 
     let everything = Some(v1::Holds { everything: true, registries: Vec::new() });
-    let default = client(cluster, "default")?;
-    default.create_tenant(v1::CreateTenantRequest { name: "acme".into(), holds: everything, requires: None }).await?;
+    let default_client = client(cluster, "default")?;
+    default_client
+        .create_tenant(v1::CreateTenantRequest { name: "acme".into(), holds: everything, requires: None })
+        .await?;
     for tenant in TENANTS {
         let client = client(cluster, tenant)?;
         // Each tenant gets plain suppressions, one with optional fields and an expiry, and some removed ones.
@@ -188,13 +193,13 @@ pub async fn populate(cluster: &Cluster, numbers: &TestNumbers) -> Result<Verdic
         global,
         ..v1::AddRuleRequest::default()
     };
-    default.add_rule(rule("area_code", "213", true)).await?;
+    default_client.add_rule(rule("area_code", "213", true)).await?;
     client(cluster, "acme")?.add_rule(rule("prefix", "214555", false)).await?;
     let in_area =
         |area: u16| model.covered.iter().copied().filter(move |n| n.to_u64() / 10_000_000 == 1_000 + u64::from(area));
-    let (global_blocked, tenant_numbers): (BTreeSet<_>, BTreeSet<_>) = (in_area(213).collect(), in_area(214).collect());
+    let (global_blocked, acme_blocked): (BTreeSet<_>, BTreeSet<_>) = (in_area(213).collect(), in_area(214).collect());
     model.blocked_by_rule.insert("default", global_blocked.clone());
-    model.blocked_by_rule.insert("acme", &global_blocked | &tenant_numbers);
+    model.blocked_by_rule.insert("acme", &global_blocked | &acme_blocked);
     Ok(model)
 }
 
@@ -379,7 +384,7 @@ async fn backup_during_writes_restores_into_cluster_of_different_size() -> Resul
     source.passed()?;
 
     let mut target = TARGET.start().await?;
-    // A corrupt backup is rejected before anything changes, and the error names the file.
+    // A corrupt backup is rejected, and the error names the file. The cluster still has only its 2 default registries.
     for file in ["suppressions.jsonl", "catalog.json", "manifest.json"] {
         let copy_dir = tempfile::tempdir()?;
         let corrupt = file_url(&corrupt_copy(backup_dir.path(), &name, file, copy_dir.path())?);
@@ -450,12 +455,12 @@ async fn interrupted_backup_is_incomplete_and_cannot_be_restored() -> Result<()>
         node.pause()?;
     }
     let mut child = backup_command(&cluster, &["create", &location]).spawn()?;
-    let listed = async || -> Result<Value> {
+    let list_backups = async || -> Result<Value> {
         let listed = expect_success(backup_command(&cluster, &["list", &location])).await?;
         Ok(listed["backups"].clone())
     };
     let interrupted = until(TIMEOUT, "the backup to start", || async {
-        let backups = listed().await?;
+        let backups = list_backups().await?;
         Ok(backups[0]["name"].as_str().map(str::to_owned))
     })
     .await?;
@@ -470,7 +475,7 @@ async fn interrupted_backup_is_incomplete_and_cannot_be_restored() -> Result<()>
     })
     .await?;
     let complete = json_string(&created["backup"]["name"])?;
-    let states: BTreeMap<String, String> = listed()
+    let states: BTreeMap<String, String> = list_backups()
         .await?
         .as_array()
         .context("a list")?

@@ -318,9 +318,9 @@ async fn process_from_another_cluster_is_rejected() -> Result<()> {
     let mut other = Cluster::start_unlocked(ClusterSize { meta: 1, nodes: 3, routers: 0 }, LOG_FILTER).await?;
     ensure!(other.id().await? != cluster_id, "the clusters should have different IDs");
     // Another cluster's catalog is rejected, regardless of its revision and of the cluster ID in the request.
-    let mut foreign = other.catalog().await?;
-    foreign.revision += 1_000_000;
-    let copy = CatalogCopy { revision: foreign.revision, catalog: codec::encode(&foreign) };
+    let mut foreign_catalog = other.catalog().await?;
+    foreign_catalog.revision += 1_000_000;
+    let copy = CatalogCopy { revision: foreign_catalog.revision, catalog: codec::encode(&foreign_catalog) };
     for sent_id in [&cluster_id, &foreign_id] {
         let response = NodeServiceClient::new(cluster.channel(node, dnc_tls::Role::Node)?)
             .offer_catalog(sent_id.request(copy.clone())?)
@@ -343,8 +343,8 @@ async fn process_from_another_cluster_is_rejected() -> Result<()> {
     let log = stray.log_text()?;
     let last = log.lines().last().unwrap_or_default();
     ensure!(last.contains("belongs to cluster"), "the node did not log why it exited: {last:?}");
-    let current = cluster.catalog().await?;
-    ensure!(current.nodes == nodes, "the stray node was admitted: {:?}", current.nodes);
+    let catalog = cluster.catalog().await?;
+    ensure!(catalog.nodes == nodes, "the stray node was admitted: {:?}", catalog.nodes);
     baseline.assert_unchanged(&cluster, "a stray node").await?;
     other.passed()?;
     cluster.passed()

@@ -37,7 +37,7 @@ impl CliFixture {
 
     async fn run(&self, line: &str) -> Result<String> {
         let mut command = Command::new(&self.binary);
-        command.args(line.split(' ')).current_dir(self.dir.path()).env("DNC_ROUTER", url(self.cluster.grpc()));
+        command.args(line.split(' ')).current_dir(self.dir.path()).env("DNC_ROUTER", url(self.cluster.grpc_addr()));
         let output = command.output().await?;
         let stdout = String::from_utf8(output.stdout)?;
         ensure!(output.status.success(), "dnc {line}: {}{stdout}", String::from_utf8_lossy(&output.stderr));
@@ -78,7 +78,7 @@ async fn resent_file_adds_nothing_with_or_without_request_id() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bulk_add_started_by_first_release_resumes_without_duplicates() -> Result<()> {
     let cli = CliFixture::with_csv("phone_number", numbers(4_500)).await?;
-    let (client, id) = (Client::new([url(cli.cluster.grpc())])?, Uuid::now_v7());
+    let (client, id) = (Client::new([url(cli.cluster.grpc_addr())])?, Uuid::now_v7());
     for batch in 0..2 {
         let items = numbers(4_500).skip(batch * 2_000).take(2_000).map(suppression_request).collect();
         let request_id = Uuid::from_u128(id.as_u128() ^ batch as u128).to_string();
@@ -120,12 +120,12 @@ async fn shards_without_quorum_fail_only_their_own_items_until_they_recover() ->
         victims.extend(killed_ids.contains(&cluster.node_id(node).await?).then_some(node));
     }
     let phone_numbers: Vec<String> = numbers(7_000).collect();
-    let mut has_majority = Vec::new();
+    let mut has_quorum = Vec::new();
     for number in &phone_numbers {
         let replicas = map.replicas(ShardId(PhoneNumber::parse(number)?.block().shard(map.shards())));
-        has_majority.push(!killed_ids.iter().all(|node| replicas.contains(node)));
+        has_quorum.push(!killed_ids.iter().all(|node| replicas.contains(node)));
     }
-    ensure!(has_majority.contains(&true) && has_majority.contains(&false), "the test needs shards of both kinds");
+    ensure!(has_quorum.contains(&true) && has_quorum.contains(&false), "the test needs shards of both kinds");
 
     let items = phone_numbers.iter().cloned().map(suppression_request).collect();
     let bulk = BulkAddSuppressionsRequest { items, partial: false, request_id: Uuid::now_v7().to_string() };
@@ -135,18 +135,17 @@ async fn shards_without_quorum_fail_only_their_own_items_until_they_recover() ->
         Ok(response.get_ref().results.iter().map(|result| result.outcome() == WriteOutcome::Acknowledged).collect())
     };
     victims.iter().try_for_each(|node| cluster.nodes[*node].kill9())?;
-    let single =
-        &phone_numbers[has_majority.iter().position(|writable| *writable).context("no shard has a majority")?];
-    let acked = until(READY_TIMEOUT, "the items of all shards with a majority to be acknowledged", || async {
+    let single = &phone_numbers[has_quorum.iter().position(|writable| *writable).context("no shard has a quorum")?];
+    let acked = until(READY_TIMEOUT, "the items of all shards with a quorum to be acknowledged", || async {
         // After a single-number write, the router splits bulk writes into small commands that take turns.
         router.suppress(&format!("{}9999", &single[..8]), "").await?;
         let acked = send_bulk().await?;
-        let pairs = || acked.iter().zip(&has_majority);
+        let pairs = || acked.iter().zip(&has_quorum);
         let is_settled =
             pairs().any(|(acked, writable)| acked > writable) || pairs().all(|(acked, writable)| acked == writable);
         Ok(is_settled.then_some(acked))
     });
-    ensure!(acked.await? == has_majority, "a shard without a majority acknowledged");
+    ensure!(acked.await? == has_quorum, "a shard without a quorum acknowledged a write");
 
     victims.iter().try_for_each(|node| cluster.nodes[*node].spawn())?;
     until(READY_TIMEOUT, "all items to be acknowledged", || async {

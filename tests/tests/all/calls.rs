@@ -1,4 +1,5 @@
-//! A dialer's call log is imported after the lists, opt-outs and consents of its calls have changed.
+//! Imports a dialer's call log after the lists, opt-outs and consents have changed. Each call must be evaluated against
+//! the state at the time that it was made.
 
 use anyhow::{Result, ensure};
 use dnc_tests::cluster::{ARCHIVE_DIR, Cluster, ClusterSize, Loopback, READY_TIMEOUT, WithAuditLog};

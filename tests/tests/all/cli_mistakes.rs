@@ -1,4 +1,7 @@
 //! Common mistakes at the command line do not make a number CLEAR, and do not go unreported.
+//!
+//! `--holds` subscribes a tenant to a registry, `--drops` unsubscribes it, and `--declines` records that the tenant
+//! chooses not to apply the registry. `--ground` is an exemption's legal basis.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -37,7 +40,7 @@ impl DevCli {
     fn try_run(&self, line: &str) -> Result<(bool, String)> {
         let mut command = std::process::Command::new(dnc()?);
         command.args(line.split(' ').map(|word| word.replace('~', " "))).current_dir(&self.directory);
-        let output = command.env("DNC_ROUTER", format!("http://{}", self.dev.grpc())).output()?;
+        let output = command.env("DNC_ROUTER", format!("http://{}", self.dev.grpc_addr())).output()?;
         Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
     }
 
@@ -57,7 +60,7 @@ impl DevCli {
         let (succeeded, output) = self.try_run(line)?;
         ensure!(
             succeeded == should_succeed && output.contains(expected),
-            "dnc {line}: expected {should_succeed} and {expected:?}:\n{output}"
+            "dnc {line}: expected success={should_succeed} and output containing {expected:?}:\n{output}"
         );
         Ok(output)
     }
@@ -158,11 +161,11 @@ async fn old_lists_are_not_redated_and_manually_added_litigators_persist() -> Re
         cli.write(name, text)?;
         cli.try_run(&format!("import {name} --registry plaintiffs{flags}"))
     };
-    let vendor = |days| format!("vendor_{}.csv", days_ago(days).strftime("%m-%d-%Y"));
-    ensure!(import(&vendor(5), &number_lines(9_002..9_050), "")?.0);
-    ensure!(!import(&vendor(300), &number_lines(9_003..9_050), "")?.0, "an older list replaced a newer one");
+    let vendor_file_name = |days| format!("vendor_{}.csv", days_ago(days).strftime("%m-%d-%Y"));
+    ensure!(import(&vendor_file_name(5), &number_lines(9_002..9_050), "")?.0);
+    ensure!(!import(&vendor_file_name(300), &number_lines(9_003..9_050), "")?.0, "an older list replaced a newer one");
     ensure!(import("by-hand.txt", &number_lines(9_001..9_003), " --add")?.0);
-    let (_, output) = import(&vendor(1), &number_lines(9_002..9_051), "")?;
+    let (_, output) = import(&vendor_file_name(1), &number_lines(9_002..9_051), "")?;
     ensure!(output.contains("2 numbers that were added"), "{output}");
     cli.check(&format!("{ANN} {BOB}"), "listed")?;
     cli.expect_output("import by-hand.txt --registry plaintiffs --remove", "1 of the numbers were not removed")?;

@@ -1,5 +1,5 @@
-//! Tests `dnc` from a shell: errors for wrong addresses and names, saved contexts, JSON Lines output, and `-` for
-//! stdout.
+//! Tests `dnc` from a shell: errors for wrong addresses and names, contexts (saved connection settings), JSON Lines
+//! output, and `-` for stdout.
 
 use anyhow::{Result, ensure};
 use dnc_tests::binary::dnc;
@@ -42,7 +42,8 @@ impl CliFixture {
 #[tokio::test]
 async fn wrong_port_or_name_gets_specific_error() -> Result<()> {
     let cli = CliFixture::new().await?;
-    cli.expect_error(&format!("dnc registry list --router {}", cli.cluster.rest()), "this is the REST port").await?;
+    cli.expect_error(&format!("dnc registry list --router {}", cli.cluster.rest_addr()), "this is the REST port")
+        .await?;
     for line in [
         "registry show federl",
         "import list --registry federl",
@@ -137,7 +138,7 @@ async fn dash_writes_only_the_file_to_stdout() -> Result<()> {
 #[tokio::test]
 async fn status_reports_round_trip_time_of_each_voter_and_node() -> Result<()> {
     let cli = CliFixture::new().await?;
-    let status = http::get(cli.cluster.rest(), "/api/v1/cluster/status").await?.json()?;
+    let status = http::get(cli.cluster.rest_addr(), "/api/v1/cluster/status").await?.json()?;
     let round_trips =
         status["members"].as_array().into_iter().flatten().filter_map(|member| member["round_trip_ms"].as_f64());
     ensure!(round_trips.filter(|ms| *ms > 0.0).count() == 6, "{status}");

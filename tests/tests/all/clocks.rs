@@ -1,4 +1,4 @@
-//! A router with a skewed clock uses cluster time for the age of lists, and reports the skew.
+//! A router with a skewed clock reports the skew, and computes the age of lists from the rest of the cluster's time.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -25,14 +25,14 @@ pub struct ShiftedClock(PathBuf, Option<ProcessRef>);
 // === impl ShiftedClock ===
 
 impl ShiftedClock {
-    pub fn new(dir: &Path, only: Option<ProcessRef>, offset_secs: i64) -> Result<Self> {
+    pub fn new(dir: &Path, only_process: Option<ProcessRef>, offset_secs: i64) -> Result<Self> {
         let (source, library) = (dir.join("shim.c"), dir.join("shim.so"));
         fs::write(&source, include_str!("../../../chaos/src/disk/shim.c"))?;
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-o"]).arg(&library).arg(&source).arg("-ldl");
         ensure!(compiler.status().context("run cc")?.success(), "failed to compile shim.c");
         fs::write(dir.join("control"), [0; 32])?;
-        let clock = Self(dir.to_owned(), only);
+        let clock = Self(dir.to_owned(), only_process);
         clock.shift(offset_secs)?;
         Ok(clock)
     }
@@ -49,7 +49,7 @@ impl ShiftedClock {
 impl ClusterEnv for ShiftedClock {
     fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
         let mut placement = Loopback.place(process, data_dir)?;
-        if self.1.is_none_or(|only| only == process) {
+        if self.1.is_none_or(|only_process| only_process == process) {
             let variable = |name: &str, file: &str| (name.to_owned(), self.0.join(file).display().to_string());
             placement.options.env_vars = vec![variable("LD_PRELOAD", "shim.so"), variable("CHAOS_CONTROL", "control")];
         }
@@ -63,8 +63,8 @@ async fn router_with_slow_clock_still_detects_stale_list() -> Result<()> {
     let size = ClusterSize { meta: 1, ..ClusterSize::default() };
     let cluster = Cluster::start_in(size, &mut ShiftedClock::new(dir.path(), Some(SKEWED_ROUTER), -SKEW_SECS)?).await?;
     // A federal list is valid for 31 days.
-    let file = |days: i64, area| {
-        Ok::<_, jiff::Error>(list_file(today().checked_sub(days.days())?, area, &[number(area, 100)]))
+    let file = |days_ago: i64, area| {
+        Ok::<_, jiff::Error>(list_file(today().checked_sub(days_ago.days())?, area, &[number(area, 100)]))
     };
     cluster.import(&[file(36, 301)?, file(27, 302)?]).await?;
     for index in 0..size.routers {

@@ -1,4 +1,7 @@
-//! A real cluster loses all of its data directories, and is restored from its backups and its change log.
+//! Deletes all data directories of a cluster, and restores it from its full backups and its change log.
+//!
+//! A *segment* is one file of the change log. A *drill* is a trial restore that is compared with the running cluster. A
+//! registry in `shadow` rollout is reported but not enforced.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -22,7 +25,7 @@ use crate::backup::{
 const UNKNOWN_RESTORED: Verdict = Verdict::Unknown(Cause::Restored);
 
 /// Runs any client command, and returns its exit code and its JSON.
-async fn cli(cluster: &Cluster, arguments: &[&str]) -> Result<(i32, Value)> {
+async fn run_cli(cluster: &Cluster, arguments: &[&str]) -> Result<(i32, Value)> {
     let mut command = Command::new(cluster.binary());
     command.args(arguments).args(["--output", "json", "--router"]).arg(cluster.router_urls().join(","));
     let output = run(command).await?;
@@ -43,7 +46,7 @@ async fn restart_empty(cluster: &mut Cluster) -> Result<()> {
 
 /// The files below the backup location with this extension, sorted.
 fn backup_files(cluster: &Cluster, extension: &str) -> Result<Vec<PathBuf>> {
-    let (mut paths, mut directories) = (Vec::new(), vec![cluster.backup_directory()]);
+    let (mut paths, mut directories) = (Vec::new(), vec![cluster.backup_dir()]);
     while let Some(directory) = directories.pop() {
         for entry in std::fs::read_dir(directory)? {
             let path = entry?.path();
@@ -69,11 +72,11 @@ async fn lost_cluster_fails_closed_and_restores_every_change_since_backup() -> R
     let admin = client(&cluster, "default")?;
     let key = |name: &str| v1::CreateKeyRequest { name: name.into(), role: "telephony".into(), ..Default::default() };
     let (dialer, stolen) = (admin.create_key(key("dialer")).await?, admin.create_key(key("stolen")).await?);
-    cli(&cluster, &["key", "revoke", &stolen.key.context("a key")?.id]).await?;
-    cli(&cluster, &["rollout", "set", "tx", "shadow", "--tenant", "acme"]).await?;
-    cli(&cluster, &["suppress", "verify", &numbers.writable[0][1].to_string(), "--tenant", "default"]).await?;
+    run_cli(&cluster, &["key", "revoke", &stolen.key.context("a key")?.id]).await?;
+    run_cli(&cluster, &["rollout", "set", "tx", "shadow", "--tenant", "acme"]).await?;
+    run_cli(&cluster, &["suppress", "verify", &numbers.writable[0][1].to_string(), "--tenant", "default"]).await?;
 
-    // Whichever router was writing the log, the other one continues it.
+    // Kill each router in turn. Whichever one was writing the change log, the other takes over.
     for (router, number) in numbers.writable[2][..2].iter().enumerate() {
         cluster.routers[router].kill9()?;
         admin.add_suppression(suppression_request(*number)).await?;
@@ -92,27 +95,28 @@ async fn lost_cluster_fails_closed_and_restores_every_change_since_backup() -> R
     let before = read_contents(&cluster, &numbers).await?;
     let settings = client(&cluster, "acme")?.get_tenant_settings().await?;
 
-    // An archive that is not mounted yet looks like a new one.
+    // An unmounted audit archive looks empty, so the new cluster must not assume that there is nothing to restore.
     let (archive, unmounted) = (cluster.dir().join("archive"), cluster.dir().join("unmounted"));
     cluster.lose_all_data()?;
     std::fs::rename(&archive, &unmounted)?;
     cluster.processes().try_for_each(Process::spawn)?;
     until(READY_TIMEOUT, "doctor to report the unreachable archive", || async {
-        Ok((cli(&cluster, &["doctor"]).await?.1["findings"][0]["code"] == "archive_unreachable").then_some(()))
+        Ok((run_cli(&cluster, &["doctor"]).await?.1["findings"][0]["code"] == "archive_unreachable").then_some(()))
     })
     .await?;
     ensure!(cluster.routers[0].get("/readyz").await?.status == 503);
-    ensure!(cluster.import(&numbers.list_files()).await.is_err(), "the list job was accepted");
+    ensure!(cluster.import(&numbers.list_files()).await.is_err(), "an import was accepted before the restore");
     std::fs::rename(&unmounted, &archive)?;
     cluster.wait_ready(READY_TIMEOUT).await?;
-    let (code, status) = cli(&cluster, &["cluster", "status"]).await?;
+    let (code, status) = run_cli(&cluster, &["cluster", "status"]).await?;
     ensure!(code == 1 && status["problems"].to_string().contains("the audit archive belongs to"), "{status}");
-    let (code, doctor) = cli(&cluster, &["doctor"]).await?;
+    let (code, doctor) = run_cli(&cluster, &["doctor"]).await?;
     ensure!(code == 1 && doctor["findings"][0]["code"] == "cluster_down", "{doctor}");
-    let job = cluster.import(&numbers.list_files()).await.err().context("the list job was accepted")?;
-    ensure!(format!("{job:#}").contains("accepts only opt-outs"), "{job:#}");
-    let backup = expect_failure(backup_command(&cluster, &["create", &location])).await?;
-    ensure!(backup.contains("is not restored yet"), "{backup}");
+    let import_error =
+        cluster.import(&numbers.list_files()).await.err().context("an import was accepted before the restore")?;
+    ensure!(format!("{import_error:#}").contains("accepts only opt-outs"), "{import_error:#}");
+    let backup_error = expect_failure(backup_command(&cluster, &["create", &location])).await?;
+    ensure!(backup_error.contains("is not restored yet"), "{backup_error}");
     let added_before_restore = admin.add_suppression(suppression_request(numbers.writable[2][2])).await?;
     model.suppress("default", numbers.writable[2][2]);
 
@@ -157,7 +161,7 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
     let key = admin
         .create_key(v1::CreateKeyRequest { name: "old".into(), role: "reader".into(), ..Default::default() })
         .await?;
-    cli(&cluster, &["rollout", "set", "federal", "shadow"]).await?;
+    run_cli(&cluster, &["rollout", "set", "federal", "shadow"]).await?;
     // This removal's request ID contains no timestamp, like an ID derived from an `Idempotency-Key` header.
     let readded = numbers.writable[0][4];
     let removal = v1::RemoveSuppressionRequest {
@@ -168,18 +172,20 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
     };
     admin.add_suppression(suppression_request(readded)).await?;
     let full = expect_success(backup_command(&cluster, &["create", &location])).await?;
-    let (name, source) = (full["backup"]["name"].as_str().context("a name")?, full["backup"]["cluster_id"].to_string());
-    let source = source.trim_matches('"');
+    let (name, source_cluster_id) =
+        (full["backup"]["name"].as_str().context("a name")?, full["backup"]["cluster_id"].to_string());
+    let source_cluster_id = source_cluster_id.trim_matches('"');
 
     admin.add_suppression(suppression_request(early)).await?;
-    let time = cluster.wait_backed_up().await?.to_string();
-    cli(&cluster, &["suppress", "remove", &early.to_string(), "--reason", "mistake", "--removed-by", "tests"]).await?;
+    let restore_point = cluster.wait_backed_up().await?.to_string();
+    run_cli(&cluster, &["suppress", "remove", &early.to_string(), "--reason", "mistake", "--removed-by", "tests"])
+        .await?;
     admin.remove_suppression(removal.clone()).await?;
     admin.add_suppression(suppression_request(readded)).await?;
-    cli(&cluster, &["erase", &erased.to_string()]).await?;
-    cli(&cluster, &["key", "revoke", &key.key.context("a key")?.id]).await?;
+    run_cli(&cluster, &["erase", &erased.to_string()]).await?;
+    run_cli(&cluster, &["key", "revoke", &key.key.context("a key")?.id]).await?;
     cluster.wait_backed_up().await?;
-    let (before_late, router) = (backup_files(&cluster, "changes")?.len(), cluster.router(0).await?);
+    let (late_segment_index, router) = (backup_files(&cluster, "changes")?.len(), cluster.router(0).await?);
     admin.add_suppression(suppression_request(late)).await?;
     let late_at = cluster.wait_backed_up().await?;
     router.create_registry("suers", "litigation").await?;
@@ -191,19 +197,19 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
         .await?;
     cluster.wait_backed_up().await?;
     let (segments, lists) = (backup_files(&cluster, "changes")?, backup_files(&cluster, "blocks")?);
-    let intact = std::fs::read(&segments[before_late])?;
-    std::fs::write(&segments[before_late], b"damaged")?;
-    // A router reads the log back when it starts, and then twice a minute.
+    let intact = std::fs::read(&segments[late_segment_index])?;
+    std::fs::write(&segments[late_segment_index], b"damaged")?;
+    // A router verifies the stored change log at startup, and then twice a minute.
     cluster.routers[0].restart(READY_TIMEOUT).await?;
     until(READY_TIMEOUT, "doctor to find the corrupt file", || async {
-        Ok(cli(&cluster, &["doctor"]).await?.1.to_string().contains("backup_corrupt").then_some(()))
+        Ok(run_cli(&cluster, &["doctor"]).await?.1.to_string().contains("backup_corrupt").then_some(()))
     })
     .await?;
-    std::fs::write(&segments[before_late], intact)?;
+    std::fs::write(&segments[late_segment_index], intact)?;
     let restore = async |cluster: &Cluster, arguments: &[&str]| {
         let result = expect_success(backup_command(
             cluster,
-            &[&["restore", &location, "--cluster", source, "--with-keys"], arguments].concat(),
+            &[&["restore", &location, "--cluster", source_cluster_id, "--with-keys"], arguments].concat(),
         ))
         .await?;
         let search = v1::SearchSuppressionsRequest { number: erased.to_string(), ..Default::default() };
@@ -216,9 +222,9 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
     };
 
     restart_empty(&mut cluster).await?;
-    let result = restore(&cluster, &["--until", &time, "--enforce-rollouts"]).await?;
+    let result = restore(&cluster, &["--until", &restore_point, "--enforce-rollouts"]).await?;
     ensure!(
-        result["complete_through"].as_str().context("a time")?.parse::<jiff::Timestamp>()? <= time.parse()?,
+        result["complete_through"].as_str().context("a time")?.parse::<jiff::Timestamp>()? <= restore_point.parse()?,
         "{result}"
     );
     ensure!(
@@ -243,7 +249,7 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
 
     // A corrupt segment increases the data loss window, and a missing list file gives UNKNOWN instead of CLEAR.
     restart_empty(&mut cluster).await?;
-    std::fs::write(&segments[before_late], b"damaged")?;
+    std::fs::write(&segments[late_segment_index], b"damaged")?;
     ensure!(
         expect_failure(backup_command(&cluster, &["verify", &location, name]))
             .await?
@@ -289,7 +295,7 @@ async fn unexpected_cluster_id_returns_unknown_until_start_fresh() -> Result<()>
     cluster.routers[1].restart(READY_TIMEOUT).await?;
     ensure!(verdicts(&cluster, [numbers.clear[0]]).await? == [Verdict::Clear]);
     until(READY_TIMEOUT, "doctor to find nothing critical", || async {
-        Ok((cli(&cluster, &["doctor"]).await?.0 == 0).then_some(()))
+        Ok((run_cli(&cluster, &["doctor"]).await?.0 == 0).then_some(()))
     })
     .await?;
     cluster.passed()

@@ -26,7 +26,8 @@ impl RestFixture {
             body => ("application/json", body.to_string()),
         };
         let path = format!("/api/v1/dnc/{path}");
-        let response = http::send(self.cluster.rest(), method, &path, &[("content-type", content_type)], text).await?;
+        let response =
+            http::send(self.cluster.rest_addr(), method, &path, &[("content-type", content_type)], text).await?;
         ensure!(matches!(response.status, 200 | 201), "{method} {path}: {} {}", response.status, response.text());
         response.json()
     }
@@ -94,10 +95,11 @@ async fn list_operations_never_clear_an_uncovered_number() -> Result<()> {
     api.send("PATCH", "registries/suits", &json!({ "enabled": false })).await?;
     api.expect_results(&[(CHICAGO, "suits disabled"), (MEMPHIS, "suits disabled")]).await?;
 
-    // The CLI prints how to fix missing coverage, and can waive an area code.
+    // The CLI prints how to fix missing coverage. It can also waive area codes, so that the registry need not cover
+    // them.
     let run = |arguments: &[&str]| {
         let mut command = Command::new(&binary);
-        command.args(arguments).env("DNC_ROUTER", format!("http://{}", api.cluster.grpc()));
+        command.args(arguments).env("DNC_ROUTER", format!("http://{}", api.cluster.grpc_addr()));
         async move { tokio::task::spawn_blocking(move || command.output()).await?.context("run dnc") }
     };
     let output = run(&["check", MEMPHIS]).await?;

@@ -1,4 +1,5 @@
-//! The crates that the requirements name are in use (docs/adr/0032), and the shipped binary has no test-only features.
+//! Checks that the crates mandated by the project's requirements are in use (docs/adr/0032), that the shipped binary
+//! has no test-only features, and that crates avoid forbidden dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -103,7 +104,7 @@ fn the_shipped_binary_is_built_without_test_features() -> Result<()> {
         packages.lines().filter_map(|line| Some((line.split_once(' ')?.0, line.rsplit_once('|')?.1))).collect();
     let tokio = features.get("tokio").copied().unwrap_or_default();
     ensure!(tokio.contains("rt-multi-thread") && !tokio.contains("test-util"), "tokio has the features {tokio}");
-    ensure!(!features.contains_key("dnc-tests"), "the test kit is linked into the binary");
+    ensure!(!features.contains_key("dnc-tests"), "the test harness is linked into the binary");
     Ok(())
 }
 

@@ -1,4 +1,5 @@
-//! Erasure permanently removes a consumer's personal data from every replica, and their opt-out stays in effect.
+//! Erased personal data (the name "Zebedee") is no longer returned by any router, even after a full crash, and the
+//! consumer's opt-out stays in effect. In the API, `ground` is an exemption's legal basis.
 
 use std::process::Output;
 

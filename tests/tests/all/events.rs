@@ -1,5 +1,8 @@
 //! Tests event delivery to subscribers and webhooks while processes crash, and the gate (the endpoint that allows or
 //! denies a call).
+//!
+//! In the API, `released` means that an opt-out was removed, `stopped` that the gate denied a call, and `let_pass` that
+//! a gradual rollout allowed it. A registry in `shadow` rollout is reported but not enforced.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -57,11 +60,11 @@ pub fn suppression_request(number: &str) -> v1::AddSuppressionRequest {
 /// Adds and removes opt-outs across many shards, and appends each number's events to `expected` in order.
 async fn add_and_remove(
     client: &Client,
-    lines: std::ops::Range<u16>,
+    indexes: std::ops::Range<u16>,
     expected: &mut BTreeMap<String, Vec<String>>,
 ) -> Result<()> {
-    for line in lines {
-        let number = format!("+1{}555{:04}", 301 + line % 8, line % 40);
+    for index in indexes {
+        let number = format!("+1{}555{:04}", 301 + index % 8, index % 40);
         let id = client.add_suppression(suppression_request(&number)).await?.suppression_id;
         let removal =
             v1::RemoveSuppressionRequest { phone_number: number.clone(), reason: "asked".into(), ..Default::default() };
@@ -97,8 +100,8 @@ async fn subscribers_receive_all_events_in_per_number_order_despite_crashes() ->
     let mut cluster = Cluster::start_in(ClusterSize::default(), &mut AuthenticatedEnv::new()?).await?;
     cluster.use_catalog_key().await?;
     let client = RouterEndpoint::client(&cluster.router_endpoints())?;
-    let mut socket = cluster.subscriber(json!({}));
-    socket.subscribe().await?;
+    let mut websocket = cluster.subscriber(json!({}));
+    websocket.subscribe().await?;
     let mut stream = client.subscribe(v1::SubscribeRequest::default()).await?;
     ensure!(stream.next().await?.r#type == "dnc.stream.subscribed");
 
@@ -108,7 +111,7 @@ async fn subscribers_receive_all_events_in_per_number_order_despite_crashes() ->
     add_and_remove(&client, 30..60, &mut expected).await?;
     cluster.routers[0].kill9()?;
     add_and_remove(&client, 60..90, &mut expected).await?;
-    expect_events(&expected, async || socket.next().await).await?;
+    expect_events(&expected, async || websocket.next().await).await?;
     expect_events(&expected, async || Ok(serde_json::from_str(&stream.next().await?.json)?)).await?;
 
     // Events that occur while the subscriber's router is down are delivered after a restart of all processes.
@@ -119,8 +122,8 @@ async fn subscribers_receive_all_events_in_per_number_order_despite_crashes() ->
     add_and_remove(&client, 90..100, &mut expected).await?;
     cluster.kill_all()?;
     cluster.start_all().await?;
-    expect_events(&expected, async || socket.next().await).await?;
-    ensure!(socket.close_reasons == ["shutdown"], "{:?}", socket.close_reasons);
+    expect_events(&expected, async || websocket.next().await).await?;
+    ensure!(websocket.close_reasons == ["shutdown"], "{:?}", websocket.close_reasons);
 
     let key = v1::CreateKeyRequest { name: "dialer".into(), role: "telephony".into(), ..Default::default() };
     let key = client.create_key(key).await?;
@@ -148,10 +151,10 @@ async fn slow_subscriber_is_disconnected_and_resumes_from_cursor() -> Result<()>
     let (client, router) = (RouterEndpoint::client(&cluster.router_endpoints())?, cluster.routers[0].http);
     let mut slow = cluster.subscriber(json!({}));
     slow.subscribe().await?;
-    let mut expected = BTreeMap::new();
+    let mut pending = BTreeMap::new();
     for area in 302..305 {
         let items: Vec<_> = (0..10_000).map(|line| suppression_request(&format!("+1{area}555{line:04}"))).collect();
-        expected.extend(items.iter().map(|item| (item.phone_number.clone(), 0)));
+        pending.extend(items.iter().map(|item| (item.phone_number.clone(), 0)));
         client.bulk_add_suppressions(v1::BulkAddSuppressionsRequest { items, ..Default::default() }).await?;
     }
     until(TIMEOUT, "the slow subscriber to be disconnected", || async {
@@ -162,8 +165,8 @@ async fn slow_subscriber_is_disconnected_and_resumes_from_cursor() -> Result<()>
             .then_some(()))
     })
     .await?;
-    while !expected.is_empty() {
-        expected.remove(
+    while !pending.is_empty() {
+        pending.remove(
             timeout(TIMEOUT, slow.next()).await??["phone_number"].as_str().context("missing top-level phone_number")?,
         );
     }
@@ -206,13 +209,19 @@ async fn webhook_delivers_sms_opt_out_after_router_crash_and_pauses_on_410() -> 
         &["/inbound/default/sms"],
     )
     .await?;
-    let stop = json!([{ "type": "message-received", "message": { "id": "m-1", "from": "+13035550100", "text": "Stop please" } }]);
-    for (password, status) in
+    let stop_message = json!([{ "type": "message-received", "message": { "id": "m-1", "from": "+13035550100", "text": "Stop please" } }]);
+    for (authorization, status) in
         [("Basic c21zOndyb25n", 401), ("Basic c21zOnNlY3JldA==", 204), ("Basic c21zOnNlY3JldA==", 204)]
     {
         let path = "/api/v1/dnc/inbound/default/sms";
-        let response =
-            http::send(cluster.routers[0].http, "POST", path, &[("authorization", password)], stop.to_string()).await?;
+        let response = http::send(
+            cluster.routers[0].http,
+            "POST",
+            path,
+            &[("authorization", authorization)],
+            stop_message.to_string(),
+        )
+        .await?;
         ensure!(response.status == status, "{}", response.text());
     }
     let listed = client.check(v1::CheckRequest { phone_number: "+13035550100".into(), ..Default::default() }).await?;
@@ -223,9 +232,9 @@ async fn webhook_delivers_sms_opt_out_after_router_crash_and_pauses_on_410() -> 
         BTreeMap::from([("+13035550100".into(), vec![format!("dnc.number.suppressed {}", entry.suppression_id)])]);
     add_and_remove(&client, 0..50, &mut expected).await?;
     wait_for_state("failing").await?;
-    let delivers = |metrics: String| metrics.contains(r#"dnc_webhook_attempts_total{outcome="failed"}"#);
-    let deliverer = usize::from(!delivers(cluster.routers[0].get("/metrics").await?.text()));
-    cluster.routers[deliverer].kill9()?;
+    let has_attempted_delivery = |metrics: String| metrics.contains(r#"dnc_webhook_attempts_total{outcome="failed"}"#);
+    let delivering_router = usize::from(!has_attempted_delivery(cluster.routers[0].get("/metrics").await?.text()));
+    cluster.routers[delivering_router].kill9()?;
     status.store(204, Ordering::SeqCst);
     expect_events(&expected, async || event_rx.recv().await.context("the webhook receiver stopped")).await?;
     wait_for_state("active").await?;

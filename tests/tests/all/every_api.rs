@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::LEVEL;
+use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_proto::json::CheckAnswer;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::v1::gate_service_client::GateServiceClient;
@@ -51,7 +51,7 @@ const APIS: [(Api, usize); 12] = [
 ];
 
 #[derive(Clone, Copy)]
-struct Call<'a> {
+struct CheckParams<'a> {
     key: &'a str,
     tenant: &'a str,
     number: PhoneNumber,
@@ -59,15 +59,15 @@ struct Call<'a> {
 }
 
 /// The verdict and its cause, or the HTTP status of the rejection.
-type Outcome = Result<String, u16>;
+type VerdictOrStatus = Result<String, u16>;
 
 fn verdict(response: &Value) -> String {
     let verdict = response["verdict"].as_str().unwrap_or("none");
     response["unknown_cause"].as_str().map_or(verdict.into(), |cause| format!("{verdict} ({cause})"))
 }
 
-async fn check_rest(cluster: &Cluster, api: Api, call: Call<'_>) -> Result<Outcome> {
-    let Call { key, tenant, number, call_id } = call;
+async fn check_rest(cluster: &Cluster, api: Api, params: CheckParams<'_>) -> Result<VerdictOrStatus> {
+    let CheckParams { key, tenant, number, call_id } = params;
     let (number, query) = (number.to_string(), format!("call_id={call_id}&checked_by=agent&brand=acme&campaign=fall"));
     let mut body = json!({"call_id": call_id, "checked_by": "agent", "brand": "acme", "campaign": "fall"});
     let (method, path) = match api {
@@ -96,64 +96,64 @@ async fn check_rest(cluster: &Cluster, api: Api, call: Call<'_>) -> Result<Outco
     })
 }
 
-fn request<T>(message: T, call: Call<'_>) -> Result<Request<T>> {
+fn request<T>(message: T, params: CheckParams<'_>) -> Result<Request<T>> {
     let mut request = Request::new(message);
-    request.metadata_mut().insert("authorization", format!("Bearer {}", call.key).parse()?);
-    request.metadata_mut().insert(TENANT_KEY, call.tenant.parse()?);
+    request.metadata_mut().insert("authorization", format!("Bearer {}", params.key).parse()?);
+    request.metadata_mut().insert(TENANT_KEY, params.tenant.parse()?);
     Ok(request)
 }
 
 async fn check_grpc(
     cluster: &Cluster,
     (api, router): (Api, usize),
-    call: Call<'_>,
+    params: CheckParams<'_>,
 ) -> Result<Option<v1::CheckResponse>> {
     let channel = cluster.router(router).await?.channel();
     let mut checks = CheckServiceClient::new(channel.clone());
-    let (phone_number, call_id) = (call.number.to_string(), call.call_id.to_owned());
+    let (phone_number, call_id) = (params.number.to_string(), params.call_id.to_owned());
     let [checked_by, brand, campaign] = ["agent", "acme", "fall"].map(String::from);
     Ok(match api {
         Api::Bulk => {
             let items = vec![v1::BulkItem { phone_number, ..Default::default() }];
             let bulk = v1::BulkCheckRequest { items, call_id, checked_by, brand, campaign, ..Default::default() };
-            checks.bulk_check(request(bulk, call)?).await?.into_inner().results.pop()
+            checks.bulk_check(request(bulk, params)?).await?.into_inner().results.pop()
         }
         Api::Packed => {
             let packed = v1::PackedCheckRequest {
-                numbers: vec![call.number.to_u64()],
+                numbers: vec![params.number.to_u64()],
                 call_id,
                 checked_by,
                 brand,
                 campaign,
                 ..Default::default()
             };
-            checks.packed_check(request(packed, call)?).await?.into_inner().result(0)
+            checks.packed_check(request(packed, params)?).await?.into_inner().result(0)
         }
         _ => {
             let single = v1::CheckRequest { phone_number, call_id, checked_by, brand, campaign, ..Default::default() };
             if api == Api::Stream {
                 checks
-                    .check_stream(request(futures::stream::iter([single]), call)?)
+                    .check_stream(request(futures::stream::iter([single]), params)?)
                     .await?
                     .into_inner()
                     .message()
                     .await?
             } else if api == Api::Gate {
-                let gate = GateServiceClient::new(channel).gate(request(single, call)?).await?.into_inner();
+                let gate = GateServiceClient::new(channel).gate(request(single, params)?).await?.into_inner();
                 ensure!(Some(gate.passes) == gate.check.as_ref().map(|check| check.may_call), "{gate:?}");
                 gate.check
             } else {
-                Some(checks.check(request(single, call)?).await?.into_inner())
+                Some(checks.check(request(single, params)?).await?.into_inner())
             }
         }
     })
 }
 
-async fn check(cluster: &Cluster, (api, router): (Api, usize), call: Call<'_>) -> Result<Outcome> {
+async fn check(cluster: &Cluster, (api, router): (Api, usize), params: CheckParams<'_>) -> Result<VerdictOrStatus> {
     if matches!(api, Api::RestGet | Api::RestPost | Api::RestBulk | Api::RestGate) {
-        return check_rest(cluster, api, call).await;
+        return check_rest(cluster, api, params).await;
     }
-    Ok(match check_grpc(cluster, (api, router), call).await {
+    Ok(match check_grpc(cluster, (api, router), params).await {
         Ok(response) => Ok(verdict(&serde_json::to_value(CheckAnswer::of(&response.context("missing result")?))?)),
         Err(error) => Err(match error.downcast_ref::<Status>().map(Status::code) {
             Some(Code::Unauthenticated) => 401,
@@ -164,7 +164,8 @@ async fn check(cluster: &Cluster, (api, router): (Api, usize), call: Call<'_>) -
     })
 }
 
-/// Creates a key, and returns its secret and its id.
+/// Creates an API key, and returns its secret and its ID. Unless `whole_cluster` is set, the key is restricted to one
+/// tenant.
 async fn create_key(cluster: &Cluster, role: &str, whole_cluster: bool) -> Result<(String, String)> {
     let body = json!({"name": role, "role": role, "whole_cluster": whole_cluster});
     let created = http::post(cluster.routers[0].http, "/api/v1/dnc/keys", &body).await?.json()?;
@@ -172,7 +173,8 @@ async fn create_key(cluster: &Cluster, role: &str, whole_cluster: bool) -> Resul
     Ok((text(&created["secret"])?, text(&created["key"]["id"])?))
 }
 
-/// The audit records of checks by call id, without the fields that differ between any two checks. `None` while some are not archived.
+/// The audit records of checks by call ID, without the fields that differ between any two checks. `None` until `count`
+/// records are archived.
 async fn records(cluster: &Cluster, admin: &str, count: usize) -> Result<Option<BTreeMap<String, Vec<Value>>>> {
     let path = "/api/v1/dnc/audit/records?limit=1000&kind=checks";
     let page = http::send(cluster.routers[0].http, "GET", path, &[("x-api-key", admin)], "").await?.json()?;
@@ -200,8 +202,10 @@ async fn records(cluster: &Cluster, admin: &str, count: usize) -> Result<Option<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_check_api_gives_the_same_verdicts_rejections_and_audit_records() -> Result<()> {
     let mut cluster = Cluster::start_in(ClusterSize::default(), &mut WithAuditLog(Loopback, 1)).await?;
-    until(TIMEOUT, "the feature level", || async { Ok((cluster.catalog().await?.level == LEVEL).then_some(())) })
-        .await?;
+    until(TIMEOUT, "the feature level", || async {
+        Ok((cluster.catalog().await?.level == MAX_FEATURE_LEVEL).then_some(()))
+    })
+    .await?;
     let numbers = TestNumbers::for_clients(1);
     cluster.import(&numbers.list_files()).await?;
     cluster.router(0).await?.suppress(&numbers.writable[0][0].to_string(), "").await?;
@@ -233,15 +237,15 @@ async fn every_check_api_gives_the_same_verdicts_rejections_and_audit_records() 
     ];
     for api in APIS {
         let call_id = format!("{:?}-{}", api.0, api.1);
-        let call = Call { key: &dialer, tenant: "default", number: numbers.clear[0], call_id: &call_id };
+        let params = CheckParams { key: &dialer, tenant: "default", number: numbers.clear[0], call_id: &call_id };
         for (number, expected) in verdicts {
-            // The gate's header has no cause.
+            // The REST gate (the allow/deny endpoint) returns the verdict in a header, without its cause.
             let expected = if api.0 == Api::RestGate { expected.trim_end_matches(" (not_covered)") } else { expected };
-            assert_eq!(check(&cluster, api, Call { number, ..call }).await?, Ok(expected.into()), "{call_id}");
+            assert_eq!(check(&cluster, api, CheckParams { number, ..params }).await?, Ok(expected.into()), "{call_id}");
         }
         for (key, tenant, status) in rejections {
             assert_eq!(
-                check(&cluster, api, Call { key, tenant, ..call }).await?,
+                check(&cluster, api, CheckParams { key, tenant, ..params }).await?,
                 Err(status),
                 "{call_id} for {tenant}"
             );
@@ -266,8 +270,10 @@ async fn no_api_returns_cached_clear_after_9pm() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let clock = ShiftedClock::new(dir.path(), None, offset_secs(240))?;
     let mut cluster = Cluster::start_in(ClusterSize { meta: 1, ..ClusterSize::default() }, &mut clock.clone()).await?;
-    until(TIMEOUT, "the feature level", || async { Ok((cluster.catalog().await?.level == LEVEL).then_some(())) })
-        .await?;
+    until(TIMEOUT, "the feature level", || async {
+        Ok((cluster.catalog().await?.level == MAX_FEATURE_LEVEL).then_some(()))
+    })
+    .await?;
     cluster.import(&[list_file(today(), 201, &[number(201, 100)])]).await?;
     let (json, enforce) = ([("content-type", "application/json")], json!({"hours": "enforce"}).to_string());
     let changed = http::send(cluster.routers[0].http, "PATCH", "/api/v1/dnc/policies", &json, enforce).await?;
@@ -276,9 +282,9 @@ async fn no_api_returns_cached_clear_after_9pm() -> Result<()> {
     cluster.routers[1].set_env("DNC_SHORTCUT", "false");
     cluster.routers[1].restart(READY_TIMEOUT).await?;
 
-    let call = Call { key: &dialer, tenant: "default", number: number(201, 101), call_id: "" };
+    let params = CheckParams { key: &dialer, tenant: "default", number: number(201, 101), call_id: "" };
     for api in APIS {
-        assert_eq!(check(&cluster, api, call).await?, Ok("CLEAR".into()), "{api:?}");
+        assert_eq!(check(&cluster, api, params).await?, Ok("CLEAR".into()), "{api:?}");
     }
     let offset_secs = offset_secs(6);
     clock.shift(offset_secs)?;
@@ -288,7 +294,7 @@ async fn no_api_returns_cached_clear_after_9pm() -> Result<()> {
         let mut denied = 0;
         while denied < 50 {
             let had_denied = has_denied[api.1].get();
-            let verdict = check(&cluster, api, call).await?.map_err(|status| anyhow::anyhow!("{api:?}: {status}"))?;
+            let verdict = check(&cluster, api, params).await?.map_err(|status| anyhow::anyhow!("{api:?}: {status}"))?;
             let is_denied = verdict == if api.0 == Api::RestGate { "UNKNOWN" } else { "UNKNOWN (outside_hours)" };
             ensure!(is_denied || (verdict == "CLEAR" && !had_denied), "{api:?}: {verdict} after {denied} denials");
             ensure!(
@@ -297,7 +303,7 @@ async fn no_api_returns_cached_clear_after_9pm() -> Result<()> {
             );
             has_denied[api.1].set(has_denied[api.1].get() || is_denied);
             denied += u32::from(is_denied);
-            let result = check_grpc(&cluster, (Api::Check, api.1), call).await?.context("a result")?;
+            let result = check_grpc(&cluster, (Api::Check, api.1), params).await?.context("a result")?;
             ensure!(result.may_call == (result.checked_at.context("a time")?.seconds < nine_pm), "{result:?}");
         }
         Ok(())

@@ -1,5 +1,8 @@
 //! Tests the safety checks on imports. A list that is imported out of order, twice or into the wrong registry must not
 //! make a listed number CLEAR.
+//!
+//! In an import's result, `objections` are the failed safety checks, and `passed_over` counts deletions that were
+//! ignored as outdated.
 
 use anyhow::{Result, ensure};
 use dnc_core::number::PhoneNumber;
@@ -31,7 +34,8 @@ fn change_list(days_ago: i32, lines: &[(u16, char)]) -> Upload {
     Upload::new(&format!("{date}_{AREA_CODE}_CHANGES.txt"), lines.iter().map(line).collect::<String>())
 }
 
-/// Fails unless a safety check held the import for `reason`. A held import does not change the active version.
+/// Fails unless a safety check held the import for review because of `reason`. A held import does not change the active
+/// version.
 fn expect_held(result: Result<v1::ImportResult, Status>, reason: &str) -> Result<()> {
     let Err(status) = result else { anyhow::bail!("the import should be held ({reason}): {result:?}") };
     let is_held = status.code() == Code::FailedPrecondition && status.message().contains(reason);

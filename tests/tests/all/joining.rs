@@ -16,7 +16,7 @@ use dnc_tests::cluster::{Cluster, ClusterSize, IssuerEnv};
 use dnc_tests::process::Process;
 use dnc_tests::wait::until;
 use dnc_tls::issue::{Authority, SigningRequest};
-use dnc_tls::{Mode, Role, Source, Tls};
+use dnc_tls::{CertificateSource, Role, Tls, TlsMode};
 use tonic::Code;
 use tonic::transport::Endpoint;
 
@@ -25,7 +25,7 @@ use crate::tls::{
     wait_for_certificate_count, wait_for_log,
 };
 
-const SMALL: ClusterSize = ClusterSize { meta: 3, nodes: 3, routers: 1 };
+const CLUSTER_SIZE: ClusterSize = ClusterSize { meta: 3, nodes: 3, routers: 1 };
 
 /// Waits until `process` uses a certificate that is valid for more than `days` days.
 async fn wait_for_certificate(process: &Process, days: u64) -> Result<()> {
@@ -44,7 +44,7 @@ async fn wait_for_certificate(process: &Process, days: u64) -> Result<()> {
 async fn peer_without_tls_certificate_can_only_join_with_valid_token() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut env = IssuerEnv::new(&dir.path().join("ca"))?;
-    let mut cluster = Cluster::start_in(SMALL, &mut env).await?;
+    let mut cluster = Cluster::start_in(CLUSTER_SIZE, &mut env).await?;
     let ca = CaFile::new(env.file("ca.pem"));
     let client = Client::trusting(cluster.tls_urls(), Some(&ca))?;
     let (listed, clear) = import_list(&cluster, &client).await?;
@@ -92,7 +92,7 @@ async fn peer_without_tls_certificate_can_only_join_with_valid_token() -> Result
 async fn expiring_tls_certificate_is_renewed_and_expired_one_is_replaced_by_token() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut env = IssuerEnv::new(&dir.path().join("ca"))?;
-    let mut cluster = Cluster::start_in(SMALL, &mut env).await?;
+    let mut cluster = Cluster::start_in(CLUSTER_SIZE, &mut env).await?;
     let ca = Authority::open(&fs::read_to_string(env.file("ca.pem"))?, &fs::read_to_string(env.file("ca.key"))?)?;
     let token = fs::read_to_string(env.file("node"))?;
     // Both certificates are backdated by 1 hour. The first expires in 15 minutes, and the second has already expired.
@@ -124,19 +124,19 @@ async fn expiring_tls_certificate_is_renewed_and_expired_one_is_replaced_by_toke
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tls_ca_rotates_without_failed_checks_and_stolen_certificate_cannot_renew() -> Result<()> {
     let dir = tempfile::tempdir()?;
-    let (mut env, next) = (IssuerEnv::new(&dir.path().join("ca"))?, IssuerEnv::new(&dir.path().join("next"))?);
-    let mut cluster = Cluster::start_in(SMALL, &mut env).await?;
-    let trusted = env.file("ca.pem");
-    let (old, new) = (fs::read_to_string(&trusted)?, fs::read_to_string(next.file("ca.pem"))?);
-    let clients = BackgroundClients::start(&cluster, &trusted).await?;
+    let (mut env, next_env) = (IssuerEnv::new(&dir.path().join("ca"))?, IssuerEnv::new(&dir.path().join("next"))?);
+    let mut cluster = Cluster::start_in(CLUSTER_SIZE, &mut env).await?;
+    let ca_bundle = env.file("ca.pem");
+    let (old_ca, new_ca) = (fs::read_to_string(&ca_bundle)?, fs::read_to_string(next_env.file("ca.pem"))?);
+    let clients = BackgroundClients::start(&cluster, &ca_bundle).await?;
     let stolen = fs::read_to_string(cluster.nodes[0].data_dir.join("certificate.pem"))?;
 
-    write_atomically(&trusted, &format!("{old}{new}"))?;
+    write_atomically(&ca_bundle, &format!("{old_ca}{new_ca}"))?;
     for process in cluster.processes() {
         wait_for_log(process, "reloaded the TLS files").await?;
     }
-    fs::rename(next.file("ca.key"), env.file("ca.key"))?;
-    write_atomically(&trusted, &format!("{new}{old}"))?;
+    fs::rename(next_env.file("ca.key"), env.file("ca.key"))?;
+    write_atomically(&ca_bundle, &format!("{new_ca}{old_ca}"))?;
     for process in cluster.processes() {
         wait_for_log(process, "certificate renewed").await?;
     }
@@ -145,13 +145,13 @@ async fn tls_ca_rotates_without_failed_checks_and_stolen_certificate_cannot_rene
         Ok(all_metrics(&cluster).await?.iter().all(|metrics| metrics.lines().any(is_new)).then_some(()))
     })
     .await?;
-    let thief = Tls::open(Source::issued(stolen, trusted.clone()), Mode::Required, &[Role::Node])?;
+    let thief = Tls::open(CertificateSource::issued(stolen, ca_bundle.clone()), TlsMode::Required, &[Role::Node])?;
     let voter = thief.channel(&Endpoint::from_shared(format!("http://{}", cluster.meta[0].grpc))?, Role::Meta);
     let renewed =
         CertificateServiceClient::new(voter).renew(RenewRequest { csr: SigningRequest::new()?.csr().into() }).await;
     let rejection = renewed.err().context("a certificate of the old CA was exchanged for one of the new")?;
     ensure!(rejection.code() == Code::PermissionDenied && rejection.message().contains("join token"), "{rejection}");
-    write_atomically(&trusted, &new)?;
+    write_atomically(&ca_bundle, &new_ca)?;
     wait_for_certificate_count(&cluster, "ca", 1).await?;
     clients.restart_node_and_stop(&mut cluster).await?;
     cluster.passed()

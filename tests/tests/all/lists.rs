@@ -64,7 +64,7 @@ async fn bulk_checks_see_one_list_version_during_imports_and_crashes() -> Result
     let importing = routers[1].import_until_phase(import_header("federal"), &files, v1::ImportPhase::Staging).await?;
     cluster.nodes[0].kill9()?;
     cluster.nodes[0].spawn()?;
-    let imported = import_result(importing).await.context("load the second list")?;
+    let imported = import_result(importing).await.context("import the second list")?;
     versions.mark_acknowledged(SECOND);
     ensure!(imported.numbers == LIST_SIZE as u64 && imported.added == imported.dropped, "{imported:?}");
     cluster.wait_ready(Duration::from_secs(60)).await?;
@@ -77,7 +77,7 @@ async fn bulk_checks_see_one_list_version_during_imports_and_crashes() -> Result
     cluster.routers[0].kill9()?;
     let interrupted = import_result(importing).await;
     ensure!(interrupted.is_err(), "the import should fail when its router is killed: {interrupted:?}");
-    let imported = import_federal(&routers[1], &files).await.context("load the third list again")?;
+    let imported = import_federal(&routers[1], &files).await.context("import the third list again")?;
     versions.mark_acknowledged(THIRD);
     ensure!(imported.numbers == LIST_SIZE as u64, "{imported:?}");
     cluster.routers[0].spawn()?;
@@ -86,7 +86,7 @@ async fn bulk_checks_see_one_list_version_during_imports_and_crashes() -> Result
     for (changes, version, days_ago) in [(&first_changes, CHANGED, 1), (&second_changes, CHANGED_AGAIN, 0)] {
         versions.mark_started(version);
         let imported =
-            import_federal(&routers[1], &changes.files(day(days_ago))).await.context("load a change list")?;
+            import_federal(&routers[1], &changes.files(day(days_ago))).await.context("import a change list")?;
         versions.mark_acknowledged(version);
         ensure!(imported.numbers == versions.contents(version).len() as u64, "{imported:?}");
     }

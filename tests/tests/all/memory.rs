@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 const MAX_ROUTER_MEMORY_BYTES: u64 = 1 << 30;
 
 /// Builds a gRPC message of about `bytes` bytes that consists of empty items of the repeated field `field`.
-fn flood(field: u8, bytes: usize) -> Bytes {
+fn message_of_empty_items(field: u8, bytes: usize) -> Bytes {
     let message = [field << 3 | 2, 0].repeat(bytes / 2);
     [&[0][..], &u32::try_from(message.len()).expect("16 MiB at most").to_be_bytes(), &message].concat().into()
 }
@@ -31,32 +31,35 @@ async fn call(mut channel: Channel, path: &str, message: Bytes) -> Result<Code> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_method_at_its_size_limit_is_rejected_and_the_router_stays_under_one_gibibyte() -> Result<()> {
+async fn oversized_requests_are_rejected_and_router_stays_under_1_gib() -> Result<()> {
     let cluster =
         Cluster::start_in(ClusterSize { meta: 1, nodes: 3, routers: 1 }, &mut dnc_tests::cluster::Loopback).await?;
     let router = cluster.router(0).await?;
-    let mut flooded = 0;
+    let mut fields_tested = 0;
     for method in endpoint::all().filter(|endpoint| endpoint.path.starts_with("/dnc.v1.")) {
-        let code = call(router.channel(), method.path, flood(1, (16 << 20) + 2)).await?;
+        let code = call(router.channel(), method.path, message_of_empty_items(1, (16 << 20) + 2)).await?;
         ensure!([Code::OutOfRange, Code::InvalidArgument].contains(&code), "{} over its limit: {code:?}", method.path);
-        // Find the fields with a declared item limit. They take more memory when decoded than on the wire.
-        let has_item_limit =
-            |field: &u8| method.request.count(&flood(*field, 400_000)[5..], &mut Default::default()).is_err();
+        // Find the fields with a declared item limit. They take more memory when decoded than on the wire. `[5..]`
+        // skips the gRPC frame header.
+        let has_item_limit = |field: &u8| {
+            method.request.count(&message_of_empty_items(*field, 400_000)[5..], &mut Default::default()).is_err()
+        };
         for field in (1..16).filter(has_item_limit) {
             for bytes in [4 << 20, 16 << 20] {
-                let code = call(router.channel(), method.path, flood(field, bytes)).await?;
+                let code = call(router.channel(), method.path, message_of_empty_items(field, bytes)).await?;
                 ensure!(
                     [Code::OutOfRange, Code::InvalidArgument].contains(&code),
                     "{} field {field}: {code:?}",
                     method.path
                 );
             }
-            flooded += 1;
+            fields_tested += 1;
         }
     }
-    ensure!(flooded >= 15, "only {flooded} repeated fields were found");
+    ensure!(fields_tested >= 15, "only {fields_tested} repeated fields were found");
 
-    let (message, json) = (flood(1, 16 << 20), Bytes::from(format!("{{\"items\":[{}{{}}]}}", "{},".repeat(5_000_000))));
+    let (message, json) =
+        (message_of_empty_items(1, 16 << 20), Bytes::from(format!("{{\"items\":[{}{{}}]}}", "{},".repeat(5_000_000))));
     let concurrent = (0..80).map(async |_| {
         let connection = cluster.router(0).await?;
         let code =

@@ -1,4 +1,5 @@
-//! The meta group is not on the check path. While it is down, everything works except catalog changes.
+//! Checks and opt-outs keep working while the meta group is down. That Raft group stores the catalog (the cluster
+//! metadata), so catalog changes fail.
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
 //! Moves replicas and gracefully restarts processes during checks and opt-outs. No check may fail, no acknowledged
 //! write may be lost, and exemptions must stay in effect.
+//!
+//! In the API, `duty` is a node's mode, `shards_led` counts the shards that have a leader, and `ground` is an
+//! exemption's legal basis.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -112,7 +115,8 @@ async fn lost_node_replicas_are_rebuilt_elsewhere() -> Result<()> {
     let replaced = fixture.wait_plan_finished(&plan).await?;
     ensure!(replaced.dropped == 0, "{replaced:?}");
     fixture.client.retire_node(lost).await?;
-    let newest = fixture.cluster.catalog().await?.nodes.keys().copied().max().context("the catalog has no nodes")?;
+    let highest_id =
+        fixture.cluster.catalog().await?.nodes.keys().copied().max().context("the catalog has no nodes")?;
 
     // The lost volume reappears. Its node was removed, so a process that starts on it exits with an error.
     std::fs::rename(&moved_dir, &volume).context("move the data directory back")?;
@@ -126,7 +130,7 @@ async fn lost_node_replicas_are_rebuilt_elsewhere() -> Result<()> {
     fixture.cluster.nodes[2].spawn()?;
     fixture.cluster.nodes[2].wait_ready(READY_TIMEOUT).await?;
     let new_id = fixture.cluster.node_id(2).await?;
-    ensure!(new_id == newest + 1, "the new node has ID {new_id}, and the previous highest ID was {newest}");
+    ensure!(new_id == highest_id + 1, "the new node has ID {new_id}, and the previous highest ID was {highest_id}");
     fixture.verify(REPLICAS).await
 }
 
@@ -269,9 +273,9 @@ impl ClusterUnderLoad {
         cluster.import(&files).await?;
         let endpoints = cluster.router_endpoints();
         let client = RouterEndpoint::client(&endpoints)?;
-        let exempted = ExemptionMonitor::start(client.clone(), &exempted).await?;
+        let exemption_monitor = ExemptionMonitor::start(client.clone(), &exempted).await?;
         let workload = Workload::start(ClusterTarget::for_clients(&endpoints, config.clients)?, numbers, config);
-        Ok(ClusterUnderLoad { cluster, cluster_id, endpoints, client, workload, exemption_monitor: exempted })
+        Ok(ClusterUnderLoad { cluster, cluster_id, endpoints, client, workload, exemption_monitor })
     }
 
     async fn wait_zone_tolerant(&self) -> Result<()> {

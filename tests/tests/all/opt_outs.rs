@@ -1,4 +1,5 @@
-//! An opt-out has the same effect whether it arrives by REST, gRPC, the CLI or a file import.
+//! An opt-out has the same effect whether it arrives by REST, gRPC, the CLI or a file import. In the API, a suppression
+//! is an opt-out, and `ground` is an exemption's legal basis.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -60,7 +61,7 @@ async fn opt_out_by_import(rest: SocketAddr, number: u64) -> Result<u64> {
 async fn opt_out_through_any_api_permanently_revokes_exemptions_for_all_brands() -> Result<()> {
     let (binary, dir) = (dnc()?, tempfile::tempdir()?);
     let cluster = DevCluster::start(&binary, dir.path()).await?;
-    let (rest, grpc) = (cluster.rest(), cluster.grpc());
+    let (rest, grpc) = (cluster.rest_addr(), cluster.grpc_addr());
     let list = NUMBERS.iter().map(|number| format!("{number}\n")).collect::<String>();
     let path = format!("/api/v1/dnc/import?registry=federal&file_name=list.csv&covers=201&list_date={}", today());
     let headers = [("content-type", "application/octet-stream")];
@@ -100,8 +101,8 @@ async fn opt_out_through_any_api_permanently_revokes_exemptions_for_all_brands()
         }
 
         // Removing the opt-out does not restore the exemption, and consent that predates the opt-out stays rejected.
-        let removed = format!("/api/v1/dnc/suppression/{number}?reason=mistake&scope=brand%20North");
-        let removed = http::send(rest, "DELETE", &removed, &[], "").await?;
+        let removal_path = format!("/api/v1/dnc/suppression/{number}?reason=mistake&scope=brand%20North");
+        let removed = http::send(rest, "DELETE", &removal_path, &[], "").await?;
         ensure!(removed.json()?["removed"] == 1, "{}", removed.text());
         ensure!(verdict(rest, number, "south").await? != "CLEAR", "{api}");
         post(rest, "exemptions", &consent("2026-01-31", false), 409).await?;

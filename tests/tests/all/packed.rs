@@ -32,7 +32,8 @@ async fn packed_check(router: &RouterClient, numbers: &[u64]) -> Result<v1::Pack
     Ok(CheckServiceClient::new(router.channel()).packed_check(request).await?.into_inner())
 }
 
-/// Compares a bulk check on one router with a packed check on another. Returns the count of each packed verdict code.
+/// Compares a bulk check on one router with a packed check on another. Returns a count for each `PackedVerdict` code: 1
+/// clear, 2 listed, 3 not covered, 4 stale, 5 unavailable and 6 invalid.
 async fn compare(bulk_router: &RouterClient, packed_router: &RouterClient, numbers: &[u64]) -> Result<[u64; 7]> {
     let texts: Vec<String> = numbers.iter().map(|digits| format!("+{digits}")).collect();
     let expected = bulk_router.bulk_check(&texts).await?;

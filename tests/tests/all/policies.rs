@@ -1,4 +1,7 @@
-//! Tests the policies for calling hours, consent and line types through the CLI.
+//! Tests the policies for calling hours, consent and line types (wireless or landline) through the CLI.
+//!
+//! A *closure* is a blackout period in which a jurisdiction may not be called. In a command line, `~` is a space within
+//! an argument.
 
 use anyhow::{Result, ensure};
 use dnc_tests::ordinary::days_ago;
@@ -7,8 +10,8 @@ use crate::cli_mistakes::DevCli;
 
 const MOBILE: &str = "3125559001";
 const LANDLINE: &str = "3125558001";
-const PORTED_IN: &str = "3125558002";
-const PORTED_OUT: &str = "3125559002";
+const PORTED_TO_WIRELESS: &str = "3125558002";
+const PORTED_TO_LANDLINE: &str = "3125559002";
 
 fn read(cli: &DevCli, name: &str) -> Result<String> {
     Ok(std::fs::read_to_string(cli.directory.path().join(name))?)
@@ -41,13 +44,14 @@ async fn only_the_right_consent_or_a_current_landline_allows_an_autodialed_call(
     }
 
     cli.write("blocks.csv", "NPA,NXX,X,CATEGORY\n312,555,9,C\n")?;
-    cli.write("WIRELINE-TO-WIRELESS-NORANGE.TXT", &format!("{PORTED_IN}\r\n"))?;
-    cli.write("WIRELESS-TO-WIRELINE-NORANGE.TXT", &format!("{PORTED_OUT}\r\n"))?;
+    cli.write("WIRELINE-TO-WIRELESS-NORANGE.TXT", &format!("{PORTED_TO_WIRELESS}\r\n"))?;
+    cli.write("WIRELESS-TO-WIRELINE-NORANGE.TXT", &format!("{PORTED_TO_LANDLINE}\r\n"))?;
     for (name, kind) in [("blocks", "wireless_blocks"), ("in", "ported_to_wireless"), ("out", "ported_to_landline")] {
         cli.run(&format!("registry create {name} --type {kind}"))?;
     }
-    let import =
-        |file: &str, registry: &str, age| format!("import {file} --registry {registry} --list-date {}", days_ago(age));
+    let import = |file: &str, registry: &str, age_days| {
+        format!("import {file} --registry {registry} --list-date {}", days_ago(age_days))
+    };
     cli.expect_error("import blocks.csv --registry blocks", "no list date")?;
     cli.expect_error(
         &import("WIRELINE-TO-WIRELESS-NORANGE.TXT", "out", 1),
@@ -62,8 +66,8 @@ async fn only_the_right_consent_or_a_current_landline_allows_an_autodialed_call(
     cli.check(LANDLINE, "unknown")?;
     cli.expect_output("doctor", "landlines count as wireless")?;
     cli.run(&(import("WIRELINE-TO-WIRELESS-NORANGE.TXT", "in", 14) + " --confirm-unchanged"))?;
-    cli.check(&format!("{LANDLINE} {PORTED_OUT}"), "clear")?;
-    cli.check(&format!("{PORTED_IN} 3125559003"), "unknown")?;
+    cli.check(&format!("{LANDLINE} {PORTED_TO_LANDLINE}"), "clear")?;
+    cli.check(&format!("{PORTED_TO_WIRELESS} 3125559003"), "unknown")?;
     cli.check(&format!("{LANDLINE} --channel text"), "unknown")?;
     cli.dev.stop().await
 }

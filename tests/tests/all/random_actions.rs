@@ -82,11 +82,12 @@ async fn verify_clear_results(client: &Client, model: ListModel, runner: &Action
         for (number, response) in
             all_numbers().into_iter().zip(&response.results).filter(|(_, response)| response.may_call)
         {
-            // Without a subscription there is no evidence from the state's list. The first tenant's results show what is on it.
+            // The other tenants are not subscribed to the state list, so their results have no evidence from it. Use
+            // the first tenant's results to learn which numbers it lists.
             if *tenant != TENANTS[0] && ListSource::covering(number).count() > 1 {
                 ensure!(
                     !listed_by_state.contains(&number) || entries.exempt.contains_key(&number),
-                    "{number} is on an undecided list"
+                    "{number} is CLEAR, but is on a state list that the tenant has neither subscribed to nor declined"
                 );
                 continue;
             }

@@ -49,7 +49,7 @@ impl Shell {
         let mut command = Command::new("sh");
         command.args(["-c", lines]).current_dir(self.dir.path()).env("PATH", path);
         command.env("XDG_CONFIG_HOME", self.dir.path());
-        command.env("DNC_ROUTER", format!("http://{}", cluster.grpc())).output().await.context("run a shell")
+        command.env("DNC_ROUTER", format!("http://{}", cluster.grpc_addr())).output().await.context("run a shell")
     }
 }
 

@@ -2,6 +2,9 @@
 //!
 //! The survivor's data must be kept. The abandoned replicas must never be trusted again, even if they return and form
 //! their old quorum while the meta group is down.
+//!
+//! In the API, `gone` lists the lost nodes, `why` is the operator's reason, and `refused` lists the shards that cannot
+//! be recovered.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -195,7 +198,7 @@ async fn shards_recover_from_one_replica_and_ignore_abandoned_replicas() -> Resu
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovery_survives_crashes_between_steps() -> Result<()> {
     let (mut cluster, numbers) = set_up(Cluster::start().await?).await?;
-    let id = cluster.id().await?;
+    let cluster_id = cluster.id().await?;
     let (router, client) = (cluster.router(0).await?, Client::new(cluster.router_urls())?);
     let (before, after) = numbers.writable[0][..2 * OPT_OUTS].split_at(OPT_OUTS);
     let mut lost = [cluster.node_id(1).await?, cluster.node_id(2).await?];
@@ -210,7 +213,7 @@ async fn recovery_survives_crashes_between_steps() -> Result<()> {
     });
     let confirmation = preview.await?;
     for node in lost {
-        ensure!(confirmation.split(',').any(|id| id == format!("node-{node}")), "{confirmation}");
+        ensure!(confirmation.split(',').any(|part| part == format!("node-{node}")), "{confirmation}");
     }
     let (recovery, stderr) = run_recover(&cluster, &["--unsafe"]).await?;
     ensure!(recovery.is_null() && stderr.contains(&confirmation), "recovery should require --confirm: {stderr}");
@@ -243,8 +246,8 @@ async fn recovery_survives_crashes_between_steps() -> Result<()> {
     for listed in [before, after] {
         wait_all_listed(&router, listed, "all opt-outs").await?;
     }
-    cluster.wait_in_sync(&id).await?;
-    ensure!(cluster.compare_replicas(&id).await? > 0, "the replicas are equal because they are empty");
+    cluster.wait_in_sync(&cluster_id).await?;
+    ensure!(cluster.compare_replicas(&cluster_id).await? > 0, "the replicas are equal because they are empty");
     cluster.passed()
 }
 

@@ -1,5 +1,5 @@
 //! Tests backward compatibility with the APIs and the stored data of earlier releases, using the fixtures in
-//! `tests/released/`.
+//! `tests/released/`. In the API, `place` is the URL of a backup location.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use dnc_tests::binary::dnc;
 use dnc_tests::cluster::DevCluster;
 use dnc_tests::http;
-use dnc_tests::released::operations::{self, PROOF, PUBLIC_KEY};
+use dnc_tests::released::operations::{self, PROOF_FILE, PUBLIC_KEY_FILE};
 use dnc_tests::released::responses::{self, RecordedResponse};
 use dnc_tests::released::{CHANGE_LOG, EXPORTS, Release, commands, grpc, rest, with_fixtures, write};
 use dnc_tests::wait::until;
@@ -44,20 +44,20 @@ async fn data_dir_and_rest_api_of_each_release_stay_compatible() -> Result<()> {
         let cluster = DevCluster::start(&dnc()?, &data_dir)
             .await
             .with_context(|| format!("open the data of {}", release.commit))?;
-        responses::replay(cluster.rest(), &recorded).await?;
-        let document = http::get(cluster.rest(), "/api/v1/openapi.json").await?.json()?;
+        responses::replay(cluster.rest_addr(), &recorded).await?;
+        let document = http::get(cluster.rest_addr(), "/api/v1/openapi.json").await?.json()?;
         assert_compatible(
             rest::breaking_changes(&serde_json::from_str(&release.read("openapi.json")?)?, &document),
             &release,
         )?;
         let opt_out = json!({ "phone_number": NEW_NUMBER, "reason": "asked on a call", "added_by": "tests" });
-        let added = http::post(cluster.rest(), "/api/v1/dnc/suppression", &opt_out).await?;
+        let added = http::post(cluster.rest_addr(), "/api/v1/dnc/suppression", &opt_out).await?;
         ensure!(added.status == 201, "{}", added.text());
         cluster.stop().await?;
 
         let cluster = DevCluster::start(&dnc()?, &data_dir).await.context("reopen the data")?;
-        responses::replay(cluster.rest(), &recorded).await?;
-        let result = http::get(cluster.rest(), &format!("/api/v1/dnc/check/{NEW_NUMBER}")).await?.json()?;
+        responses::replay(cluster.rest_addr(), &recorded).await?;
+        let result = http::get(cluster.rest_addr(), &format!("/api/v1/dnc/check/{NEW_NUMBER}")).await?.json()?;
         ensure!(result["verdict"] == "LISTED", "{result}");
         cluster.stop().await?;
     }
@@ -71,24 +71,26 @@ async fn backup_of_a_release_restores_with_same_responses_and_its_exports_import
         release.unpack("backup.tar.gz", dir.path())?;
         let location = format!("file://{}", dir.path().join("backups").display());
         let cluster = DevCluster::start(&dnc()?, &dir.path().join("data")).await?;
-        let listed = http::get(cluster.rest(), &format!("/api/v1/cluster/backups?place={location}")).await?.json()?;
+        let listed =
+            http::get(cluster.rest_addr(), &format!("/api/v1/cluster/backups?place={location}")).await?.json()?;
         let backup = json!({ "place": location, "name": listed["backups"][0]["name"] });
         // A busy machine can reject part of the restore. In that case, retry the whole restore.
         until(RESTORE_TIMEOUT, "the backup to be restored", || async {
-            let restored = http::post(cluster.rest(), "/api/v1/cluster/backups/restore", &backup).await?;
+            let restored = http::post(cluster.rest_addr(), "/api/v1/cluster/backups/restore", &backup).await?;
             ensure!(restored.status == 200, "{} {}", restored.status, restored.text());
             Ok(Some(()))
         })
         .await?;
-        let confirmed = http::post(cluster.rest(), "/api/v1/cluster/backups/confirm", &json!({})).await?;
+        let confirmed = http::post(cluster.rest_addr(), "/api/v1/cluster/backups/confirm", &json!({})).await?;
         ensure!(confirmed.status == 200, "{} {}", confirmed.status, confirmed.text());
-        responses::replay(cluster.rest(), &responses::expected_after_restore(recorded_responses(&release)?)).await?;
+        responses::replay(cluster.rest_addr(), &responses::expected_after_restore(recorded_responses(&release)?))
+            .await?;
         // Exports contain suppression IDs, so importing one recognizes the existing entries.
         for (format, content_type) in EXPORTS {
             let headers = [("content-type", content_type)];
             let export = release.read(&format!("opt-outs.{format}"))?;
             let path = "/api/v1/dnc/suppression/import";
-            let imported = http::send(cluster.rest(), "POST", path, &headers, export).await?.json()?;
+            let imported = http::send(cluster.rest_addr(), "POST", path, &headers, export).await?.json()?;
             ensure!(imported["unchanged"].as_u64() > Some(0), "{format}: {imported}");
             ensure!(imported["unchanged"] == imported["entries"], "{format}: {imported}");
         }
@@ -100,18 +102,18 @@ async fn backup_of_a_release_restores_with_same_responses_and_its_exports_import
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn audit_archive_and_proofs_of_each_release_verify() -> Result<()> {
     let audited: Vec<Release> =
-        with_fixtures()?.into_iter().filter(|release| release.dir().join(PROOF).exists()).collect();
-    ensure!(!audited.is_empty(), "no release has a {PROOF}");
+        with_fixtures()?.into_iter().filter(|release| release.dir().join(PROOF_FILE).exists()).collect();
+    ensure!(!audited.is_empty(), "no release has a {PROOF_FILE}");
     for release in audited {
-        let public_key = release.read(PUBLIC_KEY)?;
+        let public_key = release.read(PUBLIC_KEY_FILE)?;
         operations::verify_proof(&dnc()?, &release.dir(), &public_key).context("the release's proof")?;
 
         let dir = tempfile::tempdir()?;
         release.unpack("data.tar.gz", dir.path())?;
         let cluster = DevCluster::start(&dnc()?, &dir.path().join("data")).await?;
-        operations::write_proof(cluster.rest(), dir.path()).await?;
+        operations::write_proof(cluster.rest_addr(), dir.path()).await?;
         operations::verify_proof(&dnc()?, dir.path(), &public_key).context("a new proof of an old record")?;
-        operations::verify_archive(cluster.rest()).await?;
+        operations::verify_archive(cluster.rest_addr()).await?;
         cluster.stop().await?;
     }
     Ok(())
@@ -128,9 +130,10 @@ async fn change_log_of_a_release_restores_with_same_responses() -> Result<()> {
         let cluster = DevCluster::start(&dnc()?, &dir.path().join("data")).await?;
         let request =
             json!({ "place": format!("file://{}/change-log", dir.path().display()), "latest": true, "confirm": true });
-        let restored = http::post(cluster.rest(), "/api/v1/cluster/backups/restore", &request).await?;
+        let restored = http::post(cluster.rest_addr(), "/api/v1/cluster/backups/restore", &request).await?;
         ensure!(restored.status == 200, "{} {}", restored.status, restored.text());
-        responses::replay(cluster.rest(), &responses::expected_after_restore(recorded_responses(&release)?)).await?;
+        responses::replay(cluster.rest_addr(), &responses::expected_after_restore(recorded_responses(&release)?))
+            .await?;
         cluster.stop().await?;
     }
     Ok(())

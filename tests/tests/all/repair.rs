@@ -74,14 +74,14 @@ async fn reported_node_id(cluster: &Cluster, cluster_id: &ClusterId, node: usize
     Ok(cluster.node_replicas(cluster.nodes[node].grpc, cluster_id, false).await?.node)
 }
 
-/// Waits until the node at index `node` has been replaced automatically and all shards are fully replicated.
+/// Waits until the node at index `node` has been replaced automatically and every shard has 3 up-to-date replicas.
 async fn wait_replaced(cluster: &Cluster, cluster_id: &ClusterId, node: usize, old_id: NodeId) -> Result<()> {
     until(REPAIR_TIMEOUT, &format!("node {old_id} to be replaced automatically"), || async {
         let catalog = cluster.catalog().await?;
         if catalog.nodes.contains_key(&old_id) {
-            bail!("the node is still in the catalog: {:?}", catalog.moves.repairs.get(&old_id));
+            bail!("the node is still in the catalog: {:?}", catalog.rebalance.repairs.get(&old_id));
         }
-        Ok(catalog.moves.repairs.is_empty().then_some(()))
+        Ok(catalog.rebalance.repairs.is_empty().then_some(()))
     })
     .await?;
     cluster.wait_all_caught_up(cluster_id, 3).await?;
@@ -141,7 +141,7 @@ async fn corrupt_node_keeps_its_data_until_shards_have_quorum_without_it() -> Re
     corrupt_files(&cluster.nodes[0].data_dir, "log", 2)?;
     cluster.nodes[0].spawn()?;
     until(REPAIR_TIMEOUT, "the repair to wait for a majority", || async {
-        let repair = cluster.catalog().await?.moves.repairs.get(&old_id).copied();
+        let repair = cluster.catalog().await?.rebalance.repairs.get(&old_id).copied();
         ensure!(matches!(repair, None | Some(RepairState::Waiting)), "the repair did not wait: {repair:?}");
         let mut logs = cluster.meta.iter().map(|voter| voter.log_text().unwrap_or_default());
         Ok(logs.any(|log| log.contains("has no quorum of undamaged replicas without this node")).then_some(()))

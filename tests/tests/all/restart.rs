@@ -121,7 +121,7 @@ async fn verify_state(cluster: &Cluster, state: &ExpectedState) -> Result<()> {
         }
     }
     let entries = cluster.compare_replicas(&state.cluster_id).await?;
-    ensure!(entries == state.suppressed.len() as u64, "{entries} live entries, {} expected", state.suppressed.len());
+    ensure!(entries == state.suppressed.len() as u64, "{entries} active opt-outs, {} expected", state.suppressed.len());
     Ok(())
 }
 

@@ -1,4 +1,5 @@
-//! Lead files are scrubbed against a real cluster: at the command line, from a drop directory and over gRPC.
+//! Tests scrubbing, which splits a file of sales leads into callable and blocked rows: from the command line, from a
+//! watched directory and over gRPC.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -73,7 +74,7 @@ async fn a_placeholder_number_with_many_opt_outs_does_not_make_its_shard_unavail
 }
 
 #[tokio::test]
-async fn dropped_files_are_scrubbed_once_and_unfinished_ones_are_left_alone() -> Result<()> {
+async fn watcher_scrubs_complete_files_once_and_skips_unfinished_ones() -> Result<()> {
     let cli = DevCli::start().await?;
     let (inbox, out) = (cli.directory.path().join("inbox"), cli.directory.path().join("out"));
     fs::create_dir(&inbox)?;
@@ -83,7 +84,7 @@ async fn dropped_files_are_scrubbed_once_and_unfinished_ones_are_left_alone() ->
     let _still_writing = fs::File::create(inbox.join("stalled.csv"))?;
     let mut watcher = tokio::process::Command::new(dnc()?);
     watcher.args(["scrub", "--watch", "inbox", "--out", "out", "--settle", "0"]).current_dir(&cli.directory);
-    watcher.env("DNC_ROUTER", format!("http://{}", cli.dev.grpc())).stdout(Stdio::null()).kill_on_drop(true);
+    watcher.env("DNC_ROUTER", format!("http://{}", cli.dev.grpc_addr())).stdout(Stdio::null()).kill_on_drop(true);
     let _watcher = watcher.spawn()?;
     until(READY_TIMEOUT, "both files to be processed", async || Ok((inbox.read_dir()?.count() == 2).then_some(())))
         .await?;
@@ -108,7 +109,7 @@ async fn dropped_files_are_scrubbed_once_and_unfinished_ones_are_left_alone() ->
 #[tokio::test]
 async fn the_grpc_stream_returns_the_files_with_the_receipt_last() -> Result<()> {
     let cli = DevCli::start().await?;
-    let mut client = ScrubServiceClient::connect(format!("http://{}", cli.dev.grpc())).await?;
+    let mut client = ScrubServiceClient::connect(format!("http://{}", cli.dev.grpc_addr())).await?;
     let chunks = LEADS.as_bytes().chunks(7).map(|chunk| Part::Chunk(chunk.into()));
     let parts = [Part::Header(v1::ScrubHeader::default())].into_iter().chain(chunks);
     let parts: Vec<_> = parts.map(|part| v1::ScrubRequest { part: Some(part) }).collect();

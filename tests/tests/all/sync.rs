@@ -109,7 +109,7 @@ async fn scheduled_sync_runs_on_one_router_and_fails_over() -> Result<()> {
     })
     .await?;
     ensure!(cluster.router(1).await?.check(number(303, 100)).await? == Verdict::Listed);
-    // Only 1 router ran each scheduled sync.
+    // Only 1 router ran each scheduled sync. The first 16 characters of a timestamp identify its minute.
     let mut minutes: Vec<String> = Vec::new();
     for sync in sync_history(&cluster, 1).await?.iter().filter(|sync| sync["status"] != "failed") {
         minutes.push(sync["started_at"].as_str().context("a time")?.chars().take(16).collect());

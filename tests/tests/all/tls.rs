@@ -1,5 +1,5 @@
-//! Tests mutual TLS between processes: plaintext is rejected, no process can impersonate another, and certificates and
-//! CAs rotate while the cluster serves checks.
+//! Tests mutual TLS between processes: plaintext is rejected, a certificate grants only its own role and address, and
+//! certificates and CAs rotate while the cluster serves checks.
 
 use std::path::Path;
 use std::process::Output;
@@ -28,7 +28,7 @@ use tonic::transport::Endpoint;
 
 /// How long a process may take to react to a change, such as new certificate files or a signal.
 pub const REACTION_TIMEOUT: Duration = Duration::from_secs(30);
-const SMALL: ClusterSize = ClusterSize { meta: 3, nodes: 3, routers: 1 };
+const CLUSTER_SIZE: ClusterSize = ClusterSize { meta: 3, nodes: 3, routers: 1 };
 
 /// Clients that continuously send checks over gRPC and REST. None of the checks may fail.
 pub struct BackgroundClients {
@@ -87,7 +87,7 @@ impl BackgroundClients {
 
 async fn start() -> Result<(Cluster, TlsEnv)> {
     let mut env = TlsEnv::new()?;
-    Ok((Cluster::start_in(SMALL, &mut env).await?, env))
+    Ok((Cluster::start_in(CLUSTER_SIZE, &mut env).await?, env))
 }
 
 fn client(cluster: &Cluster) -> Result<Client> {
@@ -146,17 +146,18 @@ async fn tls_cluster_serves_requests_and_rejects_plaintext() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificates_and_ca_rotate_under_load_without_failed_checks() -> Result<()> {
-    let (mut cluster, TlsEnv(old)) = start().await?;
+    let (mut cluster, TlsEnv(old_ca)) = start().await?;
     let clients = BackgroundClients::start(&cluster, &cluster.ca()).await?;
 
-    // Rotate in 3 steps: trust both CAs, issue all certificates from the new CA, and stop trusting the old one.
-    let new = test_ca(60)?;
+    // Rotate in 3 steps: trust both CAs, issue all certificates from the new CA, and stop trusting the old one. The new
+    // CA is valid for 60 days, and its certificates are recognizable by their 40-day validity.
+    let new_ca = test_ca(60)?;
     for (_, data_dir) in cluster.data_dirs() {
-        trust(&data_dir, &[&old, &new])?;
+        trust(&data_dir, &[&old_ca, &new_ca])?;
     }
     wait_for_certificate_count(&cluster, "ca", 2).await?;
     for (process, data_dir) in cluster.data_dirs() {
-        issue_certificate(process, &data_dir, &new, 40)?;
+        issue_certificate(process, &data_dir, &new_ca, 40)?;
     }
     until(REACTION_TIMEOUT, "new certificates everywhere", async || {
         let metrics = all_metrics(&cluster).await?;
@@ -164,7 +165,7 @@ async fn certificates_and_ca_rotate_under_load_without_failed_checks() -> Result
     })
     .await?;
     for (_, data_dir) in cluster.data_dirs() {
-        trust(&data_dir, &[&new])?;
+        trust(&data_dir, &[&new_ca])?;
     }
     wait_for_certificate_count(&cluster, "ca", 1).await?;
 
@@ -252,11 +253,11 @@ async fn node_certificate_cannot_impersonate_another_node_or_a_router() -> Resul
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn process_with_foreign_ca_cannot_join_and_logs_reason() -> Result<()> {
     let (mut cluster, _) = start().await?;
-    let foreign = test_ca(30)?;
+    let foreign_ca = test_ca(30)?;
     let (process, data_dir) = cluster.data_dirs().into_iter().next_back().context("a router")?;
     cluster.routers[0].terminate(REACTION_TIMEOUT).await?;
-    trust(&data_dir, &[&foreign])?;
-    issue_certificate(process, &data_dir, &foreign, 20)?;
+    trust(&data_dir, &[&foreign_ca])?;
+    issue_certificate(process, &data_dir, &foreign_ca, 20)?;
     cluster.routers[0].spawn()?;
     wait_for_log(&cluster.routers[0], "the peer's certificate is not signed by a trusted CA (tls.ca)").await?;
     if cluster.routers[0].get("/readyz").await?.status == 200 {

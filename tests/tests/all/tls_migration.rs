@@ -1,4 +1,5 @@
-//! Migrates a plaintext cluster to TLS one process at a time, while it serves checks.
+//! Migrates a plaintext cluster to TLS one process at a time, while it serves checks. The TLS mode `permitted` accepts
+//! both TLS and plaintext, and `required` accepts only TLS.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -13,11 +14,11 @@ use dnc_tests::wait::until;
 use crate::tls::{REACTION_TIMEOUT, all_metrics, check, import_list};
 
 /// Restarts a process with `tls.mode` set to `mode`, and waits until the cluster is healthy.
-async fn restart_with_tls_mode(cluster: &mut Cluster, victim: ProcessRef, mode: &str) -> Result<()> {
-    cluster.use_certificate(victim, mode);
-    let process = cluster.process(victim);
+async fn restart_with_tls_mode(cluster: &mut Cluster, process_ref: ProcessRef, mode: &str) -> Result<()> {
+    cluster.use_certificate(process_ref, mode);
+    let process = cluster.process(process_ref);
     let status = process.terminate(REACTION_TIMEOUT).await?;
-    ensure!(status.success(), "{victim} exited with {status}");
+    ensure!(status.success(), "{process_ref} exited with {status}");
     process.spawn()?;
     process.wait_ready(READY_TIMEOUT).await?;
     for router in &cluster.routers {
@@ -66,9 +67,9 @@ async fn rolling_migration_to_tls_has_no_failed_checks() -> Result<()> {
         })
         .collect();
 
-    let victims = cluster.size().process_refs();
-    for victim in &victims {
-        restart_with_tls_mode(&mut cluster, *victim, "permitted").await?;
+    let process_refs = cluster.size().process_refs();
+    for process_ref in &process_refs {
+        restart_with_tls_mode(&mut cluster, *process_ref, "permitted").await?;
     }
     use_tls.store(true, Ordering::Relaxed);
     until(REACTION_TIMEOUT, "the last plaintext connection to close", async || {
@@ -79,8 +80,8 @@ async fn rolling_migration_to_tls_has_no_failed_checks() -> Result<()> {
         Ok(Some(()))
     })
     .await?;
-    for victim in &victims {
-        restart_with_tls_mode(&mut cluster, *victim, "required").await?;
+    for process_ref in &process_refs {
+        restart_with_tls_mode(&mut cluster, *process_ref, "required").await?;
     }
 
     stop.store(true, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! A client's trace context propagates through the router to the nodes, for every API.
+//! A client's trace context propagates through the router to the nodes, for gRPC checks, REST checks and opt-outs.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use dnc_tests::cluster::tls::test_ca;
 use dnc_tests::cluster::{Cluster, ClusterEnv, ClusterSize, Loopback, Placement, ProcessRef};
 use dnc_tests::process::Role;
 use dnc_tests::{http, wait};
-use dnc_tls::{Mode, Port, Source, Tls};
+use dnc_tls::{CertificateSource, PortKind, Tls, TlsMode};
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{TraceService, TraceServiceServer};
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
 use opentelemetry_proto::tonic::trace::v1::Span;
@@ -45,7 +45,9 @@ impl Collector {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let service = TraceServiceServer::new(self.clone());
-        tokio::spawn(Server::builder().add_service(service).serve_with_incoming(tls.incoming(listener, Port::Grpc)));
+        tokio::spawn(
+            Server::builder().add_service(service).serve_with_incoming(tls.incoming(listener, PortKind::Grpc)),
+        );
         Ok(address)
     }
 
@@ -76,7 +78,11 @@ impl TracingEnv {
         std::fs::write(&ca, authority.pem())?;
         let certificate =
             authority.issue(dnc_tls::Role::Router, "collector", &["127.0.0.1".into()], Duration::from_secs(3_600))?;
-        let tls = Tls::open(Source::issued(certificate.pem(), ca.clone()), Mode::Required, &dnc_tls::Role::ALL)?;
+        let tls = Tls::open(
+            CertificateSource::issued(certificate.pem(), ca.clone()),
+            TlsMode::Required,
+            &dnc_tls::Role::ALL,
+        )?;
         Ok(TracingEnv {
             plaintext_addr: collector.start(Tls::plaintext()).await?,
             tls_addr: collector.start(tls).await?,

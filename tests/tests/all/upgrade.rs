@@ -47,9 +47,9 @@ fn released_binary(rolling: bool) -> Result<PathBuf> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a released binary: make test-upgrade-offline"]
 async fn offline_upgrade_keeps_everything_that_was_acknowledged() -> Result<()> {
-    let old = released_binary(false)?;
+    let old_binary = released_binary(false)?;
     let (config, numbers) = workload_config();
-    let mut cluster = Cluster::start_in(ClusterSize::default(), &mut BinaryEnv(old)).await?;
+    let mut cluster = Cluster::start_in(ClusterSize::default(), &mut BinaryEnv(old_binary)).await?;
     cluster.import(&numbers.list_files()).await?;
     let queries = fill(cluster.routers[0].http).await?;
     let workload =
@@ -59,8 +59,8 @@ async fn offline_upgrade_keeps_everything_that_was_acknowledged() -> Result<()> 
     let history = workload.stop().await?;
     let recorded = responses::record(cluster.routers[0].http, queries).await?;
 
-    let new = cluster.pin_binary(&dnc()?, "dnc-new")?;
-    cluster.restart_all_with_binary(&new).await?;
+    let new_binary = cluster.pin_binary(&dnc()?, "dnc-new")?;
+    cluster.restart_all_with_binary(&new_binary).await?;
     responses::replay(cluster.routers[1].http, &recorded).await?;
     let report = history.validate(&ClusterTarget::new(&cluster.router_endpoints())?).await;
     println!("{report}");
@@ -72,28 +72,28 @@ async fn offline_upgrade_keeps_everything_that_was_acknowledged() -> Result<()> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a released binary: make test-upgrade"]
 async fn rolling_upgrade_under_load_fails_no_check_and_loses_nothing() -> Result<()> {
-    let (old, new) = (released_binary(true)?, dnc()?);
+    let (old_binary, new_binary) = (released_binary(true)?, dnc()?);
     let (config, numbers) = workload_config();
-    let mut cluster = Cluster::start_in(ClusterSize::default(), &mut WithAuditLog(BinaryEnv(old), 1)).await?;
+    let mut cluster = Cluster::start_in(ClusterSize::default(), &mut WithAuditLog(BinaryEnv(old_binary), 1)).await?;
     cluster.import(&numbers.list_files()).await?;
     let queries = fill(cluster.routers[0].http).await?;
     let mut recorded = operations::fill(cluster.routers[0].http).await?;
     recorded.extend(responses::record(cluster.routers[0].http, queries).await?);
-    let (old, new) = (cluster.binary().to_path_buf(), cluster.pin_binary(&new, "dnc-new")?);
-    ensure!(std::fs::read(&old)? != std::fs::read(&new)?, "the cluster runs the new binary already");
+    let (old_binary, new_binary) = (cluster.binary().to_path_buf(), cluster.pin_binary(&new_binary, "dnc-new")?);
+    ensure!(std::fs::read(&old_binary)? != std::fs::read(&new_binary)?, "the cluster runs the new binary already");
     let workload =
         Workload::start(ClusterTarget::for_clients(&cluster.router_endpoints(), config.clients)?, numbers, config);
     // Upgrade routers, then voters, then nodes. While any node is old, the cluster enables no new features, so a
-    // rollback is possible.
-    let mut victims = cluster.size().process_refs();
-    victims.rotate_right(cluster.routers.len());
-    for victim in victims {
-        cluster.restart_with_binary(victim, &new).await?;
-        if victim.index == 0 {
-            cluster.restart_with_binary(victim, &old).await?;
-            cluster.restart_with_binary(victim, &new).await?;
+    // rollback is possible. Test one on the first process of each role.
+    let mut processes = cluster.size().process_refs();
+    processes.rotate_right(cluster.routers.len());
+    for process in processes {
+        cluster.restart_with_binary(process, &new_binary).await?;
+        if process.index == 0 {
+            cluster.restart_with_binary(process, &old_binary).await?;
+            cluster.restart_with_binary(process, &new_binary).await?;
         }
-        println!("{victim} is upgraded, {} violations so far", workload.report().violations.len());
+        println!("{process} is upgraded, {} violations so far", workload.report().violations.len());
     }
     let history = workload.stop().await?;
     responses::replay(cluster.routers[1].http, &recorded).await?;

@@ -17,7 +17,7 @@ const EXEMPT: &str = "exemptions/upload?source=shop&granted_by=crm";
 async fn upload(cli: &DevCli, path: &str, file: &str, status: u16) -> Result<Value> {
     let headers = [("content-type", "application/octet-stream")];
     let response =
-        http::send(cli.dev.rest(), "POST", &format!("/api/v1/dnc/{path}"), &headers, file.to_owned()).await?;
+        http::send(cli.dev.rest_addr(), "POST", &format!("/api/v1/dnc/{path}"), &headers, file.to_owned()).await?;
     ensure!(response.status == status, "{path}: {} {}", response.status, response.text());
     response.json()
 }
@@ -50,8 +50,8 @@ async fn opt_out_files_are_read_alike_by_the_command_line_and_rest() -> Result<(
     ];
     for (exchange, (file, expected)) in (620..).step_by(2).zip(files) {
         cli.write("file", &file.replace('#', &format!("312{exchange}")))?;
-        let (command, other) = ("suppress bulk-add file --reason asked --added-by crm", exchange + 1);
-        let body = file.replace('#', &format!("312{other}"));
+        let (command, rest_exchange) = ("suppress bulk-add file --reason asked --added-by crm", exchange + 1);
+        let body = file.replace('#', &format!("312{rest_exchange}"));
         match expected {
             Ok(_) => drop((cli.run(command)?, upload(&cli, ADD, &body, 200).await?)),
             Err(message) => {
@@ -60,7 +60,7 @@ async fn opt_out_files_are_read_alike_by_the_command_line_and_rest() -> Result<(
                 ensure!(problem.contains(message) && !problem.contains("--"), "{problem}");
             }
         }
-        for actual in [stored_opt_outs(&cli, exchange)?, stored_opt_outs(&cli, other)?] {
+        for actual in [stored_opt_outs(&cli, exchange)?, stored_opt_outs(&cli, rest_exchange)?] {
             ensure!(actual == expected.unwrap_or_default(), "{file}: {actual:?}");
         }
     }
@@ -108,7 +108,7 @@ async fn files_are_uploaded_in_chunks_over_grpc() -> Result<()> {
         }};
     }
     let cli = DevCli::start().await?;
-    let mut client = UploadServiceClient::connect(format!("http://{}", cli.dev.grpc())).await?;
+    let mut client = UploadServiceClient::connect(format!("http://{}", cli.dev.grpc_addr())).await?;
 
     let header = v1::UploadSuppressionsHeader { reason: "asked".into(), added_by: "crm".into(), ..Default::default() };
     let parts = parts!(UploadSuppressionsRequest, upload_suppressions_request, header, "3126200000\n3126200001\n");
@@ -130,7 +130,7 @@ async fn files_are_uploaded_in_chunks_over_grpc() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_purchase_after_an_old_opt_out_is_exempt_and_a_later_file_can_withdraw_it() -> Result<()> {
+async fn purchase_after_opt_out_is_accepted_and_later_file_withdraws_omitted_exemptions() -> Result<()> {
     let cli = DevCli::start().await?;
     cli.run(&format!("suppress add 3125550100 --reason asked --added-by kim --requested-at {}", days_ago(60)))?;
     cli.run("suppress add 3125550101 --reason asked --added-by kim")?;
@@ -151,7 +151,7 @@ async fn a_purchase_after_an_old_opt_out_is_exempt_and_a_later_file_can_withdraw
     ensure!(upload(&cli, &format!("{path}&replace=true&force=true"), &rows(&[100]), 200).await?["removed"] == 1);
     cli.run("check 3125550102 --expect listed")?;
 
-    // An export carries the date to another tenant.
+    // An export preserves the opt-out's request date when another tenant imports it.
     cli.write("all.csv", &cli.run("suppress export --format csv")?)?;
     cli.run("tenant create other")?;
     cli.run("suppress import all.csv --tenant other")?;

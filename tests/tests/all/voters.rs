@@ -1,5 +1,7 @@
-//! Adds, removes and replaces meta voters, and verifies that committed catalog changes survive. A replaced voter can
-//! never rejoin with its old data directory.
+//! Adds, removes and replaces meta voters (the members of the Raft group that stores the catalog), and verifies that
+//! committed catalog changes survive. A replaced voter can never rejoin with its old data directory.
+//!
+//! A voter's ID is its index in `cluster.meta` plus 1.
 
 use std::fs;
 use std::path::PathBuf;
@@ -30,8 +32,8 @@ async fn every_voter_can_be_replaced_in_turn_after_data_loss() -> Result<()> {
     let first = until(READY_TIMEOUT, "a meta leader", || async { Ok(fixture.cluster.meta_leader().await) }).await?;
     for lost in [first, (first + 1) % 3, (first + 2) % 3] {
         let other = (lost + 1) % 3;
-        fixture.wipe_voter(lost)?;
-        fixture.replace_voter(lost).await.with_context(|| format!("voter {}", lost + 1))?;
+        fixture.wipe_voter_at(lost)?;
+        fixture.replace_voter_at(lost).await.with_context(|| format!("voter {}", lost + 1))?;
         fixture.cluster.meta[other].kill9()?;
         fixture
             .add_rule()
@@ -59,7 +61,7 @@ async fn intact_voter_cannot_be_replaced_and_replaced_voter_cannot_rejoin() -> R
     let (data_dir, old_dir) = (fixture.cluster.meta[1].data_dir.clone(), fixture.scratch_path("before"));
     fs::rename(&data_dir, &old_dir).context("move the data directory")?;
     fixture.cluster.meta[1].spawn()?;
-    fixture.replace_voter(1).await?;
+    fixture.replace_voter_at(1).await?;
     fixture.cluster.meta[1].terminate(EXIT_TIMEOUT).await?;
     let new_dir = fixture.scratch_path("after");
     fs::rename(&data_dir, &new_dir).context("move the data directory")?;
@@ -165,8 +167,8 @@ impl VoterFixture {
     }
 
     /// Kills a voter, deletes its data directory, and restarts it.
-    fn wipe_voter(&mut self, voter: usize) -> Result<()> {
-        let process = &mut self.cluster.meta[voter];
+    fn wipe_voter_at(&mut self, index: usize) -> Result<()> {
+        let process = &mut self.cluster.meta[index];
         process.kill9()?;
         fs::remove_dir_all(&process.data_dir).context("delete the data directory")?;
         process.spawn()
@@ -174,8 +176,8 @@ impl VoterFixture {
 
     /// Waits until the status reports the voter's data as lost, replaces the voter, and waits until the cluster is
     /// healthy.
-    async fn replace_voter(&mut self, voter: usize) -> Result<()> {
-        let id = voter as u64 + 1;
+    async fn replace_voter_at(&mut self, index: usize) -> Result<()> {
+        let id = index as u64 + 1;
         let client = &self.client;
         let command = format!("dnc cluster replace-voter {id}");
         until(READY_TIMEOUT, "the status to suggest replace-voter", || async {
@@ -187,7 +189,7 @@ impl VoterFixture {
         .await?;
         until(READY_TIMEOUT, "the voter to be replaced", || async { Ok(Some(client.replace_voter(id).await?)) })
             .await?;
-        self.cluster.meta[voter].wait_ready(READY_TIMEOUT).await?;
+        self.cluster.meta[index].wait_ready(READY_TIMEOUT).await?;
         until(READY_TIMEOUT, "the voter to vote", || async {
             let status = client.cluster_status().await?;
             if status.healthy { Ok(Some(())) } else { bail!("{:?}", status.problems) }

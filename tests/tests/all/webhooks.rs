@@ -1,5 +1,8 @@
 //! Tests inbound webhooks, which turn text messages into opt-outs, and outbound webhooks whose target is slow or
 //! rejects events.
+//!
+//! A *parked* event is in the webhook's dead-letter queue. The event `dnc.number.released` reports the removal of an
+//! opt-out. An ambiguous reply adds an opt-out with origin `company` until a person reviews it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -59,42 +62,45 @@ fn removal(number: &str) -> v1::RemoveSuppressionRequest {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejected_event_blocks_only_its_number_and_stays_parked_across_restart() -> Result<()> {
     let (mut cluster, mut target) = (start().await?, MockTarget::start().await?);
-    let (client, bad, good) = (RouterEndpoint::client(&cluster.router_endpoints())?, "+13035550100", "+13035550101");
+    let (client, rejected_number, accepted_number) =
+        (RouterEndpoint::client(&cluster.router_endpoints())?, "+13035550100", "+13035550101");
     expect_cli(&cluster, &format!("webhook add crm {} --header X-Key:hidden", target.url), 0, &["whsec_"]).await?;
-    client.add_suppression(suppression_request(bad)).await?;
-    client.remove_suppression(removal(bad)).await?;
-    client.add_suppression(suppression_request(good)).await?;
-    let status_for =
-        |event: &Value| if event["subject"] == bad && event["type"] == "dnc.number.suppressed" { 422 } else { 204 };
-    let (mut rejected, mut accepted) = (None, None);
-    while rejected.is_none() || accepted.is_none() {
+    client.add_suppression(suppression_request(rejected_number)).await?;
+    client.remove_suppression(removal(rejected_number)).await?;
+    client.add_suppression(suppression_request(accepted_number)).await?;
+    let status_for = |event: &Value| {
+        if event["subject"] == rejected_number && event["type"] == "dnc.number.suppressed" { 422 } else { 204 }
+    };
+    let (mut rejected_id, mut accepted_id) = (None, None);
+    while rejected_id.is_none() || accepted_id.is_none() {
         let event = target.respond(status_for).await?;
         ensure!(event["type"] == "dnc.number.suppressed", "an event has overtaken a parked one: {event}");
-        *(if event["subject"] == bad { &mut rejected } else { &mut accepted }) = event["id"].as_str().map(String::from);
+        *(if event["subject"] == rejected_number { &mut rejected_id } else { &mut accepted_id }) =
+            event["id"].as_str().map(String::from);
     }
     until(TIMEOUT, "two parked events", || async {
         Ok((client.webhooks().await?.webhooks[0].parked == 2).then_some(()))
     })
     .await?;
     cluster.routers[0].restart(READY_TIMEOUT).await?;
-    let rejected = rejected.context("an ID")?;
-    expect_cli(&cluster, "webhook log crm", 0, &[&rejected, "422"]).await?;
-    expect_cli(&cluster, &format!("webhook skip crm {rejected}"), 0, &[]).await?;
+    let rejected_id = rejected_id.context("an ID")?;
+    expect_cli(&cluster, "webhook log crm", 0, &[&rejected_id, "422"]).await?;
+    expect_cli(&cluster, &format!("webhook skip crm {rejected_id}"), 0, &[]).await?;
     let removed = loop {
         let event = target.respond(status_for).await?;
         if event["type"] == "dnc.number.released" {
             break event;
         }
     };
-    ensure!(removed["subject"] == bad && removed["data"]["still_suppressed"] == false, "{removed}");
+    ensure!(removed["subject"] == rejected_number && removed["data"]["still_suppressed"] == false, "{removed}");
 
     expect_cli(&cluster, "webhook replay crm --since 1h", 0, &[]).await?;
-    while target.respond(status_for).await?["id"].as_str() != accepted.as_deref() {}
+    while target.respond(status_for).await?["id"].as_str() != accepted_id.as_deref() {}
     expect_cli(&cluster, "webhook resync crm", 0, &[]).await?;
     loop {
         let event = target.respond(status_for).await?;
         if event["data"]["resync"].is_string() {
-            ensure!(event["subject"] == good && event["id"].as_str() != accepted.as_deref(), "{event}");
+            ensure!(event["subject"] == accepted_number && event["id"].as_str() != accepted_id.as_deref(), "{event}");
             return cluster.passed();
         }
     }

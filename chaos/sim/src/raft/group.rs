@@ -1,11 +1,14 @@
 //! A local replica of a Raft group ([`Group`]), and the simulated host that runs such replicas ([`Host`]).
+//!
+//! A [`PlantedBug`] is a defect that is enabled on purpose, to verify that the simulation detects it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_consensus::{
-    GroupId, Lease, LogPosition, MachineError, Membership, MembershipChange, NodeId, StateMachine, Tail, Workbench,
+    GroupId, Lease, LogPosition, LogTail, MachineError, Membership, MembershipChange, NodeId, ScratchStore,
+    StateMachine,
 };
 use dnc_core::codec;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -19,7 +22,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::leadership::clock_reading;
+use super::leadership::to_lease_clock;
 use super::log::LogStore;
 use super::machine::StateMachineAdapter;
 use super::network::NetworkFactory;
@@ -57,12 +60,13 @@ pub struct Flusher {
     queue: mpsc::UnboundedSender<(u64, Box<dyn FnOnce() + Send>)>,
 }
 
-/// The state shared by a replica's log, state machine and readers.
+/// The state shared by a replica's log, state machine and readers. All state machines keep their data in one scratch
+/// database. `store_group_id` is the group's ID there, and equals `id`.
 pub struct ReplicaContext {
     pub(super) id: GroupId,
-    pub(super) workbench_id: GroupId,
+    pub(super) store_group_id: GroupId,
     pub(super) machine: Arc<dyn StateMachine>,
-    pub(super) tail: dnc_consensus::TailCell,
+    pub(super) tail: dnc_consensus::LogTailTracker,
     host: Host,
 }
 
@@ -116,7 +120,7 @@ impl Host {
         &self.inner.world
     }
 
-    /// The host's network endpoint.
+    /// Sends and receives the host's RPCs over the simulated network.
     pub fn endpoint(&self) -> &Endpoint {
         &self.inner.endpoint
     }
@@ -165,22 +169,22 @@ impl Host {
     ) -> Result<Group, MachineError> {
         let ready_at = Instant::now() + LEASE_DURATION;
         let context =
-            Arc::new(ReplicaContext { id, workbench_id: id, machine, tail: Default::default(), host: self.clone() });
+            Arc::new(ReplicaContext { id, store_group_id: id, machine, tail: Default::default(), host: self.clone() });
         let state_machine = StateMachineAdapter::open(context.clone())?;
         let log = LogStore { context: context.clone() };
-        let lease = Arc::new(Lease::new(LEASE_DURATION, clock_reading(Instant::now())));
+        let lease = Arc::new(Lease::new(LEASE_DURATION, to_lease_clock(Instant::now())));
         let network = NetworkFactory { endpoint: self.endpoint().clone(), group: id, peers, lease: lease.clone() };
         let config = Arc::new(config(self.inner.world.config().snapshot_entries));
         let raft = Raft::new(node_id, config, network, log, state_machine).await.map_err(MachineError::new)?;
         let group = Group { raft, context, lease, ready_at };
         self.inner.groups.lock().insert(id, group.clone());
         drop(SimRuntime::spawn(group.clone().monitor_lease()));
-        let candidate = group.clone();
+        let replica = group.clone();
         drop(SimRuntime::spawn(async move {
-            if !candidate.is_ready() {
+            if !replica.is_ready() {
                 tokio::time::sleep_until(ready_at).await;
             }
-            candidate.raft.runtime_config().elect(true);
+            replica.raft.runtime_config().elect(true);
         }));
         Ok(group)
     }
@@ -197,10 +201,13 @@ impl Host {
     pub async fn handle_rpc(&self, path: &str, body: Vec<u8>) -> Result<Vec<u8>, String> {
         let mut segments = path.split('/').skip(1);
         let mut next_number =
-            || segments.next().and_then(|segment| segment.parse::<u64>().ok()).ok_or("a malformed call");
+            || segments.next().and_then(|segment| segment.parse::<u64>().ok()).ok_or("invalid Raft RPC path");
         let (id, to) = (GroupId(next_number()?), next_number()?);
         let kind = segments.next().unwrap_or_default();
-        let group = self.group(id).filter(|group| group.node_id() == to).ok_or("there is no such replica here")?;
+        let group = self
+            .group(id)
+            .filter(|group| group.node_id() == to)
+            .ok_or("the target replica is not running on this host")?;
         if kind != "append" && kind != "snapshot" && !group.may_vote() {
             return Err("this replica cannot vote yet".to_owned());
         }
@@ -227,7 +234,7 @@ impl Host {
                 let snapshot = super::Snapshot { meta, snapshot: SnapshotPairs::new(pairs) };
                 encode_response(raft.install_full_snapshot(vote, snapshot).await)
             }
-            _ => Err("a malformed call".to_owned()),
+            _ => Err("invalid Raft RPC path".to_owned()),
         }
     }
 }
@@ -241,7 +248,8 @@ fn encode_response<T: Serialize, E: std::fmt::Display>(response: Result<T, E>) -
 }
 
 fn config(snapshot_entries: u64) -> openraft::Config {
-    // The production settings, except that snapshots are far more frequent.
+    // Election timeouts match production. Heartbeats and snapshots are more frequent, the snapshot timeout is shorter,
+    // and each append RPC carries fewer entries.
     openraft::Config {
         cluster_name: "simulated".to_owned(),
         heartbeat_interval: 100,
@@ -307,18 +315,18 @@ impl ReplicaContext {
         &self.host.inner.flusher
     }
 
-    pub(super) fn workbench(&self) -> &Workbench {
-        self.host.world().workbench()
+    pub(super) fn state_store(&self) -> &ScratchStore {
+        self.host.world().state_store()
     }
 
     pub(super) async fn flush(&self) {
         self.host.flush().await;
     }
 
-    /// Occasionally sleeps for a random time.
+    /// Occasionally sleeps for a random time, to delay applying an entry.
     pub(super) async fn maybe_delay(&self) {
-        if let Some(pause) = self.host.rng().apply_pause() {
-            sleep(pause).await;
+        if let Some(delay) = self.host.rng().delay_before_apply() {
+            sleep(delay).await;
         }
     }
 
@@ -334,15 +342,15 @@ impl ReplicaContext {
         self.host.world().invariants().observe_lease(self.id, node, term);
     }
 
-    pub(super) fn observe_membership(&self, at: LogPosition, membership: &Membership) {
-        self.host.world().invariants().observe_membership(self.id, at, membership);
+    pub(super) fn observe_membership(&self, log_position: LogPosition, membership: &Membership) {
+        self.host.world().invariants().observe_membership(self.id, log_position, membership);
     }
 }
 
 // === impl Group ===
 
 impl Group {
-    /// The ID of the Raft group.
+    /// Identifies the meta group or a shard. All replicas of a group have the same ID.
     pub fn id(&self) -> GroupId {
         self.context.id
     }
@@ -355,8 +363,8 @@ impl Group {
         Instant::now() >= self.ready_at || self.context.has_bug(PlantedBug::VotesTooSoon)
     }
 
-    /// Returns whether any lease from before the restart has expired, and the log has caught up with that of any
-    /// discarded predecessor.
+    /// Returns whether any lease from before the restart has expired, and the log has reached the vote floor. That is
+    /// the last log position of an earlier replica of this group that was deleted from this host, if there was one.
     fn may_vote(&self) -> bool {
         let floor = self.context.disk().group(self.context.id, |state| state.vote_floor);
         self.is_ready() && self.tail().last >= floor
@@ -366,8 +374,8 @@ impl Group {
         read(&self.raft.metrics().borrow_watched())
     }
 
-    /// The end of the log, applied or not.
-    pub fn tail(&self) -> Tail {
+    /// The position of the last log entry, applied or not, and the latest membership in the log.
+    pub fn tail(&self) -> LogTail {
         self.context.tail.read()
     }
 
@@ -395,7 +403,7 @@ impl Group {
     pub fn matched(&self) -> BTreeMap<NodeId, Option<LogPosition>> {
         self.with_metrics(|metrics| {
             let matched = metrics.replication.iter().flatten();
-            matched.map(|(node, at)| (*node, at.as_ref().map(position))).collect()
+            matched.map(|(node, last_match)| (*node, last_match.as_ref().map(position))).collect()
         })
     }
 
@@ -411,31 +419,32 @@ impl Group {
         let _ = self.raft.initialize(members).await;
     }
 
-    /// Proposes a command, and waits up to `limit` for the state machine's reply.
-    pub async fn write(&self, command: Vec<u8>, limit: Duration) -> Result<Vec<u8>, WriteError> {
-        match timeout(limit, self.raft.client_write(Command(command))).await {
+    /// Proposes a command, and waits up to `max_wait` for the state machine's reply.
+    pub async fn write(&self, command: Vec<u8>, max_wait: Duration) -> Result<Vec<u8>, WriteError> {
+        match timeout(max_wait, self.raft.client_write(Command(command))).await {
             Ok(Ok(response)) => Ok(response.data.0),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => {
                 Err(WriteError::NotLeader(to.leader_id))
             }
             Ok(Err(error)) => Err(WriteError::Unknown(error.to_string())),
-            Err(_) => Err(WriteError::Unknown(format!("no majority within {limit:?}"))),
+            Err(_) => Err(WriteError::Unknown(format!("no majority within {max_wait:?}"))),
         }
     }
 
-    /// Changes the membership, provided that the latest membership entry is still at `expected`.
+    /// Changes the membership, provided that the latest membership entry is still at `expected`. Removed voters are not
+    /// retained as learners.
     pub async fn change_membership(
         &self,
         change: MembershipChange,
         expected: Option<LogPosition>,
-        limit: Duration,
+        max_wait: Duration,
     ) -> Result<(), GroupChangeError> {
         let raft = self.raft.clone();
         let precondition = Precondition::LastMembershipLogId { last_membership_log_id: expected.map(log_id) };
         let task = SimRuntime::spawn(async move {
             raft.change_membership_if(to_change_members(change), false, [precondition]).await
         });
-        match timeout(limit, task).await {
+        match timeout(max_wait, task).await {
             Ok(Ok(Ok(_))) => Ok(()),
             Ok(Ok(Err(RaftError::APIError(error)))) => Err(match error {
                 ClientWriteError::ForwardToLeader(to) => GroupChangeError::NotLeader(to.leader_id),
@@ -446,7 +455,7 @@ impl Group {
             }),
             Ok(Ok(Err(error))) => Err(GroupChangeError::Unknown(error.to_string())),
             Ok(Err(error)) => Err(GroupChangeError::Unknown(error.to_string())),
-            Err(_) => Err(GroupChangeError::Unknown(format!("no majority within {limit:?}"))),
+            Err(_) => Err(GroupChangeError::Unknown(format!("no majority within {max_wait:?}"))),
         }
     }
 }

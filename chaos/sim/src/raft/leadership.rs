@@ -13,8 +13,9 @@ use crate::config::PlantedBug;
 
 const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Returns a clock reading for a simulated host, which is never suspended.
-pub(super) fn clock_reading(now: Instant) -> ClockReading {
+/// Converts a simulated time to the lease's clock type. The boot time is constant, because simulated hosts are never
+/// suspended.
+pub(super) fn to_lease_clock(now: Instant) -> ClockReading {
     ClockReading { monotonic: now, boottime: Some(Duration::ZERO) }
 }
 
@@ -23,7 +24,7 @@ pub(super) fn clock_reading(now: Instant) -> ClockReading {
 impl Group {
     /// Returns the known leader, the applied position, and whether this replica holds a valid lease.
     pub fn summary(&self) -> GroupSummary {
-        // The planted bug freezes the clock, so the lease never expires.
+        // This deliberate bug freezes the clock, so the lease never expires.
         let now = if self.context.has_bug(PlantedBug::LeaseNeverEnds) { self.ready_at } else { Instant::now() };
         self.with_metrics(|metrics| {
             let applied = metrics.last_applied.as_ref().map(position);
@@ -31,10 +32,10 @@ impl Group {
             let claim = LeadershipClaim {
                 node: metrics.id,
                 leader_term: is_leader.then_some(metrics.current_term),
-                applied_term: applied.map(|at| at.term),
+                applied_term: applied.map(|log_position| log_position.term),
                 voters: metrics.membership_config.get_joint_config(),
             };
-            let has_lease = self.lease.is_valid(&claim, clock_reading(now));
+            let has_lease = self.lease.is_valid(&claim, to_lease_clock(now));
             if has_lease {
                 self.context.observe_lease(metrics.id, metrics.current_term);
             }
@@ -52,8 +53,8 @@ impl Group {
         }
     }
 
-    /// Transfers leadership to `to`, and waits up to `limit` until this replica sees it as the leader.
-    pub async fn transfer_leader(&self, to: NodeId, limit: Duration) -> Result<(), GroupChangeError> {
+    /// Transfers leadership to `to`, and waits up to `max_wait` until this replica sees it as the leader.
+    pub async fn transfer_leader(&self, to: NodeId, max_wait: Duration) -> Result<(), GroupChangeError> {
         if !self.is_leader() {
             return Err(GroupChangeError::NotLeader(self.leader()));
         }
@@ -81,6 +82,6 @@ impl Group {
             }
             Ok(())
         };
-        timeout(limit, wait_for_leader).await.unwrap_or_else(|_| Err(unknown()))
+        timeout(max_wait, wait_for_leader).await.unwrap_or_else(|_| Err(unknown()))
     }
 }

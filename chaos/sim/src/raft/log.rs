@@ -1,5 +1,5 @@
 //! The Raft log and vote on a simulated disk. Appends and votes are acknowledged only after the host's shared flusher
-//! has synced them.
+//! has synced them, unless a deliberate ("planted") bug is enabled.
 
 use std::fmt::Debug;
 use std::io;
@@ -104,11 +104,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let mut memberships = Vec::new();
         for entry in &entries {
-            let at = position(&entry.log_id);
+            let log_position = position(&entry.log_id);
             match &entry.payload {
                 // Notify the state machine before anything else can see the entry.
-                EntryPayload::Normal(command) => self.context.machine.appended(at, &command.0),
-                EntryPayload::Membership(new) => memberships.push((at, membership(new))),
+                EntryPayload::Normal(command) => self.context.machine.appended(log_position, &command.0),
+                EntryPayload::Membership(new) => memberships.push((log_position, membership(new))),
                 EntryPayload::Blank => {}
             }
         }

@@ -7,7 +7,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use dnc_consensus::{Keyspace, MachineError, StoreError, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace, MachineError, StoreError};
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
@@ -40,23 +40,23 @@ impl StateMachineAdapter {
     /// Restores the latest snapshot, and notifies the state machine of the log entries after it.
     pub fn open(context: Arc<ReplicaContext>) -> Result<Self, MachineError> {
         let snapshot = context.disk().group(context.id, |group| group.snapshot.clone());
-        let state = context.workbench().create_keyspace(context.workbench_id);
+        let state = context.state_store().create_keyspace(context.store_group_id);
         let (mut applied, mut stored_membership) = (None, StoredMembership::default());
         if let Some(snapshot) = &snapshot {
             restore_pairs(&context, &state, &snapshot.pairs)?;
             (applied, stored_membership) = (snapshot.meta.last_log_id, snapshot.meta.last_membership.clone());
         }
         context.machine.load(&state)?;
-        if let Some(at) = &applied {
-            context.machine.applied(position(at));
+        if let Some(log_id) = &applied {
+            context.machine.applied(position(log_id));
         }
         replay_tail(&context, applied.as_ref(), &stored_membership);
         Ok(Self { context, state, applied, membership: stored_membership })
     }
 
     fn apply_entry(&mut self, entry: Entry) -> Result<Reply, MachineError> {
-        let at = position(&entry.log_id);
-        let mut tx = Transition::on_workbench(self.context.workbench_id, at, &self.state);
+        let log_position = position(&entry.log_id);
+        let mut tx = ApplyTransaction::for_scratch_store(self.context.store_group_id, log_position, &self.state);
         let mut reply = Vec::new();
         match entry.payload {
             EntryPayload::Blank => {}
@@ -65,14 +65,14 @@ impl StateMachineAdapter {
                 tx.commit()?;
             }
             EntryPayload::Membership(new) => {
-                self.context.observe_membership(at, &membership(&new));
+                self.context.observe_membership(log_position, &membership(&new));
                 self.membership = StoredMembership::new(Some(entry.log_id), new);
-                self.context.tail.membership_applied(at);
+                self.context.tail.membership_applied(log_position);
             }
         }
-        self.context.observe_commit(at.term);
+        self.context.observe_commit(log_position.term);
         self.applied = Some(entry.log_id);
-        self.context.machine.applied(at);
+        self.context.machine.applied(log_position);
         Ok(Reply(reply))
     }
 
@@ -91,7 +91,8 @@ impl StateMachineAdapter {
 }
 
 fn restore_pairs(context: &ReplicaContext, state: &Keyspace, pairs: &[(Vec<u8>, Vec<u8>)]) -> Result<(), MachineError> {
-    let mut tx = Transition::on_workbench(context.workbench_id, dnc_consensus::LogPosition::default(), state);
+    let mut tx =
+        ApplyTransaction::for_scratch_store(context.store_group_id, dnc_consensus::LogPosition::default(), state);
     for (key, value) in pairs {
         tx.put(key, value);
     }
@@ -101,18 +102,18 @@ fn restore_pairs(context: &ReplicaContext, state: &Keyspace, pairs: &[(Vec<u8>, 
 /// Notifies the state machine of the unapplied log entries, and rebuilds the log tail.
 fn replay_tail(context: &ReplicaContext, applied: Option<&LogId>, stored_membership: &StoredMembership) {
     let mut memberships = Vec::new();
-    if let Some(at) = stored_membership.log_id() {
-        memberships.push((position(at), membership(stored_membership.membership())));
+    if let Some(log_id) = stored_membership.log_id() {
+        memberships.push((position(log_id), membership(stored_membership.membership())));
     }
     let (log, purged) = context.disk().group(context.id, |group| (group.log.clone(), group.purged));
     let mut last = applied.map(position).max(purged.as_ref().map(position));
-    let from = last.map_or(0, |at| at.index + 1);
+    let from = last.map_or(0, |last_position| last_position.index + 1);
     for entry in log.range(from..).map(|(_, entry)| entry) {
-        let at = position(&entry.log_id);
-        last = Some(at);
+        let log_position = position(&entry.log_id);
+        last = Some(log_position);
         match &entry.payload {
-            EntryPayload::Normal(command) => context.machine.appended(at, &command.0),
-            EntryPayload::Membership(new) => memberships.push((at, membership(new))),
+            EntryPayload::Normal(command) => context.machine.appended(log_position, &command.0),
+            EntryPayload::Membership(new) => memberships.push((log_position, membership(new))),
             EntryPayload::Blank => {}
         }
     }
@@ -159,18 +160,18 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
         let snapshot = Arc::new(StoredSnapshot { meta: meta.clone(), pairs: pairs.to_vec() });
         self.context.disk().write(DiskWrite::SaveSnapshot(self.context.id, snapshot));
         self.context.flush().await;
-        let state = self.context.workbench().create_keyspace(self.context.workbench_id);
+        let state = self.context.state_store().create_keyspace(self.context.store_group_id);
         restore_pairs(&self.context, &state, &pairs).map_err(io::Error::other)?;
         self.context.machine.load(&state).map_err(io::Error::other)?;
         self.state = state;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
-        if let Some(at) = meta.last_log_id.as_ref().map(position) {
+        if let Some(log_position) = meta.last_log_id.as_ref().map(position) {
             let membership_at = meta.last_membership.log_id().as_ref().map(position);
             let membership_at =
                 membership_at.map(|membership_at| (membership_at, membership(meta.last_membership.membership())));
-            self.context.tail.snapshot_installed(at, membership_at);
-            self.context.machine.applied(at);
+            self.context.tail.snapshot_installed(log_position, membership_at);
+            self.context.machine.applied(log_position);
         }
         Ok(())
     }

@@ -83,8 +83,8 @@ pub fn position(log_id: &LogId) -> LogPosition {
     LogPosition { term: log_id.leader_id.term, index: log_id.index }
 }
 
-fn log_id(at: LogPosition) -> LogId {
-    LogId::new(CommittedLeaderIdOf::<TypeConfig>::from(at.term), at.index)
+fn log_id(log_position: LogPosition) -> LogId {
+    LogId::new(CommittedLeaderIdOf::<TypeConfig>::from(log_position.term), log_position.index)
 }
 
 fn membership(config: &openraft::Membership<NodeId, EmptyNode>) -> Arc<Membership> {

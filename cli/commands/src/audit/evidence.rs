@@ -1,4 +1,5 @@
-//! `dnc audit evidence`: a printable page and a proof file for one number.
+//! `dnc audit evidence`: a printable page and a proof file for one number. An omission is a warning that records may be
+//! missing, and a witness is a third party that co-signs the audit log.
 
 use std::path::PathBuf;
 
@@ -7,8 +8,8 @@ use dnc_core::number::PhoneNumber;
 use dnc_proto::v1::EvidenceRequest;
 use serde_json::json;
 
-use super::omissions::Omissions;
-use crate::args::{ClientArgs, Output};
+use super::omissions::OmissionWarnings;
+use crate::args::{ClientArgs, OutputFormat};
 use crate::atomic_output::AtomicOutput;
 use crate::{connect, output, user_error};
 
@@ -45,7 +46,7 @@ impl EvidenceArgs {
             .await
             .map_err(user_error)
             .context("failed to collect the evidence")?;
-        let omissions = Omissions::default();
+        let omissions = OmissionWarnings::default();
         evidence.omissions.iter().for_each(|omission| omissions.add(omission.clone()));
         omissions.finish(self.strict)?;
         for witness in &evidence.missing_witnesses {
@@ -66,7 +67,7 @@ impl EvidenceArgs {
             file.finish()?;
         }
         let (calls, violations, undetermined) = (evidence.calls, evidence.violations, evidence.undetermined);
-        if self.client_args.output != Output::Text {
+        if self.client_args.output != OutputFormat::Text {
             return output::json(&json!({
                 "html": html.display().to_string(), "proof": proof.display().to_string(), "calls": calls,
                 "violations": violations, "undetermined": undetermined, "omissions": evidence.omissions,

@@ -1,11 +1,12 @@
-//! The `dnc audit` subcommands that manage the log: `status`, `policy`, `erase`, `index` and `close`.
+//! The `dnc audit` subcommands that manage the log: `status`, `policy`, `erase`, `index` and `close`. `hold` is the
+//! reason for a legal hold, or empty if there is none. A block is a group of archived records.
 
 use anyhow::{Context, Result};
 use dnc_core::audit::RecordingMode;
 use dnc_proto::v1::{AuditPolicy, AuditStatus, EraseAuditRequest, SetAuditPolicyRequest};
 use jiff::civil::Date;
 
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output::{self, thousands};
 use crate::{connect, sanitize, user_error};
 
@@ -74,7 +75,7 @@ pub async fn close(client_args: &ClientArgs) -> Result<()> {
 pub async fn index(client_args: &ClientArgs) -> Result<()> {
     let indexed =
         connect(client_args)?.index_audit().await.map_err(user_error).context("failed to index the archive")?;
-    if client_args.output != Output::Text {
+    if client_args.output != OutputFormat::Text {
         return output::json(&indexed);
     }
     output::line(format_args!(
@@ -85,7 +86,7 @@ pub async fn index(client_args: &ClientArgs) -> Result<()> {
 }
 
 fn print_status(client_args: &ClientArgs, status: &AuditStatus) -> Result<()> {
-    if client_args.output != Output::Text {
+    if client_args.output != OutputFormat::Text {
         return output::json(status);
     }
     let log = if status.open { "open" } else { "not open: set audit.place and audit.key_file on a router" };
@@ -126,8 +127,9 @@ impl AuditPolicyArgs {
         };
         let updated =
             client.set_audit_policy(request).await.map_err(user_error).context("failed to change the audit policy")?;
-        if let Some(before) =
-            before.and_then(|it| it.policy).filter(|it| !it.hold.is_empty() && it.hold != updated.hold)
+        if let Some(before) = before
+            .and_then(|status| status.policy)
+            .filter(|policy| !policy.hold.is_empty() && policy.hold != updated.hold)
         {
             output::note(format_args!(
                 "this replaced the hold \"{}\". A tenant has one hold, so name every open matter in it",
@@ -138,8 +140,8 @@ impl AuditPolicyArgs {
             output::warning("checks are not recorded during this hold; turn recording on with --recording");
         }
         match self.client_args.output {
-            Output::Json | Output::Jsonl => output::json(&updated),
-            Output::Text => output::fields(policy_fields(&updated)),
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&updated),
+            OutputFormat::Text => output::fields(policy_fields(&updated)),
         }
     }
 }
@@ -156,7 +158,7 @@ impl AuditEraseArgs {
             .await
             .map_err(user_error)
             .context("failed to erase the records")?;
-        if self.client_args.output != Output::Text {
+        if self.client_args.output != OutputFormat::Text {
             return output::json(&response);
         }
         let action = if response.dry_run { "would be erased" } else { "erased" };

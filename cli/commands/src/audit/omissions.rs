@@ -1,4 +1,5 @@
-//! Collects omissions: the reasons why a result from the audit log may lack records.
+//! Collects warnings that a result from the audit log may lack records, for example because they have expired. The API
+//! calls these warnings `omissions`.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -7,41 +8,42 @@ use anyhow::{Context, Result, ensure};
 use dnc_proto::v1::ExportAuditResponse;
 use tonic::Streaming;
 
-use crate::args::Output;
+use crate::args::OutputFormat;
 use crate::encryption::ExportWriter;
 use crate::output;
 
-/// The reasons that a result may lack records. Each is printed when it is first seen.
+/// The distinct warnings so far. Each is printed when it is first added.
 #[derive(Default)]
-pub struct Omissions(Mutex<BTreeSet<String>>);
+pub struct OmissionWarnings(Mutex<BTreeSet<String>>);
 
-impl Omissions {
-    pub fn add(&self, omission: String) {
-        if self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(omission.clone()) {
-            output::note(omission);
+impl OmissionWarnings {
+    pub fn add(&self, warning: String) {
+        if self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(warning.clone()) {
+            output::note(warning);
         }
     }
 
-    /// Returns all omissions. With `strict`, fails if there are any.
+    /// Returns all warnings. With `strict`, fails if there are any.
     pub fn finish(self, strict: bool) -> Result<BTreeSet<String>> {
-        let all = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
-        ensure!(!strict || all.is_empty(), "the result may be incomplete, and --strict is set");
-        Ok(all)
+        let warnings = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
+        ensure!(!strict || warnings.is_empty(), "the result may be incomplete, and --strict is set");
+        Ok(warnings)
     }
 
-    /// Writes an export, whose first message has its omissions. With `strict`, no file is created if there are any.
+    /// Writes an export and prints a summary. The stream's first message carries the warnings. With `strict`, no file
+    /// is created if there are any.
     pub async fn write_export(
         self,
         mut stream: Streaming<ExportAuditResponse>,
         strict: bool,
-        create: impl FnOnce() -> Result<ExportWriter>,
-        format: Output,
+        create_writer: impl FnOnce() -> Result<ExportWriter>,
+        summary_format: OutputFormat,
     ) -> Result<()> {
         let first = stream.message().await.context("the export is incomplete")?.unwrap_or_default();
-        first.omissions.into_iter().for_each(|omission| self.add(omission));
+        first.omissions.into_iter().for_each(|warning| self.add(warning));
         self.finish(strict)?;
-        let mut file = create()?;
+        let mut file = create_writer()?;
         file.write(&first.chunk)?;
-        file.write_stream(stream, |message| message.chunk, format).await
+        file.write_stream(stream, |message| message.chunk, summary_format).await
     }
 }

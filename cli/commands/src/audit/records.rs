@@ -1,4 +1,5 @@
-//! The `dnc audit` subcommands that read records: `history`, `search`, `prove` and `export`.
+//! The `dnc audit` subcommands that read records: `history`, `search`, `prove` and `export`. An omission is a warning
+//! that records may be missing, and a witness is a third party that co-signs the audit log.
 
 use std::path::PathBuf;
 
@@ -7,8 +8,8 @@ use dnc_client::{Client, Error};
 use dnc_proto::v1::{AuditFilter, AuditRecord, Evidence, ExportAuditRequest, ProveRecordRequest, SearchAuditRequest};
 use serde_json::json;
 
-use super::omissions::Omissions;
-use crate::args::{ClientArgs, Output};
+use super::omissions::OmissionWarnings;
+use crate::args::{ClientArgs, OutputFormat};
 use crate::atomic_output::AtomicOutput;
 use crate::encryption::EncryptionArgs;
 use crate::pages::{PAGE_SIZE, PagingArgs};
@@ -116,7 +117,7 @@ async fn fetch_records(
     filter: &AuditFilter,
     max_records: usize,
     mut cursor: String,
-    omissions: &Omissions,
+    omissions: &OmissionWarnings,
 ) -> Result<(Vec<AuditRecord>, String), Error> {
     let mut records = Vec::new();
     loop {
@@ -135,7 +136,11 @@ async fn fetch_records(
 }
 
 /// Returns all records that match `filter`, oldest first.
-async fn fetch_history(client: &Client, filter: &AuditFilter, omissions: &Omissions) -> Result<Vec<AuditRecord>> {
+async fn fetch_history(
+    client: &Client,
+    filter: &AuditFilter,
+    omissions: &OmissionWarnings,
+) -> Result<Vec<AuditRecord>> {
     let (mut records, next_cursor) = fetch_records(client, filter, MAX_HISTORY_RECORDS, String::new(), omissions)
         .await
         .map_err(user_error)
@@ -195,14 +200,14 @@ fn format_details(record: &AuditRecord) -> String {
 
 /// Summarizes one piece of evidence in a few words.
 pub fn format_evidence(evidence: &Evidence) -> String {
-    let Evidence { registry, version, list_date, suppression_id, rule_id, lifted, .. } = evidence;
+    let Evidence { registry, version, list_date, suppression_id, rule_id, lifted: is_overridden, .. } = evidence;
     match () {
         () if !rule_id.is_empty() => format!("rule {rule_id}"),
         () if !suppression_id.is_empty() => format!("{registry} entry {suppression_id}"),
         () if *version == 0 => registry.clone(),
         () => format!(
             "{registry} version {version} of {list_date}{}",
-            if *lifted { ", overridden by an exemption" } else { "" }
+            if *is_overridden { ", overridden by an exemption" } else { "" }
         ),
     }
 }
@@ -235,20 +240,21 @@ impl HistoryArgs {
         if self.number.is_empty() {
             bail!("the phone number is empty");
         }
-        let omissions = Omissions::default();
+        let omissions = OmissionWarnings::default();
         let records =
             fetch_history(&connect(&self.client_args)?, &self.time_range.into_filter(self.number), &omissions).await?;
         let document = json!({ "records": records, "omissions": omissions.finish(self.strict)? });
         match self.client_args.output {
-            Output::Json | Output::Jsonl => output::list(self.client_args.output, &document, &records),
-            Output::Text => print_table(&records),
+            OutputFormat::Json | OutputFormat::Jsonl => output::list(self.client_args.output, &document, &records),
+            OutputFormat::Text => print_table(&records),
         }
     }
 }
 
 impl SearchArgs {
     pub async fn run(self) -> Result<()> {
-        let (client, filter, omissions) = (connect(&self.client_args)?, self.filter.into(), Omissions::default());
+        let (client, filter, omissions) =
+            (connect(&self.client_args)?, self.filter.into(), OmissionWarnings::default());
         let fetch_page =
             async |limit: u32, cursor| fetch_records(&client, &filter, limit.max(1) as usize, cursor, &omissions).await;
         self.paging.print(self.client_args.output, "records", fetch_page, print_table).await?;
@@ -263,7 +269,7 @@ impl ProveArgs {
             self.record
         } else {
             let checks = AuditFilter { kind: "checks".into(), ..self.time_range.into_filter(self.record) };
-            fetch_history(&client, &checks, &Omissions::default())
+            fetch_history(&client, &checks, &OmissionWarnings::default())
                 .await?
                 .pop()
                 .context("no check of this number is recorded in that time range")?
@@ -278,8 +284,10 @@ impl ProveArgs {
         out.write(response.proof.as_bytes())?;
         let Some(path) = out.finish()? else { return Ok(()) };
         match self.client_args.output {
-            Output::Json | Output::Jsonl => output::json(&json!({ "file": path.display().to_string(), "record": id })),
-            Output::Text => output::line(format_args!("{}: proof of record {id}", path.display())),
+            OutputFormat::Json | OutputFormat::Jsonl => {
+                output::json(&json!({ "file": path.display().to_string(), "record": id }))
+            }
+            OutputFormat::Text => output::line(format_args!("{}: proof of record {id}", path.display())),
         }
     }
 }
@@ -298,7 +306,7 @@ impl ExportArgs {
             .await
             .map_err(user_error)
             .context("failed to export the audit log")?;
-        Omissions::default()
+        OmissionWarnings::default()
             .write_export(stream, self.strict, || self.encryption.create_writer(self.file), self.client_args.output)
             .await
     }

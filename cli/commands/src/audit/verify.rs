@@ -1,4 +1,7 @@
 //! `dnc audit verify`: verifies a proof or an archive. Given a path, it works offline.
+//!
+//! A checkpoint is the log's signed size and root hash, a witness is a third party that co-signs checkpoints, and a
+//! block is a group of encrypted records. In JSON output, `holds` means that the proof is valid.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -7,20 +10,20 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail};
 use dnc_audit::OfflineOptions;
 use dnc_proof::checkpoint::Checkpoint;
-use dnc_proof::note::{PublicKey, Role};
+use dnc_proof::note::{KeyRole, PublicKey};
 use dnc_proof::proof::{Proof, VerifiedRecord};
 use dnc_proto::v1::AuditVerification;
 use jiff::Timestamp;
 use serde_json::json;
 
 use super::records::{format_evidence, print_table, verdict_or_event};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output::{self, thousands};
 use crate::{connect, sanitize, user_error};
 
 /// The exit code for a proof or archive that fails verification.
 const EXIT_INVALID: u8 = 1;
-/// An upper bound on the size of a proof, key or checkpoint file.
+/// At most this much of a proof, key or checkpoint file is read.
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
 #[derive(clap::Args)]
@@ -30,26 +33,26 @@ pub struct VerifyArgs {
     #[arg(requires = "public_key")]
     path: Option<String>,
     /// The log's public key, or a file that contains it. Use your own copy, not one that came with the proof.
-    #[arg(long, value_name = "KEY", value_parser = |text: &str| parse_public_key(text, Role::Log), requires = "path")]
+    #[arg(long, value_name = "KEY", value_parser = |text: &str| parse_public_key(text, KeyRole::Log), requires = "path")]
     public_key: Option<PublicKey>,
     /// Require the signature of this witness: its public key, or a file that contains it.
-    #[arg(long, value_name = "KEY", value_parser = |text: &str| parse_public_key(text, Role::Witness), requires = "path")]
+    #[arg(long, value_name = "KEY", value_parser = |text: &str| parse_public_key(text, KeyRole::Witness), requires = "path")]
     witness: Vec<PublicKey>,
     /// An earlier checkpoint, such as a witness's. The archive must be an extension of it.
     #[arg(long, value_name = "FILE", requires = "path")]
     since: Vec<PathBuf>,
     /// Also decrypt and verify the archive's blocks, with this key file (the routers' audit.key_file).
     #[arg(long = "decrypt-with", visible_alias = "open-with", value_name = "FILE", requires = "path")]
-    open_with: Option<PathBuf>,
+    decrypt_with: Option<PathBuf>,
     /// Location of the archive's keys, if they are stored separately (the routers' audit.keys_place).
     #[arg(long = "keys-location", visible_alias = "keys-place", value_name = "LOCATION", requires = "path")]
-    keys_place: Option<String>,
+    keys_location: Option<String>,
     #[command(flatten)]
     client_args: ClientArgs,
 }
 
 /// Parses `value` as a public key for `role`, or as the path of a file that contains one.
-pub fn parse_public_key(value: &str, role: Role) -> Result<PublicKey, String> {
+pub fn parse_public_key(value: &str, role: KeyRole) -> Result<PublicKey, String> {
     let key: PublicKey = match value.parse() {
         Ok(key) => key,
         Err(error) if !Path::new(value).exists() => {
@@ -60,8 +63,8 @@ pub fn parse_public_key(value: &str, role: Role) -> Result<PublicKey, String> {
         }
     };
     match (key.role(), role) {
-        (Role::Log, Role::Witness) => Err("this is the key of a log, not of a witness".into()),
-        (Role::Witness, Role::Log) => Err("this is the key of a witness, not of a log".into()),
+        (KeyRole::Log, KeyRole::Witness) => Err("this is the key of a log, not of a witness".into()),
+        (KeyRole::Witness, KeyRole::Log) => Err("this is the key of a witness, not of a log".into()),
         _ => Ok(key),
     }
 }
@@ -99,21 +102,21 @@ impl VerifyArgs {
         if !location.contains("://") && !Path::new(location).is_dir() {
             return self.verify_proof_file(&read_text(Path::new(location))?, key);
         }
-        let open =
+        let read_checkpoint =
             |file: &PathBuf| Checkpoint::open(&read_text(file)?, key).with_context(|| file.display().to_string());
         let options = OfflineOptions {
             location,
-            keys_location: self.keys_place.as_deref(),
-            key_file: self.open_with.as_deref(),
+            keys_location: self.keys_location.as_deref(),
+            key_file: self.decrypt_with.as_deref(),
             key,
-            since: self.since.iter().map(open).collect::<Result<_>>()?,
+            earlier_checkpoints: self.since.iter().map(read_checkpoint).collect::<Result<_>>()?,
             witnesses: &self.witness,
         };
         self.report_archive(&dnc_audit::verify_offline(options).await.context("failed to verify the archive")?)
     }
 
     fn verify_proof_file(&self, contents: &str, key: &PublicKey) -> Result<ExitCode> {
-        if !self.since.is_empty() || self.open_with.is_some() || self.keys_place.is_some() {
+        if !self.since.is_empty() || self.decrypt_with.is_some() || self.keys_location.is_some() {
             bail!("--since, --decrypt-with and --keys-location apply only to an archive, not to a proof file");
         }
         let Some(proofs) = Proof::decode_all(contents) else {
@@ -137,7 +140,7 @@ impl VerifyArgs {
             bail!("the file has no records, so there is nothing to verify");
         }
         records.sort_by(|a, b| a.at.cmp(&b.at));
-        if self.client_args.output != Output::Text {
+        if self.client_args.output != OutputFormat::Text {
             return output::json(&json!({ "holds": true, "tenants": tenants, "records": records }))
                 .map(|()| ExitCode::SUCCESS);
         }
@@ -162,8 +165,8 @@ impl VerifyArgs {
 
     fn report_invalid(&self, reason: &str) -> Result<ExitCode> {
         match self.client_args.output {
-            Output::Json | Output::Jsonl => output::json(&json!({ "holds": false, "why": reason })),
-            Output::Text => output::line(format_args!("the proof is NOT valid: {reason}")),
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&json!({ "holds": false, "why": reason })),
+            OutputFormat::Text => output::line(format_args!("the proof is NOT valid: {reason}")),
         }?;
         Ok(ExitCode::from(EXIT_INVALID))
     }
@@ -174,7 +177,7 @@ impl VerifyArgs {
             dnc_audit::record_to_proto(position, block.partition.kind, &record, context, outcome),
             block.partition.tenant,
         );
-        if self.client_args.output != Output::Text {
+        if self.client_args.output != OutputFormat::Text {
             let document = json!({ "holds": true, "tenant": tenant, "record": record, "logged_at": logged_at, "witnessed": signatures });
             return output::json(&document);
         }
@@ -210,7 +213,7 @@ impl VerifyArgs {
 
     fn report_archive(&self, report: &AuditVerification) -> Result<ExitCode> {
         let code = if report.intact { ExitCode::SUCCESS } else { ExitCode::from(EXIT_INVALID) };
-        if self.client_args.output != Output::Text {
+        if self.client_args.output != OutputFormat::Text {
             return output::json(report).map(|()| code);
         }
         output::line(if report.intact { "the archive is intact" } else { "the archive is NOT intact" })?;
@@ -253,7 +256,7 @@ mod tests {
 
     #[test]
     fn checkpoint_reformatted_by_an_editor_still_verifies() {
-        let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("the key name is valid");
+        let key = SigningKey::new("log", KeyRole::Log, &[1; 32]).expect("the key name is valid");
         let checkpoint = Checkpoint::sign(Tree::default(), &key);
         let note = checkpoint.to_string();
         let variants = ["\r\n", "\r", " \n", "\n    "].map(|line_ending| note.replace('\n', line_ending));

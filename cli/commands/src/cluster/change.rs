@@ -1,5 +1,7 @@
 //! The `dnc cluster` subcommands that modify the cluster: they start and cancel plans (sets of replica moves), and add
-//! or remove nodes and meta voters.
+//! or remove nodes and meta voters (the servers that store the cluster metadata).
+//!
+//! In the API, a node's `duty` is its mode, and an `idle` node has no replicas and receives none.
 
 use std::process::ExitCode;
 
@@ -13,7 +15,7 @@ use dnc_proto::v1::{
 use super::join::matches_node;
 use super::wait::{WaitArgs, format_remaining, wait_for_plan};
 use super::{StartPlanArgs, text};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::{connect, output, user_error};
 
 /// The exit code when the awaited plan was canceled.
@@ -47,13 +49,13 @@ pub async fn drain(target: &str, args: StartPlanArgs) -> Result<ExitCode> {
 }
 
 /// Decommissions the nodes in order. Stops at the first one that fails or whose drain is canceled.
-pub async fn decommission(target: &[String], args: StartPlanArgs) -> Result<ExitCode> {
+pub async fn decommission(targets: &[String], args: StartPlanArgs) -> Result<ExitCode> {
     ensure!(
-        target.len() == 1 || args.request_id.is_empty(),
+        targets.len() == 1 || args.request_id.is_empty(),
         "--request-id identifies a single request, so it can be used with only one node"
     );
     let client = connect(&args.client_args)?;
-    for target in target {
+    for target in targets {
         let code = decommission_node(&client, target, &args).await?;
         if code != ExitCode::SUCCESS {
             return Ok(code);
@@ -86,7 +88,7 @@ async fn decommission_node(client: &Client, target: &str, args: &StartPlanArgs) 
     if let Some(plan) = plan {
         if !args.wait_args.wait {
             print_plan(&plan, args.client_args.output)?;
-            if args.client_args.output == Output::Text {
+            if args.client_args.output == OutputFormat::Text {
                 output::line(format_args!("when the moves finish, run: dnc cluster decommission {node}"))?;
             }
             return Ok(ExitCode::SUCCESS);
@@ -112,8 +114,8 @@ pub async fn recommission(node: u64, client_args: &ClientArgs) -> Result<()> {
     let client = connect(client_args)?;
     let node = client.recommission_node(node).await.map_err(user_error).context("failed to recommission the node")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::json(&node),
-        Output::Text => output::line(format_args!(
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&node),
+        OutputFormat::Text => output::line(format_args!(
             "node {} is back in service with {} replicas; it receives more at the next rebalance",
             node.node, node.replicas
         )),
@@ -139,7 +141,7 @@ pub async fn replace(old: u64, new: Option<u64>, args: StartPlanArgs) -> Result<
         retire(&client, old, args.client_args.output).await?;
         return Ok(ExitCode::SUCCESS);
     }
-    if args.client_args.output == Output::Text && !args.wait_args.wait {
+    if args.client_args.output == OutputFormat::Text && !args.wait_args.wait {
         output::line(format_args!("when the moves finish, run: dnc cluster decommission {old}"))?;
     }
     wait_and_print(&client, started, &args).await
@@ -153,8 +155,8 @@ pub async fn replace_voter(voter: u64, client_args: &ClientArgs) -> Result<()> {
         .map_err(user_error)
         .context("failed to replace the meta voter")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::json(&replaced),
-        Output::Text => output::line(format_args!(
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&replaced),
+        OutputFormat::Text => output::line(format_args!(
             "meta voter {voter} is being replaced; it starts voting once it has caught up (see `dnc \
              cluster status`)"
         )),
@@ -168,8 +170,8 @@ pub async fn add_voters(voters: &[u64], client_args: &ClientArgs) -> Result<()> 
     for voter in voters {
         let added = client.add_voter(*voter).await.map_err(user_error).context("failed to add the meta voter")?;
         match client_args.output {
-            Output::Json | Output::Jsonl => output::json(&added)?,
-            Output::Text => output::line(format_args!(
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&added)?,
+            OutputFormat::Text => output::line(format_args!(
                 "meta voter {voter} is one of {} now; it starts voting once it has caught up (see `dnc \
                  cluster status`)",
                 added.voters
@@ -189,8 +191,8 @@ pub async fn remove_voters(voters: &[u64], client_args: &ClientArgs) -> Result<(
         let removed =
             client.remove_voter(*voter).await.map_err(user_error).context("failed to remove the meta voter")?;
         match client_args.output {
-            Output::Json | Output::Jsonl => output::json(&removed)?,
-            Output::Text => output::line(format_args!(
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&removed)?,
+            OutputFormat::Text => output::line(format_args!(
                 "meta voter {voter} is removed (voters remaining: {}); remove it from --voters on the other voters",
                 removed.voters
             ))?,
@@ -241,26 +243,26 @@ async fn wait_and_print(client: &Client, mut started: PlanStarted, args: &StartP
         started.plan = Some(wait_for_plan(client, plan, &args.wait_args).await?);
     }
     match (args.client_args.output, &started.plan) {
-        (Output::Json | Output::Jsonl, _) => output::json(&started)?,
-        (Output::Text, Some(plan)) => print_plan(plan, Output::Text)?,
-        (Output::Text, None) => output::line("no replicas need to move")?,
+        (OutputFormat::Json | OutputFormat::Jsonl, _) => output::json(&started)?,
+        (OutputFormat::Text, Some(plan)) => print_plan(plan, OutputFormat::Text)?,
+        (OutputFormat::Text, None) => output::line("no replicas need to move")?,
     }
     Ok(started.plan.as_ref().map_or(ExitCode::SUCCESS, exit_code))
 }
 
-async fn retire(client: &Client, node: u64, format: Output) -> Result<()> {
+async fn retire(client: &Client, node: u64, format: OutputFormat) -> Result<()> {
     let retired: NodeRetired =
         client.retire_node(node).await.map_err(user_error).context("failed to retire the node")?;
     match format {
-        Output::Json | Output::Jsonl => output::json(&retired),
-        Output::Text => output::line(format_args!("node {node} is retired; its ID will not be reused")),
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&retired),
+        OutputFormat::Text => output::line(format_args!("node {node} is retired; its ID will not be reused")),
     }
 }
 
-fn print_plan(plan: &PlanProgress, format: Output) -> Result<()> {
+fn print_plan(plan: &PlanProgress, format: OutputFormat) -> Result<()> {
     match format {
-        Output::Json | Output::Jsonl => output::json(plan),
-        Output::Text => output::line(format_plan(plan)),
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(plan),
+        OutputFormat::Text => output::line(format_plan(plan)),
     }
 }
 
@@ -296,7 +298,7 @@ mod tests {
         assert_eq!(format_plan(&plan), expected);
         let finished = PlanProgress { done: 4, ended_at: Some("then".into()), ..plan };
         assert_eq!(format_plan(&finished), "drain node 3: done, 4 moves (plan 7)");
-        let cancelled = PlanProgress { done: 3, dropped: 1, ..finished };
-        assert_eq!(format_plan(&cancelled), "drain node 3: canceled after 3 of 4 moves (plan 7)");
+        let canceled = PlanProgress { done: 3, dropped: 1, ..finished };
+        assert_eq!(format_plan(&canceled), "drain node 3: canceled after 3 of 4 moves (plan 7)");
     }
 }

@@ -1,4 +1,5 @@
-//! `dnc cluster confirm-clock`.
+//! `dnc cluster confirm-clock`: confirms the date after the cluster's clock has jumped ahead. Until then, no opt-out or
+//! audit record expires.
 
 use std::process::ExitCode;
 
@@ -6,7 +7,7 @@ use anyhow::{Context, Result};
 use dnc_proto::v1::ConfirmClockRequest;
 use jiff::civil::Date;
 
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::{connect, output, user_error};
 
 #[derive(clap::Args)]
@@ -24,8 +25,10 @@ impl ConfirmClockArgs {
             connect(&self.client_args)?.confirm_clock(ConfirmClockRequest { date: self.date.to_string() }).await;
         let confirmed = confirmed.map_err(user_error).context("failed to confirm the clock")?;
         match (self.client_args.output, confirmed.grace_until.as_str()) {
-            (Output::Text, "") => output::line(format_args!("the clock shows {}, and has not jumped", confirmed.now)),
-            (Output::Text, until) => output::line(format_args!(
+            (OutputFormat::Text, "") => {
+                output::line(format_args!("the clock shows {}, and has not jumped", confirmed.now))
+            }
+            (OutputFormat::Text, until) => output::line(format_args!(
                 "confirmed {}: opt-outs and audit records expire again after {until}",
                 confirmed.now
             )),

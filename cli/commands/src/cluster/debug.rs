@@ -1,5 +1,5 @@
-//! `dnc cluster debug`: writes a support bundle, one file with the cluster's status, software versions and history. It
-//! contains no opt-outs, rules or list contents, and anything that looks like a phone number is redacted.
+//! `dnc cluster debug`: writes a support bundle, one JSON file with the cluster's status, software versions and
+//! history. It contains no opt-outs, rules or list contents, and phone numbers in its string values are redacted.
 
 use std::fs::File;
 use std::io::Write;
@@ -47,7 +47,8 @@ pub async fn run(args: DebugArgs) -> Result<()> {
     output::line(format_args!("wrote {path}, without phone numbers; review it before you share it"))
 }
 
-/// Collects all sections of the bundle. A failed request is recorded as its error.
+/// Collects all sections of the bundle. All requests are read-only: `upgrade` only returns the upgrade status. A failed
+/// request is recorded as its error.
 async fn collect_bundle(client: &Client) -> Value {
     let mut sections = Map::new();
     sections.insert("dnc".into(), json!({ "release": VERSION, "at": Timestamp::now() }));
@@ -79,7 +80,8 @@ fn section<T: Serialize>(response: Result<T, Error>) -> Value {
     }
 }
 
-/// Redacts phone numbers in all strings, because a name or message may contain one.
+/// Redacts phone numbers in string values, because a name or message may contain one. Object keys and JSON numbers are
+/// not changed.
 fn redact_json(value: &mut Value) {
     match value {
         Value::String(text) => *text = redact(text),

@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::text;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::{connect, output};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -24,21 +24,22 @@ pub struct JoinArgs {
     node: Option<String>,
     /// Maximum time to wait, in seconds.
     #[arg(long = "timeout", visible_alias = "limit", value_name = "SECONDS", default_value_t = 300)]
-    limit: u64,
+    timeout_s: u64,
     #[command(flatten)]
     client_args: ClientArgs,
 }
 
-/// Waits for the given node to join. If none is given, prints instructions.
+/// Waits until the given node has joined and is reachable (`answers` in the API). If none is given, prints
+/// instructions.
 pub async fn run(args: JoinArgs) -> Result<()> {
     let Some(target) = &args.node else {
         return print_instructions(args.client_args.output);
     };
-    if args.client_args.output == Output::Text {
+    if args.client_args.output == OutputFormat::Text {
         output::note(format_args!("waiting for {target} to join; on its machine, run: {NODE_COMMAND}"));
     }
     let client = connect(&args.client_args)?;
-    let deadline = Instant::now() + text::timeout(args.limit);
+    let deadline = Instant::now() + text::timeout(args.timeout_s);
     loop {
         // Ignore errors: the next poll retries.
         let nodes = client.list_nodes().await.map(|response| response.nodes).unwrap_or_default();
@@ -57,8 +58,8 @@ pub async fn run(args: JoinArgs) -> Result<()> {
     }
 }
 
-fn print_instructions(format: Output) -> Result<()> {
-    if format != Output::Text {
+fn print_instructions(format: OutputFormat) -> Result<()> {
+    if format != OutputFormat::Text {
         return output::json(&json!({ "command": NODE_COMMAND }));
     }
     output::line("To add a node, start it with its own data directory:\n")?;
@@ -72,10 +73,10 @@ fn print_instructions(format: Output) -> Result<()> {
     output::line("To wait for it to join: dnc cluster join HOST:7420")
 }
 
-fn print_joined(node: &ClusterNode, format: Output) -> Result<()> {
+fn print_joined(node: &ClusterNode, format: OutputFormat) -> Result<()> {
     match format {
-        Output::Json | Output::Jsonl => output::json(node),
-        Output::Text => output::line(format_args!(
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(node),
+        OutputFormat::Text => output::line(format_args!(
             "node {} at {} has joined, with {} replicas{}",
             node.node,
             node.address,

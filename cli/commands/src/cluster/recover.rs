@@ -1,7 +1,8 @@
 //! `dnc cluster recover`: recovers shards that permanently lost their quorum.
 //!
 //! By default, it only shows the surviving replicas and what would be lost. Running the recovery requires `--unsafe`
-//! and the names of the affected shards and nodes.
+//! and the names of the affected shards and nodes. In the API, `gone` lists the lost nodes, and `refused` the shards
+//! that cannot be recovered.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal};
@@ -9,7 +10,7 @@ use std::io::{BufRead, IsTerminal};
 use anyhow::{Context, Result, bail};
 use dnc_proto::v1::{RecoverShardsRequest, Recovery, RecoveryPreview};
 
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output::{self, thousands};
 use crate::{connect, sanitize, user_error};
 
@@ -21,13 +22,13 @@ const MAX_SHARDS: u32 = 4_096;
 pub struct RecoverArgs {
     /// Run the recovery. Acknowledged writes that only the lost replicas had are lost.
     #[arg(long = "unsafe", conflicts_with = "dry_run")]
-    break_promises: bool,
+    allow_data_loss: bool,
     /// Only show the surviving replicas and what would be lost. This is the default without --unsafe.
     #[arg(long)]
     dry_run: bool,
     /// Affected shards and nodes, as the preview names them, such as shard-3,shard-7..9,node-2,node-5. Without this
     /// flag, a terminal prompts for them.
-    #[arg(long, value_name = "NAMES", requires = "break_promises")]
+    #[arg(long, value_name = "NAMES", requires = "allow_data_loss")]
     confirm: Option<String>,
     /// Reason for the recovery. It is stored permanently in the cluster's history.
     #[arg(
@@ -36,7 +37,7 @@ pub struct RecoverArgs {
         value_name = "TEXT",
         default_value = "the majority of replicas was permanently lost"
     )]
-    why: String,
+    reason: String,
     /// Idempotency key (a UUID) that makes a retry safe (default: generated).
     #[arg(long, value_name = "UUID", default_value = "")]
     request_id: String,
@@ -56,10 +57,10 @@ pub async fn run(args: RecoverArgs) -> Result<()> {
     let client = connect(&args.client_args)?;
     let preview = client.preview_recovery().await.map_err(user_error).context("failed to preview the recovery")?;
     let format = args.client_args.output;
-    if !args.break_promises {
+    if !args.allow_data_loss {
         return match format {
-            Output::Json | Output::Jsonl => output::json(&preview),
-            Output::Text => {
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&preview),
+            OutputFormat::Text => {
                 print_preview(&preview)?;
                 if preview.confirm.is_empty() {
                     return Ok(());
@@ -79,11 +80,11 @@ pub async fn run(args: RecoverArgs) -> Result<()> {
     let Confirmation { shards, nodes } = parse_names(&confirm).context("invalid --confirm")?;
     let (shards, lost_nodes) = (shards.into_iter().collect(), nodes.into_iter().collect());
     // Send the request even if nothing needs recovery: a retry with the ID of a completed recovery returns its result.
-    let request = RecoverShardsRequest { shards, gone: lost_nodes, why: args.why, request_id: args.request_id };
+    let request = RecoverShardsRequest { shards, gone: lost_nodes, why: args.reason, request_id: args.request_id };
     let recovery = client.recover_shards(request).await.map_err(user_error).context("failed to recover the shards")?;
     match format {
-        Output::Json | Output::Jsonl => output::json(&recovery),
-        Output::Text => {
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&recovery),
+        OutputFormat::Text => {
             output::line(format_recovery(&recovery))?;
             output::line(
                 "the shards resume from the surviving replicas, and the other replicas are rebuilt on \
@@ -207,8 +208,8 @@ mod tests {
             confirmation(&[0], &[4, 12])
         );
         assert_eq!(parse_names("").expect("an empty list is valid"), Confirmation::default());
-        for bad in ["3", "shard-", "shard-x", "shard-1..", "shard-0..4294967295", "node-", "node-1..2", "yes"] {
-            assert!(parse_names(bad).is_err(), "{bad}");
+        for invalid in ["3", "shard-", "shard-x", "shard-1..", "shard-0..4294967295", "node-", "node-1..2", "yes"] {
+            assert!(parse_names(invalid).is_err(), "{invalid}");
         }
     }
 }

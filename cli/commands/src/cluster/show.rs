@@ -1,4 +1,7 @@
 //! The read-only `dnc cluster` subcommands, and their text output. A plan is a set of replica moves.
+//!
+//! In the API, a node's `duty` is its mode, `answers` means that it is reachable, a replica is `away` if its node is
+//! unreachable, and `What` is the subject to explain.
 
 use std::process::ExitCode;
 
@@ -14,7 +17,7 @@ use jiff::tz::TimeZone;
 
 use super::wait::{WaitArgs, wait_for_plan};
 use super::{PreviewArgs, change, recover, text, upgrade};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output::{self, thousands};
 use crate::{connect, doctor, sanitize, user_error};
 
@@ -33,8 +36,8 @@ pub async fn status(client_args: &ClientArgs) -> Result<ExitCode> {
     let status =
         connect(client_args)?.cluster_status().await.map_err(user_error).context("failed to get the cluster status")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::json(&status)?,
-        Output::Text => print_status(&status)?,
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&status)?,
+        OutputFormat::Text => print_status(&status)?,
     }
     Ok(if status.healthy { ExitCode::SUCCESS } else { ExitCode::from(EXIT_UNHEALTHY) })
 }
@@ -43,8 +46,8 @@ pub async fn status(client_args: &ClientArgs) -> Result<ExitCode> {
 pub async fn nodes(client_args: &ClientArgs) -> Result<()> {
     let response = connect(client_args)?.list_nodes().await.map_err(user_error).context("failed to list the nodes")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.nodes),
-        Output::Text => print_nodes(&response.nodes),
+        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.nodes),
+        OutputFormat::Text => print_nodes(&response.nodes),
     }
 }
 
@@ -53,8 +56,8 @@ pub async fn shards(client_args: &ClientArgs) -> Result<()> {
     let response =
         connect(client_args)?.list_shards().await.map_err(user_error).context("failed to list the shards")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.shards),
-        Output::Text => {
+        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.shards),
+        OutputFormat::Text => {
             let rows: Vec<_> = response.shards.iter().map(shard_row).collect();
             output::table(SHARD_HEADER, &rows)
         }
@@ -75,8 +78,8 @@ pub async fn plan(args: PreviewArgs) -> Result<()> {
         .map_err(user_error)
         .context("failed to preview the plan")?;
     match args.client_args.output {
-        Output::Json | Output::Jsonl => output::json(&plan),
-        Output::Text => print_preview(&plan),
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&plan),
+        OutputFormat::Text => print_preview(&plan),
     }
 }
 
@@ -91,8 +94,8 @@ pub async fn history(wait_args: &WaitArgs, client_args: &ClientArgs) -> Result<E
     }
     let response = client.plan_history().await.map_err(user_error).context("failed to list the plans")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.plans)?,
-        Output::Text => {
+        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.plans)?,
+        OutputFormat::Text => {
             let rows: Vec<_> = response.plans.iter().map(plan_row).collect();
             output::table(&["STARTED", "ENDED", "STATE", "MOVES", "WHY", "PLAN"], &rows)?;
             response.recoveries.iter().try_for_each(|recovery| output::line(recover::format_recovery(recovery)))?;
@@ -108,7 +111,7 @@ pub async fn explain_state(args: &[String], client_args: &ClientArgs) -> Result<
         .await
         .map_err(user_error)
         .context("failed to get an explanation")?;
-    if client_args.output != Output::Text {
+    if client_args.output != OutputFormat::Text {
         return output::json(&explanation);
     }
     output::line(format_args!("{}: {}", explanation.subject, explanation.state))?;
@@ -139,7 +142,8 @@ fn parse_subject(args: &[String]) -> Result<What> {
 /// States whether the cluster is healthy and how many node failures it can survive.
 pub fn headline(status: &ClusterStatus) -> String {
     let state = if status.healthy { "healthy" } else { "NOT HEALTHY" };
-    let attention = if status.findings.iter().any(|it| it.severity == "critical") { "; NEEDS ATTENTION" } else { "" };
+    let attention =
+        if status.findings.iter().any(|finding| finding.severity == "critical") { "; NEEDS ATTENTION" } else { "" };
     match status.failures_tolerated {
         0 => format!("{state}; cannot survive a node failure{attention}"),
         1 => format!("{state}; can survive 1 node failure{attention}"),
@@ -248,7 +252,10 @@ pub fn shard_row(shard: &ClusterShard) -> Vec<String> {
         text::size(shard.bytes),
         thousands(shard.numbers),
         thousands(shard.suppressions),
-        shard.r#move.as_ref().map_or_else(|| "-".into(), |transfer| format!("{} -> {}", transfer.from, transfer.to)),
+        shard
+            .r#move
+            .as_ref()
+            .map_or_else(|| "-".into(), |replica_move| format!("{} -> {}", replica_move.from, replica_move.to)),
     ]
 }
 
@@ -267,8 +274,13 @@ fn print_preview(plan: &PlanPreview) -> Result<()> {
     if plan.moves.is_empty() {
         return output::line("no replicas need to move");
     }
-    let row = |transfer: &ReplicaMove| {
-        vec![transfer.shard.to_string(), transfer.from.to_string(), transfer.to.to_string(), text::size(transfer.bytes)]
+    let row = |replica_move: &ReplicaMove| {
+        vec![
+            replica_move.shard.to_string(),
+            replica_move.from.to_string(),
+            replica_move.to.to_string(),
+            text::size(replica_move.bytes),
+        ]
     };
     let rows: Vec<_> = plan.moves.iter().map(row).collect();
     output::table(&["SHARD", "FROM", "TO", "SIZE"], &rows)?;

@@ -1,20 +1,21 @@
-//! `dnc cluster upgrade`: shows the release of each process and the remaining upgrade steps.
+//! `dnc cluster upgrade`: shows the software release of each process and the remaining upgrade steps (`left` in the
+//! API). The feature level determines which features are enabled, and holding it keeps a rollback possible.
 
 use anyhow::{Context, Result};
 use dnc_proto::v1::{ClusterMember, ClusterUpgrade};
 
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::{connect, output, sanitize, user_error};
 
 #[derive(clap::Args)]
 pub struct UpgradeArgs {
     /// Keep the cluster at its current feature level, so that you can roll back to the previous release.
-    #[arg(long, conflicts_with = "let_go")]
+    #[arg(long, conflicts_with = "finalize")]
     hold: bool,
     /// Finalize the upgrade: raise the feature level as soon as all processes support the next one. This cannot be
     /// undone.
     #[arg(long = "finalize", visible_alias = "let-go")]
-    let_go: bool,
+    finalize: bool,
     #[command(flatten)]
     client_args: ClientArgs,
 }
@@ -22,15 +23,15 @@ pub struct UpgradeArgs {
 /// Holds the feature level or finalizes the upgrade if requested, then prints the upgrade status.
 pub async fn run(args: UpgradeArgs) -> Result<()> {
     let client = connect(&args.client_args)?;
-    let upgrade = match args.hold || args.let_go {
+    let upgrade = match args.hold || args.finalize {
         true => {
             client.hold_level(args.hold).await.map_err(user_error).context("failed to hold or finalize the upgrade")?
         }
         false => client.upgrade().await.map_err(user_error).context("failed to get the upgrade status")?,
     };
     match args.client_args.output {
-        Output::Json | Output::Jsonl => output::json(&upgrade),
-        Output::Text => print_status(&upgrade),
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&upgrade),
+        OutputFormat::Text => print_status(&upgrade),
     }
 }
 

@@ -20,12 +20,12 @@ pub struct WaitArgs {
     pub wait: bool,
     /// Maximum time to wait, in seconds. The plan keeps running after that.
     #[arg(long = "timeout", visible_alias = "limit", value_name = "SECONDS", default_value_t = 24 * 3_600)]
-    pub limit: u64,
+    pub timeout_s: u64,
 }
 
 /// Polls until the plan completes or is canceled, and returns its final state. Fails after the timeout.
 pub async fn wait_for_plan(client: &Client, plan: &PlanProgress, args: &WaitArgs) -> Result<PlanProgress> {
-    let deadline = Instant::now() + text::timeout(args.limit);
+    let deadline = Instant::now() + text::timeout(args.timeout_s);
     // Draws nothing unless stderr is a terminal.
     let bar = ProgressBar::new(u64::from(plan.moves));
     let style = ProgressStyle::with_template("{prefix} [{bar:30}] {pos}/{len} moves  {msg}");
@@ -71,7 +71,7 @@ mod tests {
     fn shows_remaining_bytes_and_time_unless_canceled() {
         let plan = PlanProgress { bytes_left: 2_048, seconds_left: Some(61), ..PlanProgress::default() };
         assert_eq!(format_remaining(&plan), "2.00 KiB, about 1 min 1 s left");
-        let cancelled = PlanProgress { cancelled: true, ..plan };
-        assert_eq!(format_remaining(&cancelled), "canceled; waiting for moves in progress");
+        let canceled = PlanProgress { cancelled: true, ..plan };
+        assert_eq!(format_remaining(&canceled), "canceled; waiting for moves in progress");
     }
 }

@@ -9,8 +9,8 @@ use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::Connection;
-use crate::args::Output;
+use super::ConnectionSettings;
+use crate::args::OutputFormat;
 use crate::atomic_output::AtomicOutput;
 use crate::{mistyped, output};
 
@@ -21,7 +21,7 @@ pub struct Contexts {
     /// The default context, for commands that specify neither a context nor a router.
     pub current: Option<String>,
     #[serde(default)]
-    contexts: BTreeMap<String, Connection>,
+    contexts: BTreeMap<String, ConnectionSettings>,
 }
 
 /// Arguments of `dnc context`.
@@ -60,8 +60,8 @@ enum ContextCommand {
     /// List the contexts. An asterisk marks the current one.
     List {
         /// Output format.
-        #[arg(short, long, value_enum, default_value_t = Output::Text)]
-        output: Output,
+        #[arg(short, long, value_enum, default_value_t = OutputFormat::Text)]
+        output: OutputFormat,
     },
     /// Remove a context. Its key and CA files are not deleted.
     Remove {
@@ -76,7 +76,8 @@ pub fn run(args: ContextArgs) -> Result<ExitCode> {
     let message = match args.command {
         ContextCommand::List { output } => return config.list(output).map(|()| ExitCode::SUCCESS),
         ContextCommand::Save { name, router, ca, tenant, key_file } => {
-            let connection = Connection { routers: router, ca: absolute(ca)?, tenant, key_file: absolute(key_file)? };
+            let connection =
+                ConnectionSettings { routers: router, ca: absolute(ca)?, tenant, key_file: absolute(key_file)? };
             connection.client()?;
             config.contexts.insert(name.clone(), connection);
             format!("saved {name}; use it with --context {name}, or make it the default: dnc context use {name}")
@@ -127,11 +128,11 @@ impl Contexts {
     }
 
     /// Returns the context `name`, or the current context (if any) when `name` is `None`.
-    pub fn select(&self, name: Option<&str>) -> Result<Option<Connection>> {
+    pub fn select(&self, name: Option<&str>) -> Result<Option<ConnectionSettings>> {
         name.or(self.current.as_deref()).map(|name| self.get(name).cloned()).transpose()
     }
 
-    fn get(&self, name: &str) -> Result<&Connection> {
+    fn get(&self, name: &str) -> Result<&ConnectionSettings> {
         let names: Vec<String> = self.contexts.keys().cloned().collect();
         self.contexts.get(name).ok_or_else(|| anyhow!(mistyped::not_found_message("context", name, &names)))
     }
@@ -146,14 +147,14 @@ impl Contexts {
         out.finish().map(drop)
     }
 
-    fn list(&self, format: Output) -> Result<()> {
+    fn list(&self, format: OutputFormat) -> Result<()> {
         let is_current = |name: &String| self.current.as_ref() == Some(name);
-        if format != Output::Text {
+        if format != OutputFormat::Text {
             let to_json = |(name, saved)| json!({ "name": name, "current": is_current(name), "connection": saved });
             let items: Vec<_> = self.contexts.iter().map(to_json).collect();
             return output::list(format, &json!({ "contexts": items }), &items);
         }
-        let row = |(name, saved): (&String, &Connection)| {
+        let row = |(name, saved): (&String, &ConnectionSettings)| {
             let key_file = saved.key_file.as_ref().map(|file| file.display().to_string());
             let [tenant, key_file] = [saved.tenant.clone(), key_file].map(|cell| cell.unwrap_or_else(|| "-".into()));
             let star = if is_current(name) { "*" } else { "" };

@@ -24,7 +24,7 @@ const API_KEY_ENV_VAR: &str = "DNC_API_KEY";
 /// The settings needed to connect to a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Connection {
+pub struct ConnectionSettings {
     /// Router URLs, tried in order. Never empty.
     pub routers: Vec<String>,
     /// The CA certificate file that verifies the routers.
@@ -35,14 +35,14 @@ pub struct Connection {
     pub key_file: Option<PathBuf>,
 }
 
-// === impl Connection ===
+// === impl ConnectionSettings ===
 
-impl Connection {
+impl ConnectionSettings {
     /// Resolves the settings from the arguments. The context applies only if they specify no router.
-    pub fn from_args(args: &ClientArgs) -> Result<Connection> {
+    pub fn from_args(args: &ClientArgs) -> Result<ConnectionSettings> {
         let ClientArgs { router, ca, tenant, key_file, context, .. } = args.clone();
         let context = context.filter(|name| !name.is_empty());
-        let explicit = Connection { routers: router, ca, tenant, key_file };
+        let explicit = ConnectionSettings { routers: router, ca, tenant, key_file };
         // A context's key and tenant must never be sent to other routers.
         if !explicit.routers.is_empty() {
             ensure!(
@@ -51,9 +51,9 @@ impl Connection {
             );
             return Ok(explicit);
         }
-        let default = || Connection { routers: vec![DEFAULT_ROUTER.into()], ..Connection::default() };
+        let default = || ConnectionSettings { routers: vec![DEFAULT_ROUTER.into()], ..ConnectionSettings::default() };
         let saved = Contexts::read()?.select(context.as_deref())?.unwrap_or_else(default);
-        Ok(Connection {
+        Ok(ConnectionSettings {
             routers: saved.routers,
             ca: resolve_setting("DNC_CA", explicit.ca, saved.ca)?,
             tenant: resolve_setting("DNC_TENANT", explicit.tenant, saved.tenant)?,

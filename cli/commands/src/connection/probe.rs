@@ -1,8 +1,9 @@
 //! Checks that a router is reachable before a command sends its request.
 //!
-//! The client retries for 10 seconds or more, which suits a restarting router but is too slow for a wrong address. The
-//! probe sends nothing that has an effect, so a "no router" error also means that nothing changed. The probe fails only
-//! if the addresses are certainly wrong, and leaves all other cases to the client.
+//! The client retries most requests for 10 seconds or more, which suits a restarting router but is too slow for a wrong
+//! address. The probe sends nothing that has an effect, so a "no router" error also means that nothing changed. The
+//! probe fails only if every address stays unreachable or uses the wrong protocol, and leaves all other cases to the
+//! client.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -79,7 +80,8 @@ fn probe(authority: &str, is_tls: bool) -> Result<(), ProbeError> {
     match first_byte(stream, HTTP2_PREFACE) {
         Ok(TLS_ALERT) => Err(ProbeError::TlsRequired),
         Ok(b'H') => Err(ProbeError::RestPort),
-        // An HTTP/1 server may close the connection without responding to the preface.
+        // An HTTP/1 response starts with `H`, but the server may also close the connection without responding to the
+        // preface.
         Err(error)
             if error.kind() != ErrorKind::WouldBlock
                 && matches!(first_byte(connect(authority)?, HTTP1_REQUEST), Ok(b'H')) =>

@@ -1,5 +1,6 @@
-//! `dnc exempt import`: grants the exemptions in a file. With `--replace`, it also withdraws those of the same source
-//! that the file omits.
+//! `dnc exempt import`: grants the exemptions (business relationships or consent that override a listing) in a file.
+//! With `--replace`, it also withdraws those of the same source system that the file omits. The API calls an
+//! exemption's legal basis `ground`.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -16,7 +17,7 @@ use serde_json::json;
 
 use super::BasisArg;
 use super::search::RemoteExemptions;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::encryption::reject_encrypted;
 use crate::rejects::RejectFile;
 use crate::suppress::batch_size::BatchSize;
@@ -41,7 +42,7 @@ pub struct ExemptImportArgs {
     granted_by: String,
     /// Basis for the dates in the `since` column, for rows without a `ground` value.
     #[arg(long = "basis", visible_alias = "ground", value_name = "BASIS", value_enum)]
-    ground: Option<BasisArg>,
+    basis: Option<BasisArg>,
     /// Read a column of another name as a field, such as purchase_date=Closed. Repeatable.
     #[arg(long, value_name = "FIELD=COLUMN")]
     column: Vec<ColumnMapping>,
@@ -77,7 +78,7 @@ pub struct ExemptImportArgs {
 
 /// Counts the rows by outcome.
 #[derive(Default)]
-struct Tally {
+struct ImportTally {
     exempted: u64,
     /// Rows that are older than an opt-out, a revocation or the active exemption.
     superseded: u64,
@@ -99,7 +100,7 @@ impl ExemptImportArgs {
             bail!("--source must not be empty");
         }
         let client = connect(&self.client_args)?;
-        let basis = self.ground.map_or_else(String::new, |basis| basis.to_basis().as_str().into());
+        let basis = self.basis.map_or_else(String::new, |basis| basis.to_basis().as_str().into());
         let defaults = GrantExemptionRequest {
             granted_by: self.granted_by.clone(),
             ground: basis,
@@ -112,42 +113,42 @@ impl ExemptImportArgs {
         let mut options = ReadOptions::new(defaults.clone(), self.replace.then(|| self.source.clone()), &Zoned::now());
         (options.ignored, options.mappings) = (self.ignore_column.clone(), self.column.clone());
         options.file_options.default_country = self.default_country;
-        let ExemptionFile { rows, error: fault, unreadable, .. } = self.read(&options).inspect_err(|_| {
+        let ExemptionFile { rows, error: file_error, unreadable, .. } = self.read(&options).inspect_err(|_| {
             if self.replace {
                 output::warning("no withdrawal was applied: all exemptions of this source are STILL IN FORCE");
             }
         })?;
         let store = RemoteExemptions(&client);
-        let (mut withdrawals, mut objection) = (Withdrawals::default(), None);
+        let (mut withdrawals, mut safety_warning) = (Withdrawals::default(), None);
         if self.replace {
             withdrawals = replace::find_withdrawals(&store, &self.source, &rows, &unreadable).await?;
-            objection = if self.force || self.withdrawals_only {
+            safety_warning = if self.force || self.withdrawals_only {
                 None
             } else {
                 withdrawals.safety_warning(&store, &self.source).await?
             };
         }
-        let exit_code = ExitCode::from(if fault.is_some() { EXIT_PARTIAL } else { 0 });
-        match fault {
-            Some(fault) if self.withdrawals_only => output::warning(fault),
-            Some(fault) => bail!(withdrawals.rejection(&fault)),
+        let exit_code = ExitCode::from(if file_error.is_some() { EXIT_PARTIAL } else { 0 });
+        match file_error {
+            Some(file_error) if self.withdrawals_only => output::warning(file_error),
+            Some(file_error) => bail!(withdrawals.rejection(&file_error)),
             None => {}
         }
         let rows = if self.withdrawals_only { Vec::new() } else { rows };
         if self.dry_run {
-            return self.print_dry_run(&rows, &withdrawals, objection);
+            return self.print_dry_run(&rows, &withdrawals, safety_warning);
         }
-        if let Some(objection) = objection {
-            bail!(withdrawals.rejection(&replace::safety_error(objection)));
+        if let Some(safety_warning) = safety_warning {
+            bail!(withdrawals.rejection(&replace::safety_error(safety_warning)));
         }
         // Withdraw before granting, so that the exempt numbers are always a subset of the old file or of the new one.
         let withdrawn = withdrawals.apply(&store, &self.source, &self.granted_by).await?;
         if self.withdrawals_only {
             match self.client_args.output {
-                Output::Text => {
+                OutputFormat::Text => {
                     output::line(format_args!("{} exemptions withdrawn, none granted", output::thousands(withdrawn)))
                 }
-                format => Tally::default().print(format, 0, withdrawn),
+                format => ImportTally::default().print(format, 0, withdrawn),
             }?;
             return Ok(exit_code);
         }
@@ -187,7 +188,7 @@ impl ExemptImportArgs {
             let (client, stop) = (&client, &stop);
             async move { (batch, with_drain_timeout(stop, client.bulk_grant_exemptions(request)).await) }
         });
-        let mut tally = Tally::default();
+        let mut tally = ImportTally::default();
         let mut outcome = send_batches(responses, 1, &stop_sending, |(batch, response)| {
             let counted = tally.record_batch(batch, response);
             bar.set_position(tally.exempted);
@@ -214,27 +215,27 @@ impl ExemptImportArgs {
         Ok(ExitCode::from(if is_complete { 0 } else { EXIT_PARTIAL }))
     }
 
-    /// Prints what the import would change. `objection` is the reason why it would need `--force`.
+    /// Prints what the import would change. `safety_warning` is the reason why it would need `--force`.
     fn print_dry_run(
         &self,
         rows: &[ExemptionRow],
         withdrawals: &Withdrawals,
-        objection: Option<String>,
+        safety_warning: Option<String>,
     ) -> Result<ExitCode> {
         let (exemptions, to_withdraw) = (rows.len() as u64, withdrawals.count());
         match self.client_args.output {
-            Output::Json | Output::Jsonl => {
-                output::json(&json!({ "exemptions": exemptions, "would_end": to_withdraw, "doubt": objection }))?
+            OutputFormat::Json | OutputFormat::Jsonl => {
+                output::json(&json!({ "exemptions": exemptions, "would_end": to_withdraw, "doubt": safety_warning }))?
             }
-            Output::Text => {
+            OutputFormat::Text => {
                 let thousands = output::thousands;
                 output::line(format_args!(
                     "{} exemptions, {} would be withdrawn",
                     thousands(exemptions),
                     thousands(to_withdraw)
                 ))?;
-                objection.map_or(Ok(()), |objection| {
-                    output::line(format_args!("this import would need --force: {objection}"))
+                safety_warning.map_or(Ok(()), |safety_warning| {
+                    output::line(format_args!("this import would need --force: {safety_warning}"))
                 })?;
             }
         }
@@ -242,9 +243,9 @@ impl ExemptImportArgs {
     }
 }
 
-// === impl Tally ===
+// === impl ImportTally ===
 
-impl Tally {
+impl ImportTally {
     /// Counts the results of a batch. `response` is `None` if the request was abandoned at shutdown.
     fn record_batch(
         &mut self,
@@ -278,17 +279,17 @@ impl Tally {
         Ok(())
     }
 
-    fn print(&self, format: Output, rows: u64, withdrawn: u64) -> Result<()> {
-        if format != Output::Text {
-            let formatted = self.row_errors.iter().map(|(line, error)| json!({ "line": line, "error": error }));
+    fn print(&self, format: OutputFormat, rows: u64, withdrawn: u64) -> Result<()> {
+        if format != OutputFormat::Text {
+            let lines = self.row_errors.iter().map(|(line, error)| json!({ "line": line, "error": error }));
             return output::json(&json!({
                 "exemptions": rows, "exempted": self.exempted, "older": self.superseded, "refused": self.rejected,
                 "open": self.unconfirmed, "ended": withdrawn, "left": self.extra, "gone": self.missing,
-                "lines": formatted.collect::<Vec<_>>(),
+                "lines": lines.collect::<Vec<_>>(),
             }));
         }
         self.row_errors.iter().try_for_each(|(line, error)| output::line(format_args!("line {line}: {error}")))?;
-        let formatted = output::thousands;
+        let thousands = output::thousands;
         for (count, label) in [
             (withdrawn, "withdrawn, because the file omits them or has an earlier date"),
             (self.superseded, "not applied: an opt-out, a revocation, a withdrawal or the active exemption is newer"),
@@ -298,9 +299,9 @@ impl Tally {
             (self.missing, "ended during the import by an opt-out, a revocation or another import of this source"),
         ] {
             if count > 0 {
-                output::line(format_args!("{} {label}", formatted(count)))?;
+                output::line(format_args!("{} {label}", thousands(count)))?;
             }
         }
-        output::line(format_args!("{} of {} exemptions imported", formatted(self.exempted), formatted(rows)))
+        output::line(format_args!("{} of {} exemptions imported", thousands(self.exempted), thousands(rows)))
     }
 }

@@ -18,7 +18,7 @@ use jiff::{Span, Timestamp};
 use serde_json::json;
 
 use super::{connect, sanitize, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Arguments of `dnc exempt`.
@@ -61,7 +61,7 @@ struct GrantArgs {
     number: String,
     /// Basis of the exemption.
     #[arg(long = "basis", visible_alias = "ground", value_name = "BASIS", value_enum)]
-    ground: BasisArg,
+    basis: BasisArg,
     /// Date of the purchase, inquiry or consent.
     #[arg(long, value_name = "YYYY-MM-DD")]
     since: String,
@@ -145,14 +145,14 @@ enum BasisArg {
     ExpressConsent,
 }
 
-// === impl Ground ===
+// === impl BasisArg ===
 
 impl BasisArg {
     fn to_basis(self) -> exemption::Basis {
         match self {
             BasisArg::Purchase => exemption::Basis::Purchase,
             BasisArg::Inquiry => exemption::Basis::Inquiry,
-            BasisArg::Consent => exemption::Basis::Consent,
+            BasisArg::Consent => exemption::Basis::WrittenConsent,
             BasisArg::ExpressConsent => exemption::Basis::ExpressConsent,
         }
     }
@@ -176,7 +176,7 @@ pub fn run(args: ExemptArgs) -> crate::CommandFuture {
 async fn grant(args: GrantArgs) -> Result<()> {
     let request = GrantExemptionRequest {
         phone_number: args.number,
-        ground: args.ground.to_basis().as_str().into(),
+        ground: args.basis.to_basis().as_str().into(),
         since: args.since,
         expires_at: args.expires_at,
         proof: args.proof,
@@ -193,15 +193,15 @@ async fn grant(args: GrantArgs) -> Result<()> {
     };
     let granted = connect(&args.client_args)?.grant_exemption(request).await;
     let granted = granted.map_err(user_error).context("failed to grant the exemption")?;
-    if let Some(expiry) = federal_expiry(args.ground, &granted.since) {
+    if let Some(expiry) = federal_expiry(args.basis, &granted.since) {
         output::warning(format_args!("for the National DNC Registry, this {} expired on {expiry}", granted.ground));
     }
     if args.force {
         output::note("note: an exemption never overrides an opt-out that is still active");
     }
     match args.client_args.output {
-        Output::Json | Output::Jsonl => output::json(&granted),
-        Output::Text => output::line(format_args!(
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&granted),
+        OutputFormat::Text => output::line(format_args!(
             "recorded for {}: {} dated {}, exemption {}",
             granted.phone_number, granted.ground, granted.since, granted.exemption_id
         )),
@@ -232,11 +232,13 @@ async fn revoke(args: RevokeArgs) -> Result<()> {
     crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::warning);
     let (revoked, number) = (response.revoked, response.phone_number);
     match args.client_args.output {
-        Output::Json | Output::Jsonl => output::json(&json!({ "revoked": revoked, "phone_number": number })),
-        Output::Text if revoked == 0 => output::line(format_args!(
+        OutputFormat::Json | OutputFormat::Jsonl => {
+            output::json(&json!({ "revoked": revoked, "phone_number": number }))
+        }
+        OutputFormat::Text if revoked == 0 => output::line(format_args!(
             "{number} had no matching exemption; later imports cannot grant one dated on or before this revocation"
         )),
-        Output::Text => {
+        OutputFormat::Text => {
             let exemptions = if revoked == 1 { "exemption" } else { "exemptions" };
             output::line(format_args!("{revoked} {exemptions} for {number} revoked"))
         }
@@ -249,15 +251,15 @@ async fn list(args: ListArgs) -> Result<()> {
     let response = response.map_err(user_error).context("failed to list the exemptions")?;
     let exemptions = response.exemptions;
     match args.client_args.output {
-        Output::Json | Output::Jsonl => output::list(
+        OutputFormat::Json | OutputFormat::Jsonl => output::list(
             args.client_args.output,
             &json!({ "phone_number": response.phone_number, "exemptions": exemptions }),
             &exemptions,
         ),
-        Output::Text if exemptions.is_empty() => {
+        OutputFormat::Text if exemptions.is_empty() => {
             output::line(format_args!("{} has no exemption", response.phone_number))
         }
-        Output::Text => print_table(&exemptions),
+        OutputFormat::Text => print_table(&exemptions),
     }
 }
 

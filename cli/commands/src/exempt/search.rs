@@ -1,4 +1,5 @@
-//! `dnc exempt search` and `dnc exempt export`.
+//! `dnc exempt search` and `dnc exempt export`. An exemption is a business relationship or consent that overrides a
+//! listing. The API calls its legal basis `ground`.
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -14,7 +15,7 @@ use dnc_proto::v1::{
 use serde_json::{Value, json};
 
 use super::{BasisArg, print_table};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::encryption::EncryptionArgs;
 use crate::pages::{PAGE_SIZE, PagingArgs};
 use crate::{connect, output, user_error};
@@ -55,14 +56,14 @@ struct FilterArgs {
     source: String,
     /// Only exemptions with this basis.
     #[arg(long = "basis", visible_alias = "ground", value_name = "BASIS", value_enum)]
-    ground: Option<BasisArg>,
+    basis: Option<BasisArg>,
 }
 
 // === impl FilterArgs ===
 
 impl FilterArgs {
     fn into_request(self) -> SearchExemptionsRequest {
-        let basis = self.ground.map_or_else(String::new, |basis| basis.to_basis().as_str().into());
+        let basis = self.basis.map_or_else(String::new, |basis| basis.to_basis().as_str().into());
         SearchExemptionsRequest { source: self.source, ground: basis, limit: PAGE_SIZE, ..Default::default() }
     }
 }
@@ -110,8 +111,8 @@ impl ExemptExportArgs {
             for exemption in &exemptions {
                 writer.write_record(cells(exemption)?)?;
             }
-            let full = std::mem::replace(&mut writer, csv::Writer::from_writer(Vec::new()));
-            out.write(&full.into_inner().context("failed to write the exemptions")?)?;
+            let page_writer = std::mem::replace(&mut writer, csv::Writer::from_writer(Vec::new()));
+            out.write(&page_writer.into_inner().context("failed to write the exemptions")?)?;
             Ok(ControlFlow::Continue(()))
         };
         for_each_page(&RemoteExemptions(&client), self.filter.into_request(), write_page)
@@ -119,10 +120,10 @@ impl ExemptExportArgs {
             .context("the export is incomplete")?;
         let Some(path) = out.finish()? else { return Ok(ExitCode::SUCCESS) };
         match self.client_args.output {
-            Output::Json | Output::Jsonl => {
+            OutputFormat::Json | OutputFormat::Jsonl => {
                 output::json(&json!({ "file": path.display().to_string(), "exemptions": count }))?
             }
-            Output::Text => {
+            OutputFormat::Text => {
                 output::line(format_args!("{}: {} exemptions", path.display(), output::thousands(count)))?;
             }
         }

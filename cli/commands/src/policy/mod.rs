@@ -1,5 +1,5 @@
-//! `dnc policy`: manages the calling hours and consent policies: their settings, rules and closures (periods in which a
-//! state or country may not be called).
+//! `dnc policy`: manages the calling hours and consent policies: their settings, rules and closures (blackout periods
+//! in which no calls are allowed). A `place` is a jurisdiction: a state or country.
 
 mod show;
 
@@ -12,7 +12,7 @@ use dnc_proto::v1::{self, PoliciesPatch};
 
 pub use self::show::warnings;
 use super::{connect, user_error};
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Arguments of `dnc policy`.
@@ -210,7 +210,7 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
                 let existing = fetch_policies(&connect(&client_args)?).await?.defaults.into_iter();
                 let old = existing
                     .rev()
-                    .find(|it| !clear && scope_name::key(&it.campaign) == scope_name::key(&campaign))
+                    .find(|defaults| !clear && scope_name::key(&defaults.campaign) == scope_name::key(&campaign))
                     .unwrap_or_default();
                 let [channel, purpose, technology] =
                     [(kind.channel, old.channel), (kind.purpose, old.purpose), (kind.technology, old.technology)]
@@ -289,8 +289,8 @@ fn print(
     print_text: fn(&v1::Policies) -> Result<()>,
 ) -> Result<ExitCode> {
     match client_args.output {
-        Output::Json | Output::Jsonl => output::json(policies),
-        Output::Text => print_text(policies),
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(policies),
+        OutputFormat::Text => print_text(policies),
     }?;
     Ok(ExitCode::SUCCESS)
 }

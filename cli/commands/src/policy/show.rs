@@ -1,4 +1,5 @@
-//! Text output for the calling hours and consent policies, and for their warnings on checks.
+//! Text output for the calling hours and consent policies, and for their warnings on checks. A closure is a blackout
+//! period, and a `place` is a state or country. Built-in rules have no ID.
 
 use anyhow::Result;
 use dnc_proto::v1::{self, CheckResponse, Policies, Verdict};
@@ -12,11 +13,11 @@ pub fn settings(policies: &Policies) -> Result<()> {
         ("consent", policies.consent.clone()),
         ("rules", policies.version.clone()),
     ])?;
-    let defaults = |it: &v1::CallDefaults| {
-        let scope = if it.campaign.is_empty() { "all calls".into() } else { format!("campaign {}", it.campaign) };
-        row([&scope, &it.channel, &it.purpose, &it.technology])
+    let defaults_row = |entry: &v1::CallDefaults| {
+        let scope = if entry.campaign.is_empty() { "all calls".into() } else { format!("campaign {}", entry.campaign) };
+        row([&scope, &entry.channel, &entry.purpose, &entry.technology])
     };
-    print_section(&["DEFAULTS FOR", "CHANNEL", "PURPOSE", "TECHNOLOGY"], policies.defaults.iter().map(defaults))?;
+    print_section(&["DEFAULTS FOR", "CHANNEL", "PURPOSE", "TECHNOLOGY"], policies.defaults.iter().map(defaults_row))?;
     print_rule_tables(policies, false)?;
     crate::advice::notes(&policies.diagnostics, &policies.notes)
         .iter()
@@ -42,9 +43,9 @@ pub fn holidays(policies: &Policies) -> Result<()> {
 
 /// Returns the source (such as `global` or `tenant`) of the rule or closure `id`.
 pub fn source_of<'a>(policies: &'a Policies, id: &str) -> Option<&'a str> {
-    let hours = policies.hours_rules.iter().map(|it| (&it.id, &it.source));
-    let consent = policies.consent_rules.iter().map(|it| (&it.id, &it.source));
-    let mut all = hours.chain(consent).chain(policies.closures.iter().map(|it| (&it.id, &it.source)));
+    let hours = policies.hours_rules.iter().map(|rule| (&rule.id, &rule.source));
+    let consent = policies.consent_rules.iter().map(|rule| (&rule.id, &rule.source));
+    let mut all = hours.chain(consent).chain(policies.closures.iter().map(|closure| (&closure.id, &closure.source)));
     all.rfind(|(candidate, _)| !id.is_empty() && *candidate == id).map(|(_, source)| source.as_str())
 }
 
@@ -55,9 +56,9 @@ pub fn warnings(results: &[CheckResponse]) -> Vec<String> {
         let hours = result
             .hours
             .iter()
-            .filter(|it| !it.allowed)
-            .map(|it| format!("outside the calling hours: {}", hours::denial_reason(it)));
-        for warning in hours.chain(result.consent.iter().filter(|it| !it.allowed).map(missing_consent_warning)) {
+            .filter(|check| !check.allowed)
+            .map(|check| format!("outside the calling hours: {}", hours::denial_reason(check)));
+        for warning in hours.chain(result.consent.iter().filter(|check| !check.allowed).map(missing_consent_warning)) {
             match groups.iter_mut().find(|(existing, ..)| *existing == warning) {
                 Some((.., more)) => *more += 1,
                 None => groups.push((warning, &result.phone_number, 0)),

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 
 use super::user_error;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// The exit code when the provider and this cluster disagree.
@@ -22,7 +22,7 @@ pub struct LookupArgs {
     client_args: ClientArgs,
 }
 
-/// Prints the results from the provider and from the imported list.
+/// Prints the results from the provider (`origin_listed`) and from this cluster's imported list (`here`).
 pub async fn run(args: LookupArgs) -> Result<ExitCode> {
     let client = super::super::connect(&args.client_args)?;
     let response = client
@@ -31,8 +31,8 @@ pub async fn run(args: LookupArgs) -> Result<ExitCode> {
         .map_err(user_error)
         .context("failed to look up the number")?;
     match args.client_args.output {
-        Output::Json | Output::Jsonl => output::json(&response)?,
-        Output::Text => {
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&response)?,
+        OutputFormat::Text => {
             let provider_status = if response.origin_listed { "listed" } else { "not listed" };
             let local_status = response.here.replace('_', " ");
             let comparison = match response.agree {

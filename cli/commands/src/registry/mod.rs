@@ -14,7 +14,7 @@ use dnc_proto::v1::{CreateRegistryRequest, Registry, RegistrySettings, UpdateReg
 pub use self::settings::FileFlags;
 use self::settings::SettingFlags;
 use super::user_error;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Arguments of `dnc registry`.
@@ -78,13 +78,13 @@ struct UpdateArgs {
     registry: String,
     /// Fail if the registry has changed since this edition (resource version). By default, no edition is checked.
     #[arg(long = "resource-version", visible_alias = "edition", value_name = "N", default_value_t = 0)]
-    edition: u64,
+    resource_version: u64,
     /// Reset every setting that you omit to its default, except the provider's API key.
     #[arg(long)]
     replace: bool,
     /// Re-encrypt the provider's API key with the routers' newest secret key.
     #[arg(long = "reencrypt-key", visible_alias = "renew-key")]
-    renew_key: bool,
+    reencrypt_key: bool,
     #[command(flatten)]
     settings: SettingFlags,
     #[command(flatten)]
@@ -123,8 +123,8 @@ async fn list(client_args: &ClientArgs) -> Result<()> {
     let client = super::connect(client_args)?;
     let response = client.list_registries().await.map_err(user_error).context("failed to list the registries")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.registries),
-        Output::Text => table::print_list(&response.registries),
+        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.registries),
+        OutputFormat::Text => table::print_list(&response.registries),
     }
 }
 
@@ -156,7 +156,7 @@ async fn create(args: CreateArgs) -> Result<()> {
 
 async fn update(args: UpdateArgs) -> Result<()> {
     let client = super::connect(&args.client_args)?;
-    let (registry, mut edition, replace) = (args.registry, args.edition, args.replace);
+    let (registry, mut edition, replace) = (args.registry, args.resource_version, args.replace);
     let mut waivers = None;
     if args.settings.changes_waivers() {
         // Keep the existing waivers. Sending the edition (resource version) that was read detects a concurrent change.
@@ -167,7 +167,7 @@ async fn update(args: UpdateArgs) -> Result<()> {
         waivers = Some(args.settings.apply_waivers(existing.unwrap_or_default()));
     }
     let settings = RegistrySettings { waivers, ..args.settings.into_settings()? };
-    let has_changes = replace || args.renew_key || settings != RegistrySettings::default();
+    let has_changes = replace || args.reencrypt_key || settings != RegistrySettings::default();
     ensure!(has_changes, "no settings to change; see `dnc registry update --help`");
     let request = UpdateRegistryRequest { registry, edition, settings: Some(settings), replace };
     let updated = client.update_registry(request).await.map_err(user_error).context("failed to update the registry")?;
@@ -175,10 +175,10 @@ async fn update(args: UpdateArgs) -> Result<()> {
 }
 
 /// Prints a one-row summary of a changed registry.
-fn print_summary(registry: &Registry, format: Output) -> Result<()> {
+fn print_summary(registry: &Registry, format: OutputFormat) -> Result<()> {
     match format {
-        Output::Json | Output::Jsonl => output::json(registry),
-        Output::Text => {
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(registry),
+        OutputFormat::Text => {
             table::print_list(std::slice::from_ref(registry))?;
             crate::advice::notes(&registry.diagnostics, &registry.notes).iter().for_each(output::note);
             Ok(())
@@ -187,9 +187,9 @@ fn print_summary(registry: &Registry, format: Output) -> Result<()> {
 }
 
 /// Prints a registry with its settings and versions.
-fn print_details(registry: &Registry, format: Output) -> Result<()> {
+fn print_details(registry: &Registry, format: OutputFormat) -> Result<()> {
     match format {
-        Output::Json | Output::Jsonl => output::json(registry),
-        Output::Text => table::print_details(registry),
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(registry),
+        OutputFormat::Text => table::print_details(registry),
     }
 }

@@ -41,10 +41,10 @@ pub struct SettingFlags {
     keep_versions: Option<u32>,
     /// Largest percentage of a list or area code that an import may remove without being forced (default: 20).
     #[arg(long = "max-shrink", visible_alias = "guard-shrink", value_name = "PERCENT|none", value_parser = parse_percent)]
-    guard_shrink: Option<Percent>,
+    max_shrink: Option<Percent>,
     /// Largest percentage by which an import may grow a list or area code without being forced (default: 100).
     #[arg(long = "max-growth", visible_alias = "guard-growth", value_name = "PERCENT|none", value_parser = parse_percent)]
-    guard_growth: Option<Percent>,
+    max_growth: Option<Percent>,
     /// Months for which a purchase exempts a number as an established business relationship, or EBR (default: 18, or
     /// the jurisdiction's default).
     #[arg(long, value_name = "N")]
@@ -60,7 +60,7 @@ pub struct SettingFlags {
     mapping: Option<PathBuf>,
     /// CSV column that contains the phone number. Empty to detect it by its name.
     #[arg(long = "phone-column", visible_alias = "csv-column", value_name = "NAME")]
-    csv_column: Option<String>,
+    phone_column: Option<String>,
     /// Calling code for numbers that have none (default: 1).
     #[arg(long, value_name = "CODE")]
     default_country: Option<u32>,
@@ -161,13 +161,13 @@ impl SettingFlags {
             enabled: self.enabled,
             max_age_days: self.max_age_days,
             keep_versions: self.keep_versions,
-            shrink: self.guard_shrink,
-            growth: self.guard_growth,
+            shrink: self.max_shrink,
+            growth: self.max_growth,
             purchase_months: self.purchase_months,
             inquiry_months: self.inquiry_months,
             format: self.format,
             mapping: self.mapping.map(|file| read_mapping(&file)).transpose()?,
-            csv_column: self.csv_column,
+            csv_column: self.phone_column,
             default_country: self.default_country,
             national_digits: self.national_digits,
             url: self.url,

@@ -1,4 +1,5 @@
-//! Prints registries as text tables.
+//! Prints registries (the sources of listed numbers) as text tables. `edition` is a registry's resource version, and a
+//! waiver excuses it from covering some area codes.
 
 use anyhow::Result;
 use dnc_proto::v1::{Percent, Registry, RegistrySettings, RegistryVersion, SyncRecord, Waiver};

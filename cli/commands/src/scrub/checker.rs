@@ -1,4 +1,4 @@
-//! Checks a scrub's numbers through the routers.
+//! Checks the phone numbers of a scrub (the screening of a lead file) through the routers.
 
 use dnc_client::Client;
 use dnc_core::failure::FailureKind;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
-use dnc_scrub::{Mode, Receipt, Results, Scrub};
+use dnc_scrub::{Receipt, Scrub, ScrubMode, ScrubResults};
 use tokio_util::sync::CancellationToken;
 
 use self::checker::RouterChecker;
@@ -39,7 +39,7 @@ pub struct ScrubArgs {
     verbatim: bool,
     /// The phone columns, as names or positions separated by commas. By default, they are detected.
     #[arg(long = "phone-column", visible_alias = "csv-column", value_name = "COLUMNS")]
-    csv_column: Option<String>,
+    phone_column: Option<String>,
     /// Country code of numbers that have none.
     #[arg(long, value_name = "CODE", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=999))]
     default_country: u16,
@@ -50,7 +50,7 @@ pub struct ScrubArgs {
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     campaign: String,
     #[command(flatten)]
-    call: super::policy::CallKindArgs,
+    call_kind: super::policy::CallKindArgs,
     /// Add columns with each number's time zones and weekly calling window. A scrub never blocks a row by the hour.
     #[arg(long)]
     with_hours: bool,
@@ -109,7 +109,8 @@ fn open_input(path: &Path) -> Result<File> {
 fn prepare_out_dir(out: &Path, input: &File, overwrite: bool) -> Result<()> {
     std::fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
     let input = input.metadata()?;
-    let earlier = Results::NAMES.map(|name| out.join(name)).into_iter().filter(|path| path.symlink_metadata().is_ok());
+    let earlier =
+        ScrubResults::FILE_NAMES.map(|name| out.join(name)).into_iter().filter(|path| path.symlink_metadata().is_ok());
     let earlier: Vec<PathBuf> = earlier.collect();
     for path in &earlier {
         let is_input =
@@ -150,20 +151,20 @@ impl ScrubArgs {
             id: dnc_scrub::new_id(),
             file_name: path.file_name().unwrap_or_default().to_string_lossy().into(),
             read_options: dnc_files::Options {
-                csv_column: self.csv_column.clone(),
+                csv_column: self.phone_column.clone(),
                 default_country: self.default_country,
                 ..dnc_files::Options::default()
             },
             mode: match (self.annotate, self.blank_blocked) {
-                (true, _) => Mode::Annotate,
-                (false, true) => Mode::BlankBlocked,
-                (false, false) => Mode::Split,
+                (true, _) => ScrubMode::Annotate,
+                (false, true) => ScrubMode::BlankBlocked,
+                (false, false) => ScrubMode::Split,
             },
             verbatim: self.verbatim,
             checked_by: self.checked_by.clone().or_else(login).unwrap_or_else(|| "dnc".into()),
             brand: self.brand.clone(),
             campaign: self.campaign.clone(),
-            call: self.call.options(),
+            call: self.call_kind.options(),
             with_hours: self.with_hours,
         }
     }

@@ -1,16 +1,16 @@
-//! Prints the result of a scrub or a dry run.
+//! Prints the result of a scrub (the screening of a lead file) or of its dry run.
 
 use std::path::Path;
 
 use anyhow::Result;
 use dnc_scrub::{Preview, Receipt};
 
-use crate::args::Output;
+use crate::args::OutputFormat;
 use crate::output::{self, thousands};
 
-pub fn print_receipt(receipt: &Receipt, out: &Path, format: Output) -> Result<()> {
+pub fn print_receipt(receipt: &Receipt, out: &Path, format: OutputFormat) -> Result<()> {
     let nonzero = |count: u64| (count > 0).then(|| thousands(count));
-    if format == Output::Text {
+    if format == OutputFormat::Text {
         let reasons = receipt.blocked_by_reason.iter().map(|(reason, count)| format!("{} {reason}", thousands(*count)));
         let reasons = Some(Vec::from_iter(reasons).join(", ")).filter(|reasons| !reasons.is_empty());
         let columns = receipt.tables.iter().map(|table| table.phone_columns.join(", "));
@@ -43,8 +43,8 @@ pub fn print_receipt(receipt: &Receipt, out: &Path, format: Output) -> Result<()
     Ok(())
 }
 
-pub fn print_preview(preview: &Preview, format: Output) -> Result<()> {
-    if format != Output::Text {
+pub fn print_preview(preview: &Preview, format: OutputFormat) -> Result<()> {
+    if format != OutputFormat::Text {
         return output::json(preview);
     }
     for table in &preview.tables {

@@ -69,8 +69,10 @@ fn list_files(inbox: &Path) -> io::Result<impl Iterator<Item = (PathBuf, Fingerp
         let name = entry.file_name().to_string_lossy().to_lowercase();
         let is_unfinished =
             name.rsplit_once('.').is_some_and(|(_, extension)| UNFINISHED_EXTENSIONS.contains(&extension));
-        let metadata =
-            entry.metadata().ok().filter(|it| it.is_file() && !is_unfinished && !name.starts_with(['.', '~']))?;
+        let metadata = entry
+            .metadata()
+            .ok()
+            .filter(|metadata| metadata.is_file() && !is_unfinished && !name.starts_with(['.', '~']))?;
         Some((entry.path(), (metadata.ino(), metadata.len(), metadata.ctime(), metadata.ctime_nsec())))
     }))
 }
@@ -86,7 +88,8 @@ fn is_open_for_writing(path: &Path) -> bool {
     })
 }
 
-/// Scrubs a file into a new directory, and moves it there. After an error, it is still in place.
+/// Scrubs a file into a new directory, and moves it there. An unusable file is moved too, with an `error.txt`. If this
+/// returns an error, the file is still in place.
 async fn process_file(
     args: &ScrubArgs,
     path: &Path,
@@ -102,7 +105,10 @@ async fn process_file(
     match super::scrub(settings, input, &directory, client, stop).await {
         Ok(receipt) => summary::print_receipt(&receipt, &directory, args.client_args.output)?,
         Err(error)
-            if matches!(error.downcast_ref(), Some(dnc_scrub::Error::Input(_) | dnc_scrub::Error::Unsuitable(_))) =>
+            if matches!(
+                error.downcast_ref(),
+                Some(dnc_scrub::Error::Input(_) | dnc_scrub::Error::UnsupportedInput(_))
+            ) =>
         {
             output::note(format_args!("error: {error:#}; see {}", directory.display()));
             fs::write(directory.join("error.txt"), format!("{error:#}\n"))?;

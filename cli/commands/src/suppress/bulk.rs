@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use dnc_client::Client;
 use dnc_files::Purpose;
-use dnc_optouts::file::opt_outs::{Line, ScanReport};
+use dnc_optouts::file::opt_outs::{NumberRow, ScanReport};
 use dnc_optouts::file::{ColumnMapping, FieldMapper};
 use dnc_proto::v1::{BulkAddSuppressionsRequest, BulkRemoveSuppressionsRequest};
 
@@ -63,7 +63,7 @@ impl BulkAddArgs {
         let defaults = self.entry_flags.to_request(self.reason, self.added_by);
         let partial = self.upload.partial;
         let warned = std::sync::Mutex::new(std::collections::BTreeSet::new());
-        let send = async |client: &Client, fields: Option<&FieldMapper>, lines: &[Line], request_id: String| {
+        let send = async |client: &Client, fields: Option<&FieldMapper>, lines: &[NumberRow], request_id: String| {
             let items = fields.iter().flat_map(|fields| lines.iter().map(|line| fields.to_request(line))).collect();
             let request = BulkAddSuppressionsRequest { items, partial, request_id };
             let response = client.bulk_add_suppressions(request).await?;
@@ -76,10 +76,10 @@ impl BulkAddArgs {
         };
         let options = self.upload.options(Purpose::List);
         let fields = FieldMapper::new(defaults.clone(), self.column.clone(), dnc_clock::now_ms())?;
-        let derived_id = |survey: ScanReport| {
-            upload_id::for_file(&self.file, survey.max_row_bytes, &defaults, &options, &self.column).map(Some)
+        let derive_id = |report: ScanReport| {
+            upload_id::for_file(&self.file, report.max_row_bytes, &defaults, &options, &self.column).map(Some)
         };
-        self.upload.run(BulkOperation::Add, &self.file, &options, Some(fields), derived_id, send).await
+        self.upload.run(BulkOperation::Add, &self.file, &options, Some(fields), derive_id, send).await
     }
 }
 
@@ -88,9 +88,9 @@ impl BulkAddArgs {
 impl BulkRemoveArgs {
     pub async fn run(self) -> Result<ExitCode> {
         let partial = self.upload.partial;
-        let send = async |client: &Client, _: Option<&FieldMapper>, lines: &[Line], request_id: String| {
+        let send = async |client: &Client, _: Option<&FieldMapper>, lines: &[NumberRow], request_id: String| {
             let request = BulkRemoveSuppressionsRequest {
-                phone_numbers: lines.iter().map(Line::phone_number).collect(),
+                phone_numbers: lines.iter().map(NumberRow::phone_number).collect(),
                 registry: self.registry.clone(),
                 reason: self.reason.clone(),
                 removed_by: self.removed_by.clone(),

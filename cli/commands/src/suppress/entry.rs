@@ -8,7 +8,7 @@ use dnc_proto::v1::{AddSuppressionRequest, RemoveSuppressionRequest, VerifySuppr
 use serde_json::json;
 
 use super::Origin;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::{connect, output, user_error};
 
 /// The optional fields of a new opt-out.
@@ -159,10 +159,10 @@ impl AddArgs {
         let (id, number, registry) = (response.suppression_id, response.phone_number, response.registry);
         let exemptions_ended = response.exemptions_ended;
         match self.client_args.output {
-            Output::Json | Output::Jsonl => output::json(
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(
                 &json!({ "suppression_id": id, "phone_number": number, "registry": registry, "exemptions_ended": exemptions_ended }),
             ),
-            Output::Text => output::line(format_args!("{number} is listed in {registry}, entry {id}")),
+            OutputFormat::Text => output::line(format_args!("{number} is listed in {registry}, entry {id}")),
         }?;
         if exemptions_ended > 0 {
             let exemptions = if exemptions_ended == 1 { "exemption" } else { "exemptions" };
@@ -190,13 +190,13 @@ impl RemoveArgs {
         let (removed, kept) = (response.removed, response.kept);
         let (number, registry) = (response.phone_number, response.registry);
         match self.client_args.output {
-            Output::Json | Output::Jsonl => output::json(
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(
                 &json!({ "removed": removed, "kept": kept, "phone_number": number, "registry": registry }),
             )?,
-            Output::Text if removed == 0 && kept == 0 => {
+            OutputFormat::Text if removed == 0 && kept == 0 => {
                 output::line(format_args!("{number} has no entry in {registry}"))?;
             }
-            Output::Text => {
+            OutputFormat::Text => {
                 let entries = if removed == 1 { "entry" } else { "entries" };
                 output::line(format_args!("{removed} {entries} for {number} removed from {registry}"))?;
             }
@@ -218,12 +218,12 @@ impl SuppressVerifyArgs {
         let response = response.map_err(user_error).context("failed to verify the opt-out")?;
         let (verified, number, registry) = (response.verified, response.phone_number, response.registry);
         match self.client_args.output {
-            Output::Json | Output::Jsonl => output::json(&json!({
+            OutputFormat::Json | OutputFormat::Jsonl => output::json(&json!({
                 "verified": verified, "phone_number": number, "registry": registry,
                 "last_verified_at": response.last_verified_at,
             })),
-            Output::Text if verified == 0 => output::line(format_args!("{number} has no entry in {registry}")),
-            Output::Text => {
+            OutputFormat::Text if verified == 0 => output::line(format_args!("{number} has no entry in {registry}")),
+            OutputFormat::Text => {
                 let entries = if verified == 1 { "entry" } else { "entries" };
                 output::line(format_args!("{verified} {entries} for {number} in {registry} verified"))
             }

@@ -9,7 +9,7 @@ use dnc_proto::v1::{ExportSuppressionsRequest, ImportSuppressionsHeader};
 use serde_json::json;
 
 use super::EXIT_PARTIAL;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::encryption::{EncryptionArgs, reject_encrypted};
 use crate::{bar, connect, output, user_error};
 
@@ -21,7 +21,7 @@ pub struct SuppressExportArgs {
     encryption: EncryptionArgs,
     /// File format (default: from the file extension, or else CSV).
     #[arg(long, value_enum)]
-    format: Option<Format>,
+    format: Option<ExportFormat>,
     /// Only opt-outs in this registry.
     #[arg(long, value_name = "NAME", default_value = "")]
     registry: String,
@@ -35,7 +35,7 @@ pub struct SuppressImportArgs {
     file: PathBuf,
     /// File format (default: from the file extension).
     #[arg(long, value_enum)]
-    format: Option<Format>,
+    format: Option<ExportFormat>,
     /// Import all opt-outs into this registry. By default, each goes into the registry named in the file.
     #[arg(long, value_name = "NAME", default_value = "")]
     registry: String,
@@ -45,28 +45,28 @@ pub struct SuppressImportArgs {
 
 /// The format of an export file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-enum Format {
+enum ExportFormat {
     /// Comma-separated values with a header row.
     Csv,
     /// One JSON object per line.
     Jsonl,
 }
 
-// === impl Format ===
+// === impl ExportFormat ===
 
-impl Format {
+impl ExportFormat {
     fn api_name(self) -> String {
         match self {
-            Format::Csv => "csv".into(),
-            Format::Jsonl => "jsonl".into(),
+            ExportFormat::Csv => "csv".into(),
+            ExportFormat::Jsonl => "jsonl".into(),
         }
     }
 
     /// Infers the format from the file extension.
-    fn from_path(path: &Path) -> Option<Format> {
+    fn from_path(path: &Path) -> Option<ExportFormat> {
         match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
-            "csv" => Some(Format::Csv),
-            "jsonl" | "ndjson" => Some(Format::Jsonl),
+            "csv" => Some(ExportFormat::Csv),
+            "jsonl" | "ndjson" => Some(ExportFormat::Jsonl),
             _ => None,
         }
     }
@@ -76,7 +76,8 @@ impl Format {
 
 impl SuppressExportArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let format = self.format.or_else(|| self.file.as_deref().and_then(Format::from_path)).unwrap_or(Format::Csv);
+        let format =
+            self.format.or_else(|| self.file.as_deref().and_then(ExportFormat::from_path)).unwrap_or(ExportFormat::Csv);
         let request = ExportSuppressionsRequest { format: format.api_name(), registry: self.registry };
         let client = connect(&self.client_args)?;
         let stream = client.export_suppressions(request).await.map_err(user_error).context("export failed")?;
@@ -93,7 +94,7 @@ impl SuppressExportArgs {
 impl SuppressImportArgs {
     pub async fn run(self) -> Result<ExitCode> {
         reject_encrypted(&self.file)?;
-        let Some(format) = self.format.or_else(|| Format::from_path(&self.file)) else {
+        let Some(format) = self.format.or_else(|| ExportFormat::from_path(&self.file)) else {
             bail!("{}: unknown file extension; pass --format csv or --format jsonl", self.file.display());
         };
         let metadata = std::fs::metadata(&self.file).with_context(|| format!("cannot read {}", self.file.display()))?;
@@ -104,14 +105,14 @@ impl SuppressImportArgs {
         bar.finish_and_clear();
         let result = result.map_err(user_error).context("import failed")?;
         match self.client_args.output {
-            Output::Json | Output::Jsonl => {
+            OutputFormat::Json | OutputFormat::Jsonl => {
                 let lines = result.refused_lines.iter().map(|line| json!({ "line": line.line, "error": line.error }));
                 output::json(&json!({
                     "entries": result.entries, "added": result.added, "unchanged": result.unchanged, "ended": result.ended,
                     "refused": result.refused, "refused_lines": lines.collect::<Vec<_>>(),
                 }))?;
             }
-            Output::Text => {
+            OutputFormat::Text => {
                 for line in &result.refused_lines {
                     output::line(format_args!("line {}: rejected: {}", line.line, line.error))?;
                 }
@@ -136,8 +137,8 @@ mod tests {
 
     #[test]
     fn format_is_inferred_from_the_extension() {
-        assert_eq!(Format::from_path(Path::new("a/b.CSV")), Some(Format::Csv));
-        assert_eq!(Format::from_path(Path::new("b.ndjson")), Some(Format::Jsonl));
-        assert_eq!(Format::from_path(Path::new("b.txt")), None);
+        assert_eq!(ExportFormat::from_path(Path::new("a/b.CSV")), Some(ExportFormat::Csv));
+        assert_eq!(ExportFormat::from_path(Path::new("b.ndjson")), Some(ExportFormat::Jsonl));
+        assert_eq!(ExportFormat::from_path(Path::new("b.txt")), None);
     }
 }

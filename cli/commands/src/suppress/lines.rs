@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, anyhow, bail};
 use dnc_files::{Options, ReadAs};
 use dnc_optouts::file::FieldMapper;
-use dnc_optouts::file::opt_outs::{self, Line, ScanReport};
+use dnc_optouts::file::opt_outs::{self, NumberRow, ScanReport};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 
@@ -19,7 +19,7 @@ const READ_AHEAD_LINES: usize = 8_000;
 
 /// Yields the lines of a file in order.
 pub struct LineReader {
-    lines: mpsc::Receiver<Line>,
+    lines: mpsc::Receiver<NumberRow>,
     task: Option<JoinHandle<Result<Vec<ReadAs>>>>,
 }
 
@@ -38,7 +38,7 @@ impl LineReader {
     }
 
     /// Returns up to `max_lines` lines. The batch is empty at the end of the file.
-    pub async fn next_batch(&mut self, max_lines: usize) -> Result<Vec<Line>> {
+    pub async fn next_batch(&mut self, max_lines: usize) -> Result<Vec<NumberRow>> {
         let mut batch = Vec::new();
         while batch.len() < max_lines {
             match self.lines.recv().await {
@@ -72,14 +72,14 @@ pub fn validate(
     rejects: Option<PathBuf>,
 ) -> Result<ScanReport> {
     let ((name, file), mut rejects) = (open(path)?, RejectFile::new(rejects));
-    let mut reject = |line: &Line, reason: &str| rejects.add(|table| line.reject(table, reason));
-    let survey = opt_outs::scan(&name, file, options, fields, &mut reject);
+    let mut reject = |line: &NumberRow, reason: &str| rejects.add(|table| line.reject(table, reason));
+    let report = opt_outs::scan(&name, file, options, fields, &mut reject);
     rejects.finish()?;
-    let survey = survey?;
-    survey.read_as.iter().for_each(|read_as| output::note(format_args!("read as: {read_as}")));
-    survey.warnings.iter().map(crate::advice::render).for_each(output::warning);
-    match survey.error() {
-        Some(fault) if !partial => bail!(fault),
-        _ => Ok(survey),
+    let report = report?;
+    report.read_as.iter().for_each(|read_as| output::note(format_args!("read as: {read_as}")));
+    report.warnings.iter().map(crate::advice::render).for_each(output::warning);
+    match report.error() {
+        Some(error) if !partial => bail!(error),
+        _ => Ok(report),
     }
 }

@@ -1,4 +1,5 @@
-//! `dnc suppress`: manages opt-outs (suppressions), the entries of the internal DNC list.
+//! `dnc suppress`: manages suppressions, the entries of the internal DNC list. The command line calls all of them
+//! opt-outs, whether a consumer or the company requested them.
 //!
 //! `entry` handles a single number, and `bulk` a file of numbers. For a file, `lines` reads it, `batch_size` decides
 //! how it is split, `upload` sends the batches, and `tally` counts the results. `search` and `export_import` have the

@@ -4,17 +4,17 @@ use anyhow::Result;
 use dnc_optouts::file::opt_outs::ScanReport;
 use serde_json::json;
 
-use crate::args::Output;
+use crate::args::OutputFormat;
 use crate::output;
 
 /// Prints the preview.
-pub fn print(format: Output, survey: &ScanReport) -> Result<()> {
-    let columns: Vec<_> = survey.columns.iter().map(|(name, meaning)| vec![name.clone(), meaning.clone()]).collect();
-    let (numbers, invalid) = (survey.numbers - survey.invalid, survey.invalid);
-    if format != Output::Text {
+pub fn print(format: OutputFormat, report: &ScanReport) -> Result<()> {
+    let columns: Vec<_> = report.columns.iter().map(|(name, meaning)| vec![name.clone(), meaning.clone()]).collect();
+    let (numbers, invalid) = (report.numbers - report.invalid, report.invalid);
+    if format != OutputFormat::Text {
         let columns: Vec<_> = columns.iter().map(|column| json!({ "name": column[0], "meaning": column[1] })).collect();
         return output::json(
-            &json!({ "columns": columns, "numbers": numbers, "invalid": invalid, "diagnostics": survey.warnings }),
+            &json!({ "columns": columns, "numbers": numbers, "invalid": invalid, "diagnostics": report.warnings }),
         );
     }
     if !columns.is_empty() {

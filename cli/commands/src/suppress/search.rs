@@ -72,11 +72,11 @@ impl SuppressSearchArgs {
 }
 
 fn print_table(entries: &[Suppression]) -> Result<()> {
-    let is_removed = entries.iter().any(|entry| entry.removal.is_some());
+    let has_removed = entries.iter().any(|entry| entry.removal.is_some());
     let mut header = vec!["NUMBER", "REGISTRY", "SCOPE", "ADDED", "BY", "EXPIRES", "VERIFIED", "ENTRY"];
-    let has_date = entries.iter().any(|entry| !entry.requested_at.is_empty());
-    header.extend(has_date.then_some("REQUESTED"));
-    header.extend(if is_removed { vec!["REMOVED", "BY", "WHY"] } else { vec!["REASON"] });
+    let has_requested_at = entries.iter().any(|entry| !entry.requested_at.is_empty());
+    header.extend(has_requested_at.then_some("REQUESTED"));
+    header.extend(if has_removed { vec!["REMOVED", "BY", "WHY"] } else { vec!["REASON"] });
     let row = |entry: &Suppression| {
         let mut row = vec![
             entry.phone_number.clone(),
@@ -88,7 +88,7 @@ fn print_table(entries: &[Suppression]) -> Result<()> {
             entry.last_verified_at.clone(),
             entry.suppression_id.clone(),
         ];
-        row.extend(has_date.then(|| sanitize(&entry.requested_at)));
+        row.extend(has_requested_at.then(|| sanitize(&entry.requested_at)));
         match &entry.removal {
             Some(removal) => {
                 row.extend([removal.removed_at.clone(), sanitize(&removal.removed_by), sanitize(&removal.reason)]);

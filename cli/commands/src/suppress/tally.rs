@@ -1,12 +1,12 @@
 //! Counts and prints the per-line outcomes of a bulk opt-out upload.
 
 use anyhow::Result;
-use dnc_optouts::file::opt_outs::Line;
+use dnc_optouts::file::opt_outs::NumberRow;
 use dnc_proto::v1::{SuppressionResult, WriteOutcome};
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::args::Output;
+use crate::args::OutputFormat;
 use crate::output;
 use crate::rejects::RejectFile;
 
@@ -20,9 +20,10 @@ pub enum BulkOperation {
     Remove,
 }
 
-/// The outcomes of the lines so far.
+/// The outcomes of the lines so far. In a removal, `removed` counts the removed entries, and `kept` those that stay
+/// because they are newer than the request.
 #[derive(Default)]
-pub struct Tally {
+pub struct UploadTally {
     /// Numbers that were added or removed successfully.
     pub acknowledged: u64,
     removed: u64,
@@ -30,7 +31,7 @@ pub struct Tally {
     /// Lines that were rejected locally or by the router. A retry would fail again.
     rejected: u64,
     /// Numbers that were not applied, and can be retried.
-    not_done: u64,
+    not_applied: u64,
     /// Numbers that may or may not have been applied.
     unknown: u64,
     failures: Vec<(u64, &'static str, String)>,
@@ -41,11 +42,11 @@ pub fn is_retryable(result: &SuppressionResult) -> bool {
     matches!(result.outcome(), WriteOutcome::NotDone | WriteOutcome::Unknown)
 }
 
-// === impl Tally ===
+// === impl UploadTally ===
 
-impl Tally {
+impl UploadTally {
     /// Records the router's result for a line.
-    pub fn record(&mut self, line: &Line, result: SuppressionResult, rejects: &mut RejectFile) -> Result<()> {
+    pub fn record(&mut self, line: &NumberRow, result: SuppressionResult, rejects: &mut RejectFile) -> Result<()> {
         self.removed += result.removed;
         self.kept += result.kept;
         let (count, outcome) = match result.outcome() {
@@ -54,7 +55,7 @@ impl Tally {
                 return Ok(());
             }
             WriteOutcome::Refused => (&mut self.rejected, "refused"),
-            WriteOutcome::NotDone => (&mut self.not_done, "not done"),
+            WriteOutcome::NotDone => (&mut self.not_applied, "not done"),
             WriteOutcome::Unknown | WriteOutcome::Unspecified => (&mut self.unknown, "unknown"),
         };
         *count += 1;
@@ -67,7 +68,7 @@ impl Tally {
     }
 
     /// Records a line whose phone number could not be parsed.
-    pub fn record_invalid(&mut self, line: &Line, reason: String, rejects: &mut RejectFile) -> Result<()> {
+    pub fn record_invalid(&mut self, line: &NumberRow, reason: String, rejects: &mut RejectFile) -> Result<()> {
         self.rejected += 1;
         self.record_failure(line, "not read", reason, rejects)
     }
@@ -83,12 +84,12 @@ impl Tally {
     }
 
     fn unacknowledged(&self) -> u64 {
-        self.rejected + self.not_done + self.unknown
+        self.rejected + self.not_applied + self.unknown
     }
 
     fn record_failure(
         &mut self,
-        line: &Line,
+        line: &NumberRow,
         outcome: &'static str,
         reason: String,
         rejects: &mut RejectFile,
@@ -101,15 +102,21 @@ impl Tally {
     }
 
     /// Prints the failed lines and the totals. `numbers` is the count of numbers in the file, if known.
-    pub fn print(&self, operation: BulkOperation, format: Output, upload_id: Uuid, numbers: Option<u64>) -> Result<()> {
-        if format != Output::Text {
+    pub fn print(
+        &self,
+        operation: BulkOperation,
+        format: OutputFormat,
+        upload_id: Uuid,
+        numbers: Option<u64>,
+    ) -> Result<()> {
+        if format != OutputFormat::Text {
             let failures = self
                 .failures
                 .iter()
                 .map(|(line, outcome, error)| json!({ "line": line, "outcome": outcome, "error": error }));
             return output::json(&json!({
                 "request_id": upload_id.to_string(), "acknowledged": self.acknowledged, "not_acknowledged": self.unacknowledged(),
-                "refused": self.rejected, "not_done": self.not_done, "unknown": self.unknown, "numbers": numbers,
+                "refused": self.rejected, "not_done": self.not_applied, "unknown": self.unknown, "numbers": numbers,
                 "removed": self.removed, "kept": self.kept, "lines": failures.collect::<Vec<_>>(),
             }));
         }
@@ -128,7 +135,7 @@ impl Tally {
         let mut lines = Vec::new();
         for (count, label) in [
             (self.rejected, "rejected".to_owned()),
-            (self.not_done, format!("not {verb} yet")),
+            (self.not_applied, format!("not {verb} yet")),
             (self.unknown, format!("may have been {verb}: no response in time")),
         ] {
             if count > 0 {
@@ -158,8 +165,8 @@ mod tests {
 
     #[test]
     fn summary_separates_added_failed_and_unknown() {
-        let line = Line { line: 1, number: Ok("2015550100".parse().unwrap()), cells: Vec::new().into() };
-        let mut tally = Tally::default();
+        let line = NumberRow { line: 1, number: Ok("2015550100".parse().unwrap()), cells: Vec::new().into() };
+        let mut tally = UploadTally::default();
         for outcome in
             [WriteOutcome::Acknowledged, WriteOutcome::Acknowledged, WriteOutcome::NotDone, WriteOutcome::Refused]
         {

@@ -12,7 +12,7 @@ use dnc_client::{Client, Error};
 use dnc_diagnostic::Diagnose;
 use dnc_files::{Options, Purpose};
 use dnc_optouts::file::FieldMapper;
-use dnc_optouts::file::opt_outs::{Line, ScanReport};
+use dnc_optouts::file::opt_outs::{NumberRow, ScanReport};
 use dnc_proto::v1::SuppressionResult;
 use futures::{Stream, StreamExt, stream};
 use indicatif::ProgressBar;
@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 use super::batch_size::BatchSize;
 use super::lines::{self, LineReader};
-use super::tally::{BulkOperation, Tally, is_retryable};
+use super::tally::{BulkOperation, UploadTally, is_retryable};
 use super::{EXIT_PARTIAL, preview};
 use crate::args::ClientArgs;
 use crate::rejects::RejectFile;
@@ -49,7 +49,7 @@ pub struct UploadArgs {
     request_id: Option<Uuid>,
     /// Phone number columns, by name or position, separated by commas. Every row is read, whatever other columns say.
     #[arg(long = "phone-column", visible_alias = "csv-column", value_name = "NAME")]
-    csv_column: Option<String>,
+    phone_column: Option<String>,
     /// Calling code for numbers that have none, such as 44.
     #[arg(long, value_name = "CODE", default_value_t = 1)]
     default_country: u16,
@@ -63,8 +63,8 @@ pub struct UploadArgs {
 /// The lines to send in one request, and the unparsable lines that were read with them.
 struct Batch {
     id: Uuid,
-    lines: Vec<Line>,
-    invalid: Vec<Line>,
+    lines: Vec<NumberRow>,
+    invalid: Vec<NumberRow>,
 }
 
 /// The response to a batch, or `None` if the request was abandoned at shutdown.
@@ -72,7 +72,7 @@ type BatchResponse = Option<Result<Vec<SuppressionResult>, Error>>;
 
 /// The state of an upload in progress.
 struct UploadState<'a> {
-    tally: Tally,
+    tally: UploadTally,
     rejects: RejectFile,
     bar: &'a ProgressBar,
     /// Whether a batch was invalid, so that a retry would fail again.
@@ -86,13 +86,13 @@ impl UploadArgs {
     pub fn options(&self, purpose: Purpose) -> Options {
         Options {
             purpose,
-            csv_column: self.csv_column.clone(),
+            csv_column: self.phone_column.clone(),
             default_country: self.default_country,
             ..Options::default()
         }
     }
 
-    /// Uploads a file. `derived_id` computes a request ID that is the same on every run, or returns `None` to use a
+    /// Uploads a file. `derive_id` computes a request ID that is the same on every run, or returns `None` to use a
     /// random one.
     pub async fn run(
         &self,
@@ -100,20 +100,20 @@ impl UploadArgs {
         file: &Path,
         options: &Options,
         mut fields: Option<FieldMapper>,
-        derived_id: impl FnOnce(ScanReport) -> Result<Option<Uuid>>,
-        send: impl AsyncFn(&Client, Option<&FieldMapper>, &[Line], String) -> Result<Vec<SuppressionResult>, Error>,
+        derive_id: impl FnOnce(ScanReport) -> Result<Option<Uuid>>,
+        send: impl AsyncFn(&Client, Option<&FieldMapper>, &[NumberRow], String) -> Result<Vec<SuppressionResult>, Error>,
     ) -> Result<ExitCode> {
         if let Some(path) = &self.rejects {
             rejects::prepare(path, &[file.to_owned()])?;
         }
         if self.dry_run {
-            let survey = lines::validate(file, options, fields.as_mut(), self.partial, self.rejects.clone())?;
-            preview::print(self.client_args.output, &survey)?;
-            return Ok(ExitCode::from(if survey.invalid == 0 { 0 } else { EXIT_PARTIAL }));
+            let report = lines::validate(file, options, fields.as_mut(), self.partial, self.rejects.clone())?;
+            preview::print(self.client_args.output, &report)?;
+            return Ok(ExitCode::from(if report.invalid == 0 { 0 } else { EXIT_PARTIAL }));
         }
         let is_regular_file =
             std::fs::metadata(file).with_context(|| format!("cannot read {}", file.display()))?.is_file();
-        let survey = match is_regular_file {
+        let report = match is_regular_file {
             // With --partial, the rejected lines are written while the file is sent.
             true => Some(lines::validate(
                 file,
@@ -128,8 +128,8 @@ impl UploadArgs {
                 file.display()
             ),
         };
-        let numbers = survey.as_ref().map(|survey| survey.numbers);
-        let derived_id = survey.filter(|_| self.request_id.is_none()).map_or(Ok(None), derived_id)?;
+        let numbers = report.as_ref().map(|report| report.numbers);
+        let derived_id = report.filter(|_| self.request_id.is_none()).map_or(Ok(None), derive_id)?;
         let upload_id = self.request_id.or(derived_id).unwrap_or_else(Uuid::now_v7);
         let resume_hint = match derived_id {
             Some(_) => "run the same command again".to_owned(),
@@ -140,7 +140,7 @@ impl UploadArgs {
         let stop = shutdown::on_signals()?;
         let bar = bar::numbers(numbers);
         let mut state = UploadState {
-            tally: Tally::default(),
+            tally: UploadTally::default(),
             rejects: RejectFile::new(self.rejects.clone()),
             bar: &bar,
             is_rejected: false,

@@ -1,4 +1,4 @@
-//! Derives the request ID of a bulk upload from its file and options.
+//! Derives the request ID of a bulk upload from its options and its file's contents and modification time.
 //!
 //! The same inputs give the same ID on any machine. Running an interrupted command again therefore resumes it, because
 //! the cluster recognizes the opt-outs that it already has.
@@ -30,7 +30,7 @@ pub fn for_file(
 ) -> Result<Uuid> {
     let mut hasher = hash_fields(defaults);
     mappings.iter().for_each(|mapping| hasher.update(format!("{}={}\n", mapping.field, mapping.column)));
-    // The defaults add nothing, so that an upload from an earlier release can be resumed.
+    // Default read options are not hashed, so that an upload from an earlier release can be resumed.
     if options.csv_column.is_some() || options.default_country != 1 {
         let columns = options.csv_column.as_deref().unwrap_or_default();
         hasher.update(options.default_country.to_be_bytes());
@@ -41,7 +41,7 @@ pub fn for_file(
     // same contents.
     let modified = std::fs::metadata(path).and_then(|metadata| metadata.modified());
     let modified = modified.with_context(|| format!("cannot read {}", path.display()))?;
-    let seconds = modified.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
+    let seconds = modified.duration_since(UNIX_EPOCH).map_or(0, |since_epoch| since_epoch.as_secs());
     hasher.update(seconds.to_be_bytes());
     hash_file(path, &mut hasher).with_context(|| format!("cannot read {}", path.display()))?;
     let digest: [u8; 32] = hasher.finalize().into();

@@ -1,7 +1,8 @@
 //! `dnc tenant`: manages tenants, the companies that check numbers.
 //!
-//! A tenant's subscriptions (`holds` in the API) select the shared lists that its checks use. Its requirements
-//! (`requires`) name the registries that must cover a number before it can be CLEAR.
+//! A tenant's subscriptions (`holds` in the API, removed with `drops`) select the shared lists that its checks use, and
+//! `declines` names those that it has chosen not to use. Its requirements (`requires`) name the registries that must
+//! cover a number before it can be CLEAR.
 
 mod settings;
 
@@ -11,14 +12,14 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Subcommand;
 use dnc_core::area::Area;
-use dnc_core::place;
+use dnc_core::jurisdiction;
 use dnc_proto::v1::{
     CreateTenantRequest, Holds, RegistryAreas, Requires, Tenant, TenantSettingsPatch, UpdateTenantRequest,
 };
 
 use self::settings::SettingFlags;
 use super::user_error;
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::output;
 
 /// Arguments of `dnc tenant`.
@@ -74,12 +75,12 @@ struct UpdateArgs {
     name: String,
     /// Fail if the tenant has changed since this edition (resource version). By default, no edition is checked.
     #[arg(long = "resource-version", visible_alias = "edition", value_name = "N", default_value_t = 0)]
-    edition: u64,
+    resource_version: u64,
     #[command(flatten)]
     lists: SubscriptionFlags,
     /// Unsubscribe from a shared registry. Repeatable.
     #[arg(long = "unsubscribe", visible_alias = "drops", value_name = "REGISTRY")]
-    drops: Vec<String>,
+    unsubscribe: Vec<String>,
     #[command(flatten)]
     settings: SettingFlags,
     #[command(flatten)]
@@ -91,7 +92,7 @@ struct SubscriptionFlags {
     /// Subscribe to a shared registry: federal=all, federal=201,202 or federal=TX. Also accepts `everything` and
     /// `nothing`. Repeatable.
     #[arg(long = "subscribe", visible_alias = "holds", value_name = "REGISTRY=AREAS")]
-    holds: Vec<String>,
+    subscribe: Vec<String>,
     /// Require a registry to cover a number in these areas before it can be CLEAR: federal=US, dncl=CA or tx=214,512.
     /// Also accepts `nothing`. Repeatable.
     #[arg(long, value_name = "REGISTRY=AREAS")]
@@ -131,8 +132,8 @@ async fn list(client_args: &ClientArgs) -> Result<()> {
     let client = super::connect(client_args)?;
     let response = client.list_tenants().await.map_err(user_error).context("failed to list the tenants")?;
     match client_args.output {
-        Output::Json | Output::Jsonl => output::list(client_args.output, &response, &response.tenants),
-        Output::Text => print_table(&response.tenants),
+        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.tenants),
+        OutputFormat::Text => print_table(&response.tenants),
     }
 }
 
@@ -147,7 +148,7 @@ async fn create(args: CreateArgs) -> Result<()> {
 
 async fn update(args: UpdateArgs) -> Result<()> {
     let client = super::connect(&args.client_args)?;
-    let mut edition = args.edition;
+    let mut edition = args.resource_version;
     let mut existing = Requires::default();
     if args.lists.keeps_some_requirements() {
         // Keep the other requirements. Sending the edition (resource version) that was read detects a concurrent
@@ -158,7 +159,7 @@ async fn update(args: UpdateArgs) -> Result<()> {
     }
     let (subscriptions, requires) = (args.lists.subscriptions()?, args.lists.requirements(&existing)?);
     let names_registries = subscriptions.as_ref().is_some_and(|subscriptions| !subscriptions.everything);
-    let keep_existing = !replaces_existing(&args.lists.holds);
+    let keep_existing = !replaces_existing(&args.lists.subscribe);
     let patch = args.settings.into_patch();
     if patch != TenantSettingsPatch::default() {
         let patch = TenantSettingsPatch {
@@ -166,7 +167,7 @@ async fn update(args: UpdateArgs) -> Result<()> {
             holds: subscriptions,
             requires,
             keep_held: keep_existing,
-            drops: args.drops,
+            drops: args.unsubscribe,
             ..patch
         };
         let updated = client.for_tenant(&args.name)?.patch_tenant_settings(patch).await;
@@ -176,7 +177,7 @@ async fn update(args: UpdateArgs) -> Result<()> {
         );
     }
     ensure!(
-        subscriptions.is_some() || requires.is_some() || !args.drops.is_empty(),
+        subscriptions.is_some() || requires.is_some() || !args.unsubscribe.is_empty(),
         "no settings to change; pass --subscribe, --unsubscribe, --declines, --requires or another flag from --help"
     );
     let request = UpdateTenantRequest {
@@ -185,7 +186,7 @@ async fn update(args: UpdateArgs) -> Result<()> {
         holds: subscriptions,
         requires,
         keep_held: keep_existing,
-        drops: args.drops,
+        drops: args.unsubscribe,
     };
     let updated = client.update_tenant(request).await.map_err(user_error).context("failed to update the tenant")?;
     if keep_existing && names_registries && updated.holds.as_ref().is_some_and(|subscriptions| subscriptions.everything)
@@ -198,10 +199,10 @@ async fn update(args: UpdateArgs) -> Result<()> {
     print_tenant(&updated, args.client_args.output)
 }
 
-fn print_tenant(tenant: &Tenant, format: Output) -> Result<()> {
+fn print_tenant(tenant: &Tenant, format: OutputFormat) -> Result<()> {
     match format {
-        Output::Json | Output::Jsonl => output::json(tenant),
-        Output::Text => print_table(std::slice::from_ref(tenant)),
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(tenant),
+        OutputFormat::Text => print_table(std::slice::from_ref(tenant)),
     }
 }
 
@@ -244,7 +245,7 @@ fn format_requirements(requires: Option<&Requires>) -> String {
 
 fn format_areas(areas: &RegistryAreas) -> String {
     let parsed: BTreeSet<Area> = areas.areas.iter().filter_map(|area| area.parse().ok()).collect();
-    let summary = if areas.all { "all".into() } else { place::summarize_areas(&parsed).join(",") };
+    let summary = if areas.all { "all".into() } else { jurisdiction::summarize_areas(&parsed).join(",") };
     format!("{}={summary}", areas.registry)
 }
 
@@ -256,7 +257,7 @@ fn or_nothing(parts: &[String]) -> String {
 
 impl SubscriptionFlags {
     fn subscriptions(&self) -> Result<Option<Holds>> {
-        Ok(match self.holds.as_slice() {
+        Ok(match self.subscribe.as_slice() {
             [] => None,
             [only] if only == "everything" => Some(Holds { everything: true, registries: Vec::new() }),
             values => Some(Holds { everything: false, registries: parse_registries("--subscribe", values)? }),
@@ -322,7 +323,7 @@ mod tests {
 
     fn flags(subscriptions: &[&str], requires: &[&str], requires_federal: Option<bool>) -> SubscriptionFlags {
         let owned = |values: &[&str]| values.iter().map(|text| text.to_string()).collect();
-        SubscriptionFlags { holds: owned(subscriptions), requires: owned(requires), requires_federal }
+        SubscriptionFlags { subscribe: owned(subscriptions), requires: owned(requires), requires_federal }
     }
 
     #[test]

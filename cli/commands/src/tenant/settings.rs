@@ -1,11 +1,12 @@
-//! The flags and the output for a tenant's settings other than its subscriptions.
+//! The flags for a tenant's settings other than its subscriptions, and the output of all its settings. In the API,
+//! `holds` are the subscriptions, and `edition` is the resource version.
 
 use anyhow::{Context, Result};
 use clap::builder::NonEmptyStringValueParser;
 use dnc_proto::v1::{ExemptionSource, TenantSettings, TenantSettingsPatch};
 
 use super::{format_requirements, format_subscriptions};
-use crate::args::Output;
+use crate::args::OutputFormat;
 use crate::{output, sanitize};
 
 #[derive(clap::Args)]
@@ -73,8 +74,8 @@ fn parse_source_age(text: &str) -> Result<(String, u32)> {
     parsed.context("expected a source and a number of days, such as crm=3")
 }
 
-pub fn print(settings: &TenantSettings, format: Output) -> Result<()> {
-    if format != Output::Text {
+pub fn print(settings: &TenantSettings, format: OutputFormat) -> Result<()> {
+    if format != OutputFormat::Text {
         return output::json(settings);
     }
     let source = |ExemptionSource { name, max_age_days, imported_on, .. }: &ExemptionSource| {

@@ -3,7 +3,7 @@ use std::pin::Pin;
 use dnc_proto::v1::check_service_server::{CheckService, CheckServiceServer};
 use dnc_proto::v1::{BulkCheckResponse, CheckResponse, PackedCheckResponse};
 use dnc_tls::issue::Authority;
-use dnc_tls::{CaFile, Files, Port, Role, Tls};
+use dnc_tls::{CaFile, PemFiles, PortKind, Role, Tls};
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tokio_stream::{Stream, StreamExt};
@@ -20,7 +20,7 @@ const HANGING_QUERY: Query = Query { digits: 1, listed: false };
 /// The fake router rejects this query.
 const INVALID_QUERY: Query = Query { digits: 2, listed: false };
 
-/// A router that returns LISTED for odd numbers and CLEAR for even ones.
+/// A router that returns LISTED (packed verdict 2) for odd numbers and CLEAR (1) for even ones.
 struct FakeRouter;
 
 type ResponseStream = Pin<Box<dyn Stream<Item = Result<CheckResponse, Status>> + Send>>;
@@ -75,9 +75,11 @@ async fn listen() -> TcpListener {
     TcpListener::bind("127.0.0.1:0").await.expect("a free port")
 }
 
-async fn connect(listener: &TcpListener, method: CheckMethod, deadline: Duration) -> Client {
+async fn connect(listener: &TcpListener, method: CheckMethod, response_timeout: Duration) -> Client {
     let router = format!("http://{}", listener.local_addr().expect("the listener is bound"));
-    Client::connect(&router, &Credentials::default(), method, deadline).await.expect("the client should connect")
+    Client::connect(&router, &Credentials::default(), method, response_timeout)
+        .await
+        .expect("the client should connect")
 }
 
 fn serve(listener: TcpListener) {
@@ -85,9 +87,9 @@ fn serve(listener: TcpListener) {
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
 }
 
-async fn client(method: CheckMethod, deadline: Duration) -> Client {
+async fn client(method: CheckMethod, response_timeout: Duration) -> Client {
     let listener = listen().await;
-    let client = connect(&listener, method, deadline).await;
+    let client = connect(&listener, method, response_timeout).await;
     serve(listener);
     client
 }
@@ -133,7 +135,7 @@ async fn connection_survives_rejection_and_timeout() {
         let result = client.call(vec![query], &mut tally()).await;
         assert_eq!(result.expect_err("the call should fail").code(), code);
     }
-    client.deadline = MINUTE;
+    client.response_timeout = MINUTE;
     client.call(vec![query_generator()()], &mut tally()).await.expect("the call should succeed");
 }
 
@@ -154,7 +156,7 @@ async fn broken_connection_is_reopened() {
 async fn every_method_uses_tls_and_sends_credentials() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let in_dir = |name: &str| dir.path().join(name);
-    let files = Files { cert: in_dir("cert"), key: in_dir("key"), ca: in_dir("ca") };
+    let files = PemFiles { cert: in_dir("cert"), key: in_dir("key"), ca: in_dir("ca") };
     let (authority, _) = Authority::new("tests", 60 * MINUTE).expect("a CA");
     let issued = authority.issue(Role::Router, "router", &["127.0.0.1".into()], 60 * MINUTE).expect("a certificate");
     for (path, text) in [(&files.cert, &*issued.cert), (&files.key, &*issued.key), (&files.ca, authority.pem())] {
@@ -169,7 +171,7 @@ async fn every_method_uses_tls_and_sends_credentials() {
     };
     let service = CheckServiceServer::with_interceptor(FakeRouter, authenticate);
     let incoming =
-        Tls::load(&files, &[Role::Router]).expect("the TLS files should load").incoming(listener, Port::Grpc);
+        Tls::load(&files, &[Role::Router]).expect("the TLS files should load").incoming(listener, PortKind::Grpc);
     tokio::spawn(Server::builder().add_service(service).serve_with_incoming(incoming));
 
     let mut credentials =

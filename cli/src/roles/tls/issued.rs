@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result};
 use dnc_meta::Issuer;
 use dnc_retry::RetryPolicy;
-use dnc_tls::{Certificate, Mode, Role, Source, Tls};
+use dnc_tls::{Certificate, CertificateSource, Role, Tls, TlsMode};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -27,7 +27,7 @@ const RENEWAL_FRACTION: std::ops::Range<f64> = 0.62..0.70;
 pub struct ManagedCertificate {
     /// The TLS configuration that uses the certificate.
     pub tls: Tls,
-    source: Source,
+    source: CertificateSource,
     renewer: Renewer,
 }
 
@@ -39,7 +39,7 @@ enum Renewer {
 /// The CA with which a meta voter issues its own certificates.
 #[derive(Clone)]
 pub struct LocalCa {
-    /// The CA.
+    /// The CA's certificate and key files, and the validity period of what it issues.
     pub issuer: Issuer,
     /// The voter's name in its certificates.
     pub name: String,
@@ -51,7 +51,7 @@ pub struct LocalCa {
 
 impl ManagedCertificate {
     /// Issues a voter's first certificate. Peers are verified against the CAs in the file `ca`.
-    pub fn from_local_ca(local_ca: LocalCa, ca: &Path, mode: Mode) -> Result<ManagedCertificate> {
+    pub fn from_local_ca(local_ca: LocalCa, ca: &Path, mode: TlsMode) -> Result<ManagedCertificate> {
         let pem = local_ca.issue()?;
         ManagedCertificate::open(pem, ca.to_owned(), mode, &[Role::Meta], Renewer::LocalCa(local_ca))
     }
@@ -64,11 +64,11 @@ impl ManagedCertificate {
     fn open(
         pem: String,
         ca: PathBuf,
-        mode: Mode,
+        mode: TlsMode,
         roles: &'static [Role],
         renewer: Renewer,
     ) -> Result<ManagedCertificate> {
-        let source = Source::issued(pem, ca);
+        let source = CertificateSource::issued(pem, ca);
         let tls = Tls::open(source.clone(), mode, roles).context("failed to load the issued certificate")?;
         Ok(ManagedCertificate { tls, source, renewer })
     }
@@ -80,7 +80,7 @@ impl ManagedCertificate {
         let first_ca_gauge = metrics::gauge!("dnc_certificate_of_first_ca");
         failing.set(0.0);
         let (mut fraction, mut next_try) = (rand::random_range(RENEWAL_FRACTION), Instant::now());
-        let mut backoff = RetryPolicy::exact(MIN_RETRY_DELAY, MAX_RETRY_DELAY).backoff();
+        let mut backoff = RetryPolicy::without_jitter(MIN_RETRY_DELAY, MAX_RETRY_DELAY).backoff();
         loop {
             sleep(POLL_INTERVAL).await;
             let needs_renewal =

@@ -12,7 +12,7 @@ use dnc_proto::internal::join_service_client::JoinServiceClient;
 use dnc_proto::internal::{IssuedCertificate, JoinRequest, RenewRequest};
 use dnc_retry::RetryPolicy;
 use dnc_tls::issue::SigningRequest;
-use dnc_tls::{CaFile, Certificate, Mode, Role, Tls};
+use dnc_tls::{CaFile, Certificate, Role, Tls, TlsMode};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 use tonic::{Response, Status};
@@ -45,7 +45,7 @@ pub struct CertificateClient {
     /// The file that contains the join token.
     pub token_file: PathBuf,
     /// Whether plaintext connections with peers are allowed. Certificate requests always use TLS.
-    pub mode: Mode,
+    pub mode: TlsMode,
     /// Where to save the certificate and key, so that the process can start while no voter is reachable.
     pub cert_path: Option<PathBuf>,
 }

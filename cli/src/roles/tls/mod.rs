@@ -11,7 +11,7 @@ mod settings;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use dnc_tls::{Certificate, Mode, Tls};
+use dnc_tls::{Certificate, Tls, TlsMode};
 use serde::Serialize;
 use tracing::warn;
 
@@ -72,7 +72,7 @@ impl Identity {
             Identity::Files(tls) | Identity::Issued(ManagedCertificate { tls, .. }) => {
                 !tls.is_enabled() || tls.permits_plaintext()
             }
-            Identity::Pending(client) => client.mode == Mode::Permitted,
+            Identity::Pending(client) => client.mode == TlsMode::Permitted,
         }
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use dnc_meta::Issuer;
-use dnc_tls::{Files, Mode, Role, Tls};
+use dnc_tls::{PemFiles, Role, Tls, TlsMode};
 use serde::{Deserialize, Serialize};
 
 use super::Identity;
@@ -29,7 +29,7 @@ pub struct Settings {
     cert: PathBuf,
     key: PathBuf,
     ca: PathBuf,
-    mode: Mode,
+    mode: TlsMode,
     hosts: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     issuer_cert: Option<PathBuf>,
@@ -115,7 +115,7 @@ impl Settings {
     }
 
     fn load_files(&self, roles: &'static [Role]) -> Result<Tls> {
-        let files = Files { cert: self.cert.clone(), key: self.key.clone(), ca: self.ca.clone() };
+        let files = PemFiles { cert: self.cert.clone(), key: self.key.clone(), ca: self.ca.clone() };
         Tls::open(files.into(), self.mode, roles).context("failed to load this process's TLS certificate")
     }
 
@@ -128,7 +128,9 @@ impl Settings {
         let join_tokens = self.join_tokens.clone().unwrap_or_default();
         let validity = DAY * self.issue_days.unwrap_or_default().max(1);
         let issuer = Issuer { cert, key, join_tokens, validity };
-        issuer.check().context("cannot issue certificates with tls.issuer_cert, tls.issuer_key and tls.join_tokens")?;
+        issuer
+            .validate()
+            .context("cannot issue certificates with tls.issuer_cert, tls.issuer_key and tls.join_tokens")?;
         Ok(Some(issuer))
     }
 

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use dnc_consensus::{
-    CloseWatcher, ClusterId, Group, GroupId, Host, HostOptions, Keyspace, LogPosition, MachineError, NodeId, Peers,
-    StateMachine, Store, StoreOptions, Transition, WriteError,
+    ApplyTransaction, CloseWatcher, ClusterId, Group, GroupId, Host, HostOptions, Keyspace, LogPosition, MachineError,
+    NodeId, Peers, StateMachine, Store, StoreOptions, WriteError,
 };
 use tempfile::TempDir;
 
@@ -17,7 +17,8 @@ pub const GROUP: GroupId = GroupId(1);
 /// Long enough for a shared 2-core machine that is also running a build.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A state machine in which the command `key=value` sets a key and returns the total number of applied commands.
+/// A state machine in which the command `key=value` sets a key and returns the total number of applied commands. Its
+/// *overlay* holds the commands that are in the log but not yet applied.
 #[derive(Default)]
 pub struct KvMachine {
     inner: Mutex<Inner>,
@@ -29,8 +30,8 @@ struct Inner {
     count: u64,
     overlay: BTreeMap<u64, Vec<u8>>,
     applied: Option<LogPosition>,
-    loads: usize,
-    truncations: usize,
+    load_count: usize,
+    truncation_count: usize,
 }
 
 const COUNT_KEY: &[u8] = b"\0count";
@@ -60,12 +61,12 @@ impl KvMachine {
         self.inner.lock().expect("lock").applied
     }
 
-    pub fn loads(&self) -> usize {
-        self.inner.lock().expect("lock").loads
+    pub fn load_count(&self) -> usize {
+        self.inner.lock().expect("lock").load_count
     }
 
-    pub fn truncations(&self) -> usize {
-        self.inner.lock().expect("lock").truncations
+    pub fn truncation_count(&self) -> usize {
+        self.inner.lock().expect("lock").truncation_count
     }
 }
 
@@ -75,11 +76,11 @@ impl StateMachine for KvMachine {
         let mut inner = self.inner.lock().expect("lock");
         inner.state = Some(state.clone());
         inner.count = count;
-        inner.loads += 1;
+        inner.load_count += 1;
         Ok(())
     }
 
-    fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
+    fn apply(&self, command: &[u8], tx: &mut ApplyTransaction<'_>) -> Result<Vec<u8>, MachineError> {
         let separator = command.iter().position(|byte| *byte == b'=').ok_or_else(|| MachineError::new("no command"))?;
         let count = self.inner.lock().expect("lock").count + 1;
         tx.put(&command[..separator], &command[separator + 1..]);
@@ -97,7 +98,7 @@ impl StateMachine for KvMachine {
     fn truncated(&self, after_index: u64) {
         let mut inner = self.inner.lock().expect("lock");
         inner.overlay.split_off(&(after_index + 1));
-        inner.truncations += 1;
+        inner.truncation_count += 1;
     }
 
     fn applied(&self, at: LogPosition) {

@@ -12,21 +12,21 @@ impl Catalog {
         if self.audit.log.is_none() || !change.is_recorded() {
             return self.dispatch(change);
         }
-        // An archive backlog must not block revoking a stolen key, the cluster's own repairs, or a change that makes
-        // the gate stop calls.
+        // An archive backlog must not block revoking a stolen key, closing the log, fully enforcing a registry, or the
+        // cluster's own changes, which have no actor.
         let is_urgent =
             matches!(change, Change::RevokeKey { .. } | Change::CloseAudit | Change::SetRollout { stage: None, .. })
-                || matches!(&change, Change::PatchTenant(patch) if patch.only_enforces());
+                || matches!(&change, Change::PatchTenant(patch) if patch.only_ends_rollouts());
         let can_reject = actor.is_some() && !is_urgent;
         let (before, tenant) = (self.revision, self.affected_tenant(&change));
-        let owners = || self.audit.waiting.values().map(|record| record.tenant);
+        let owners = || self.audit.unarchived.values().map(|record| record.tenant);
         if can_reject && self.check_share("audit records", MAX_UNARCHIVED_CHANGES, tenant, owners()).is_err() {
-            return Decision::Refused(CatalogRejection::ArchiveBehind);
+            return Decision::Rejected(CatalogRejection::ArchiveBehind);
         }
         let decision = self.dispatch(change.clone());
         if self.revision > before {
             let revision = self.revision;
-            self.audit.waiting.insert(revision, Arc::new(UnarchivedChange { revision, by: actor, tenant, change }));
+            self.audit.unarchived.insert(revision, Arc::new(UnarchivedChange { revision, actor, tenant, change }));
         }
         decision
     }
@@ -55,32 +55,32 @@ impl Catalog {
     }
 
     pub(super) fn open_audit(&mut self, key: String) -> Result<Decision, CatalogRejection> {
-        self.check_level(audit::LEVEL)?;
+        self.check_level(audit::AUDIT_LEVEL)?;
         match &self.audit.log {
-            Some(log) if log.key != key => return Err(CatalogRejection::OtherLog),
+            Some(log) if log.key != key => return Err(CatalogRejection::OtherAuditLog),
             Some(_) => {}
-            None => self.audit.log = Some(OpenLog { key, since: self.bump_revision() }),
+            None => self.audit.log = Some(OpenLog { key, opened_revision: self.bump_revision() }),
         }
-        self.done()
+        self.success()
     }
 
     pub(super) fn close_audit(&mut self) -> Result<Decision, CatalogRejection> {
         if self.audit.log.take().is_some() {
             self.bump_revision();
         }
-        self.done()
+        self.success()
     }
 
     pub(super) fn trim_archived(&mut self, through: u64) -> Result<Decision, CatalogRejection> {
         let archived: Vec<u64> =
-            self.audit.waiting.keys().copied().take_while(|revision| *revision <= through).collect();
+            self.audit.unarchived.keys().copied().take_while(|revision| *revision <= through).collect();
         for revision in &archived {
-            self.audit.waiting.remove(revision);
+            self.audit.unarchived.remove(revision);
         }
         if !archived.is_empty() {
             self.bump_revision();
         }
-        self.done()
+        self.success()
     }
 }
 
@@ -93,13 +93,13 @@ mod tests {
     use crate::tenant::{DEFAULT_TENANT_ID, ListTerms};
 
     fn catalog_with_open_log() -> Catalog {
-        let mut catalog = Catalog { level: audit::LEVEL, ..bootstrapped() };
+        let mut catalog = Catalog { level: audit::AUDIT_LEVEL, ..bootstrapped() };
         catalog.apply(Change::OpenAudit { key: "k".into() });
         catalog
     }
 
     fn with_actor(change: Change) -> Change {
-        Change::Audited { by: Actor { key: "ops".into(), ..Actor::default() }, change: Box::new(change) }
+        Change::Audited { actor: Actor { key: "ops".into(), ..Actor::default() }, change: Box::new(change) }
     }
 
     fn new_tenant(name: &str) -> Change {
@@ -119,40 +119,40 @@ mod tests {
         {
             catalog.apply(change);
         }
-        let waiting: Vec<_> = catalog.audit.waiting.values().collect();
-        assert_eq!(waiting.iter().map(|record| record.tenant).collect::<Vec<_>>(), [None, Some(DEFAULT_TENANT_ID)]);
-        assert_eq!((waiting[1].revision, &waiting[1].change), (catalog.revision, &set_strict()));
-        assert_eq!(waiting[0].by.as_ref().map(|actor| actor.key.as_str()), Some("ops"));
-        catalog.apply(Change::Archived { through: catalog.revision - 1 });
-        assert_eq!(catalog.audit.waiting.len(), 1);
+        let unarchived: Vec<_> = catalog.audit.unarchived.values().collect();
+        assert_eq!(unarchived.iter().map(|record| record.tenant).collect::<Vec<_>>(), [None, Some(DEFAULT_TENANT_ID)]);
+        assert_eq!((unarchived[1].revision, &unarchived[1].change), (catalog.revision, &set_strict()));
+        assert_eq!(unarchived[0].actor.as_ref().map(|actor| actor.key.as_str()), Some("ops"));
+        catalog.apply(Change::TrimArchived { through: catalog.revision - 1 });
+        assert_eq!(catalog.audit.unarchived.len(), 1);
     }
 
     #[test]
     fn recording_and_strict_mode_require_open_log() {
-        let mut catalog = Catalog { level: audit::LEVEL, ..bootstrapped() };
+        let mut catalog = Catalog { level: audit::AUDIT_LEVEL, ..bootstrapped() };
         catalog.apply(new_tenant("acme"));
         assert!(catalog.audit.is_empty());
-        assert_eq!(catalog.apply(set_strict()), Decision::Refused(CatalogRejection::NoLog));
+        assert_eq!(catalog.apply(set_strict()), Decision::Rejected(CatalogRejection::NoAuditLog));
     }
 
     #[test]
     fn only_one_log_can_be_open() {
         let (mut catalog, other) = (catalog_with_open_log(), || Change::OpenAudit { key: "other".into() });
-        assert_eq!(catalog.apply(other()), Decision::Refused(CatalogRejection::OtherLog));
+        assert_eq!(catalog.apply(other()), Decision::Rejected(CatalogRejection::OtherAuditLog));
         catalog.apply(Change::CloseAudit);
         catalog.apply(other());
-        assert_eq!(catalog.audit.log, Some(OpenLog { key: "other".into(), since: catalog.revision }));
-        assert_eq!(catalog.audit.waiting.len(), 1, "closing the log should be recorded");
+        assert_eq!(catalog.audit.log, Some(OpenLog { key: "other".into(), opened_revision: catalog.revision }));
+        assert_eq!(catalog.audit.unarchived.len(), 1, "closing the log should be recorded");
     }
 
     #[test]
     fn full_backlog_blocks_changes_but_not_key_revocation() {
         let mut catalog = catalog_with_open_log();
-        let record = Arc::new(UnarchivedChange { revision: 0, by: None, tenant: None, change: Change::Read });
-        catalog.audit.waiting =
+        let record = Arc::new(UnarchivedChange { revision: 0, actor: None, tenant: None, change: Change::Read });
+        catalog.audit.unarchived =
             (0..MAX_UNARCHIVED_CHANGES as u64).map(|revision| (revision, Arc::clone(&record))).collect();
-        assert_eq!(catalog.apply(new_tenant("acme")), Decision::Refused(CatalogRejection::ArchiveBehind));
+        assert_eq!(catalog.apply(new_tenant("acme")), Decision::Rejected(CatalogRejection::ArchiveBehind));
         let revoke = with_actor(Change::RevokeKey { key: KeyId(1), now_ms: 1 });
-        assert_eq!(catalog.apply(revoke), Decision::Refused(CatalogRejection::UnknownKey));
+        assert_eq!(catalog.apply(revoke), Decision::Rejected(CatalogRejection::UnknownKey));
     }
 }

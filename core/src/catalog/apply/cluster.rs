@@ -13,21 +13,21 @@ use crate::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID, ListTerms, Tenant};
 impl Catalog {
     pub(super) fn apply_bootstrap(&mut self, config: BootstrapConfig) -> Result<Decision, CatalogRejection> {
         if self.bootstrap.is_some() {
-            return self.done();
+            return self.success();
         }
         let is_valid = (1..=MAX_SHARDS).contains(&config.shards)
             && (1..=7).contains(&config.replication)
             && config.initial_nodes >= config.replication
             && config.initial_nodes as usize <= MAX_NODES;
         if !is_valid {
-            return Err(CatalogRejection::BadBootstrap);
+            return Err(CatalogRejection::InvalidBootstrap);
         }
         self.bootstrap = Some(config);
         let tenant = Tenant::new(DEFAULT_TENANT_ID, DEFAULT_TENANT, ListTerms::everything());
-        self.next.tenant = tenant.id.0;
+        self.last_ids.tenant = tenant.id.0;
         self.tenants.insert(tenant);
         self.bump_view_revision();
-        self.done()
+        self.success()
     }
 
     pub(super) fn register_node(
@@ -50,9 +50,9 @@ impl Catalog {
         if self.nodes.len() >= MAX_NODES {
             return Err(CatalogRejection::Full("nodes".into()));
         }
-        self.next.node += 1;
-        self.take_over_addresses(self.next.node, &addresses);
-        let id = self.next.node;
+        self.last_ids.node += 1;
+        self.take_over_addresses(self.last_ids.node, &addresses);
+        let id = self.last_ids.node;
         self.nodes.insert(id, Node { id, incarnation, addresses, zone, release });
         let revision = self.bump_revision();
         Ok(Decision::Node { id, revision })
@@ -119,7 +119,7 @@ impl Catalog {
     pub(super) fn place_shards(&mut self, map: ShardMap) -> Result<Decision, CatalogRejection> {
         let config = self.bootstrap.as_ref().ok_or(CatalogRejection::NotBootstrapped)?;
         if self.shard_map == map {
-            return self.done();
+            return self.success();
         }
         if !self.shard_map.replicas.is_empty() {
             return Err(CatalogRejection::AlreadyPlaced);
@@ -129,14 +129,14 @@ impl Catalog {
                 let distinct: BTreeSet<_> = replicas.iter().collect();
                 distinct.len() == config.replication as usize
                     && distinct.len() == replicas.len()
-                    && distinct.iter().all(|id| self.nodes.get(id).is_some_and(Node::is_reachable))
+                    && distinct.iter().all(|id| self.nodes.get(id).is_some_and(Node::has_addresses))
             });
         if !is_valid {
-            return Err(CatalogRejection::BadShardMap);
+            return Err(CatalogRejection::InvalidShardMap);
         }
         self.shard_map = map;
         self.bump_revision();
-        self.done()
+        self.success()
     }
 }
 
@@ -171,11 +171,11 @@ mod tests {
         assert_eq!(catalog.nodes[&new].addresses, addresses_on("a"));
         let old_node = &catalog.nodes[&old];
         assert_eq!((old_node.addresses.service.as_str(), old_node.addresses.raft.as_str()), ("", ""));
-        assert!(!old_node.is_reachable());
+        assert!(!old_node.has_addresses());
         // If the old node turns out to be alive at another address, it keeps its ID.
         assert_eq!(join(&mut catalog, 1, addresses_on("b")), old);
-        assert!(catalog.nodes[&old].is_reachable());
-        assert!(catalog.nodes[&new].is_reachable());
+        assert!(catalog.nodes[&old].has_addresses());
+        assert!(catalog.nodes[&new].has_addresses());
     }
 
     #[test]
@@ -183,7 +183,7 @@ mod tests {
         let mut catalog = bootstrapped();
         let (a, b) = (join(&mut catalog, 1, addresses_on("a")), join(&mut catalog, 2, addresses_on("b")));
         join(&mut catalog, 1, addresses_on("b"));
-        assert!(!catalog.nodes[&b].is_reachable());
+        assert!(!catalog.nodes[&b].has_addresses());
         join(&mut catalog, 2, addresses_on("a"));
         assert_eq!(
             (catalog.nodes[&a].addresses.clone(), catalog.nodes[&b].addresses.clone()),
@@ -197,7 +197,7 @@ mod tests {
         let old = join(&mut catalog, 1, addresses_on("a"));
         join(&mut catalog, 2, NodeAddresses { service: "a:2".into(), raft: "a:3".into() });
         assert_eq!(catalog.nodes[&old].addresses, NodeAddresses { service: "a:1".into(), raft: String::new() });
-        assert!(!catalog.nodes[&old].is_reachable());
+        assert!(!catalog.nodes[&old].has_addresses());
     }
 
     #[test]
@@ -226,7 +226,7 @@ mod tests {
         };
         assert!(matches!(announce(&mut catalog, a, 1, "b"), Decision::Node { id, .. } if id == a));
         assert_eq!((catalog.nodes[&a].addresses.clone(), catalog.nodes[&a].zone.as_str()), (addresses_on("b"), "z"));
-        assert!(!catalog.nodes[&b].is_reachable(), "two nodes must not share an address");
+        assert!(!catalog.nodes[&b].has_addresses(), "two nodes must not share an address");
         let before = catalog.clone();
         announce(&mut catalog, a, 1, "b");
         assert_eq!(catalog, before, "a retry should change nothing");
@@ -236,7 +236,7 @@ mod tests {
         let before = catalog.clone();
         for (node, incarnation) in [(a, 1), (b, 1), (b, 7)] {
             let decision = announce(&mut catalog, node, incarnation, "c");
-            assert_eq!(decision, Decision::Refused(CatalogRejection::UnknownNode(node)));
+            assert_eq!(decision, Decision::Rejected(CatalogRejection::UnknownNode(node)));
         }
         assert_eq!(catalog, before, "an unknown incarnation must not create or update a node");
     }
@@ -248,7 +248,7 @@ mod tests {
             join(&mut catalog, incarnation, addresses_on(host));
         }
         let place_on = |nodes: [NodeId; 3]| Change::PlaceShards(ShardMap { replicas: vec![nodes.to_vec(); 2] });
-        assert_eq!(catalog.apply(place_on([1, 2, 3])), Decision::Refused(CatalogRejection::BadShardMap));
+        assert_eq!(catalog.apply(place_on([1, 2, 3])), Decision::Rejected(CatalogRejection::InvalidShardMap));
         assert!(matches!(catalog.apply(place_on([1, 2, 4])), Decision::Done { .. }));
     }
 }

@@ -1,8 +1,8 @@
-//! Creates, updates and removes tenants' webhooks. An *edition* is a resource version that starts at 1 and detects lost
-//! updates.
+//! Creates, updates and removes tenants' webhooks. Optional webhook settings need feature level 5. An `edition` is a
+//! resource version that starts at 1 and detects lost updates.
 
 use crate::catalog::{Catalog, CatalogRejection, Decision};
-use crate::feed::LEVEL;
+use crate::feed::EVENTS_LEVEL;
 use crate::ids::TenantId;
 use crate::registry::check_name;
 use crate::tenant::Tenant;
@@ -17,9 +17,9 @@ impl Catalog {
     ) -> Result<Decision, CatalogRejection> {
         check_name(&name)?;
         if webhook.has_options() {
-            self.check_level(crate::release::TENANT_ISOLATION)?;
+            self.check_level(crate::release::LEVEL_5)?;
         }
-        let mut updated = self.tenant_for_events(tenant)?;
+        let mut updated = self.tenant_for_webhook_update(tenant)?;
         match updated.webhooks.get(&name) {
             Some(existing) if *existing == webhook => {}
             Some(_) if webhook.edition == 1 => return Err(CatalogRejection::WebhookNameTaken),
@@ -44,19 +44,19 @@ impl Catalog {
         updated.webhooks.insert(name, webhook);
         let decision = self.replace_tenant(updated);
         if stays_replaceable {
-            self.predecessors.restored_view = self.view_revision;
+            self.predecessors.restored_view_revision = self.view_revision;
         }
         decision
     }
 
     pub(super) fn remove_webhook(&mut self, tenant: TenantId, name: &str) -> Result<Decision, CatalogRejection> {
-        let mut updated = self.tenant_for_events(tenant)?;
+        let mut updated = self.tenant_for_webhook_update(tenant)?;
         updated.webhooks.remove(name);
         self.replace_tenant(updated)
     }
 
-    fn tenant_for_events(&self, tenant: TenantId) -> Result<Tenant, CatalogRejection> {
-        self.check_level(LEVEL)?;
+    fn tenant_for_webhook_update(&self, tenant: TenantId) -> Result<Tenant, CatalogRejection> {
+        self.check_level(EVENTS_LEVEL)?;
         Ok(self.tenants.get(&tenant).ok_or(CatalogRejection::UnknownTenant)?.as_ref().clone())
     }
 
@@ -65,6 +65,6 @@ impl Catalog {
             self.tenants.insert(Tenant { edition: updated.edition + 1, ..updated });
             self.bump_view_revision();
         }
-        self.done()
+        self.success()
     }
 }

@@ -13,16 +13,16 @@ impl Catalog {
     /// The next level, if all nodes support it and no hold prevents it. The proposer must check meta voters and
     /// routers.
     pub fn next_level(&self) -> Option<u32> {
-        next_level(self.level, self.level_held_at, self.node_levels())
+        next_level(self.level, self.level_cap, self.node_levels())
     }
 
     /// Raises the level. This is irreversible.
     pub(super) fn raise_level(&mut self, to: u32) -> Result<Decision, CatalogRejection> {
         if to == self.level {
-            return self.done();
+            return self.success();
         }
         if self.next_level() != Some(to) {
-            return Err(CatalogRejection::LevelNotRaised { now: self.level, asked: to });
+            return Err(CatalogRejection::LevelNotRaised { current: self.level, requested: to });
         }
         self.level = to;
         if self.correct_defaults(to) {
@@ -30,35 +30,35 @@ impl Catalog {
         } else {
             self.bump_revision()
         };
-        self.done()
+        self.success()
     }
 
     /// Corrects the registry defaults that were wrong before this level. Returns whether that changed anything.
     fn correct_defaults(&mut self, level: u32) -> bool {
-        self.registries.values_mut().fold(false, |changed, registry| registry.correct_defaults(level) | changed)
+        self.registries.values_mut().fold(false, |changed, registry| registry.migrate_defaults(level) | changed)
     }
 
     /// Caps the level at `cap`, which must not be below the current level. `None` removes the cap.
     pub(super) fn hold_level(&mut self, cap: Option<u32>) -> Result<Decision, CatalogRejection> {
         if cap.is_some_and(|cap| cap < self.level) {
-            return Err(CatalogRejection::LevelRaised(self.level));
+            return Err(CatalogRejection::LevelAlreadyRaised(self.level));
         }
-        if self.level_held_at != cap {
-            self.level_held_at = cap;
+        if self.level_cap != cap {
+            self.level_cap = cap;
             self.bump_revision();
         }
-        self.done()
+        self.success()
     }
 
     /// Fails if the cluster's level is below `needed`.
     pub(in crate::catalog) fn check_level(&self, needed: u32) -> Result<(), CatalogRejection> {
-        if self.level < needed { Err(CatalogRejection::LevelTooLow { now: self.level, needed }) } else { Ok(()) }
+        if self.level < needed { Err(CatalogRejection::LevelTooLow { current: self.level, needed }) } else { Ok(()) }
     }
 
     /// Rejects a node whose release does not support the cluster's level.
     pub(super) fn check_release(&self, release: &Release) -> Result<(), CatalogRejection> {
         if release.level < self.level {
-            return Err(CatalogRejection::OldRelease { runs: release.level, cluster: self.level });
+            return Err(CatalogRejection::OldRelease { supported: release.level, cluster: self.level });
         }
         Ok(())
     }
@@ -91,7 +91,7 @@ mod tests {
         join(&mut catalog, 1, 1);
         join(&mut catalog, 2, 0);
         let rejected = catalog.apply(Change::RaiseLevel { to: 1 });
-        assert_eq!(rejected, Decision::Refused(CatalogRejection::LevelNotRaised { now: 0, asked: 1 }));
+        assert_eq!(rejected, Decision::Rejected(CatalogRejection::LevelNotRaised { current: 0, requested: 1 }));
         join(&mut catalog, 2, 2);
         assert_eq!(catalog.nodes[&2].release, release(2), "a node reports its release at every start");
         assert_eq!(catalog.next_level(), Some(1));
@@ -117,18 +117,19 @@ mod tests {
                 now_ms: 1,
             }));
         };
-        let (federal, custom) = (RelationshipMonths::default(), RelationshipMonths { purchase: 6, inquiry: 1 });
-        create("tx", RegistryKind::State, "TX", federal);
-        create("nowhere", RegistryKind::State, "Texas", federal);
-        create("own", RegistryKind::State, "TX", custom);
-        create("ca", RegistryKind::Federal, "CA", federal);
+        let (federal_months, custom_months) =
+            (RelationshipMonths::default(), RelationshipMonths { purchase: 6, inquiry: 1 });
+        create("tx", RegistryKind::State, "TX", federal_months);
+        create("nowhere", RegistryKind::State, "Texas", federal_months);
+        create("own", RegistryKind::State, "TX", custom_months);
+        create("ca", RegistryKind::Federal, "CA", federal_months);
         join(&mut catalog, 1, 1);
         let before = catalog.view_revision;
         assert!(is_done(&catalog.apply(Change::RaiseLevel { to: 1 })));
         let months = |name: &str| catalog.registry_named(name).expect(name).settings.exemption_months;
         assert_eq!(months("tx"), RelationshipMonths { purchase: 12, inquiry: 0 });
         assert_eq!(months("nowhere"), RelationshipMonths { purchase: 0, inquiry: 0 });
-        assert_eq!((months("own"), months("ca")), (custom, federal));
+        assert_eq!((months("own"), months("ca")), (custom_months, federal_months));
         assert!(catalog.view_revision > before, "the correction should apply to checks immediately");
     }
 
@@ -145,12 +146,12 @@ mod tests {
     fn hold_blocks_upgrade_until_removed() {
         let mut catalog = bootstrapped();
         join(&mut catalog, 1, 2);
-        assert!(is_done(&catalog.apply(Change::HoldLevel { at: Some(0) })));
+        assert!(is_done(&catalog.apply(Change::HoldLevel { cap: Some(0) })));
         assert!(!is_done(&catalog.apply(Change::RaiseLevel { to: 1 })));
-        assert!(is_done(&catalog.apply(Change::HoldLevel { at: None })));
+        assert!(is_done(&catalog.apply(Change::HoldLevel { cap: None })));
         assert!(is_done(&catalog.apply(Change::RaiseLevel { to: 1 })));
-        let late = catalog.apply(Change::HoldLevel { at: Some(0) });
-        assert_eq!(late, Decision::Refused(CatalogRejection::LevelRaised(1)));
+        let late = catalog.apply(Change::HoldLevel { cap: Some(0) });
+        assert_eq!(late, Decision::Rejected(CatalogRejection::LevelAlreadyRaised(1)));
     }
 
     #[test]
@@ -159,7 +160,7 @@ mod tests {
         join(&mut catalog, 1, 1);
         catalog.apply(Change::RaiseLevel { to: 1 });
         let before = catalog.clone();
-        let rejected = Decision::Refused(CatalogRejection::OldRelease { runs: 0, cluster: 1 });
+        let rejected = Decision::Rejected(CatalogRejection::OldRelease { supported: 0, cluster: 1 });
         assert_eq!((join(&mut catalog, 1, 0), join(&mut catalog, 7, 0)), (rejected.clone(), rejected.clone()));
         let addresses = catalog.nodes[&1].addresses.clone();
         let restart = Change::Announce { node: 1, incarnation: 1, addresses, zone: String::new(), release: release(0) };

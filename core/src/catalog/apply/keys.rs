@@ -1,20 +1,21 @@
-//! Creates, rotates, revokes and restores API keys. The proposer is responsible for authorization.
+//! Creates, rotates, revokes and restores API keys. Restoring them from a backup needs feature level 5. The proposer is
+//! responsible for authorization.
 
 use std::sync::Arc;
 
 use crate::access::{self, ApiKey, KeyId, KeyRecord, MAX_INHERITED_SECRETS, MAX_KEYS};
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::registry::check_name;
-use crate::release::TENANT_ISOLATION;
+use crate::release::LEVEL_5;
 
 impl Catalog {
     pub(super) fn create_key(&mut self, key: KeyRecord) -> Result<Decision, CatalogRejection> {
-        self.check_level(access::LEVEL)?;
+        self.check_level(access::API_KEYS_LEVEL)?;
         if self.keys.all.get(&key.id).is_some_and(|existing| existing.digest == key.digest) {
-            return self.done();
+            return self.success();
         }
         self.insert_key(key)?;
-        self.keys_changed()
+        self.bump_keys_revision()
     }
 
     /// Adds a replacement key with the same tenant and role. The old key stays valid until `expires_ms` at the latest.
@@ -24,31 +25,31 @@ impl Catalog {
         expires_ms: u64,
         successor: KeyRecord,
     ) -> Result<Decision, CatalogRejection> {
-        self.check_level(access::LEVEL)?;
+        self.check_level(access::API_KEYS_LEVEL)?;
         let existing = self.keys.all.get(&key).cloned().ok_or(CatalogRejection::UnknownKey)?;
         if self.keys.all.get(&successor.id).is_some_and(|existing| existing.digest == successor.digest) {
-            return self.done();
+            return self.success();
         }
         if !existing.is_active(successor.created_ms) {
-            return Err(CatalogRejection::KeyEnded);
+            return Err(CatalogRejection::KeyInactive);
         }
         if (successor.tenant, successor.role) != (existing.tenant, existing.role) {
-            return Err(CatalogRejection::BadKey);
+            return Err(CatalogRejection::InvalidKey);
         }
         self.insert_key(successor)?;
         let expires_ms = existing.expires_ms.map_or(expires_ms, |current| current.min(expires_ms));
         self.keys.all.insert(key, Arc::new(KeyRecord { expires_ms: Some(expires_ms), ..(*existing).clone() }));
-        self.keys_changed()
+        self.bump_keys_revision()
     }
 
     /// Revokes a key. Its record remains until the key limit forces it out.
     pub(super) fn revoke_key(&mut self, key: KeyId, now_ms: u64) -> Result<Decision, CatalogRejection> {
         let existing = self.keys.all.get_mut(&key).ok_or(CatalogRejection::UnknownKey)?;
         if existing.revoked_ms.is_some() {
-            return self.done();
+            return self.success();
         }
         Arc::make_mut(existing).revoked_ms = Some(now_ms);
-        self.keys_changed()
+        self.bump_keys_revision()
     }
 
     pub(super) fn restore_keys(
@@ -56,12 +57,12 @@ impl Catalog {
         hmac_keys: Vec<[u8; 32]>,
         mut keys: Vec<KeyRecord>,
     ) -> Result<Decision, CatalogRejection> {
-        self.check_level(TENANT_ISOLATION)?;
+        self.check_level(LEVEL_5)?;
         self.restored.as_ref().ok_or(CatalogRejection::NotRestored)?;
         // A key that was revoked here since an earlier attempt stays revoked.
         keys.retain(|key| !self.keys.all.contains_key(&key.id));
         if keys.is_empty() {
-            return self.done();
+            return self.success();
         }
         if keys.iter().any(|key| key.tenant.is_some_and(|tenant| !self.tenants.contains_key(&tenant))) {
             return Err(CatalogRejection::UnknownTenant);
@@ -69,17 +70,17 @@ impl Catalog {
         if self.keys.all.len() + keys.len() > MAX_KEYS {
             return Err(CatalogRejection::Full("keys".into()));
         }
-        self.keys.inherited = hmac_keys.into_iter().take(MAX_INHERITED_SECRETS).collect();
+        self.keys.inherited_secrets = hmac_keys.into_iter().take(MAX_INHERITED_SECRETS).collect();
         for key in keys {
             self.keys.all.insert(key.id, Arc::new(key));
         }
-        self.keys_changed()
+        self.bump_keys_revision()
     }
 
     fn insert_key(&mut self, key: KeyRecord) -> Result<(), CatalogRejection> {
         check_name(&key.name)?;
         if key.id != ApiKey::id(&key.digest) || self.keys.all.contains_key(&key.id) {
-            return Err(CatalogRejection::BadKey);
+            return Err(CatalogRejection::InvalidKey);
         }
         if key.tenant.is_some_and(|tenant| !self.tenants.contains_key(&tenant)) {
             return Err(CatalogRejection::UnknownTenant);
@@ -96,9 +97,9 @@ impl Catalog {
         Ok(())
     }
 
-    fn keys_changed(&mut self) -> Result<Decision, CatalogRejection> {
+    fn bump_keys_revision(&mut self) -> Result<Decision, CatalogRejection> {
         self.keys.revision = self.bump_revision();
-        self.done()
+        self.success()
     }
 }
 
@@ -112,7 +113,7 @@ mod tests {
     const CLUSTER_KEY: [u8; 32] = [0; 32];
 
     fn catalog_with_key_support() -> Catalog {
-        Catalog { level: access::LEVEL, ..bootstrapped() }
+        Catalog { level: access::API_KEYS_LEVEL, ..bootstrapped() }
     }
 
     fn new_key(seed: u8) -> (ApiKey, KeyRecord) {
@@ -148,7 +149,7 @@ mod tests {
         }
         assert!(!catalog.keys.all[&record.id].is_active(11));
         let unknown = catalog.apply(Change::RevokeKey { key: KeyId(5), now_ms: 20 });
-        assert_eq!(unknown, Decision::Refused(CatalogRejection::UnknownKey));
+        assert_eq!(unknown, Decision::Rejected(CatalogRejection::UnknownKey));
     }
 
     #[test]
@@ -156,7 +157,7 @@ mod tests {
         let mut catalog = catalog_with_key_support();
         let ((_, first), (_, second)) = (new_key(0), new_key(1));
         catalog.apply(Change::CreateKey(first.clone()));
-        let change = Change::RotateKey { key: first.id, ends_ms: 100, successor: second.clone() };
+        let change = Change::RotateKey { key: first.id, expires_ms: 100, successor: second.clone() };
         catalog.apply(change.clone());
         let active = |catalog: &Catalog, now| catalog.keys.all.values().filter(|key| key.is_active(now)).count();
         assert_eq!((active(&catalog, 99), active(&catalog, 100)), (2, 1));
@@ -164,16 +165,16 @@ mod tests {
         catalog.apply(change);
         assert_eq!(catalog.revision, revision);
         let escalated = KeyRecord { role: Role::Admin, ..new_key(2).1 };
-        let decision = catalog.apply(Change::RotateKey { key: second.id, ends_ms: 100, successor: escalated });
-        assert_eq!(decision, Decision::Refused(CatalogRejection::BadKey));
+        let decision = catalog.apply(Change::RotateKey { key: second.id, expires_ms: 100, successor: escalated });
+        assert_eq!(decision, Decision::Rejected(CatalogRejection::InvalidKey));
     }
 
     #[test]
-    fn a_restored_key_works_under_the_new_secret_and_is_not_revived_by_a_second_restore() {
-        let (backup, next) = (crate::ids::RequestId(1), Default::default());
+    fn restored_key_works_and_retry_does_not_undo_revocation() {
+        let (backup, last_ids) = (crate::ids::RequestId(1), Default::default());
         let restored =
-            RestoreRecord { backup, cluster: 9, revision: 1, next, at_ms: 1, unconfirmed: true, details: None };
-        let mut catalog = Catalog { level: TENANT_ISOLATION, restored: Some(restored), ..bootstrapped() };
+            RestoreRecord { backup, cluster: 9, revision: 1, last_ids, at_ms: 1, unconfirmed: true, details: None };
+        let mut catalog = Catalog { level: LEVEL_5, restored: Some(restored), ..bootstrapped() };
         let (key, record) = new_key(0);
         let restore = Change::RestoreKeys { hmac_keys: vec![CLUSTER_KEY], keys: vec![record.clone()] };
         catalog.apply(restore.clone());
@@ -186,9 +187,10 @@ mod tests {
 
     #[test]
     fn keys_require_feature_level() {
-        let mut catalog = Catalog { level: access::LEVEL - 1, ..bootstrapped() };
+        let mut catalog = Catalog { level: access::API_KEYS_LEVEL - 1, ..bootstrapped() };
         let decision = catalog.apply(Change::CreateKey(new_key(0).1));
-        let too_low = CatalogRejection::LevelTooLow { now: access::LEVEL - 1, needed: access::LEVEL };
-        assert_eq!(decision, Decision::Refused(too_low));
+        let too_low =
+            CatalogRejection::LevelTooLow { current: access::API_KEYS_LEVEL - 1, needed: access::API_KEYS_LEVEL };
+        assert_eq!(decision, Decision::Rejected(too_low));
     }
 }

@@ -1,4 +1,7 @@
-//! Applies changes to the catalog. The result is a pure function of the catalog and the change.
+//! Applies changes to the catalog (the cluster metadata). The result is a pure function of the catalog and the change.
+//!
+//! The *view* is the part of the catalog that can affect a verdict. An `edition` is a resource version that detects
+//! lost updates.
 
 mod audit;
 mod cluster;
@@ -21,7 +24,7 @@ use super::history::ViewParts;
 use super::{Catalog, CatalogRejection, Change, Decision};
 use crate::codec::{self, CodecError};
 use crate::ids::TenantId;
-use crate::release::TENANT_ISOLATION;
+use crate::release::LEVEL_5;
 use crate::share::{Claimant, Shortage, Usage};
 use crate::tenant::SettingsPatch;
 
@@ -36,7 +39,7 @@ impl Catalog {
             return Ok(self.apply(change));
         }
         let saved: BTreeMap<_, _> =
-            self.registries.iter().map(|(id, saved)| (*id, saved.discarded_coverage.clone())).collect();
+            self.registries.iter().map(|(id, registry)| (*id, registry.discarded_coverage.clone())).collect();
         let decision = self.apply(change);
         for (id, registry) in &mut self.registries {
             registry.discarded_coverage = saved.get(id).cloned().unwrap_or_default();
@@ -44,10 +47,11 @@ impl Catalog {
         Ok(decision)
     }
 
-    /// Applies one change. A rejected or no-op change does not increment the revision.
+    /// Applies one change. A rejected or no-op change does not increment the revision. From feature level 5, view
+    /// changes are also tracked in the undo history.
     pub fn apply(&mut self, change: Change) -> Decision {
         let (actor, change) = change.into_parts();
-        if self.level < TENANT_ISOLATION || !change.is_recorded() {
+        if self.level < LEVEL_5 || !change.is_recorded() {
             return self.apply_and_record(actor, change);
         }
         let (revision, tenant, at_ms) =
@@ -66,13 +70,13 @@ impl Catalog {
     fn dispatch(&mut self, change: Change) -> Decision {
         let before = self.revision;
         if self.bootstrap.is_none() && !matches!(change, Change::Bootstrap(_)) {
-            return Decision::Refused(CatalogRejection::NotBootstrapped);
+            return Decision::Rejected(CatalogRejection::NotBootstrapped);
         }
         if !self.may_change(&change) {
-            return Decision::Refused(CatalogRejection::Restoring);
+            return Decision::Rejected(CatalogRejection::Restoring);
         }
         if self.is_kept_empty() && change.prevents_restore() {
-            return Decision::Refused(CatalogRejection::AwaitingRestore);
+            return Decision::Rejected(CatalogRejection::AwaitingRestore);
         }
         let decision = match change {
             Change::Bootstrap(config) => self.apply_bootstrap(config),
@@ -82,22 +86,26 @@ impl Catalog {
             Change::PlaceShards(map) => self.place_shards(map),
             Change::SetNodeMode { node, mode } => self.set_node_mode(node, mode),
             Change::RetireNode { node } => self.retire_node(node),
-            Change::AdoptPlan { id, purpose, moves } => self.adopt_plan(id, purpose, moves),
+            Change::AdoptPlan { id, info, moves } => self.adopt_plan(id, info, moves),
             Change::FinishMove { plan, step, now_ms } => self.finish_move(plan, step, now_ms),
             Change::DropMove { plan, step, now_ms } => self.drop_move(plan, step, now_ms),
             Change::CancelPlan { id } => self.cancel_plan(id),
-            Change::ReportDamage { incarnation } => self.report_damage(incarnation),
+            Change::ReportCorruption { incarnation } => self.report_corruption(incarnation),
             Change::GrantRepair { node } => self.grant_repair(node),
-            Change::RecordSuccessor { damaged, incarnation } => self.record_successor(damaged, incarnation),
+            Change::RecordSuccessor { old_incarnation, incarnation } => {
+                self.record_successor(old_incarnation, incarnation)
+            }
             Change::CreateRegistry(new) => self.create_registry(new),
             Change::UpdateRegistry { registry, edition, settings } => self.update_registry(registry, edition, settings),
             Change::RetireRegistry { registry } => self.retire_registry(registry),
-            Change::BeginVersion { registry, load, now_ms } => self.begin_version(registry, load, now_ms),
+            Change::BeginVersion { registry, import_id, now_ms } => self.begin_version(registry, import_id, now_ms),
             Change::SealVersion { registry, version, content } => self.seal_version(registry, version, content),
             Change::Activate { registry, version, from, now_ms } => self.activate(registry, version, from, now_ms),
             Change::Preload { registry, version } => self.preload(registry, version),
             Change::Discard { registry, version } => self.discard(registry, version),
-            Change::Forget { registry, versions, holding } => self.remove_discarded(registry, &versions, &holding),
+            Change::RemoveDiscarded { registry, versions, still_stored } => {
+                self.remove_discarded(registry, &versions, &still_stored)
+            }
             Change::CreateTenant { name, terms } => self.create_tenant(name, terms),
             Change::UpdateTenant { tenant, edition, terms } => {
                 self.patch_tenant(0, SettingsPatch { terms: Some(terms), ..SettingsPatch::new(tenant, Some(edition)) })
@@ -114,39 +122,40 @@ impl Catalog {
             Change::AwaitRestore { cluster, clue } => self.await_restore(cluster, clue),
             Change::StartFresh => self.start_fresh(),
             Change::RestoreKeys { hmac_keys, keys } => self.restore_keys(hmac_keys, keys),
-            Change::NoteExpiry { registry, notice } => self.note_expiry(registry, notice),
-            Change::Read => self.done(),
+            Change::RecordExpiryNotice { registry, notice } => self.record_expiry_notice(registry, notice),
+            Change::Read => self.success(),
             Change::Recover { id, reason, lost, shards, now_ms } => self.recover(id, reason, lost, shards, now_ms),
             Change::Announce { node, incarnation, addresses, zone, release } => {
                 self.announce(node, incarnation, addresses, zone, release)
             }
             Change::RaiseLevel { to } => self.raise_level(to),
-            Change::HoldLevel { at } => self.hold_level(at),
+            Change::HoldLevel { cap } => self.hold_level(cap),
             Change::CreateKey(key) => self.create_key(key),
-            Change::RotateKey { key, ends_ms, successor } => self.rotate_key(key, ends_ms, successor),
+            Change::RotateKey { key, expires_ms, successor } => self.rotate_key(key, expires_ms, successor),
             Change::RevokeKey { key, now_ms } => self.revoke_key(key, now_ms),
             Change::Audited { .. } => unreachable!("the change was already unwrapped"),
             Change::OpenAudit { key } => self.open_audit(key),
             Change::CloseAudit => self.close_audit(),
-            Change::Archived { through } => self.trim_archived(through),
+            Change::TrimArchived { through } => self.trim_archived(through),
             Change::SetAuditPolicy { tenant, edition, policy } => {
                 let patch = SettingsPatch { audit: Some(policy), ..SettingsPatch::new(tenant, Some(edition)) };
-                self.patch_tenant(crate::audit::LEVEL, patch)
+                self.patch_tenant(crate::audit::AUDIT_LEVEL, patch)
             }
             Change::SetRollout { tenant, registry, stage } => {
                 let patch = SettingsPatch { rollout: [(registry, stage)].into(), ..SettingsPatch::new(tenant, None) };
-                self.patch_tenant(crate::feed::LEVEL, patch)
+                self.patch_tenant(crate::feed::EVENTS_LEVEL, patch)
             }
-            Change::PatchTenant(patch) => self.patch_tenant(TENANT_ISOLATION, *patch),
+            Change::PatchTenant(patch) => self.patch_tenant(LEVEL_5, *patch),
             Change::ObserveClock { now_ms, confirm } => self.observe_clock(now_ms, confirm),
             Change::SetWebhook { tenant, name, webhook } => self.set_webhook(tenant, name, *webhook),
             Change::RemoveWebhook { tenant, name } => self.remove_webhook(tenant, &name),
         };
         debug_assert!(self.revision == before || self.revision == before + 1);
-        decision.unwrap_or_else(Decision::Refused)
+        decision.unwrap_or_else(Decision::Rejected)
     }
 
-    /// Rejects one more entry for `owner` beyond the limit or the owner's share. `owners` has the owner of each existing entry.
+    /// Checks that `owner` may add one more entry without exceeding `limit` or, from feature level 5, its fair share of
+    /// that limit. `owners` yields the owner of each existing entry.
     fn check_share(
         &self,
         resource: &str,
@@ -156,11 +165,11 @@ impl Catalog {
     ) -> Result<(), CatalogRejection> {
         let (total, own) = owners.fold((0, 0), |(total, own), other| (total + 1, own + usize::from(other == owner)));
         // Only administrators create entries without an owner, so those have no share.
-        let has_share = owner.is_some() && self.level >= TENANT_ISOLATION && self.tenants.len() > 1;
+        let has_share = owner.is_some() && self.level >= LEVEL_5 && self.tenants.len() > 1;
         let claimant = if has_share { Claimant::Tenant } else { Claimant::OnlyTenant };
         Usage { limit, total, own }.check(claimant, 1).map_err(|shortage| match shortage {
             Shortage::Limit => CatalogRejection::Full(resource.into()),
-            Shortage::Share => CatalogRejection::ShareUsed(resource.into()),
+            Shortage::Share => CatalogRejection::QuotaExceeded(resource.into()),
         })
     }
 
@@ -175,7 +184,7 @@ impl Catalog {
         self.revision
     }
 
-    fn done(&self) -> Result<Decision, CatalogRejection> {
+    fn success(&self) -> Result<Decision, CatalogRejection> {
         Ok(Decision::Done { revision: self.revision })
     }
 }

@@ -1,8 +1,9 @@
-//! Adopts, advances and cancels rebalancing plans (lists of replica moves), sets node modes, and retires nodes.
+//! Adopts, advances and cancels rebalancing plans, sets node modes, and retires nodes. A plan is a list of steps, each
+//! of which moves one replica. A *vacant* slot is a replica that a shard has lacked since an unsafe recovery.
 
 use std::collections::BTreeMap;
 
-use crate::catalog::moves::{MAX_MOVES, MAX_PAST_PLANS, MAX_PLAN_REASON_BYTES, PastPlan};
+use crate::catalog::moves::{FinishedPlan, MAX_FINISHED_PLANS, MAX_MOVES, MAX_PLAN_REASON_BYTES};
 use crate::catalog::{Catalog, CatalogRejection, Decision, Move, NodeMode, Plan, PlanInfo, RepairState, ShardMap};
 use crate::ids::{NodeId, RequestId, ShardId};
 
@@ -12,71 +13,72 @@ impl Catalog {
             return Err(CatalogRejection::UnknownNode(node));
         }
         if self.node_mode(node) != mode {
-            if matches!(self.moves.repairs.get(&node), Some(RepairState::Granted | RepairState::Succeeded(_))) {
+            if matches!(self.rebalance.repairs.get(&node), Some(RepairState::Granted | RepairState::ReplacedBy(_))) {
                 return Err(CatalogRejection::DataDiscarded(node));
             }
             match mode {
-                NodeMode::Serving => self.moves.node_modes.remove(&node),
-                NodeMode::Draining | NodeMode::Lost => self.moves.node_modes.insert(node, mode),
+                NodeMode::Serving => self.rebalance.node_modes.remove(&node),
+                NodeMode::Draining | NodeMode::Lost => self.rebalance.node_modes.insert(node, mode),
             };
             self.bump_revision();
         }
-        self.done()
+        self.success()
     }
 
     /// Permanently removes a node that has no replicas. Its ID is never reused.
     pub(super) fn retire_node(&mut self, node: NodeId) -> Result<Decision, CatalogRejection> {
         if !self.nodes.contains_key(&node) {
             // IDs are sequential, which distinguishes a retired node from one that never existed.
-            return if node <= self.next.node { self.done() } else { Err(CatalogRejection::UnknownNode(node)) };
+            return if node <= self.last_ids.node { self.success() } else { Err(CatalogRejection::UnknownNode(node)) };
         }
         if self.node_mode(node) == NodeMode::Serving {
-            return Err(CatalogRejection::NodeServes(node));
+            return Err(CatalogRejection::NodeInService(node));
         }
         let involves_node = |step: &Move| step.to == node || step.from == node;
-        let moving = self.moves.plan.as_ref().is_some_and(|plan| plan.remaining.iter().any(involves_node));
+        let moving = self.rebalance.plan.as_ref().is_some_and(|plan| plan.remaining.iter().any(involves_node));
         if moving || self.shard_map.shards_of(node).next().is_some() {
             return Err(CatalogRejection::NodeHasReplicas(node));
         }
         self.nodes.remove(&node);
-        self.moves.node_modes.remove(&node);
-        self.moves.repairs.remove(&node);
+        self.rebalance.node_modes.remove(&node);
+        self.rebalance.repairs.remove(&node);
         self.bump_revision();
-        self.done()
+        self.success()
     }
 
     pub(super) fn adopt_plan(
         &mut self,
         id: RequestId,
-        purpose: PlanInfo,
+        info: PlanInfo,
         moves: Vec<Move>,
     ) -> Result<Decision, CatalogRejection> {
-        let is_adopted = self.moves.plan.as_ref().is_some_and(|plan| plan.id == id);
-        if is_adopted || self.moves.past.iter().any(|past| past.id == id) {
-            return self.done();
+        let is_adopted = self.rebalance.plan.as_ref().is_some_and(|plan| plan.id == id);
+        if is_adopted || self.rebalance.finished_plans.iter().any(|finished| finished.id == id) {
+            return self.success();
         }
-        if self.moves.plan.is_some() {
-            return Err(CatalogRejection::PlanUnderWay);
+        if self.rebalance.plan.is_some() {
+            return Err(CatalogRejection::PlanInProgress);
         }
-        if moves.is_empty() || moves.len() > MAX_MOVES || purpose.reason.len() > MAX_PLAN_REASON_BYTES {
-            return Err(CatalogRejection::BadPlan("it has no moves or too many, or its reason is too long".into()));
+        if moves.is_empty() || moves.len() > MAX_MOVES || info.reason.len() > MAX_PLAN_REASON_BYTES {
+            return Err(CatalogRejection::InvalidPlan("it has no moves or too many, or its reason is too long".into()));
         }
         // Validate on a copy, because each move of a shard starts from the result of the previous one.
         let (mut map, mut vacant) = (self.shard_map.clone(), self.recoveries.vacant.clone());
         for step in &moves {
-            let to = self.nodes.get(&step.to).filter(|node| node.is_reachable());
+            let to = self.nodes.get(&step.to).filter(|node| node.has_addresses());
             if to.is_none() || self.node_mode(step.to) != NodeMode::Serving {
-                return Err(CatalogRejection::BadPlan(format!("node {} cannot accept replicas", step.to)));
+                return Err(CatalogRejection::InvalidPlan(format!("node {} cannot accept replicas", step.to)));
             }
             if !apply_move(&mut map, &mut vacant, step) {
                 let Move { shard, to, from } = step;
                 let reason = format!("shard {shard} has no replica on node {from}, or already has one on node {to}");
-                return Err(CatalogRejection::BadPlan(reason));
+                return Err(CatalogRejection::InvalidPlan(reason));
             }
         }
-        let since = self.bump_revision();
-        self.moves.plan = Some(Plan { id, purpose, since, remaining: moves, done: 0, dropped: 0, cancelled: false });
-        self.done()
+        let adopted_revision = self.bump_revision();
+        self.rebalance.plan =
+            Some(Plan { id, info, adopted_revision, remaining: moves, done: 0, dropped: 0, cancelled: false });
+        self.success()
     }
 
     pub(super) fn finish_move(
@@ -86,61 +88,62 @@ impl Catalog {
         now_ms: u64,
     ) -> Result<Decision, CatalogRejection> {
         if !self.is_current(plan, &step)? {
-            return self.done();
+            return self.success();
         }
         if !apply_move(&mut self.shard_map, &mut self.recoveries.vacant, &step) {
-            return Err(CatalogRejection::BadPlan(format!(
+            return Err(CatalogRejection::InvalidPlan(format!(
                 "the replicas of shard {} do not match the move",
                 step.shard
             )));
         }
-        self.moves.moved.insert(step.shard);
+        self.rebalance.moved.insert(step.shard);
         self.end_move(&step, true, now_ms);
         // Check responses propagate the view revision, so even routers cut off from the meta group switch to the new
         // replicas.
         self.bump_view_revision();
-        self.done()
+        self.success()
     }
 
     /// Records that a move of a canceled plan was rolled back or never started.
     pub(super) fn drop_move(&mut self, plan: RequestId, step: Move, now_ms: u64) -> Result<Decision, CatalogRejection> {
         if !self.is_current(plan, &step)? {
-            return self.done();
+            return self.success();
         }
-        if !self.moves.plan.as_ref().is_some_and(|plan| plan.cancelled) {
-            return Err(CatalogRejection::BadPlan("the plan has not been canceled".into()));
+        if !self.rebalance.plan.as_ref().is_some_and(|plan| plan.cancelled) {
+            return Err(CatalogRejection::InvalidPlan("the plan has not been canceled".into()));
         }
         self.end_move(&step, false, now_ms);
         self.bump_revision();
-        self.done()
+        self.success()
     }
 
     pub(super) fn cancel_plan(&mut self, id: RequestId) -> Result<Decision, CatalogRejection> {
-        match &mut self.moves.plan {
+        match &mut self.rebalance.plan {
             Some(plan) if plan.id == id => {
                 if !std::mem::replace(&mut plan.cancelled, true) {
                     self.bump_revision();
                 }
-                self.done()
+                self.success()
             }
-            _ if self.moves.past.iter().any(|past| past.id == id) => self.done(),
+            _ if self.rebalance.finished_plans.iter().any(|finished| finished.id == id) => self.success(),
             _ => Err(CatalogRejection::UnknownPlan),
         }
     }
 
     /// Whether `step` is its shard's move in progress. `false` if it has already finished or been dropped.
     fn is_current(&self, id: RequestId, step: &Move) -> Result<bool, CatalogRejection> {
-        match &self.moves.plan {
-            Some(plan) if plan.id == id => Ok(plan.current(step.shard) == Some(step)),
-            _ if self.moves.past.iter().any(|past| past.id == id) => Ok(false),
+        match &self.rebalance.plan {
+            Some(plan) if plan.id == id => Ok(plan.current_move(step.shard) == Some(step)),
+            _ if self.rebalance.finished_plans.iter().any(|finished| finished.id == id) => Ok(false),
             _ => Err(CatalogRejection::UnknownPlan),
         }
     }
 
-    /// Removes a move from the plan. A plan with no remaining moves goes into the history.
-    pub(super) fn end_move(&mut self, step: &Move, done: bool, now_ms: u64) {
-        let Some(plan) = &mut self.moves.plan else { return };
-        if done {
+    /// Removes a move from the plan, counting it as dropped unless `completed`. A plan with no remaining moves goes
+    /// into the history.
+    pub(super) fn end_move(&mut self, step: &Move, completed: bool, now_ms: u64) {
+        let Some(plan) = &mut self.rebalance.plan else { return };
+        if completed {
             plan.done += 1;
             let index = plan.remaining.iter().position(|other| other == step);
             index.map(|index| plan.remaining.remove(index));
@@ -153,17 +156,17 @@ impl Catalog {
         if !plan.remaining.is_empty() {
             return;
         }
-        let Some(Plan { id, purpose, done, dropped, .. }) = self.moves.plan.take() else { return };
-        self.moves.past.push(PastPlan { id, purpose, done, dropped, ended_ms: now_ms });
-        let surplus = self.moves.past.len().saturating_sub(MAX_PAST_PLANS);
-        self.moves.past.drain(..surplus);
+        let Some(Plan { id, info, done: completed, dropped, .. }) = self.rebalance.plan.take() else { return };
+        self.rebalance.finished_plans.push(FinishedPlan { id, info, done: completed, dropped, ended_ms: now_ms });
+        let surplus = self.rebalance.finished_plans.len().saturating_sub(MAX_FINISHED_PLANS);
+        self.rebalance.finished_plans.drain(..surplus);
     }
 }
 
 /// Puts `step.to` in the replica slot of `step.from`, which may be a vacant slot. Returns `false` if the move does not
 /// match the shard map.
 fn apply_move(map: &mut ShardMap, vacant: &mut BTreeMap<ShardId, Vec<NodeId>>, step: &Move) -> bool {
-    let Some(replicas) = shard_mut(map, step.shard) else { return false };
+    let Some(replicas) = replicas_mut(map, step.shard) else { return false };
     if replicas.contains(&step.to) {
         return false;
     }
@@ -184,7 +187,7 @@ fn apply_move(map: &mut ShardMap, vacant: &mut BTreeMap<ShardId, Vec<NodeId>>, s
     true
 }
 
-fn shard_mut(map: &mut ShardMap, shard: ShardId) -> Option<&mut Vec<NodeId>> {
+fn replicas_mut(map: &mut ShardMap, shard: ShardId) -> Option<&mut Vec<NodeId>> {
     map.replicas.get_mut(shard.0 as usize)
 }
 
@@ -211,8 +214,8 @@ mod tests {
         catalog
     }
 
-    fn purpose() -> PlanInfo {
-        PlanInfo { reason: "test".into(), throttle: 0, made_ms: 1 }
+    fn plan_info() -> PlanInfo {
+        PlanInfo { reason: "test".into(), throttle: 0, created_ms: 1 }
     }
 
     fn step(shard: u32, from: NodeId, to: NodeId) -> Move {
@@ -220,7 +223,7 @@ mod tests {
     }
 
     fn adopt(catalog: &mut Catalog, id: u128, moves: &[Move]) -> Decision {
-        catalog.apply(Change::AdoptPlan { id: RequestId(id), purpose: purpose(), moves: moves.to_vec() })
+        catalog.apply(Change::AdoptPlan { id: RequestId(id), info: plan_info(), moves: moves.to_vec() })
     }
 
     fn finish(catalog: &mut Catalog, id: u128, step: Move) -> Decision {
@@ -234,18 +237,18 @@ mod tests {
         assert!(matches!(adopt(&mut catalog, 7, &moves), Decision::Done { .. }));
         assert_eq!((catalog.hosts(ShardId(0)), catalog.incoming(ShardId(1))), (vec![1, 2, 3, 4], Some(4)));
         assert_eq!(catalog.hosted_by(4), [ShardId(0), ShardId(1)]);
-        let view = catalog.view_revision;
+        let view_revision = catalog.view_revision;
         assert!(matches!(finish(&mut catalog, 7, moves[0]), Decision::Done { .. }));
-        assert!(catalog.view_revision > view, "the view revision should advance to notify routers");
+        assert!(catalog.view_revision > view_revision, "the view revision should advance to notify routers");
         assert_eq!(catalog.shard_map.replicas, [vec![1, 2, 4], vec![1, 2, 3]]);
         // A retry is a no-op.
         let before = catalog.clone();
         finish(&mut catalog, 7, moves[0]);
         assert_eq!(catalog, before);
         finish(&mut catalog, 7, moves[1]);
-        assert_eq!(catalog.moves.plan, None);
-        let past = PastPlan { id: RequestId(7), purpose: purpose(), done: 2, dropped: 0, ended_ms: 9 };
-        assert_eq!(catalog.moves.past, [past]);
+        assert_eq!(catalog.rebalance.plan, None);
+        let finished = FinishedPlan { id: RequestId(7), info: plan_info(), done: 2, dropped: 0, ended_ms: 9 };
+        assert_eq!(catalog.rebalance.finished_plans, [finished]);
         let before = catalog.clone();
         finish(&mut catalog, 7, moves[1]);
         adopt(&mut catalog, 7, &moves);
@@ -267,7 +270,7 @@ mod tests {
     #[test]
     fn invalid_plan_is_rejected() {
         let mut catalog = catalog();
-        let bad = [
+        let invalid_plans = [
             vec![],
             vec![step(0, 3, 4), step(0, 3, 4)],
             vec![step(0, 1, 2)],
@@ -275,17 +278,20 @@ mod tests {
             vec![step(0, 3, 9)],
             vec![step(5, 3, 4)],
         ];
-        for moves in bad {
+        for moves in invalid_plans {
             assert!(
-                matches!(adopt(&mut catalog, 1, &moves), Decision::Refused(CatalogRejection::BadPlan(_))),
+                matches!(adopt(&mut catalog, 1, &moves), Decision::Rejected(CatalogRejection::InvalidPlan(_))),
                 "{moves:?}"
             );
         }
         catalog.apply(Change::SetNodeMode { node: 4, mode: NodeMode::Draining });
-        assert!(matches!(adopt(&mut catalog, 1, &[step(0, 3, 4)]), Decision::Refused(CatalogRejection::BadPlan(_))));
+        assert!(matches!(
+            adopt(&mut catalog, 1, &[step(0, 3, 4)]),
+            Decision::Rejected(CatalogRejection::InvalidPlan(_))
+        ));
         catalog.apply(Change::SetNodeMode { node: 4, mode: NodeMode::Serving });
         adopt(&mut catalog, 1, &[step(0, 3, 4)]);
-        assert_eq!(adopt(&mut catalog, 2, &[step(1, 3, 4)]), Decision::Refused(CatalogRejection::PlanUnderWay));
+        assert_eq!(adopt(&mut catalog, 2, &[step(1, 3, 4)]), Decision::Rejected(CatalogRejection::PlanInProgress));
     }
 
     #[test]
@@ -294,14 +300,14 @@ mod tests {
         let moves = [step(0, 3, 4), step(1, 3, 4), step(1, 4, 3)];
         adopt(&mut catalog, 1, &moves);
         let dropped = Change::DropMove { plan: RequestId(1), step: moves[1], now_ms: 5 };
-        assert!(matches!(catalog.apply(dropped.clone()), Decision::Refused(CatalogRejection::BadPlan(_))));
+        assert!(matches!(catalog.apply(dropped.clone()), Decision::Rejected(CatalogRejection::InvalidPlan(_))));
         catalog.apply(Change::CancelPlan { id: RequestId(1) });
         catalog.apply(dropped);
         finish(&mut catalog, 1, moves[0]);
-        assert_eq!((catalog.moves.past[0].done, catalog.moves.past[0].dropped), (1, 2));
+        assert_eq!((catalog.rebalance.finished_plans[0].done, catalog.rebalance.finished_plans[0].dropped), (1, 2));
         assert_eq!(
             catalog.apply(Change::CancelPlan { id: RequestId(3) }),
-            Decision::Refused(CatalogRejection::UnknownPlan)
+            Decision::Rejected(CatalogRejection::UnknownPlan)
         );
     }
 
@@ -309,14 +315,14 @@ mod tests {
     fn only_drained_empty_node_can_retire() {
         let mut catalog = catalog();
         let retire = |node| Change::RetireNode { node };
-        assert_eq!(catalog.apply(retire(4)), Decision::Refused(CatalogRejection::NodeServes(4)));
+        assert_eq!(catalog.apply(retire(4)), Decision::Rejected(CatalogRejection::NodeInService(4)));
         for node in [3, 4] {
             catalog.apply(Change::SetNodeMode { node, mode: NodeMode::Draining });
         }
-        assert_eq!(catalog.apply(retire(3)), Decision::Refused(CatalogRejection::NodeHasReplicas(3)));
+        assert_eq!(catalog.apply(retire(3)), Decision::Rejected(CatalogRejection::NodeHasReplicas(3)));
         assert!(matches!(catalog.apply(retire(4)), Decision::Done { .. }));
-        assert!(!catalog.nodes.contains_key(&4) && catalog.moves.node_modes.len() == 1);
-        assert_eq!(catalog.apply(retire(9)), Decision::Refused(CatalogRejection::UnknownNode(9)));
+        assert!(!catalog.nodes.contains_key(&4) && catalog.rebalance.node_modes.len() == 1);
+        assert_eq!(catalog.apply(retire(9)), Decision::Rejected(CatalogRejection::UnknownNode(9)));
         let addresses = NodeAddresses { service: "n5:1".into(), raft: "n5:2".into() };
         let joined = catalog.apply(Change::RegisterNode {
             incarnation: 5,

@@ -1,5 +1,7 @@
 //! Applies unsafe recovery: each shard that lost its quorum restarts from one surviving replica, and the lost nodes can
 //! never rejoin under their IDs.
+//!
+//! A shard's *generation* counts its recoveries. An *incarnation* is the random ID of a node's data directory.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +21,7 @@ impl Catalog {
         at_ms: u64,
     ) -> Result<Decision, CatalogRejection> {
         if self.recoveries.past.iter().any(|past| past.id == id) {
-            return self.done();
+            return self.success();
         }
         if self.recoveries.past.len() >= MAX_RECOVERIES {
             return Err(CatalogRejection::Full("recoveries".into()));
@@ -40,17 +42,17 @@ impl Catalog {
         let with_incarnation = |node: &NodeId| (*node, self.nodes[node].incarnation);
         let incarnations = lost.iter().map(with_incarnation).collect();
         for node in &lost {
-            self.moves.node_modes.insert(*node, NodeMode::Lost);
-            if !matches!(self.moves.repairs.get(node), Some(RepairState::Succeeded(_))) {
+            self.rebalance.node_modes.insert(*node, NodeMode::Lost);
+            if !matches!(self.rebalance.repairs.get(node), Some(RepairState::ReplacedBy(_))) {
                 // If this node returns, it discards its data and joins as a new node.
-                self.moves.repairs.insert(*node, RepairState::Granted);
+                self.rebalance.repairs.insert(*node, RepairState::Granted);
             }
         }
         // Node responses propagate the view revision, so a router that learns of the recovery also has all earlier
         // changes.
         let revision = self.bump_view_revision();
         self.recoveries.past.push(Recovery { id, reason, at_ms, revision, lost: incarnations, shards });
-        self.done()
+        self.success()
     }
 
     /// Checks that the shard has no quorum without the `lost` nodes, and that it can restart from `survivor`.
@@ -64,7 +66,7 @@ impl Catalog {
             )));
         }
         let data_discarded =
-            matches!(self.moves.repairs.get(&node), Some(RepairState::Granted | RepairState::Succeeded(_)));
+            matches!(self.rebalance.repairs.get(&node), Some(RepairState::Granted | RepairState::ReplacedBy(_)));
         if !hosts.contains(&node) || lost.contains(&node) || data_discarded || self.node_mode(node) == NodeMode::Lost {
             return Err(invalid_recovery(&format!("shard {shard} has no usable replica on node {node}")));
         }
@@ -77,11 +79,11 @@ impl Catalog {
     /// Cancels the plan if it has moves of these shards or to these nodes, which can no longer finish. Drops the
     /// shards' moves.
     fn stop_moves(&mut self, shards: &BTreeSet<ShardId>, lost: &BTreeSet<NodeId>, now_ms: u64) {
-        let Some(plan) = &mut self.moves.plan else { return };
+        let Some(plan) = &mut self.rebalance.plan else { return };
         let is_affected = |step: &crate::catalog::Move| shards.contains(&step.shard);
         plan.cancelled |= plan.remaining.iter().any(|step| is_affected(step) || lost.contains(&step.to));
         while let Some(step) =
-            self.moves.plan.as_ref().and_then(|plan| plan.remaining.iter().find(|step| is_affected(step)).copied())
+            self.rebalance.plan.as_ref().and_then(|plan| plan.remaining.iter().find(|step| is_affected(step)).copied())
         {
             self.end_move(&step, false, now_ms);
         }
@@ -98,8 +100,8 @@ impl Catalog {
         let slots = before.len() + vacant.len() - 1;
         for _ in on_live_nodes {
             // This node is alive and may receive a replica again, so label its slot with an ID that no node has.
-            self.next.node += 1;
-            vacant.push(self.next.node);
+            self.last_ids.node += 1;
+            vacant.push(self.last_ids.node);
         }
         vacant.extend(on_lost_nodes);
         // If the survivor was the target of a move, it already fills one of the old slots.
@@ -107,13 +109,13 @@ impl Catalog {
         if vacant.is_empty() {
             self.recoveries.vacant.remove(&shard);
         }
-        self.moves.moved.insert(shard);
+        self.rebalance.moved.insert(shard);
         self.recoveries.lineages.insert(shard, Lineage { generation: generation + 1, survivor: node });
     }
 }
 
 fn invalid_recovery(reason: &str) -> CatalogRejection {
-    CatalogRejection::BadRecovery(reason.to_owned())
+    CatalogRejection::InvalidRecovery(reason.to_owned())
 }
 
 #[cfg(test)]
@@ -159,27 +161,27 @@ mod tests {
     }
 
     fn adopt(catalog: &mut Catalog, id: u128, moves: &[Move]) -> Decision {
-        let purpose = PlanInfo { reason: "test".into(), throttle: 0, made_ms: 1 };
-        catalog.apply(Change::AdoptPlan { id: RequestId(id), purpose, moves: moves.to_vec() })
+        let info = PlanInfo { reason: "test".into(), throttle: 0, created_ms: 1 };
+        catalog.apply(Change::AdoptPlan { id: RequestId(id), info, moves: moves.to_vec() })
     }
 
     #[test]
     fn shard_restarts_from_survivor_and_moves_fill_vacancies() {
         let mut catalog = catalog();
-        let view = catalog.view_revision;
+        let view_revision = catalog.view_revision;
         assert!(is_done(&recover(&mut catalog, 1, &[1, 2], &[survivor(0, 3, 0)])));
-        assert!(catalog.view_revision > view, "the view revision should advance to notify routers");
+        assert!(catalog.view_revision > view_revision, "the view revision should advance to notify routers");
         assert_eq!(catalog.shard_map.replicas, [vec![3], vec![3, 4, 5]]);
         assert_eq!((catalog.generation(ShardId(0)), catalog.generation(ShardId(1))), (1, 0));
         assert_eq!(catalog.replica_slots()[0], [3, 1, 2]);
-        assert!(catalog.moves.moved.contains(&ShardId(0)), "the shard must not be bootstrapped again");
+        assert!(catalog.rebalance.moved.contains(&ShardId(0)), "the shard must not be bootstrapped again");
         let before = catalog.clone();
         assert!(is_done(&recover(&mut catalog, 1, &[1, 2], &[survivor(0, 3, 0)])), "a retry should succeed");
         assert_eq!(catalog, before);
         let moves = [Move { shard: ShardId(0), to: 6, from: 1 }, Move { shard: ShardId(0), to: 4, from: 2 }];
         assert!(matches!(
             adopt(&mut catalog, 2, &[moves[0], moves[0]]),
-            Decision::Refused(CatalogRejection::BadPlan(_))
+            Decision::Rejected(CatalogRejection::InvalidPlan(_))
         ));
         assert!(is_done(&adopt(&mut catalog, 2, &moves)));
         for (step, vacancies) in moves.into_iter().zip([1, 0]) {
@@ -199,20 +201,20 @@ mod tests {
         assert_eq!(catalog.nodes_declared_lost(), [1, 2].into());
         for mode in [NodeMode::Serving, NodeMode::Draining] {
             let decision = catalog.apply(Change::SetNodeMode { node: 1, mode });
-            assert_eq!(decision, Decision::Refused(CatalogRejection::DataDiscarded(1)));
+            assert_eq!(decision, Decision::Rejected(CatalogRejection::DataDiscarded(1)));
         }
-        assert_eq!(join(&mut catalog, 1), Decision::Refused(CatalogRejection::NodeLost(1)));
+        assert_eq!(join(&mut catalog, 1), Decision::Rejected(CatalogRejection::NodeLost(1)));
         assert!(is_done(&catalog.apply(Change::RetireNode { node: 1 })), "the node has no replicas");
         assert_eq!(
             join(&mut catalog, 1),
-            Decision::Refused(CatalogRejection::NodeLost(1)),
+            Decision::Rejected(CatalogRejection::NodeLost(1)),
             "still rejected after retirement"
         );
         assert!(
             matches!(join(&mut catalog, 77), Decision::Node { id: 7, .. }),
             "a new data directory should join as a new node"
         );
-        assert!(matches!(adopt(&mut catalog, 3, &[Move { shard: ShardId(1), to: 2, from: 3 }]), Decision::Refused(_)));
+        assert!(matches!(adopt(&mut catalog, 3, &[Move { shard: ShardId(1), to: 2, from: 3 }]), Decision::Rejected(_)));
     }
 
     #[test]
@@ -229,19 +231,22 @@ mod tests {
         ] {
             let decision = recover(&mut catalog, 1, lost, &[candidate]);
             assert!(
-                matches!(decision, Decision::Refused(CatalogRejection::BadRecovery(_))),
+                matches!(decision, Decision::Rejected(CatalogRejection::InvalidRecovery(_))),
                 "{lost:?} {candidate:?}: {decision:?}"
             );
         }
         assert_eq!(
             recover(&mut catalog, 1, &[1, 99], &[survivor(0, 3, 0)]),
-            Decision::Refused(CatalogRejection::UnknownNode(99))
+            Decision::Rejected(CatalogRejection::UnknownNode(99))
         );
-        assert!(matches!(recover(&mut catalog, 1, &[1, 2], &[]), Decision::Refused(CatalogRejection::BadRecovery(_))));
+        assert!(matches!(
+            recover(&mut catalog, 1, &[1, 2], &[]),
+            Decision::Rejected(CatalogRejection::InvalidRecovery(_))
+        ));
         assert_eq!(catalog, before);
         recover(&mut catalog, 1, &[1, 2], &[survivor(0, 3, 0)]);
         let again = recover(&mut catalog, 2, &[1, 2], &[survivor(0, 3, 0)]);
-        assert!(matches!(again, Decision::Refused(CatalogRejection::BadRecovery(_))));
+        assert!(matches!(again, Decision::Rejected(CatalogRejection::InvalidRecovery(_))));
     }
 
     #[test]
@@ -254,7 +259,7 @@ mod tests {
         let vacant = &catalog.recoveries.vacant[&ShardId(0)];
         assert_eq!(vacant.len(), 2, "three replicas, as before");
         assert!(vacant.iter().all(|slot| catalog.nodes.get(slot).is_none_or(|_| *slot == 1)), "{vacant:?}");
-        let plan = catalog.moves.plan.as_ref().expect("the other move should await rollback");
+        let plan = catalog.rebalance.plan.as_ref().expect("the other move should await rollback");
         assert!(plan.cancelled && plan.remaining == [moves[1]] && plan.dropped == 1);
     }
 

@@ -1,4 +1,5 @@
-//! Creates, updates and retires registries. An *edition* is a resource version that detects lost updates.
+//! Creates, updates and retires registries. Line type registries need feature level 5. An `edition` is a resource
+//! version that detects lost updates.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ impl Catalog {
     pub(super) fn create_registry(&mut self, new: NewRegistry) -> Result<Decision, CatalogRejection> {
         check_name(&new.name)?;
         if new.kind.is_line_type() {
-            self.check_level(crate::release::TENANT_ISOLATION)?;
+            self.check_level(crate::release::LEVEL_5)?;
         }
         if let Some(existing) = self.registry_named(&new.name) {
             let same = existing.kind == new.kind && existing.owner == new.owner && existing.settings == new.settings;
@@ -26,8 +27,8 @@ impl Catalog {
         if self.registries.len() >= MAX_REGISTRIES {
             return Err(CatalogRejection::Full("registries".into()));
         }
-        self.next.registry += 1;
-        let id = RegistryId(self.next.registry);
+        self.last_ids.registry += 1;
+        let id = RegistryId(self.last_ids.registry);
         let registry = Registry {
             id,
             name: new.name,
@@ -60,7 +61,7 @@ impl Catalog {
             return Err(CatalogRejection::Retired);
         }
         if registry.settings == settings {
-            return self.done();
+            return self.success();
         }
         if registry.edition != edition {
             return Err(CatalogRejection::ConcurrentChange);
@@ -72,13 +73,14 @@ impl Catalog {
         registry.settings = settings;
         registry.edition += 1;
         self.bump_view_revision();
-        self.done()
+        self.success()
     }
 
     pub(super) fn retire_registry(&mut self, registry: RegistryId) -> Result<Decision, CatalogRejection> {
-        let required = self.tenants.values().find(|tenant| tenant.terms.requires.registries.contains_key(&registry));
-        if let Some(tenant) = required {
-            return Err(CatalogRejection::Required(tenant.name.clone()));
+        let requiring_tenant =
+            self.tenants.values().find(|tenant| tenant.terms.requires.registries.contains_key(&registry));
+        if let Some(tenant) = requiring_tenant {
+            return Err(CatalogRejection::RequiredByTenant(tenant.name.clone()));
         }
         let registry = self.registries.get_mut(&registry).ok_or(CatalogRejection::UnknownRegistry)?;
         if !registry.retired {
@@ -87,6 +89,6 @@ impl Catalog {
             registry.sync.claim = None;
             self.bump_view_revision();
         }
-        self.done()
+        self.success()
     }
 }

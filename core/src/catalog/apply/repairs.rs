@@ -7,9 +7,9 @@ use crate::catalog::{Catalog, CatalogRejection, Decision, NodeMode, RepairState}
 use crate::ids::{NodeId, ShardId};
 
 impl Catalog {
-    pub(super) fn report_damage(&mut self, incarnation: u128) -> Result<Decision, CatalogRejection> {
+    pub(super) fn report_corruption(&mut self, incarnation: u128) -> Result<Decision, CatalogRejection> {
         let id = self.node_by_incarnation(incarnation).ok_or(CatalogRejection::UnknownDataDir)?;
-        if let Entry::Vacant(entry) = self.moves.repairs.entry(id) {
+        if let Entry::Vacant(entry) = self.rebalance.repairs.entry(id) {
             entry.insert(RepairState::Waiting);
             self.bump_revision();
         }
@@ -19,22 +19,22 @@ impl Catalog {
     /// Permits a corrupt node to discard its data. The proposer has checked which nodes respond. Everything that the
     /// catalog alone can verify is enforced here, regardless of the proposer.
     pub(super) fn grant_repair(&mut self, node: NodeId) -> Result<Decision, CatalogRejection> {
-        match self.moves.repairs.get(&node) {
+        match self.rebalance.repairs.get(&node) {
             Some(RepairState::Waiting) => {}
-            Some(RepairState::Granted | RepairState::Succeeded(_)) => return self.done(),
+            Some(RepairState::Granted | RepairState::ReplacedBy(_)) => return self.success(),
             None => return Err(CatalogRejection::NoRepair(node)),
         }
         // The plan's moves rely on this node's replicas.
-        if self.moves.plan.is_some() {
-            return Err(CatalogRejection::PlanUnderWay);
+        if self.rebalance.plan.is_some() {
+            return Err(CatalogRejection::PlanInProgress);
         }
         if let Some(shard) = self.shard_map.shards_of(node).find(|shard| !self.has_intact_quorum(*shard)) {
             return Err(CatalogRejection::NeededForQuorum(node, shard));
         }
-        self.moves.repairs.insert(node, RepairState::Granted);
-        self.moves.node_modes.insert(node, NodeMode::Lost);
+        self.rebalance.repairs.insert(node, RepairState::Granted);
+        self.rebalance.node_modes.insert(node, NodeMode::Lost);
         self.bump_revision();
-        self.done()
+        self.success()
     }
 
     /// Records the new node as the successor of the corrupt one. A node can have only one successor.
@@ -46,21 +46,21 @@ impl Catalog {
         let old = self.node_by_incarnation(old_incarnation).ok_or(CatalogRejection::UnknownDataDir)?;
         let new =
             self.node_by_incarnation(incarnation).filter(|new| *new != old).ok_or(CatalogRejection::UnknownDataDir)?;
-        match self.moves.repairs.get_mut(&old) {
-            Some(repair @ RepairState::Granted) => *repair = RepairState::Succeeded(new),
-            Some(RepairState::Succeeded(successor)) if *successor == new => return self.done(),
-            Some(RepairState::Waiting | RepairState::Succeeded(_)) | None => {
+        match self.rebalance.repairs.get_mut(&old) {
+            Some(repair @ RepairState::Granted) => *repair = RepairState::ReplacedBy(new),
+            Some(RepairState::ReplacedBy(successor)) if *successor == new => return self.success(),
+            Some(RepairState::Waiting | RepairState::ReplacedBy(_)) | None => {
                 return Err(CatalogRejection::NoRepair(old));
             }
         }
         self.bump_revision();
-        self.done()
+        self.success()
     }
 
     /// Whether a majority of the shard's replicas are on nodes that have not reported corruption.
     fn has_intact_quorum(&self, shard: ShardId) -> bool {
         let replicas = self.shard_map.replicas(shard);
-        replicas.iter().filter(|node| !self.moves.repairs.contains_key(node)).count() > replicas.len() / 2
+        replicas.iter().filter(|node| !self.rebalance.repairs.contains_key(node)).count() > replicas.len() / 2
     }
 
     /// The node that owns the data directory with this incarnation.
@@ -98,30 +98,30 @@ mod tests {
     #[test]
     fn corrupt_node_is_replaced_once_and_then_retired() {
         let mut catalog = catalog();
-        assert!(matches!(catalog.apply(Change::ReportDamage { incarnation: 3 }), Decision::Node { id: 3, .. }));
+        assert!(matches!(catalog.apply(Change::ReportCorruption { incarnation: 3 }), Decision::Node { id: 3, .. }));
         assert_eq!(catalog.node_mode(3), NodeMode::Serving, "the node serves until the repair is granted");
         assert_eq!(
-            catalog.apply(Change::RecordSuccessor { damaged: 3, incarnation: 4 }),
-            Decision::Refused(CatalogRejection::NoRepair(3)),
+            catalog.apply(Change::RecordSuccessor { old_incarnation: 3, incarnation: 4 }),
+            Decision::Rejected(CatalogRejection::NoRepair(3)),
             "the repair must be granted first"
         );
         assert!(is_accepted(&catalog.apply(Change::GrantRepair { node: 3 })));
-        assert_eq!((catalog.node_mode(3), catalog.moves.repairs[&3]), (NodeMode::Lost, RepairState::Granted));
+        assert_eq!((catalog.node_mode(3), catalog.rebalance.repairs[&3]), (NodeMode::Lost, RepairState::Granted));
         for _ in 0..2 {
-            assert!(is_accepted(&catalog.apply(Change::RecordSuccessor { damaged: 3, incarnation: 4 })));
-            assert_eq!(catalog.moves.repairs[&3], RepairState::Succeeded(4));
+            assert!(is_accepted(&catalog.apply(Change::RecordSuccessor { old_incarnation: 3, incarnation: 4 })));
+            assert_eq!(catalog.rebalance.repairs[&3], RepairState::ReplacedBy(4));
         }
-        let other = catalog.apply(Change::RecordSuccessor { damaged: 3, incarnation: 2 });
-        assert_eq!(other, Decision::Refused(CatalogRejection::NoRepair(3)), "a node can have only one successor");
+        let other = catalog.apply(Change::RecordSuccessor { old_incarnation: 3, incarnation: 2 });
+        assert_eq!(other, Decision::Rejected(CatalogRejection::NoRepair(3)), "a node can have only one successor");
         let before = catalog.clone();
-        catalog.apply(Change::ReportDamage { incarnation: 3 });
+        catalog.apply(Change::ReportCorruption { incarnation: 3 });
         catalog.apply(Change::GrantRepair { node: 3 });
         assert_eq!(catalog, before, "retries should change nothing");
         assert!(is_accepted(&catalog.apply(Change::RetireNode { node: 3 })));
-        assert!(catalog.moves.repairs.is_empty());
+        assert!(catalog.rebalance.repairs.is_empty());
         assert_eq!(
-            catalog.apply(Change::ReportDamage { incarnation: 3 }),
-            Decision::Refused(CatalogRejection::UnknownDataDir),
+            catalog.apply(Change::ReportCorruption { incarnation: 3 }),
+            Decision::Rejected(CatalogRejection::UnknownDataDir),
             "a retired node should be unknown"
         );
     }
@@ -129,12 +129,12 @@ mod tests {
     #[test]
     fn repair_requires_report_and_distinct_successor() {
         let mut catalog = catalog();
-        assert_eq!(catalog.apply(Change::GrantRepair { node: 2 }), Decision::Refused(CatalogRejection::NoRepair(2)));
-        catalog.apply(Change::ReportDamage { incarnation: 2 });
+        assert_eq!(catalog.apply(Change::GrantRepair { node: 2 }), Decision::Rejected(CatalogRejection::NoRepair(2)));
+        catalog.apply(Change::ReportCorruption { incarnation: 2 });
         catalog.apply(Change::GrantRepair { node: 2 });
         for incarnation in [2, 77] {
-            let decision = catalog.apply(Change::RecordSuccessor { damaged: 2, incarnation });
-            assert_eq!(decision, Decision::Refused(CatalogRejection::UnknownDataDir));
+            let decision = catalog.apply(Change::RecordSuccessor { old_incarnation: 2, incarnation });
+            assert_eq!(decision, Decision::Rejected(CatalogRejection::UnknownDataDir));
         }
     }
 
@@ -149,13 +149,13 @@ mod tests {
     fn repair_requires_intact_quorum() {
         let mut catalog = catalog_with_shards();
         for incarnation in [1, 2, 4] {
-            catalog.apply(Change::ReportDamage { incarnation });
+            catalog.apply(Change::ReportCorruption { incarnation });
         }
         for (node, shard) in [(1, 0), (2, 0), (4, 1)] {
             let decision = catalog.apply(Change::GrantRepair { node });
-            assert_eq!(decision, Decision::Refused(CatalogRejection::NeededForQuorum(node, ShardId(shard))));
+            assert_eq!(decision, Decision::Rejected(CatalogRejection::NeededForQuorum(node, ShardId(shard))));
             assert_eq!(
-                (catalog.node_mode(node), catalog.moves.repairs[&node]),
+                (catalog.node_mode(node), catalog.rebalance.repairs[&node]),
                 (NodeMode::Serving, RepairState::Waiting)
             );
         }
@@ -164,11 +164,14 @@ mod tests {
     #[test]
     fn repair_is_rejected_during_rebalance() {
         let mut catalog = catalog_with_shards();
-        let purpose = PlanInfo { reason: "test".into(), throttle: 0, made_ms: 1 };
+        let info = PlanInfo { reason: "test".into(), throttle: 0, created_ms: 1 };
         let step = Move { shard: ShardId(0), to: 4, from: 3 };
-        catalog.apply(Change::AdoptPlan { id: RequestId(1), purpose, moves: vec![step] });
-        catalog.apply(Change::ReportDamage { incarnation: 1 });
-        assert_eq!(catalog.apply(Change::GrantRepair { node: 1 }), Decision::Refused(CatalogRejection::PlanUnderWay));
+        catalog.apply(Change::AdoptPlan { id: RequestId(1), info, moves: vec![step] });
+        catalog.apply(Change::ReportCorruption { incarnation: 1 });
+        assert_eq!(
+            catalog.apply(Change::GrantRepair { node: 1 }),
+            Decision::Rejected(CatalogRejection::PlanInProgress)
+        );
         catalog.apply(Change::FinishMove { plan: RequestId(1), step, now_ms: 2 });
         assert!(is_accepted(&catalog.apply(Change::GrantRepair { node: 1 })));
     }
@@ -176,7 +179,7 @@ mod tests {
     #[test]
     fn node_cannot_serve_after_repair_is_granted() {
         let mut catalog = catalog_with_shards();
-        catalog.apply(Change::ReportDamage { incarnation: 1 });
+        catalog.apply(Change::ReportCorruption { incarnation: 1 });
         assert!(
             is_accepted(&catalog.apply(Change::SetNodeMode { node: 1, mode: NodeMode::Draining })),
             "the node still has its data"
@@ -185,7 +188,7 @@ mod tests {
         catalog.apply(Change::GrantRepair { node: 1 });
         for mode in [NodeMode::Serving, NodeMode::Draining] {
             let decision = catalog.apply(Change::SetNodeMode { node: 1, mode });
-            assert_eq!(decision, Decision::Refused(CatalogRejection::DataDiscarded(1)));
+            assert_eq!(decision, Decision::Rejected(CatalogRejection::DataDiscarded(1)));
         }
         assert!(
             is_accepted(&catalog.apply(Change::SetNodeMode { node: 1, mode: NodeMode::Lost })),

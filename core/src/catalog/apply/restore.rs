@@ -1,21 +1,24 @@
-//! Applies a restore from a backup: it starts in an empty cluster, is staged in parts, and takes effect atomically. A
-//! *predecessor* is a cluster that this one replaces.
+//! Applies a restore from a backup: it starts in an empty cluster, is staged in parts, and takes effect atomically.
+//!
+//! A *predecessor* is a cluster that this one replaces. Tracking predecessors needs feature level 5. The *view* is the
+//! part of the catalog that can affect a verdict. An `edition` is a resource version, which is 1 until the first
+//! update.
 
 use std::sync::Arc;
 
 use crate::catalog::{
-    Catalog, CatalogRejection, Change, Decision, MAX_REGISTRIES, MAX_TENANTS, NextIds, PendingRestore, PredecessorClue,
+    Catalog, CatalogRejection, Change, Decision, LastIds, MAX_REGISTRIES, MAX_TENANTS, PendingRestore, PredecessorClue,
     RestorePart, RestoreRecord,
 };
 use crate::ids::RequestId;
 use crate::registry::{Registry, SyncState};
-use crate::release::TENANT_ISOLATION;
+use crate::release::LEVEL_5;
 use crate::rule::MAX_RULES;
 use crate::tenant::{DEFAULT_TENANT_ID, ListTerms};
 
 impl Catalog {
     /// Whether opt-outs may be missing, so that no number is CLEAR: a restore is awaited, or is not confirmed.
-    pub fn is_unconfirmed(&self) -> bool {
+    pub fn is_restore_unconfirmed(&self) -> bool {
         self.awaits_restore() || self.restored.as_ref().is_some_and(|restored| restored.unconfirmed)
     }
 
@@ -37,34 +40,34 @@ impl Catalog {
             || self.predecessors.replaced.contains(&cluster)
     }
 
-    /// The last restore, if it is unconfirmed and the catalog has not changed since. A more complete restore may then
-    /// replace it.
+    /// The last restore, if it is unconfirmed, the view is unchanged and no import has started since. A more complete
+    /// restore may then replace it.
     pub fn replaceable_restore(&self) -> Option<&RestoreRecord> {
         self.restored.as_ref().filter(|restored| {
             restored.unconfirmed
-                && restored.next.version == self.next.version
-                && self.predecessors.restored_view == self.view_revision
+                && restored.last_ids.version == self.last_ids.version
+                && self.predecessors.restored_view_revision == self.view_revision
         })
     }
 
     pub(super) fn await_restore(&mut self, cluster: u128, clue: PredecessorClue) -> Result<Decision, CatalogRejection> {
-        self.check_level(TENANT_ISOLATION)?;
+        self.check_level(LEVEL_5)?;
         if !self.knows_cluster(cluster) {
             self.predecessors.awaited.insert(cluster, clue);
             self.bump_view_revision();
         }
-        self.done()
+        self.success()
     }
 
     pub(super) fn start_fresh(&mut self) -> Result<Decision, CatalogRejection> {
         if self.awaits_restore() {
-            self.replace_awaited();
+            self.mark_awaited_as_replaced();
             self.bump_view_revision();
         }
-        self.done()
+        self.success()
     }
 
-    fn replace_awaited(&mut self) {
+    fn mark_awaited_as_replaced(&mut self) {
         let awaited = std::mem::take(&mut self.predecessors.awaited);
         self.predecessors.replaced.extend(awaited.into_keys());
     }
@@ -84,7 +87,7 @@ impl Catalog {
                 | Change::FinishMove { .. }
                 | Change::DropMove { .. }
                 | Change::CancelPlan { .. }
-                | Change::ReportDamage { .. }
+                | Change::ReportCorruption { .. }
                 | Change::GrantRepair { .. }
                 | Change::RecordSuccessor { .. }
                 | Change::BeginRestore { .. }
@@ -97,7 +100,7 @@ impl Catalog {
                 | Change::RevokeKey { .. }
                 | Change::OpenAudit { .. }
                 | Change::CloseAudit
-                | Change::Archived { .. }
+                | Change::TrimArchived { .. }
         );
         self.restoring.is_none() || allowed_during_restore
     }
@@ -108,7 +111,7 @@ impl Catalog {
         let only_default_tenant =
             self.tenants.len() == 1 && self.tenants.values().all(|t| t.edition == 1 && is_default(&t.terms));
         match () {
-            () if self.next.version > 0 => Some("lists were loaded into it"),
+            () if self.last_ids.version > 0 => Some("lists were loaded into it"),
             () if !self.registries.values().all(is_pristine) => Some("registries were changed or added"),
             () if !only_default_tenant => Some("tenants were changed or added"),
             () if !self.rules.is_empty() => Some("it has rules"),
@@ -118,9 +121,9 @@ impl Catalog {
 
     pub(super) fn begin_restore(&mut self, backup: RequestId) -> Result<Decision, CatalogRejection> {
         match &self.restoring {
-            Some(restoring) if restoring.backup == backup => return self.done(),
+            Some(restoring) if restoring.backup == backup => return self.success(),
             Some(_) => return Err(CatalogRejection::Restoring),
-            None if self.restored.as_ref().is_some_and(|restored| restored.backup == backup) => return self.done(),
+            None if self.restored.as_ref().is_some_and(|restored| restored.backup == backup) => return self.success(),
             None => {}
         }
         if let Some(reason) = self.non_empty_reason().filter(|_| self.replaceable_restore().is_none()) {
@@ -131,7 +134,7 @@ impl Catalog {
         self.registries.clear();
         self.restoring = Some(Box::new(PendingRestore::new(backup)));
         self.bump_view_revision();
-        self.done()
+        self.success()
     }
 
     /// Stages one part. It overwrites a part with the same ID, because a retried restore sends the same parts again.
@@ -148,7 +151,7 @@ impl Catalog {
             RestorePart::Registry(registry) => {
                 let id = registry.id;
                 if !is_self_contained(&registry) {
-                    return Err(CatalogRejection::BadRestore(format!(
+                    return Err(CatalogRejection::InvalidRestore(format!(
                         "registry {} has inconsistent versions",
                         registry.name
                     )));
@@ -165,47 +168,49 @@ impl Catalog {
             }
         };
         if count > max {
-            return Err(CatalogRejection::BadRestore("it exceeds the limit on registries, tenants or rules".into()));
+            return Err(CatalogRejection::InvalidRestore(
+                "it exceeds the limit on registries, tenants or rules".into(),
+            ));
         }
         if changed {
             self.bump_revision();
         }
-        self.done()
+        self.success()
     }
 
     /// Activates the staged content, so that checks use it from now on.
     pub(super) fn finish_restore(&mut self, restored: RestoreRecord) -> Result<Decision, CatalogRejection> {
         if self.restored.as_ref().is_some_and(|existing| existing.backup == restored.backup) {
-            return self.done();
+            return self.success();
         }
         if restored.details.is_some() {
-            self.check_level(TENANT_ISOLATION)?;
+            self.check_level(LEVEL_5)?;
         }
         let restoring = self.restoring.as_ref().filter(|restoring| restoring.backup == restored.backup);
         let restoring = restoring.ok_or(CatalogRejection::NoRestore)?;
-        let next = restored.next;
+        let last_ids = restored.last_ids;
         let ids_allocated = restoring.registries.values().all(|registry| {
-            registry.id.0 <= next.registry && registry.versions.keys().all(|version| version.0 <= next.version)
-        }) && restoring.tenants.keys().all(|tenant| tenant.0 <= next.tenant);
+            registry.id.0 <= last_ids.registry && registry.versions.keys().all(|version| version.0 <= last_ids.version)
+        }) && restoring.tenants.keys().all(|tenant| tenant.0 <= last_ids.tenant);
         if !ids_allocated || !restoring.tenants.contains_key(&DEFAULT_TENANT_ID) {
-            return Err(CatalogRejection::BadRestore("its IDs are inconsistent".into()));
+            return Err(CatalogRejection::InvalidRestore("its IDs are inconsistent".into()));
         }
         let Some(restoring) = self.restoring.take() else {
             return Err(CatalogRejection::NoRestore);
         };
         let PendingRestore { backup: _, tenants, registries, rules } = *restoring;
         (self.tenants, self.registries, self.rules) = (tenants, registries, rules);
-        self.next = NextIds { node: self.next.node, ..next };
+        self.last_ids = LastIds { node: self.last_ids.node, ..last_ids };
         // The new cluster's clock may have been wrong from its start.
         self.clock = Default::default();
-        self.replace_awaited();
-        let view = self.bump_view_revision();
+        self.mark_awaited_as_replaced();
+        let view_revision = self.bump_view_revision();
         if let Some(details) = &restored.details {
             self.predecessors.replaced.extend(details.replaced.iter().copied().chain([restored.cluster]));
-            self.predecessors.restored_view = view;
+            self.predecessors.restored_view_revision = view_revision;
         }
         self.restored = Some(restored);
-        self.done()
+        self.success()
     }
 
     /// Records that the opt-outs received after the backup are present too.
@@ -214,7 +219,7 @@ impl Catalog {
         if std::mem::take(&mut restored.unconfirmed) {
             self.bump_view_revision();
         }
-        self.done()
+        self.success()
     }
 }
 
@@ -249,10 +254,10 @@ fn is_pristine(registry: &Registry) -> bool {
 
 /// Whether a registry depends on no version except its active one, which must be complete.
 fn is_self_contained(registry: &Registry) -> bool {
-    let is_active = registry.versions.values().all(|version| {
+    let has_only_active_version = registry.versions.values().all(|version| {
         Some(version.id) == registry.active && version.ancestry.is_empty() && version.content().is_some()
     });
-    is_active
+    has_only_active_version
         && registry.versions.len() == usize::from(registry.active.is_some())
         && registry.previous.is_none()
         && registry.preloading.is_none()

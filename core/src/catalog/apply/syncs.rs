@@ -1,34 +1,38 @@
 //! Claims, finishes and schedules syncs, which fetch a registry's list from its source. A time-limited claim ensures
-//! that only one router syncs a registry at a time.
+//! that only one router syncs a registry at a time. Also records list expiry notices, which need feature level 5.
 
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::feed;
 use crate::ids::RegistryId;
 use crate::registry::{Claim, ExpiryNotice, Registry, SyncRecord};
-use crate::release::TENANT_ISOLATION;
+use crate::release::LEVEL_5;
 use crate::suppression::MAX_TEXT_BYTES;
 
 impl Catalog {
-    pub(super) fn note_expiry(&mut self, id: RegistryId, notice: ExpiryNotice) -> Result<Decision, CatalogRejection> {
-        self.check_level(TENANT_ISOLATION)?;
+    pub(super) fn record_expiry_notice(
+        &mut self,
+        id: RegistryId,
+        notice: ExpiryNotice,
+    ) -> Result<Decision, CatalogRejection> {
+        self.check_level(LEVEL_5)?;
         let revision = self.revision + 1;
         let registry = self.registries.get_mut(&id).ok_or(CatalogRejection::UnknownRegistry)?;
         if registry.active == Some(notice.version) && !notice.is_duplicate_of(registry.sync.expiry.as_ref()) {
             registry.sync.expiry = Some(ExpiryNotice { revision, ..notice });
             self.bump_revision();
         }
-        self.done()
+        self.success()
     }
 
     /// Acquires or renews a claim. Fails if another sync has an unexpired claim.
     pub(super) fn claim_sync(&mut self, registry: RegistryId, claim: Claim) -> Result<Decision, CatalogRejection> {
         let registry = self.syncable_registry(registry)?;
-        if claim.until_ms <= claim.since_ms || claim.router.len() > MAX_TEXT_BYTES {
-            return Err(CatalogRejection::BadClaim);
+        if claim.expires_ms <= claim.started_ms || claim.router.len() > MAX_TEXT_BYTES {
+            return Err(CatalogRejection::InvalidClaim);
         }
         match &registry.sync.claim {
-            Some(existing) if *existing == claim => return self.done(),
-            Some(existing) if existing.sync != claim.sync && claim.since_ms < existing.until_ms => {
+            Some(existing) if *existing == claim => return self.success(),
+            Some(existing) if existing.sync != claim.sync && claim.started_ms < existing.expires_ms => {
                 return Err(CatalogRejection::Syncing(existing.router.clone()));
             }
             _ if registry.sync.history.iter().any(|record| record.sync == claim.sync) => {
@@ -38,20 +42,21 @@ impl Catalog {
         }
         registry.sync.claim = Some(claim);
         self.bump_revision();
-        self.done()
+        self.success()
     }
 
-    /// Records the outcome of a sync or a manual import, and releases its claim.
+    /// Records the outcome of a sync or a manual import, and releases its claim. If the cluster supports event feeds,
+    /// the outcome's catalog revision is stored too.
     pub(super) fn end_sync(
         &mut self,
         registry: RegistryId,
         record: SyncRecord,
         next_ms: Option<u64>,
     ) -> Result<Decision, CatalogRejection> {
-        let revision = (self.level >= feed::LEVEL).then_some(self.revision + 1);
+        let revision = (self.level >= feed::EVENTS_LEVEL).then_some(self.revision + 1);
         let registry = self.registries.get_mut(&registry).ok_or(CatalogRejection::UnknownRegistry)?;
         if registry.sync.history.iter().any(|existing| existing.sync == record.sync) {
-            return self.done();
+            return self.success();
         }
         if registry.sync.claim.as_ref().is_some_and(|claim| claim.sync == record.sync) {
             registry.sync.claim = None;
@@ -65,7 +70,7 @@ impl Catalog {
             registry.sync.revisions.pop_front();
         }
         self.bump_revision();
-        self.done()
+        self.success()
     }
 
     /// Sets the time of the registry's next sync.
@@ -75,7 +80,7 @@ impl Catalog {
             registry.sync.next_ms = Some(next_ms);
             self.bump_revision();
         }
-        self.done()
+        self.success()
     }
 
     fn syncable_registry(&mut self, registry: RegistryId) -> Result<&mut Registry, CatalogRejection> {

@@ -1,4 +1,9 @@
 //! Creates tenants and changes their settings.
+//!
+//! - `terms` are a tenant's list subscriptions and the registries whose coverage it requires.
+//! - `edition` is a resource version that detects lost updates.
+//! - A rollout `stage` is the percentage of numbers for which a registry is enforced. `None` means full enforcement.
+//! - The *view* is the part of the catalog that can affect a verdict.
 
 use crate::audit::RecordingMode;
 use crate::catalog::{Catalog, CatalogRejection, Decision, MAX_TENANTS};
@@ -18,22 +23,22 @@ impl Catalog {
             };
         }
         self.check_terms(None, &terms)?;
-        // Release 0.1 had a lower limit, and all voters must reach the same decision.
+        // Feature level 0 keeps the lower limit of release 0.1, because all meta voters must reach the same decision.
         let limit = if self.level == 0 { 1_000 } else { MAX_TENANTS };
         if self.tenants.len() >= limit {
             return Err(CatalogRejection::Full("tenants".into()));
         }
-        self.next.tenant += 1;
-        let id = TenantId(self.next.tenant);
+        self.last_ids.tenant += 1;
+        let id = TenantId(self.last_ids.tenant);
         self.tenants.insert(Tenant::new(id, &name, terms));
         let revision = self.bump_view_revision();
         Ok(Decision::Tenant { id, revision })
     }
 
-    /// Applies a patch, if the cluster's feature level is at least `level`.
-    pub(super) fn patch_tenant(&mut self, level: u32, patch: SettingsPatch) -> Result<Decision, CatalogRejection> {
+    /// Applies a patch, if the cluster's feature level is at least `min_level`.
+    pub(super) fn patch_tenant(&mut self, min_level: u32, patch: SettingsPatch) -> Result<Decision, CatalogRejection> {
         let SettingsPatch { tenant, edition, terms, audit, rollout, options } = patch;
-        self.check_level(level)?;
+        self.check_level(min_level)?;
         if let Some(terms) = &terms {
             self.check_terms(Some(tenant), terms)?;
         }
@@ -52,27 +57,27 @@ impl Catalog {
             };
         }
         if updated == **existing {
-            return self.done();
+            return self.success();
         }
         if edition.is_some_and(|edition| edition != existing.edition) {
             return Err(CatalogRejection::ConcurrentChange);
         }
         let is_strict = |tenant: &Tenant| tenant.audit.recording == RecordingMode::Strict;
         if is_strict(&updated) && !is_strict(existing) && self.audit.log.is_none() {
-            return Err(CatalogRejection::NoLog);
+            return Err(CatalogRejection::NoAuditLog);
         }
         updated.edition += 1;
         self.tenants.insert(updated);
         self.bump_view_revision();
-        self.done()
+        self.success()
     }
 
     /// Rejects terms that subscribe to or require a registry that is unknown, retired or owned by another tenant. An
-    /// opt-out registry cannot be required.
+    /// internal (opt-out) registry covers no area codes, so it cannot be required.
     fn check_terms(&self, tenant: Option<TenantId>, terms: &ListTerms) -> Result<(), CatalogRejection> {
         let subscribed = match &terms.subscriptions {
             Subscriptions::Everything => None,
-            Subscriptions::These(registries) => Some(registries.keys()),
+            Subscriptions::Only(registries) => Some(registries.keys()),
         };
         for id in subscribed.into_iter().flatten().chain(terms.requires.registries.keys()) {
             let registry = self.registries.get(id).ok_or(CatalogRejection::UnknownRegistry)?;
@@ -86,7 +91,7 @@ impl Catalog {
         let opt_out_registry =
             terms.requires.registries.keys().filter_map(|id| self.registries.get(id)).find(|r| r.kind.is_internal());
         match opt_out_registry {
-            Some(registry) => Err(CatalogRejection::CoversNothing(registry.name.clone())),
+            Some(registry) => Err(CatalogRejection::CannotBeRequired(registry.name.clone())),
             None => Ok(()),
         }
     }

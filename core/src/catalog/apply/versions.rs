@@ -1,11 +1,11 @@
 //! The lifecycle of a list version: started, sealed (complete on all shards), activated, discarded, and finally removed
-//! from the catalog.
+//! from the catalog. A version shares unchanged blocks of numbers with the earlier versions in its *ancestry*.
 
 use std::collections::BTreeSet;
 
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::ids::{RegistryId, VersionId};
-use crate::registry::{Content, Registry, Version, VersionState, prune_waivers};
+use crate::registry::{ContentSummary, Registry, Version, VersionState, prune_waivers};
 
 /// The maximum number of unsealed versions per registry.
 const MAX_STAGING_VERSIONS: usize = 8;
@@ -22,7 +22,7 @@ impl Catalog {
         if registry.retired {
             return Err(CatalogRejection::Retired);
         }
-        if let Some(existing) = registry.versions.values().find(|v| v.load == import_id) {
+        if let Some(existing) = registry.versions.values().find(|v| v.import_id == import_id) {
             return Ok(Decision::Version { id: existing.id, parent: existing.parent(), revision });
         }
         let staging = registry.versions.values().filter(|v| v.state == VersionState::Staging).count();
@@ -31,14 +31,14 @@ impl Catalog {
         }
         let parent = registry.active;
         let ancestry = parent.and_then(|active| registry.versions.get(&active)).map_or_else(Vec::new, Version::lineage);
-        self.next.version += 1;
-        let version = VersionId(self.next.version);
+        self.last_ids.version += 1;
+        let version = VersionId(self.last_ids.version);
         let new_version = Version {
             id: version,
             ancestry,
             state: VersionState::Staging,
-            load: import_id,
-            begun_ms: now_ms,
+            import_id,
+            started_ms: now_ms,
             activated_ms: 0,
         };
         let registry = self.versioned_registry(id)?;
@@ -53,13 +53,13 @@ impl Catalog {
         &mut self,
         registry: RegistryId,
         version: VersionId,
-        content: Content,
+        content: ContentSummary,
     ) -> Result<Decision, CatalogRejection> {
         let registry = self.versioned_registry(registry)?;
         let existing = registry.versions.get_mut(&version).ok_or(CatalogRejection::UnknownVersion)?;
         match &existing.state {
             VersionState::Discarded => return Err(CatalogRejection::IsDiscarded),
-            VersionState::Sealed(sealed) if *sealed == content => return self.done(),
+            VersionState::Sealed(sealed) if *sealed == content => return self.success(),
             VersionState::Sealed(_) => return Err(CatalogRejection::IsSealed),
             VersionState::Staging => {}
         }
@@ -67,26 +67,26 @@ impl Catalog {
         // The version may be activated soon, so nodes must keep it in memory until they learn the outcome.
         registry.preloading = Some(version);
         self.bump_revision();
-        self.done()
+        self.success()
     }
 
     pub(super) fn activate(
         &mut self,
         registry: RegistryId,
         version: VersionId,
-        from: Option<VersionId>,
+        expected_active: Option<VersionId>,
         now_ms: u64,
     ) -> Result<Decision, CatalogRejection> {
         let registry = self.versioned_registry(registry)?;
         if registry.active == Some(version) {
-            return self.done();
+            return self.success();
         }
         let existing = registry.versions.get_mut(&version).ok_or(CatalogRejection::UnknownVersion)?;
         match existing.state {
             VersionState::Discarded => return Err(CatalogRejection::IsDiscarded),
             VersionState::Staging => return Err(CatalogRejection::NotSealed),
             // Compare-and-set: the version that the proposer wants to replace must still be active.
-            VersionState::Sealed(_) if registry.active != from => return Err(CatalogRejection::Superseded),
+            VersionState::Sealed(_) if registry.active != expected_active => return Err(CatalogRejection::Superseded),
             VersionState::Sealed(_) => {}
         }
         existing.activated_ms = now_ms;
@@ -96,7 +96,7 @@ impl Catalog {
         registry.preloading = None;
         discard_old(registry);
         self.bump_view_revision();
-        self.done()
+        self.success()
     }
 
     pub(super) fn preload(
@@ -116,7 +116,7 @@ impl Catalog {
             registry.preloading = version;
             self.bump_revision();
         }
-        self.done()
+        self.success()
     }
 
     pub(super) fn discard(&mut self, registry: RegistryId, version: VersionId) -> Result<Decision, CatalogRejection> {
@@ -139,7 +139,7 @@ impl Catalog {
             }
             self.bump_revision();
         }
-        self.done()
+        self.success()
     }
 
     /// Removes discarded `versions` after the shards have pruned them. A removed version stays in the ancestry of other
@@ -157,7 +157,7 @@ impl Catalog {
             .filter(|id| registry.versions.get(id).is_some_and(|v| v.state == VersionState::Discarded))
             .collect();
         if removed.is_empty() {
-            return self.done();
+            return self.success();
         }
         registry.versions.retain(|id, _| !removed.contains(id));
         let remaining: BTreeSet<VersionId> = registry.versions.keys().copied().collect();
@@ -165,12 +165,16 @@ impl Catalog {
             version.ancestry.retain(|id| remaining.contains(id) || still_stored.contains(id) || !versions.contains(id));
         }
         self.bump_revision();
-        self.done()
+        self.success()
     }
 
     fn versioned_registry(&mut self, registry: RegistryId) -> Result<&mut Registry, CatalogRejection> {
         let registry = self.registries.get_mut(&registry).ok_or(CatalogRejection::UnknownRegistry)?;
-        if registry.kind.is_internal() { Err(CatalogRejection::LiveRegistry(registry.kind)) } else { Ok(registry) }
+        if registry.kind.is_internal() {
+            Err(CatalogRejection::UnversionedRegistry(registry.kind))
+        } else {
+            Ok(registry)
+        }
     }
 }
 

@@ -4,9 +4,11 @@
 //! Some stored names use older terms:
 //!
 //! - `Found`, `founding`: cluster bootstrap.
-//! - `duty`: a node's mode. `Succeed`: a corrupt node rejoins under a new ID.
+//! - `duty`: a node's mode. `Succeed`, `Succeeded`: a corrupt node rejoins under a new ID.
 //! - `Summon`, `summoned`: preloading a list version into memory. `load`: an import's ID.
-//! - `holds`: a tenant's list subscriptions. `reading`: list parsing options.
+//! - `Forget`: removes discarded versions. `holding`: those that still have stored blocks.
+//! - `holds`: a tenant's list subscriptions. `These`: an explicit selection. `reading`: list parsing options.
+//! - `next`: the last allocated IDs. `since`: the revision that adopted a plan. `made_ms`: the creation time.
 //! - `edition`: a resource version. `why`: a reason. `left`: remaining.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -37,7 +39,7 @@ pub struct Catalog {
     registries: BTreeMap<RegistryId, Registry>,
     tenants: BTreeMap<TenantId, Tenant>,
     rules: BTreeMap<RequestId, Rule>,
-    next: NextIds,
+    next: LastIds,
     restoring: Option<Box<PendingRestore>>,
     restored: Option<RestoreRecord>,
     recoveries: Recoveries,
@@ -72,7 +74,7 @@ pub struct ShardMap {
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct NextIds {
+pub struct LastIds {
     node: NodeId,
     registry: u32,
     version: u64,
@@ -82,7 +84,7 @@ pub struct NextIds {
 #[derive(Deserialize, Serialize)]
 pub struct RebalanceState {
     plan: Option<Plan>,
-    past: Vec<PastPlan>,
+    past: Vec<FinishedPlan>,
     moved: BTreeSet<ShardId>,
     duties: BTreeMap<NodeId, NodeMode>,
     repairs: BTreeMap<NodeId, RepairState>,
@@ -100,7 +102,7 @@ pub struct Plan {
 }
 
 #[derive(Deserialize, Serialize)]
-pub struct PastPlan {
+pub struct FinishedPlan {
     id: RequestId,
     purpose: PlanInfo,
     done: u32,
@@ -300,7 +302,7 @@ pub struct SyncRecord {
     trigger: Trigger,
     started_ms: u64,
     completed_ms: u64,
-    outcome: Outcome,
+    outcome: SyncOutcome,
     version: Option<VersionId>,
     added: u64,
     removed: u64,
@@ -316,7 +318,7 @@ pub enum Trigger {
 }
 
 #[derive(Deserialize, Serialize)]
-pub enum Outcome {
+pub enum SyncOutcome {
     Done,
     Skipped,
     Failed,
@@ -393,7 +395,7 @@ pub struct RestoreRecord {
     backup: RequestId,
     cluster: u128,
     revision: u64,
-    next: NextIds,
+    next: LastIds,
     at_ms: u64,
 }
 

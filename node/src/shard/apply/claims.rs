@@ -1,26 +1,26 @@
 //! A claim binds a request ID to its content before the request is executed. Reusing the ID with other content is
 //! rejected, even if that content would go to another shard.
 
-use dnc_consensus::Transition;
+use dnc_consensus::ApplyTransaction;
 use dnc_core::command::ShardReply;
 use dnc_core::ids::RequestId;
 
 use super::{ApplyResult, previous_outcome};
-use crate::shard::requests::{AppliedRequest, Fingerprint, Outcome, RequestKind};
+use crate::shard::requests::{AppliedOutcome, AppliedRequest, Fingerprint, RequestKind};
 use crate::shard::{Shard, keys};
 
 impl Shard {
-    pub(super) fn claim(&self, request: RequestId, content: u128, tx: &mut Transition<'_>) -> ApplyResult {
-        let fingerprint = Fingerprint::new(RequestKind::Claim, &content);
+    pub(super) fn claim(&self, request: RequestId, content_hash: u128, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
+        let fingerprint = Fingerprint::new(RequestKind::Claim, &content_hash);
         if previous_outcome(self.requests.lock().status(request, fingerprint))?.is_some() {
             return Ok(ShardReply::Claimed { first: false });
         }
-        self.record_request(AppliedRequest { request, subject: fingerprint, outcome: Outcome::Claimed }, tx);
+        self.record_request(AppliedRequest { request, fingerprint, outcome: AppliedOutcome::Claimed }, tx);
         tx.commit()?;
         Ok(ShardReply::Claimed { first: true })
     }
 
-    pub(super) fn unclaim(&self, request: RequestId, tx: &mut Transition<'_>) -> ApplyResult {
+    pub(super) fn unclaim(&self, request: RequestId, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
         if let Some(index) = self.requests.lock().remove(request) {
             tx.delete(&keys::request(index));
         }

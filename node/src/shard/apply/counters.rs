@@ -1,13 +1,13 @@
 //! Applies increments to the daily counters of tenants.
 
-use dnc_consensus::Transition;
+use dnc_consensus::ApplyTransaction;
 use dnc_core::codec;
 use dnc_core::counts::Counts;
 use dnc_core::ids::{RequestId, TenantId};
 use jiff::civil::Date;
 
 use super::{ApplyResult, previous_outcome};
-use crate::shard::requests::{AppliedRequest, Fingerprint, Outcome, RequestKind};
+use crate::shard::requests::{AppliedOutcome, AppliedRequest, Fingerprint, RequestKind};
 use crate::shard::{Shard, keys, limits, records};
 
 impl Shard {
@@ -17,20 +17,20 @@ impl Shard {
         tenant: TenantId,
         day: Date,
         increments: &Counts,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         // The fingerprint includes the increments, so the same ID with other values is a different request.
-        let fingerprint = Fingerprint::new(RequestKind::Count, &(tenant, day, increments));
+        let fingerprint = Fingerprint::new(RequestKind::AddCounts, &(tenant, day, increments));
         if let Some(outcome) = previous_outcome(self.requests.lock().status(request, fingerprint))? {
-            return Ok(outcome.reply(request));
+            return Ok(outcome.to_reply(request));
         }
         let key = keys::counts(day, tenant);
         let mut counts: Counts = records::read(tx.state(), &key)?.unwrap_or_default();
         limits::check_increments(&counts, increments)?;
         counts.add(increments);
         tx.put(&key, &codec::encode(&counts));
-        self.record_request(AppliedRequest { request, subject: fingerprint, outcome: Outcome::Counted }, tx);
+        self.record_request(AppliedRequest { request, fingerprint, outcome: AppliedOutcome::Counted }, tx);
         tx.commit()?;
-        Ok(Outcome::Counted.reply(request))
+        Ok(AppliedOutcome::Counted.to_reply(request))
     }
 }

@@ -1,9 +1,10 @@
-//! Erases personal data about a number: the free text of its opt-outs and of its ended exemptions.
+//! Erases personal data about a number: the free text of its suppressions (opt-outs) and of its ended (revoked or
+//! expired) exemptions.
 //!
 //! The times of opt-outs and removals are kept. They are needed to recognize retries, and to keep a file with older
 //! purchases from restoring an exemption.
 
-use dnc_consensus::{Keyspace, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace};
 use dnc_core::changes::ChangeKind;
 use dnc_core::codec;
 use dnc_core::command::ShardReply;
@@ -37,14 +38,14 @@ impl Shard {
         number: PhoneNumber,
         tenant: TenantId,
         dry_run: bool,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         self.require_owned(number)?;
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         let mut writer = self.writer(tx);
         let mut erased = ErasureCounts::default();
         for (entry_key, suppression) in active_suppressions(&loaded.state, number, tenant)? {
-            erased.standing_opt_outs += 1;
+            erased.active_opt_outs += 1;
             let redacted = redacted_details(suppression.origin);
             if suppression.details != redacted {
                 erased.opt_outs += 1;
@@ -53,7 +54,7 @@ impl Shard {
             }
         }
         for (entry_key, (suppression, removal)) in removed_suppressions(&loaded.state, number, tenant)? {
-            erased.past += 1;
+            erased.inactive_entries += 1;
             let redacted = Suppression { details: redacted_details(suppression.origin), ..suppression.clone() };
             let redacted_removal = redact_removal(&removal);
             if (&redacted, &redacted_removal) != (&suppression, &removal) {
@@ -64,10 +65,10 @@ impl Shard {
         }
         for (exemption, removal) in all_exemptions(&loaded, (number, tenant))? {
             let Some(removal) = removal else {
-                erased.standing_exemptions += 1;
+                erased.active_exemptions += 1;
                 continue;
             };
-            erased.past += 1;
+            erased.inactive_entries += 1;
             let redacted = Exemption { details: redact_exemption_details(&exemption)?, ..exemption.clone() };
             let redacted_removal = redact_removal(&removal);
             if (&redacted, &redacted_removal) != (&exemption, &removal) {

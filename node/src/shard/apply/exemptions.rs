@@ -1,8 +1,12 @@
 //! Applies grants and revocations of exemptions for a single number.
+//!
+//! An exemption is a purchase, inquiry or consent (its *basis*) that permits calls to a listed number. It *ends* when
+//! it is revoked, expires or is superseded, and is then stored with a `Removal`. `force` grants an exemption even if it
+//! predates an opt-out, revocation or withdrawal.
 
 use std::collections::BTreeSet;
 
-use dnc_consensus::Transition;
+use dnc_consensus::ApplyTransaction;
 use dnc_core::codec;
 use dnc_core::command::{ShardRejection, ShardReply};
 use dnc_core::exemption::Exemption;
@@ -11,7 +15,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Removal;
 
 use super::exemptions_many::{is_superseded, reject_withdrawn};
-use super::opt_outs::{mark_reconciled_if_empty, record_empty_revocation, reject_predating};
+use super::opt_outs::{mark_reconciled_if_empty, record_revocation_placeholder, reject_if_predates_revocation};
 use super::suppressions::{EntryQuota, try_increment};
 use super::{ApplyError, ApplyResult, ApplyRules};
 use crate::shard::entry_writer::EntryWriter;
@@ -19,7 +23,7 @@ use crate::shard::keys::{self, ExemptionKey};
 use crate::shard::limits::{self, MAX_TENANT_ENTRIES};
 use crate::shard::loaded::LoadedState;
 use crate::shard::records::{EntryState, StoredExemption, exemption_source, exemption_state, read};
-use crate::shard::requests::{AppliedRequest, Fingerprint, Outcome, RequestKind};
+use crate::shard::requests::{AppliedOutcome, AppliedRequest, Fingerprint, RequestKind};
 use crate::shard::{Shard, ShardError, scan};
 
 /// Selects one tenant's exemptions for one number.
@@ -32,7 +36,7 @@ impl Shard {
         exemption: Exemption,
         force: bool,
         rules: ApplyRules,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         self.require_owned(number)?;
         limits::check_exemption(&exemption)?;
@@ -40,30 +44,30 @@ impl Shard {
         let entry_key = ExemptionKey { number, tenant, id: request };
         let fingerprint = Fingerprint::new(RequestKind::Grant, &(number, tenant));
         let (dedup_id, _) = self.find_request(tenant, request, fingerprint, rules)?;
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         match exemption_state(&loaded, entry_key)? {
             EntryState::Active => return Ok(ShardReply::Granted { id: request }),
             EntryState::Removed => return Err(ShardRejection::EntryRemoved.into()),
-            EntryState::Unknown => {}
+            EntryState::Absent => {}
         }
         if rules >= ApplyRules::Level4 && !force {
             let existing = all_exemptions(&loaded, (number, tenant))?;
-            reject_predating(&loaded, number, &exemption, &existing)?;
+            reject_if_predates_revocation(&loaded, number, &exemption, &existing)?;
             if rules >= ApplyRules::Level5 {
                 reject_withdrawn(&exemption, &existing)?;
             }
         }
-        try_increment(&mut loaded.exemptions(number, tenant).len(), MAX_TENANT_ENTRIES)?;
+        try_increment(&mut loaded.exemption_keys(number, tenant).len(), MAX_TENANT_ENTRIES)?;
         EntryQuota::default().reserve_entry(&loaded, number)?;
         let mut writer = self.writer(tx);
         if rules >= ApplyRules::Level4 {
             mark_reconciled_if_empty(&mut writer)?;
         }
         writer.grant(entry_key, exemption);
-        let applied = AppliedRequest { request: dedup_id, subject: fingerprint, outcome: Outcome::Granted };
+        let applied = AppliedRequest { request: dedup_id, fingerprint, outcome: AppliedOutcome::Granted };
         self.record_request(applied, writer.tx());
         self.commit(writer)?;
-        Ok(applied.outcome.reply(request))
+        Ok(applied.outcome.to_reply(request))
     }
 
     pub(super) fn revoke(
@@ -73,18 +77,18 @@ impl Shard {
         ids: &[RequestId],
         removal: &Removal,
         rules: ApplyRules,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         self.require_owned(target.0)?;
         limits::check_removal(removal)?;
         let fingerprint = Fingerprint::new(RequestKind::Revoke, &target);
         let (dedup_id, previous) = self.find_request(target.1, request, fingerprint, rules)?;
         if let Some(outcome) = previous {
-            return Ok(outcome.reply(request));
+            return Ok(outcome.to_reply(request));
         }
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         let mut writer = self.writer(tx);
-        let outcome = Outcome::Revoked(end_exemptions(
+        let outcome = AppliedOutcome::Revoked(end_exemptions(
             &loaded,
             target,
             &ids.iter().copied().collect(),
@@ -92,14 +96,14 @@ impl Shard {
             rules,
             &mut writer,
         )?);
-        self.record_request(AppliedRequest { request: dedup_id, subject: fingerprint, outcome }, writer.tx());
+        self.record_request(AppliedRequest { request: dedup_id, fingerprint, outcome }, writer.tx());
         self.commit(writer)?;
-        Ok(outcome.reply(request))
+        Ok(outcome.to_reply(request))
     }
 }
 
-/// Ends the exemptions in `ids`, or all of the number's if it is empty, and returns how many ended. An imported file
-/// may have replaced them since the client read the IDs, so their replacements end too.
+/// Ends the exemptions in `ids` and returns how many ended. From feature level 4, an empty `ids` means all of the
+/// number's. An imported file may have replaced them since the client read the IDs, so their replacements end too.
 pub(super) fn end_exemptions(
     loaded: &LoadedState,
     target: NumberAndTenant,
@@ -133,7 +137,7 @@ pub(super) fn end_exemptions(
         }
     }
     if ended == 0 && rules >= ApplyRules::Level4 {
-        record_empty_revocation(loaded, target, &existing, removal, writer)?;
+        record_revocation_placeholder(loaded, target, &existing, removal, writer)?;
     }
     Ok(ended)
 }
@@ -168,5 +172,5 @@ pub(super) fn active_exemptions(
             read(&loaded.state, &entry_key.record_key())?.ok_or(ShardError::Inconsistent)?;
         Ok((entry_key, exemption))
     };
-    loaded.exemptions(number, tenant).into_iter().map(load).collect()
+    loaded.exemption_keys(number, tenant).into_iter().map(load).collect()
 }

@@ -7,15 +7,15 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_consensus::Transition;
+use dnc_consensus::ApplyTransaction;
 use dnc_core::command::{MAX_BATCH, ShardRejection, ShardReply};
-use dnc_core::exemption::{Exemption, SUPERSEDED};
+use dnc_core::exemption::{Exemption, SUPERSEDED_REASON};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Removal;
 
 use super::exemptions::{all_exemptions, end_exemptions};
-use super::opt_outs::{mark_reconciled_if_empty, reject_predating};
+use super::opt_outs::{mark_reconciled_if_empty, reject_if_predates_revocation};
 use super::suppressions::EntryQuota;
 use super::{ApplyError, ApplyResult, ApplyRules};
 use crate::shard::Shard;
@@ -27,16 +27,16 @@ use crate::shard::records::{StoredExemption, exemption_details, exemption_source
 
 /// Whether an exemption ended because a later one replaced it.
 pub(super) fn is_superseded(removal: &Removal) -> bool {
-    removal.request.is_none() && removal.reason == SUPERSEDED
+    removal.request.is_none() && removal.reason == SUPERSEDED_REASON
 }
 
-/// Rejects an exemption that a file has withdrawn, unless it has a later date. A withdrawal of consent applies to every
-/// source.
+/// Rejects an exemption that an imported file has withdrawn, unless it has a later date. A withdrawal of consent
+/// applies to every source. A withdrawal is a removal without a request ID that is neither an expiry nor a replacement.
 pub(super) fn reject_withdrawn(new: &Exemption, existing: &[StoredExemption]) -> Result<(), ShardRejection> {
     let is_withdrawn = |(old, removal): &&StoredExemption| {
-        removal
-            .as_ref()
-            .is_some_and(|end| end.request.is_none() && !is_superseded(end) && !old.has_expired(end.removed_ms))
+        removal.as_ref().is_some_and(|removal| {
+            removal.request.is_none() && !is_superseded(removal) && !old.has_expired(removal.removed_ms)
+        })
     };
     let is_equivalent = |old: &&Exemption| {
         (old.basis.is_consent() && new.basis.is_consent()) || (old.basis == new.basis && old.source() == new.source())
@@ -62,28 +62,28 @@ impl Shard {
     pub(super) fn grant_many(
         &self,
         grants: Vec<(PhoneNumber, Exemption)>,
-        keeps_withdrawals: bool,
-        tx: &mut Transition<'_>,
+        honor_withdrawals: bool,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         check_batch_size(grants.len())?;
         for (number, exemption) in &grants {
             self.require_owned(*number)?;
             limits::check_exemption(exemption)?;
         }
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         let (mut batch, mut quota) = (BatchState::default(), EntryQuota::default());
         let mut writer = self.writer(tx);
         mark_reconciled_if_empty(&mut writer)?;
-        let mut outcomes = Vec::with_capacity(grants.len());
+        let mut results = Vec::with_capacity(grants.len());
         for (number, exemption) in grants {
-            outcomes.push(match batch.grant(number, exemption, keeps_withdrawals, &loaded, &mut quota, &mut writer) {
+            results.push(match batch.grant(number, exemption, honor_withdrawals, &loaded, &mut quota, &mut writer) {
                 Ok(id) => Ok(id),
                 Err(ApplyError::Rejected(rejection)) => Err(rejection),
                 Err(fatal) => return Err(fatal),
             });
         }
         self.commit(writer)?;
-        Ok(ShardReply::GrantedMany(outcomes))
+        Ok(ShardReply::GrantedMany(results))
     }
 
     pub(super) fn revoke_many(
@@ -91,7 +91,7 @@ impl Shard {
         tenant: TenantId,
         exemptions: &[(PhoneNumber, RequestId)],
         removal: &Removal,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         check_batch_size(exemptions.len())?;
         limits::check_removal(removal)?;
@@ -102,7 +102,7 @@ impl Shard {
         for (number, id) in exemptions {
             ids_by_number.entry(*number).or_default().insert(*id);
         }
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         let mut writer = self.writer(tx);
         let mut removed = 0;
         for (number, ids) in ids_by_number {
@@ -117,7 +117,7 @@ fn check_batch_size(count: usize) -> Result<(), ShardRejection> {
     if (1..=MAX_BATCH).contains(&count) {
         return Ok(());
     }
-    Err(ShardRejection::BadBatch(u32::try_from(MAX_BATCH).expect("a small constant")))
+    Err(ShardRejection::InvalidBatchSize(u32::try_from(MAX_BATCH).expect("a small constant")))
 }
 
 // === impl BatchState ===
@@ -128,7 +128,7 @@ impl BatchState {
         &mut self,
         number: PhoneNumber,
         exemption: Exemption,
-        keeps_withdrawals: bool,
+        honor_withdrawals: bool,
         loaded: &LoadedState,
         quota: &mut EntryQuota,
         writer: &mut EntryWriter<'_, '_>,
@@ -136,14 +136,14 @@ impl BatchState {
         let (id, tenant) = (exemption.id, exemption.tenant);
         let existing = match self.0.entry((number, tenant)) {
             Entry::Occupied(existing) => existing.into_mut(),
-            Entry::Vacant(new) => new.insert(all_exemptions(loaded, (number, tenant))?),
+            Entry::Vacant(vacant) => vacant.insert(all_exemptions(loaded, (number, tenant))?),
         };
         let superseded = match classify(existing, &exemption)? {
             GrantKind::Duplicate(id) => return Ok(id),
             GrantKind::New(superseded) => superseded,
         };
-        reject_predating(loaded, number, &exemption, existing)?;
-        if keeps_withdrawals {
+        reject_if_predates_revocation(loaded, number, &exemption, existing)?;
+        if honor_withdrawals {
             reject_withdrawn(&exemption, existing)?;
         }
         if superseded.is_empty() {
@@ -154,15 +154,15 @@ impl BatchState {
             quota.reserve_entry(loaded, number)?;
         }
         for index in superseded {
-            let (old, ended) = &mut existing[index];
+            let (old, old_removal) = &mut existing[index];
             let removal = Removal {
                 request: None,
-                reason: SUPERSEDED.to_owned(),
+                reason: SUPERSEDED_REASON.to_owned(),
                 removed_by: exemption_details(&exemption)?.granted_by,
                 removed_ms: exemption.granted_ms,
             };
             writer.end_exemption(ExemptionKey { number, tenant, id: old.id }, old.clone(), removal.clone());
-            *ended = Some(removal);
+            *old_removal = Some(removal);
         }
         writer.grant(ExemptionKey { number, tenant, id }, exemption.clone());
         existing.push((exemption, None));

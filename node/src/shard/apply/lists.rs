@@ -1,11 +1,12 @@
 //! Applies the commands that stage, amend, seal (complete) and drop versions of imported lists.
 //!
-//! A version stores only the blocks of numbers that differ from its parent. Its *ancestry* is the parent and earlier
-//! ancestors, newest first. A *run* is the full content of a range of blocks.
+//! A version stores only the blocks (ranges of 10,000 numbers) that differ from its parent. Its *ancestry* is the
+//! parent and earlier ancestors, newest first. Staging takes a *run*, the full content of a range of blocks. Amending
+//! takes the additions and deletions of a change list.
 
 use std::sync::Arc;
 
-use dnc_consensus::{Keyspace, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace};
 use dnc_core::block::BlockId;
 use dnc_core::codec;
 use dnc_core::command::{BlockEdit, BlockRun, SealSummary, ShardRejection, ShardReply};
@@ -32,11 +33,11 @@ impl Shard {
         key: VersionKey,
         ancestry: Vec<VersionId>,
         run: BlockRun,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         stage::check_run(&run, self.id, self.shard_count)?;
-        let changed = self.update_staged(key, ancestry, tx, |parent, staged| stage::compare(run, parent, staged))?;
-        Ok(ShardReply::Staged(changed))
+        let counts = self.update_staged(key, ancestry, tx, |parent, staged| stage::diff_run(run, parent, staged))?;
+        Ok(ShardReply::Staged(counts))
     }
 
     pub(super) fn amend(
@@ -44,10 +45,11 @@ impl Shard {
         key: VersionKey,
         ancestry: Vec<VersionId>,
         edits: Vec<BlockEdit>,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         stage::check_edits(&edits, self.id, self.shard_count)?;
-        let counts = self.update_staged(key, ancestry, tx, |parent, staged| stage::amend(&edits, parent, staged))?;
+        let counts =
+            self.update_staged(key, ancestry, tx, |parent, staged| stage::apply_edits(&edits, parent, staged))?;
         Ok(ShardReply::Amended(counts))
     }
 
@@ -57,7 +59,7 @@ impl Shard {
         &self,
         key: VersionKey,
         ancestry: Vec<VersionId>,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
         difference: impl FnOnce(&ResidentVersion, &stage::Blocks) -> (Difference, T),
     ) -> Result<T, ApplyError> {
         let progress = self.version_progress(key, &ancestry, tx.state())?;
@@ -83,25 +85,25 @@ impl Shard {
         Ok(counts)
     }
 
-    pub(super) fn seal(&self, key: VersionKey, ancestry: Vec<VersionId>, tx: &mut Transition<'_>) -> ApplyResult {
-        if let Progress::Sealed(seal) = self.version_progress(key, &ancestry, tx.state())? {
-            return Ok(ShardReply::Sealed(seal));
+    pub(super) fn seal(&self, key: VersionKey, ancestry: Vec<VersionId>, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
+        if let Progress::Sealed(summary) = self.version_progress(key, &ancestry, tx.state())? {
+            return Ok(ShardReply::Sealed(summary));
         }
         let parent = self.parent_content(key.0, &ancestry, tx.state())?;
         let resident = Arc::new(parent.with_changes(self.versions.staged_blocks(key).iter()));
-        let seal = resident.seal();
+        let summary = resident.summary();
         // A restarted replica must be able to reload a sealed version. It could not if the ancestry omitted a version
         // that supplies blocks to the parent.
-        if !versions::is_reloadable(tx.state(), key, &ancestry, seal)? {
-            return Err(ShardRejection::OtherAncestry.into());
+        if !versions::is_reloadable(tx.state(), key, &ancestry, summary)? {
+            return Err(ShardRejection::AncestryMismatch.into());
         }
-        put_meta(key, &VersionMeta { ancestry, state: VersionPhase::Sealed(seal) }, tx);
+        put_meta(key, &VersionMeta { ancestry, state: VersionPhase::Sealed(summary) }, tx);
         tx.commit()?;
         self.versions.insert_sealed(key, resident);
-        Ok(ShardReply::Sealed(seal))
+        Ok(ShardReply::Sealed(summary))
     }
 
-    pub(super) fn drop_version(&self, key: VersionKey, tx: &mut Transition<'_>) -> ApplyResult {
+    pub(super) fn drop_version(&self, key: VersionKey, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
         match versions::read_meta(tx.state(), key)?.map(|meta| meta.state) {
             Some(VersionPhase::Dropped) => return Ok(ShardReply::Done),
             // The version was already dropped, and its metadata deleted.
@@ -140,9 +142,9 @@ impl Shard {
         if let Some(meta) = versions::read_meta(state, key)? {
             return match meta.state {
                 VersionPhase::Dropped => Err(ShardRejection::Dropped.into()),
-                _ if meta.ancestry != ancestry => Err(ShardRejection::OtherAncestry.into()),
+                _ if meta.ancestry != ancestry => Err(ShardRejection::AncestryMismatch.into()),
                 VersionPhase::Staging => Ok(Progress::Staging),
-                VersionPhase::Sealed(seal) => Ok(Progress::Sealed(seal)),
+                VersionPhase::Sealed(summary) => Ok(Progress::Sealed(summary)),
             };
         }
         if key.1 < version_floor(state, key.0)? {
@@ -158,10 +160,9 @@ impl Shard {
         // The catalog may have forgotten some of the parent's ancestors, so a subsequence is enough. IDs must increase,
         // so that the newest version in a lineage has the highest ID.
         let mut remaining = parent_ancestry.iter();
-        let is_subsequence =
-            older_ancestors.iter().all(|version| remaining.any(|parent_ancestry| parent_ancestry == version));
+        let is_subsequence = older_ancestors.iter().all(|version| remaining.any(|ancestor| ancestor == version));
         let is_descending = key.1 > *parent && ancestry.is_sorted_by(|newer, older| newer > older);
-        if is_subsequence && is_descending { Ok(Progress::New) } else { Err(ShardRejection::OtherAncestry.into()) }
+        if is_subsequence && is_descending { Ok(Progress::New) } else { Err(ShardRejection::AncestryMismatch.into()) }
     }
 
     /// The content of the parent version, which is empty for a first version.
@@ -187,10 +188,10 @@ pub(super) fn version_floor(state: &Keyspace, registry: RegistryId) -> Result<Ve
     Ok(records::read(state, &keys::version_floor(registry))?.unwrap_or(VersionId(0)))
 }
 
-pub(super) fn put_meta(key: VersionKey, meta: &VersionMeta, tx: &mut Transition<'_>) {
+pub(super) fn put_meta(key: VersionKey, meta: &VersionMeta, tx: &mut ApplyTransaction<'_>) {
     tx.put(&keys::version(key.0, key.1), &codec::encode(meta));
 }
 
-pub(super) fn delete_block(registry: RegistryId, block: BlockId, version: VersionId, tx: &mut Transition<'_>) {
+pub(super) fn delete_block(registry: RegistryId, block: BlockId, version: VersionId, tx: &mut ApplyTransaction<'_>) {
     tx.delete(&keys::block(registry, block, version));
 }

@@ -1,7 +1,8 @@
 //! Applies committed commands to a shard's state. This must be deterministic across replicas, so it never reads a clock
 //! or replica-local data.
 //!
-//! An invalid command is rejected and changes nothing. An error means corruption or a bug, and stops the replica.
+//! An invalid command is rejected and changes nothing. An error means corruption or a bug, and stops the replica. A
+//! *barrier* command raises the minimum catalog revision that checks may use.
 
 mod claims;
 mod counters;
@@ -18,7 +19,7 @@ mod sweep;
 
 use std::sync::atomic::Ordering;
 
-use dnc_consensus::{MachineError, Transition};
+use dnc_consensus::{ApplyTransaction, MachineError};
 use dnc_core::command::{MAX_RUN_BYTES, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
@@ -27,9 +28,9 @@ use dnc_planted::Bug;
 
 pub(super) use self::opt_outs::first_unreconciled;
 use super::entry_writer::EntryWriter;
-use super::requests::{AppliedRequest, Fingerprint, Outcome, RequestStatus};
+use super::requests::{AppliedOutcome, AppliedRequest, Fingerprint, RequestStatus};
 use super::{Shard, ShardError, keys, records};
-use crate::background::in_background;
+use crate::background::run_low_priority;
 
 // A block with its key is far below the store's size limit for a key-value pair, and so is a whole run (batch) of
 // blocks.
@@ -37,15 +38,15 @@ const _: () = assert!(MAX_RUN_BYTES < dnc_consensus::COMMAND_BYTES_MAX);
 
 type ApplyResult = Result<ShardReply, ApplyError>;
 
-/// Selects the behavior of the release that wrote a command. A replica that applies the command after an upgrade must
-/// reach the same state as those that applied it before.
+/// Selects the behavior of the release that wrote a command, named by its feature level. A replica that applies the
+/// command after an upgrade must reach the same state as those that applied it before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ApplyRules {
     /// Release 0.1: opt-outs do not end exemptions.
     Level0,
     /// Release 0.2: request IDs are shared by all tenants.
     Level4,
-    /// See [`ShardCommand::Level5`].
+    /// The current behavior, for commands wrapped in [`ShardCommand::Level5`]. Request IDs are scoped to their tenant.
     Level5,
 }
 
@@ -63,7 +64,7 @@ impl Shard {
         &self,
         command: ShardCommand,
         rules: ApplyRules,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> Result<ShardReply, MachineError> {
         let rules = if matches!(command, ShardCommand::Level5(_)) { ApplyRules::Level5 } else { rules };
         let (attribution, command) = command.into_parts();
@@ -72,16 +73,16 @@ impl Shard {
         *self.attribution.lock() = (attribution, rules);
         match self.dispatch(command, rules, tx) {
             Ok(reply) => Ok(reply),
-            Err(ApplyError::Rejected(rejection)) => Ok(ShardReply::Refused(rejection)),
+            Err(ApplyError::Rejected(rejection)) => Ok(ShardReply::Rejected(rejection)),
             Err(ApplyError::Fatal(error)) => Err(error),
         }
     }
 
-    fn dispatch(&self, command: ShardCommand, rules: ApplyRules, tx: &mut Transition<'_>) -> ApplyResult {
+    fn dispatch(&self, command: ShardCommand, rules: ApplyRules, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
         match command {
             ShardCommand::Suppress(addition) => self.suppress(addition, rules, tx),
             ShardCommand::SuppressMany { request, additions } => {
-                in_background(|| self.suppress_many(request, additions, rules, tx))
+                run_low_priority(|| self.suppress_many(request, additions, rules, tx))
             }
             ShardCommand::Unsuppress { request, number, registry, tenant, entries, removal } => {
                 self.remove_suppressions(request, (number, registry, tenant), &entries, removal, rules, tx)
@@ -94,14 +95,16 @@ impl Shard {
                 self.revoke(request, (number, tenant), &exemptions, &removal, rules, tx)
             }
             ShardCommand::GrantMany { grants, restore_withdrawn } => {
-                let keeps_withdrawals = rules >= ApplyRules::Level5 && !restore_withdrawn;
-                in_background(|| self.grant_many(grants, keeps_withdrawals, tx))
+                let honor_withdrawals = rules >= ApplyRules::Level5 && !restore_withdrawn;
+                run_low_priority(|| self.grant_many(grants, honor_withdrawals, tx))
             }
             ShardCommand::RevokeMany { tenant, exemptions, removal } => {
-                in_background(|| self.revoke_many(tenant, &exemptions, &removal, tx))
+                run_low_priority(|| self.revoke_many(tenant, &exemptions, &removal, tx))
             }
             ShardCommand::Sweep { now_ms, limit } => run_blocking(|| self.sweep(now_ms, limit, rules, tx)),
-            ShardCommand::Count { request, tenant, day, counts } => self.add_counts(request, tenant, day, &counts, tx),
+            ShardCommand::AddCounts { request, tenant, day, counts } => {
+                self.add_counts(request, tenant, day, &counts, tx)
+            }
             ShardCommand::Stage { registry, version, ancestry, run } => {
                 run_blocking(|| self.stage((registry, version), ancestry, run, tx))
             }
@@ -116,13 +119,17 @@ impl Shard {
                 run_blocking(|| self.prune(registry, &keep, from, limit, tx))
             }
             ShardCommand::Barrier { revision } => apply_barrier(revision, tx),
-            ShardCommand::Claim { request, content } => self.claim(request, content, tx),
-            ShardCommand::Unclaim { request } => self.unclaim(request, tx),
+            ShardCommand::ClaimRequest { request, content } => self.claim(request, content, tx),
+            ShardCommand::UnclaimRequest { request } => self.unclaim(request, tx),
             ShardCommand::Restore { records } => run_blocking(|| self.restore(records, rules, tx)),
             ShardCommand::Erase { number, tenant, dry_run } => self.erase(number, tenant, dry_run, tx),
-            ShardCommand::Attributed { .. } | ShardCommand::Level5(_) => unreachable!("the command is bare"),
-            ShardCommand::Record { batch, capacity: max_bytes } => routers::append_audit_batch(batch, max_bytes, tx),
-            ShardCommand::Trim { through } => routers::trim_journal(through, tx),
+            ShardCommand::Attributed { .. } | ShardCommand::Level5(_) => {
+                unreachable!("`into_parts` removed all wrappers")
+            }
+            ShardCommand::AppendAudit { batch, capacity: max_bytes } => {
+                routers::append_audit_batch(batch, max_bytes, tx)
+            }
+            ShardCommand::TrimJournal { through } => routers::trim_journal(through, tx),
             ShardCommand::SetCell(name, cell) => routers::set_cell(name, &cell, tx),
             ShardCommand::Publish(entry) => routers::publish_violations(&entry, self.shard_count, tx),
         }
@@ -133,13 +140,13 @@ impl Shard {
     }
 
     /// Creates a writer for the current command's changes to suppressions and exemptions.
-    fn writer<'d, 't>(&self, tx: &'d mut Transition<'t>) -> EntryWriter<'d, 't> {
+    fn writer<'d, 't>(&self, tx: &'d mut ApplyTransaction<'t>) -> EntryWriter<'d, 't> {
         EntryWriter::new(tx, self.attribution.lock().clone(), self.shard_count)
     }
 
     /// Commits the writer's changes and makes them visible.
     fn commit(&self, writer: EntryWriter<'_, '_>) -> Result<(), ApplyError> {
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         writer.commit(&loaded)?;
         loaded.grow_filters(self.id.0);
         Ok(())
@@ -152,21 +159,21 @@ impl Shard {
         request: RequestId,
         fingerprint: Fingerprint,
         rules: ApplyRules,
-    ) -> Result<(RequestId, Option<Outcome>), ShardRejection> {
+    ) -> Result<(RequestId, Option<AppliedOutcome>), ShardRejection> {
         let requests = self.requests.lock();
-        let shared = requests.status(request, fingerprint);
+        let unscoped_status = requests.status(request, fingerprint);
         // The first attempt may predate level 5. The fingerprint includes the tenant, so a match is this tenant's own
         // request.
-        if rules < ApplyRules::Level5 || matches!(shared, RequestStatus::Applied(_)) {
-            return Ok((request, previous_outcome(shared)?));
+        if rules < ApplyRules::Level5 || matches!(unscoped_status, RequestStatus::Applied(_)) {
+            return Ok((request, previous_outcome(unscoped_status)?));
         }
         let tenant_scoped = request.namespaced(&tenant.0.to_be_bytes());
         Ok((tenant_scoped, previous_outcome(requests.status(tenant_scoped, fingerprint))?))
     }
 
     /// Records a request for deduplication, atomically with its changes.
-    fn record_request(&self, applied: AppliedRequest, tx: &mut Transition<'_>) {
-        let index = tx.at().index;
+    fn record_request(&self, applied: AppliedRequest, tx: &mut ApplyTransaction<'_>) {
+        let index = tx.position().index;
         tx.put(&keys::request(index), &dnc_core::codec::encode(&applied));
         if let Some(evicted) = self.requests.lock().insert(index, applied) {
             tx.delete(&keys::request(evicted));
@@ -174,7 +181,7 @@ impl Shard {
     }
 }
 
-fn apply_barrier(revision: u64, tx: &mut Transition<'_>) -> ApplyResult {
+fn apply_barrier(revision: u64, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
     let current: u64 = records::read(tx.state(), &[keys::BARRIER])?.unwrap_or(0);
     if revision > current {
         tx.put(&[keys::BARRIER], &dnc_core::codec::encode(&revision));
@@ -183,10 +190,11 @@ fn apply_barrier(revision: u64, tx: &mut Transition<'_>) -> ApplyResult {
     Ok(ShardReply::Done)
 }
 
-/// Returns a request's outcome if it was already applied. Rejects it if a different request used its ID.
-fn previous_outcome(status: RequestStatus) -> Result<Option<Outcome>, ShardRejection> {
+/// Returns a request's outcome if it was already applied. Rejects it if a different request used its ID. `dnc_planted`
+/// injects a bug in chaos test builds only.
+fn previous_outcome(status: RequestStatus) -> Result<Option<AppliedOutcome>, ShardRejection> {
     match status {
-        _ if dnc_planted::is(Bug::ForgetRequests) => Ok(None),
+        _ if dnc_planted::is_bug_enabled(Bug::ForgetRequests) => Ok(None),
         RequestStatus::New => Ok(None),
         RequestStatus::Applied(outcome) => Ok(Some(outcome)),
         RequestStatus::Conflict => Err(ShardRejection::RequestReused),

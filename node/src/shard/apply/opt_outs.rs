@@ -1,13 +1,17 @@
-//! How opt-outs affect exemptions. An opt-out permanently ends the tenant's existing exemptions for the number, for all
-//! brands. They stay ended if the opt-out expires or is removed, and no new exemption is granted for an event that
-//! predates an opt-out or a revocation.
+//! How consumer opt-outs affect exemptions. In this file, "opt-out" means only a suppression that the consumer
+//! requested, not one that the company added. An exemption that has *ended*, for any reason, is stored with a
+//! `Removal`.
 //!
-//! This is enforced when the log is applied, so no API can bypass it, and log order decides which came first.
+//! An opt-out ends the tenant's existing exemptions for the number, for all brands. They stay ended if the opt-out
+//! expires or is removed. A grant is rejected if its purchase, inquiry or consent predates an opt-out or a revocation,
+//! unless the grant is forced or was written by release 0.1.
+//!
+//! These rules run when a log entry is applied, in that entry's transaction, so log order decides which came first.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use dnc_consensus::{Keyspace, Transition};
+use dnc_consensus::{ApplyTransaction, Keyspace};
 use dnc_core::codec;
 use dnc_core::command::ShardRejection;
 use dnc_core::exemption::{Basis, Exemption};
@@ -28,7 +32,8 @@ use crate::shard::{Shard, ShardError, scan, scan_from};
 
 /// The removal reason of an exemption that an opt-out ended.
 const OPTED_OUT_REASON: &str = "the person asked not to be called";
-/// The notes of the placeholder that records a revocation when no exemption was active.
+/// The notes of the placeholder that records a revocation when no exemption was active. This text is stored and
+/// compared, so it must not change.
 pub(super) const PLACEHOLDER_NOTES: &str = "no exemption, but a revocation while none stood";
 
 /// Tracks the exemptions ended by one command's opt-outs. Each is ended once, by the first opt-out that applies.
@@ -42,7 +47,8 @@ pub(super) struct EndedExemptions {
 // === impl EndedExemptions ===
 
 impl EndedExemptions {
-    /// Ends the active exemptions for a new suppression's number, if the consumer requested the suppression.
+    /// Ends the active exemptions for a new suppression's number, if the consumer requested the suppression. If it has
+    /// a `requested_ms`, exemptions dated after that day stay active.
     pub fn apply_opt_out(
         &mut self,
         loaded: &LoadedState,
@@ -69,7 +75,7 @@ impl EndedExemptions {
     }
 }
 
-/// How many exemptions an opt-out ended when it was added.
+/// How many exemptions an opt-out ended when it was added. A Bloom filter avoids the scan for most numbers.
 pub(super) fn count_ended_by(loaded: &LoadedState, opt_out: SuppressionKey) -> Result<u64, ShardError> {
     if !loaded.may_have_ended_entries(opt_out.number) {
         return Ok(0);
@@ -85,13 +91,13 @@ pub(super) fn count_ended_by(loaded: &LoadedState, opt_out: SuppressionKey) -> R
 
 /// Rejects an exemption dated on or before an opt-out or revocation. Otherwise, a client that resends all purchases
 /// every night would restore it. `existing` must contain all exemptions of the number.
-pub(super) fn reject_predating(
+pub(super) fn reject_if_predates_revocation(
     loaded: &LoadedState,
     number: PhoneNumber,
     exemption: &Exemption,
     existing: &[StoredExemption],
 ) -> Result<(), ApplyError> {
-    let opt_outs = opt_outs(loaded, number, exemption.tenant)?;
+    let opt_outs = consumer_opt_outs(loaded, number, exemption.tenant)?;
     if let Some(day) = opt_outs.iter().map(Suppression::day).max().filter(|day| exemption.since <= *day) {
         return Err(ShardRejection::OptedOut(day).into());
     }
@@ -110,7 +116,7 @@ fn last_revocation_date(existing: &[StoredExemption], opt_outs: &[Suppression]) 
 
 /// Records a revocation that found no active exemption, unless an earlier revocation covers its date. It is stored as
 /// an already ended placeholder exemption, which blocks grants for earlier events.
-pub(super) fn record_empty_revocation(
+pub(super) fn record_revocation_placeholder(
     loaded: &LoadedState,
     (number, tenant): (PhoneNumber, TenantId),
     existing: &[StoredExemption],
@@ -118,7 +124,9 @@ pub(super) fn record_empty_revocation(
     writer: &mut EntryWriter<'_, '_>,
 ) -> Result<(), ApplyError> {
     let (Some(id), Some(day)) = (removal.request, removal.manual_removal_day()) else { return Ok(()) };
-    if last_revocation_date(existing, &opt_outs(loaded, number, tenant)?).is_some_and(|existing| existing >= day) {
+    if last_revocation_date(existing, &consumer_opt_outs(loaded, number, tenant)?)
+        .is_some_and(|last_day| last_day >= day)
+    {
         return Ok(());
     }
     match existing.iter().find(|(entry, _)| entry.id == id) {
@@ -133,7 +141,7 @@ pub(super) fn record_empty_revocation(
         id,
         tenant,
         // The basis is arbitrary, because the enum has no "none" variant.
-        basis: Basis::Consent,
+        basis: Basis::WrittenConsent,
         since: day,
         expires_ms: None,
         granted_ms: removal.removed_ms,
@@ -154,14 +162,18 @@ fn opt_out_removal(opt_out: &Suppression, exemption: &Exemption) -> Result<Remov
 }
 
 /// All opt-outs of a number, whether active or removed.
-fn opt_outs(loaded: &LoadedState, number: PhoneNumber, tenant: TenantId) -> Result<Vec<Suppression>, ShardError> {
+fn consumer_opt_outs(
+    loaded: &LoadedState,
+    number: PhoneNumber,
+    tenant: TenantId,
+) -> Result<Vec<Suppression>, ShardError> {
     let mut opt_outs = Vec::new();
     let mut collect = |entry: Suppression| {
         if entry.origin.revokes_exemptions() {
             opt_outs.push(entry);
         }
     };
-    for entry_key in loaded.suppressions(number, tenant, None) {
+    for entry_key in loaded.suppression_keys(number, tenant, None) {
         collect(read_suppression(&loaded.state, entry_key)?.ok_or(ShardError::Inconsistent)?);
     }
     if loaded.may_have_ended_entries(number) {
@@ -174,8 +186,8 @@ fn opt_outs(loaded: &LoadedState, number: PhoneNumber, tenant: TenantId) -> Resu
     Ok(opt_outs)
 }
 
-// Release 0.1 left exemptions active during and after an opt-out, and its backups contain them too. So sweeps reconcile
-// all exemptions with the opt-outs once, and again after a restore.
+// Release 0.1 left exemptions active during and after an opt-out, and its backups contain them too. So the periodic
+// expiry command (`Sweep`) reconciles all exemptions with the opt-outs once, and again after a restore.
 
 /// The key of the first exemption that has not been reconciled with its number's opt-outs, or `None` if all have.
 pub(in crate::shard) fn first_unreconciled(state: &Keyspace) -> Result<Option<Vec<u8>>, ShardError> {
@@ -206,7 +218,7 @@ impl Shard {
     pub(super) fn reconcile_exemptions(
         &self,
         limit: usize,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> Result<Option<u64>, ApplyError> {
         let Some(from) = first_unreconciled(tx.state())? else {
             return Ok(None);
@@ -225,12 +237,12 @@ impl Shard {
             }
             Ok(ControlFlow::Continue(()))
         })?;
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         let mut writer = self.writer(tx);
         writer.tx().put(&[keys::RECONCILE_CURSOR], &next);
         let mut ended = 0;
         for (entry_key, exemption) in page {
-            let opt_outs = opt_outs(&loaded, entry_key.number, entry_key.tenant)?;
+            let opt_outs = consumer_opt_outs(&loaded, entry_key.number, entry_key.tenant)?;
             let applicable = opt_outs.into_iter().filter(|entry| entry.revokes_exemption_dated(exemption.since));
             let last = applicable.max_by_key(|entry| (entry.added_ms, entry.id));
             if let Some(opt_out) = last.filter(|opt_out| exemption.granted_ms <= opt_out.added_ms) {

@@ -1,9 +1,12 @@
-//! Deletes the list blocks that no retained version needs, one page at a time.
+//! Deletes the list blocks (ranges of 10,000 numbers) that no retained version needs, one page at a time.
+//!
+//! The last page also deletes the metadata of dropped versions below the *floor*, and stores the floor so that they
+//! cannot be re-created.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use dnc_consensus::Transition;
+use dnc_consensus::ApplyTransaction;
 use dnc_core::block::BlockId;
 use dnc_core::codec;
 use dnc_core::command::{MAX_SWEEP, ShardReply};
@@ -22,7 +25,7 @@ impl Shard {
         keep: &[VersionId],
         from: BlockId,
         limit: u32,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         limits::check_versions(keep)?;
         let keep: BTreeSet<VersionId> = keep.iter().copied().collect();
@@ -49,14 +52,14 @@ impl Shard {
         })?;
 
         let mut deleted = 0;
-        let mut still_referenced = BTreeSet::new();
+        let mut still_stored = BTreeSet::new();
         for (block, versions) in stored {
             let needed = plan.needed_copies(&versions);
             for version in versions.iter().filter(|version| !needed.contains(version)) {
                 delete_block(registry, block, *version, tx);
                 deleted += 1;
             }
-            still_referenced.extend(needed.difference(&keep));
+            still_stored.extend(needed.difference(&keep));
         }
         // Mark a version as dropped before any of its blocks disappear, so that readers stop using it.
         for version in &plan.to_drop {
@@ -74,6 +77,6 @@ impl Shard {
         for version in &plan.to_drop {
             self.versions.remove((registry, *version));
         }
-        Ok(ShardReply::Pruned { deleted, next, holding: still_referenced.into_iter().collect() })
+        Ok(ShardReply::Pruned { deleted, next, still_stored: still_stored.into_iter().collect() })
     }
 }

@@ -1,9 +1,11 @@
 //! Restores records from a backup unchanged. Per-number entry limits are not enforced: the source cluster enforced
 //! them, and an entry that it acknowledged must not be rejected.
+//!
+//! `restore_suppression` and `restore_exemption` return whether the entry is new to this shard.
 
 use std::collections::BTreeSet;
 
-use dnc_consensus::Transition;
+use dnc_consensus::ApplyTransaction;
 use dnc_core::codec;
 use dnc_core::command::{MAX_BATCH, ShardRejection, ShardReply};
 use dnc_core::counts::Counts;
@@ -20,7 +22,12 @@ use crate::shard::records::{EntryState, StoredExemption, exemption_state, read, 
 use crate::shard::{Shard, ShardError, limits};
 
 impl Shard {
-    pub(super) fn restore(&self, records: Vec<Record>, rules: ApplyRules, tx: &mut Transition<'_>) -> ApplyResult {
+    pub(super) fn restore(
+        &self,
+        records: Vec<Record>,
+        rules: ApplyRules,
+        tx: &mut ApplyTransaction<'_>,
+    ) -> ApplyResult {
         self.validate_records(&records)?;
         let mut writer = self.writer(tx).with_bundling(rules >= ApplyRules::Level4);
         if records.iter().any(|record| !matches!(record, Record::Counts { .. })) {
@@ -28,7 +35,7 @@ impl Shard {
             // release in which opt-outs did not end exemptions.
             writer.tx().delete(&[keys::RECONCILE_CURSOR]);
         }
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         let mut new = 0;
         for record in records {
             new += u64::from(match record {
@@ -58,9 +65,9 @@ impl Shard {
     /// the state before the command.
     fn validate_records(&self, records: &[Record]) -> Result<(), ShardRejection> {
         if records.is_empty() || records.len() > MAX_BATCH {
-            return Err(ShardRejection::BadBatch(u32::try_from(MAX_BATCH).expect("a small constant")));
+            return Err(ShardRejection::InvalidBatchSize(u32::try_from(MAX_BATCH).expect("a small constant")));
         }
-        let (mut entries, mut exemptions, mut days) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let (mut suppressions, mut exemptions, mut days) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for record in records {
             let is_unique = match record {
                 Record::Suppression { number, registry, suppression, removal } => {
@@ -69,7 +76,7 @@ impl Shard {
                     removal.iter().try_for_each(limits::check_removal)?;
                     // Compare the full key: a tenant that imports another tenant's export has entries with the same
                     // IDs.
-                    entries.insert((*number, *registry, suppression.tenant, suppression.id))
+                    suppressions.insert((*number, *registry, suppression.tenant, suppression.id))
                 }
                 Record::Exemption { number, exemption, removal } => {
                     self.require_owned(*number)?;
@@ -99,8 +106,8 @@ fn restore_suppression(
     rules: ApplyRules,
 ) -> Result<bool, ApplyError> {
     match (suppression_state(loaded, entry_key)?, removal) {
-        (EntryState::Unknown, None) => writer.add_suppression(entry_key, suppression),
-        (EntryState::Unknown, Some(removal)) => writer.put_removed(entry_key, suppression, removal),
+        (EntryState::Absent, None) => writer.add_suppression(entry_key, suppression),
+        (EntryState::Absent, Some(removal)) => writer.put_removed(entry_key, suppression, removal),
         (EntryState::Active, Some(removal)) => {
             // Use the stored entry, whose index keys may differ from those of the backup's copy.
             let stored = read_suppression(writer.state(), entry_key)?.ok_or(ShardError::Inconsistent)?;
@@ -128,8 +135,8 @@ fn restore_exemption(
 ) -> Result<bool, ApplyError> {
     let entry_key = ExemptionKey { number, tenant: exemption.tenant, id: exemption.id };
     match (exemption_state(loaded, entry_key)?, removal) {
-        (EntryState::Unknown, None) => writer.grant(entry_key, exemption),
-        (EntryState::Unknown, Some(removal)) => writer.put_ended_exemption(entry_key, exemption, removal),
+        (EntryState::Absent, None) => writer.grant(entry_key, exemption),
+        (EntryState::Absent, Some(removal)) => writer.put_ended_exemption(entry_key, exemption, removal),
         (EntryState::Active, Some(removal)) => {
             let (stored, _): StoredExemption =
                 read(writer.state(), &entry_key.record_key())?.ok_or(ShardError::Inconsistent)?;

@@ -1,8 +1,8 @@
 //! Applies commands that store data for routers: audit records awaiting archival (the journal), violation events, and
 //! coordination values (cells).
 
-use dnc_consensus::Transition;
-use dnc_core::cell::{Cell, CellName};
+use dnc_consensus::ApplyTransaction;
+use dnc_core::cell::{CellName, CoordinationCell};
 use dnc_core::codec;
 use dnc_core::command::{ShardRejection, ShardReply};
 use dnc_core::feed::{FeedEntry, Topic};
@@ -14,7 +14,7 @@ use crate::shard::records::read_or_default;
 use crate::shard::{feed, journal, keys};
 
 /// A retried batch is stored twice. The archiver detects duplicates by their sequence numbers.
-pub(super) fn append_audit_batch(batch: Vec<u8>, max_bytes: u64, tx: &mut Transition<'_>) -> ApplyResult {
+pub(super) fn append_audit_batch(batch: Vec<u8>, max_bytes: u64, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
     if journal::bytes(tx.state())? >= max_bytes {
         return Err(ShardRejection::JournalFull.into());
     }
@@ -22,12 +22,12 @@ pub(super) fn append_audit_batch(batch: Vec<u8>, max_bytes: u64, tx: &mut Transi
     Ok(ShardReply::Done)
 }
 
-pub(super) fn trim_journal(through: Position, tx: &mut Transition<'_>) -> ApplyResult {
+pub(super) fn trim_journal(through: Position, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
     journal::trim(tx, through)?;
     Ok(ShardReply::Done)
 }
 
-pub(super) fn set_cell(name: CellName, cell: &Cell, tx: &mut Transition<'_>) -> ApplyResult {
+pub(super) fn set_cell(name: CellName, cell: &CoordinationCell, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
     if !cell.can_replace(&read_or_default(tx.state(), &keys::cell(name))?) {
         return Err(ShardRejection::ConcurrentChange.into());
     }
@@ -35,7 +35,7 @@ pub(super) fn set_cell(name: CellName, cell: &Cell, tx: &mut Transition<'_>) -> 
     Ok(ShardReply::Done)
 }
 
-pub(super) fn publish_violations(entry: &FeedEntry, shard_count: u32, tx: &mut Transition<'_>) -> ApplyResult {
+pub(super) fn publish_violations(entry: &FeedEntry, shard_count: u32, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
     feed::append(tx, Topic::Violations, entry, Topic::Violations.capacity_bytes(shard_count))?;
     Ok(ShardReply::Done)
 }

@@ -1,8 +1,8 @@
-//! Applies the commands that add, remove and verify suppressions (entries on the internal DNC list).
+//! Applies the commands that add, remove and verify (reconfirm) suppressions, the entries on the internal DNC list.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_consensus::Transition;
+use dnc_consensus::ApplyTransaction;
 use dnc_core::command::{Addition, MAX_BATCH, ShardRejection, ShardReply};
 use dnc_core::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
@@ -14,20 +14,20 @@ use crate::shard::keys::SuppressionKey;
 use crate::shard::limits::{self, MAX_ENTRIES_PER_NUMBER, MAX_TENANT_ENTRIES};
 use crate::shard::loaded::LoadedState;
 use crate::shard::records::{EntryState, read_suppression, suppression_state, suppression_states};
-use crate::shard::requests::{AppliedRequest, Fingerprint, Outcome, RequestKind};
+use crate::shard::requests::{AppliedOutcome, AppliedRequest, Fingerprint, RequestKind};
 use crate::shard::{Shard, ShardError};
 
 /// Selects one tenant's suppressions for one number in one registry.
 type Target = (PhoneNumber, RegistryId, TenantId);
 
 impl Shard {
-    pub(super) fn suppress(&self, addition: Addition, rules: ApplyRules, tx: &mut Transition<'_>) -> ApplyResult {
+    pub(super) fn suppress(&self, addition: Addition, rules: ApplyRules, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
         let request = addition.suppression.id;
         let entry_key = self.validate_addition(&addition)?;
         let fingerprint =
             Fingerprint::new(RequestKind::Suppress, &(entry_key.number, entry_key.registry, entry_key.tenant));
         let (dedup_id, _) = self.find_request(entry_key.tenant, request, fingerprint, rules)?;
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         match suppression_state(&loaded, entry_key)? {
             EntryState::Active => {
                 let exemptions_ended = count_ended_by(&loaded, entry_key)?;
@@ -35,10 +35,10 @@ impl Shard {
             }
             // Acknowledging the retry would imply that the suppression is still active.
             EntryState::Removed => return Err(ShardRejection::EntryRemoved.into()),
-            EntryState::Unknown => {}
+            EntryState::Absent => {}
         }
         EntryQuota::default().reserve_suppression(&loaded, entry_key)?;
-        let applied = AppliedRequest { request: dedup_id, subject: fingerprint, outcome: Outcome::Suppressed };
+        let applied = AppliedRequest { request: dedup_id, fingerprint, outcome: AppliedOutcome::Suppressed };
         let ended = self.add_suppressions(vec![(entry_key, addition.suppression)], applied, rules, tx)?;
         Ok(ShardReply::Suppressed { id: request, exemptions_ended: ended.iter().map(|(_, ended)| ended).sum() })
     }
@@ -48,11 +48,11 @@ impl Shard {
         request: RequestId,
         additions: Vec<Addition>,
         rules: ApplyRules,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         if additions.is_empty() || additions.len() > MAX_BATCH {
             let limit = u32::try_from(MAX_BATCH).expect("a small constant");
-            return Err(ShardRejection::BadBatch(limit).into());
+            return Err(ShardRejection::InvalidBatchSize(limit).into());
         }
         let entry_keys =
             additions.iter().map(|addition| self.validate_addition(addition)).collect::<Result<Vec<_>, _>>()?;
@@ -66,7 +66,7 @@ impl Shard {
             .collect();
         let fingerprint = Fingerprint::new(RequestKind::SuppressMany, &content);
         let (dedup_id, previous) = self.find_request(entry_keys[0].tenant, request, fingerprint, rules)?;
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         let states = suppression_states(&loaded, &entry_keys)?;
         let mut new = Vec::new();
         // Counts of the exemptions ended by entries that an earlier command of this request added.
@@ -83,8 +83,8 @@ impl Shard {
                 EntryState::Removed => return Err(ShardRejection::EntryRemoved.into()),
                 // Even removed entries leave a record, so the request already applied under this ID was a different
                 // one.
-                EntryState::Unknown if previous.is_some() => return Err(ShardRejection::RequestReused.into()),
-                EntryState::Unknown => {
+                EntryState::Absent if previous.is_some() => return Err(ShardRejection::RequestReused.into()),
+                EntryState::Absent => {
                     quota.reserve_suppression(&loaded, entry_key)?;
                     new.push((entry_key, addition.suppression));
                 }
@@ -92,12 +92,11 @@ impl Shard {
         }
         ended_before.retain(|(_, ended)| *ended > 0);
         if let Some(outcome) = previous {
-            let added = if let Outcome::SuppressedMany(added) = outcome { added } else { 0 };
+            let added = if let AppliedOutcome::SuppressedMany(added) = outcome { added } else { 0 };
             return Ok(ShardReply::SuppressedMany { added, exemptions_ended: ended_before });
         }
         let added = new.len() as u64;
-        let applied =
-            AppliedRequest { request: dedup_id, subject: fingerprint, outcome: Outcome::SuppressedMany(added) };
+        let applied = AppliedRequest { request: dedup_id, fingerprint, outcome: AppliedOutcome::SuppressedMany(added) };
         let mut exemptions_ended = self.add_suppressions(new, applied, rules, tx)?;
         exemptions_ended.append(&mut ended_before);
         exemptions_ended.sort_by_cached_key(|(id, _)| entry_keys.iter().position(|entry_key| entry_key.id == *id));
@@ -111,26 +110,26 @@ impl Shard {
         ids: &[RequestId],
         removal: Removal,
         rules: ApplyRules,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         self.require_owned(target.0)?;
         limits::check_removal(&removal)?;
-        let fingerprint = Fingerprint::new(RequestKind::Release, &target);
+        let fingerprint = Fingerprint::new(RequestKind::Unsuppress, &target);
         let (dedup_id, previous) = self.find_request(target.2, request, fingerprint, rules)?;
         if let Some(outcome) = previous {
-            return Ok(outcome.reply(request));
+            return Ok(outcome.to_reply(request));
         }
         let ids: BTreeSet<RequestId> = ids.iter().copied().collect();
-        let mut active = active_suppressions(&*self.loaded()?, target)?;
+        let mut active = active_suppressions(&*self.loaded_state()?, target)?;
         active.retain(|(entry_key, _)| ids.contains(&entry_key.id));
-        let outcome = Outcome::Released(active.len() as u64);
+        let outcome = AppliedOutcome::Unsuppressed(active.len() as u64);
         let mut writer = self.writer(tx);
         for (entry_key, suppression) in active {
             writer.remove_suppression(entry_key, suppression, removal.clone())?;
         }
-        self.record_request(AppliedRequest { request: dedup_id, subject: fingerprint, outcome }, writer.tx());
+        self.record_request(AppliedRequest { request: dedup_id, fingerprint, outcome }, writer.tx());
         self.commit(writer)?;
-        Ok(outcome.reply(request))
+        Ok(outcome.to_reply(request))
     }
 
     pub(super) fn verify(
@@ -139,25 +138,25 @@ impl Shard {
         target: Target,
         verified_ms: u64,
         rules: ApplyRules,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         self.require_owned(target.0)?;
         let fingerprint = Fingerprint::new(RequestKind::Verify, &target);
         let (dedup_id, previous) = self.find_request(target.2, request, fingerprint, rules)?;
         if let Some(outcome) = previous {
-            return Ok(outcome.reply(request));
+            return Ok(outcome.to_reply(request));
         }
-        let active = active_suppressions(&*self.loaded()?, target)?;
-        let outcome = Outcome::Verified(active.len() as u64);
+        let active = active_suppressions(&*self.loaded_state()?, target)?;
+        let outcome = AppliedOutcome::Verified(active.len() as u64);
         let mut writer = self.writer(tx);
         for (entry_key, suppression) in active {
             if suppression.verified_ms < verified_ms {
                 writer.verify(entry_key, suppression, verified_ms)?;
             }
         }
-        self.record_request(AppliedRequest { request: dedup_id, subject: fingerprint, outcome }, writer.tx());
+        self.record_request(AppliedRequest { request: dedup_id, fingerprint, outcome }, writer.tx());
         self.commit(writer)?;
-        Ok(outcome.reply(request))
+        Ok(outcome.to_reply(request))
     }
 
     /// Validates an addition without reading the state, and returns its key.
@@ -175,13 +174,13 @@ impl Shard {
         new: Vec<(SuppressionKey, Suppression)>,
         applied: AppliedRequest,
         rules: ApplyRules,
-        tx: &mut Transition<'_>,
+        tx: &mut ApplyTransaction<'_>,
     ) -> Result<Vec<(RequestId, u64)>, ApplyError> {
-        let loaded = self.loaded()?;
+        let loaded = self.loaded_state()?;
         let mut writer = self.writer(tx).with_bundling(rules >= ApplyRules::Level4);
         let mut ended = EndedExemptions::default();
         for (entry_key, mut suppression) in new {
-            // Replicas of an earlier release drop the field.
+            // Below feature level 5, other replicas may run a release that drops this field.
             suppression.requested_ms = suppression.requested_ms.filter(|_| rules >= ApplyRules::Level5);
             if rules >= ApplyRules::Level4 {
                 ended.apply_opt_out(&loaded, entry_key, &suppression, &mut writer)?;
@@ -207,7 +206,7 @@ impl EntryQuota {
     /// Counts a new suppression against both limits, or rejects it.
     fn reserve_suppression(&mut self, loaded: &LoadedState, entry_key: SuppressionKey) -> Result<(), ApplyError> {
         let target = (entry_key.number, entry_key.registry, entry_key.tenant);
-        let stored = || loaded.suppressions(entry_key.number, entry_key.tenant, Some(entry_key.registry)).len();
+        let stored = || loaded.suppression_keys(entry_key.number, entry_key.tenant, Some(entry_key.registry)).len();
         try_increment(self.per_registry.entry(target).or_insert_with(stored), MAX_TENANT_ENTRIES)?;
         self.reserve_entry(loaded, entry_key.number)
     }
@@ -240,5 +239,5 @@ fn active_suppressions(
         let suppression = read_suppression(&loaded.state, entry_key)?.ok_or(ShardError::Inconsistent)?;
         Ok((entry_key, suppression))
     };
-    loaded.suppressions(number, tenant, Some(registry)).into_iter().map(load).collect()
+    loaded.suppression_keys(number, tenant, Some(registry)).into_iter().map(load).collect()
 }

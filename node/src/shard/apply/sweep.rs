@@ -3,7 +3,7 @@
 
 use std::ops::ControlFlow;
 
-use dnc_consensus::Transition;
+use dnc_consensus::ApplyTransaction;
 use dnc_core::command::{MAX_SWEEP, ShardReply};
 use dnc_core::suppression::Removal;
 
@@ -16,7 +16,13 @@ use crate::shard::{Shard, scan_from};
 const EXPIRED_REASON: &str = "expired";
 
 impl Shard {
-    pub(super) fn sweep(&self, now_ms: u64, limit: u32, rules: ApplyRules, tx: &mut Transition<'_>) -> ApplyResult {
+    pub(super) fn sweep(
+        &self,
+        now_ms: u64,
+        limit: u32,
+        rules: ApplyRules,
+        tx: &mut ApplyTransaction<'_>,
+    ) -> ApplyResult {
         let limit = limit.clamp(1, MAX_SWEEP) as usize;
         if rules >= ApplyRules::Level4
             && let Some(ended) = self.reconcile_exemptions(limit, tx)?

@@ -1,4 +1,4 @@
-//! Keys of daily counters, imported lists and applied requests.
+//! Keys of daily counters, imported lists and applied requests. A list version is stored as blocks of 10,000 numbers.
 
 use dnc_core::block::BlockId;
 use dnc_core::ids::{RegistryId, TenantId, VersionId};
@@ -17,9 +17,10 @@ pub fn counts(day: Date, tenant: TenantId) -> Vec<u8> {
 pub fn parse_counts(key: &[u8]) -> Result<(Date, TenantId), ShardError> {
     let mut reader = KeyReader::new(key, 1);
     let day = reader.u32()?;
-    let to_i8 = |value: u32| i8::try_from(value).map_err(|_| ShardError::Key(key.len()));
-    let year = i16::try_from(i64::from(day / 10_000) - YEAR_OFFSET).map_err(|_| ShardError::Key(key.len()))?;
-    let date = Date::new(year, to_i8(day / 100 % 100)?, to_i8(day % 100)?).map_err(|_| ShardError::Key(key.len()))?;
+    let to_i8 = |value: u32| i8::try_from(value).map_err(|_| ShardError::MalformedKey(key.len()));
+    let year = i16::try_from(i64::from(day / 10_000) - YEAR_OFFSET).map_err(|_| ShardError::MalformedKey(key.len()))?;
+    let date =
+        Date::new(year, to_i8(day / 100 % 100)?, to_i8(day % 100)?).map_err(|_| ShardError::MalformedKey(key.len()))?;
     Ok((date, TenantId(reader.u32()?)))
 }
 
@@ -48,7 +49,7 @@ pub fn block(registry: RegistryId, block: BlockId, version: VersionId) -> Vec<u8
     KeyBuilder::new(BLOCK).u32(registry.0).u64(block.0).u64(version.0).0
 }
 
-/// Extracts the block and version from a block's key.
+/// Extracts the block and version from a block's key, after the 5 bytes of table and registry.
 pub fn parse_block(key: &[u8]) -> Result<(BlockId, VersionId), ShardError> {
     let mut reader = KeyReader::new(key, 5);
     Ok((BlockId(reader.u64()?), VersionId(reader.u64()?)))

@@ -57,7 +57,7 @@ impl<'a> KeyReader<'a> {
     }
 
     fn take<const N: usize>(&mut self) -> Result<[u8; N], ShardError> {
-        let malformed = ShardError::Key(self.key.len());
+        let malformed = ShardError::MalformedKey(self.key.len());
         let part = self.key.get(self.offset..).and_then(|rest| rest.first_chunk::<N>()).ok_or(malformed)?;
         self.offset += N;
         Ok(*part)
@@ -76,7 +76,7 @@ impl<'a> KeyReader<'a> {
     }
 
     pub fn number(&mut self) -> Result<PhoneNumber, ShardError> {
-        PhoneNumber::from_u64(self.u64()?).map_err(|_| ShardError::Key(self.key.len()))
+        PhoneNumber::from_u64(self.u64()?).map_err(|_| ShardError::MalformedKey(self.key.len()))
     }
 
     pub fn entry_key(&mut self) -> Result<EntryKey, ShardError> {
@@ -90,13 +90,13 @@ impl<'a> KeyReader<'a> {
                 let tenant = TenantId(self.u32()?);
                 EntryKey::Exemption(ExemptionKey { number, tenant, id: RequestId(self.u128()?) })
             }
-            _ => return Err(ShardError::Key(self.key.len())),
+            _ => return Err(ShardError::MalformedKey(self.key.len())),
         };
         self.expect_end()?;
         Ok(entry_key)
     }
 
     pub fn expect_end(&self) -> Result<(), ShardError> {
-        if self.offset == self.key.len() { Ok(()) } else { Err(ShardError::Key(self.key.len())) }
+        if self.offset == self.key.len() { Ok(()) } else { Err(ShardError::MalformedKey(self.key.len())) }
     }
 }

@@ -93,7 +93,7 @@ pub const VERSION: u8 = b'v';
 pub const VERSION_FLOOR: u8 = b'o';
 /// Recently applied requests, for detecting retries.
 pub const REQUEST: u8 = b'q';
-/// The highest catalog revision announced by an applied barrier.
+/// The minimum catalog revision for checks, set by `Barrier` commands.
 pub const BARRIER: u8 = b'r';
 /// The progress of reconciling exemptions with opt-outs.
 pub const RECONCILE_CURSOR: u8 = b'y';
@@ -243,7 +243,7 @@ impl EntryKey {
         Ok((reader.u64()?, reader.entry_key()?))
     }
 
-    /// The entry's ID.
+    /// The ID of the request that created the entry.
     pub fn id(&self) -> RequestId {
         match self {
             EntryKey::Suppression(entry_key) => entry_key.id,
@@ -293,7 +293,7 @@ impl IndexPosition {
 /// Prefix of a whole table.
 pub fn table(table: Table) -> [u8; 1] {
     [match table {
-        Table::Standing => ACTIVE,
+        Table::Active => ACTIVE,
         Table::Removed => REMOVED,
         Table::Exemptions => EXEMPTION,
         Table::Counts => COUNTS,
@@ -305,7 +305,7 @@ pub fn suppressions(table: u8, tenant: TenantId, number: PhoneNumber) -> Vec<u8>
     KeyBuilder(index(table, tenant, None)).number(number).0
 }
 
-/// Extracts the phone number from an exemption's record key.
+/// Extracts the phone number from an exemption's record key, after the 5 bytes of table and tenant.
 pub fn parse_exemption(key: &[u8]) -> Result<PhoneNumber, ShardError> {
     KeyReader::new(key, 5).number()
 }
@@ -319,7 +319,7 @@ pub fn index(table: u8, tenant: TenantId, hash: Option<u128>) -> Vec<u8> {
     }
 }
 
-/// Prefix of a tenant's bundles in an index.
+/// Prefix of a tenant's bundles in an index. Bundle indexes use the uppercase form of the table's letter.
 pub fn bundles(table: u8, tenant: TenantId, hash: Option<u128>) -> Vec<u8> {
     index(table.to_ascii_uppercase(), tenant, hash)
 }
@@ -465,11 +465,11 @@ mod tests {
 
     #[test]
     fn key_of_wrong_length_is_an_error() {
-        assert!(matches!(parse_block(b"b12"), Err(ShardError::Key(3))));
-        assert!(matches!(EntryKey::parse_expiry_key(b""), Err(ShardError::Key(0))));
+        assert!(matches!(parse_block(b"b12"), Err(ShardError::MalformedKey(3))));
+        assert!(matches!(EntryKey::parse_expiry_key(b""), Err(ShardError::MalformedKey(0))));
         let mut long = sample_key().expiry_key(9);
         long.push(0);
-        assert!(matches!(EntryKey::parse_expiry_key(&long), Err(ShardError::Key(_))));
-        assert!(matches!(IndexPosition::parse(&[0; 40]), Err(ShardError::Key(40))));
+        assert!(matches!(EntryKey::parse_expiry_key(&long), Err(ShardError::MalformedKey(_))));
+        assert!(matches!(IndexPosition::parse(&[0; 40]), Err(ShardError::MalformedKey(40))));
     }
 }

@@ -20,7 +20,7 @@ use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 
 pub use self::read::is_reloadable;
-use self::read::{Content, read_sealed, read_versions};
+use self::read::{LoadedVersion, read_sealed, read_versions};
 use super::resident::ResidentVersion;
 use super::stage::Blocks;
 use super::{ShardError, keys, records, scan};
@@ -77,7 +77,7 @@ pub struct Versions {
 struct Inner {
     staging: HashMap<VersionKey, Arc<Blocks>>,
     resident: HashMap<VersionKey, Arc<ResidentVersion>>,
-    /// The non-resident version most recently loaded as the base of an import.
+    /// The non-resident version that `content` loaded last, as the parent of an import or for a backup.
     base: Option<(VersionKey, Arc<ResidentVersion>)>,
     wanted: WantedVersions,
     /// Whether a wanted version may not be loaded. If so, the next `set_wanted` retries even if the set is unchanged.
@@ -118,8 +118,8 @@ impl Versions {
             });
             for (version, content) in read_versions(state, registry, to_load.collect())? {
                 match content {
-                    Content::Staged(blocks) => drop(staging.insert((registry, version), Arc::new(blocks))),
-                    Content::Sealed(loaded) => drop(resident.insert((registry, version), Arc::new(loaded))),
+                    LoadedVersion::Staged(blocks) => drop(staging.insert((registry, version), Arc::new(blocks))),
+                    LoadedVersion::Sealed(loaded) => drop(resident.insert((registry, version), Arc::new(loaded))),
                 }
             }
         }
@@ -148,8 +148,8 @@ impl Versions {
             }
         }
         match read_meta(state, key)? {
-            Some(VersionMeta { ancestry, state: VersionPhase::Sealed(seal) }) => {
-                let loaded = Arc::new(read_sealed(state, key, &ancestry, seal)?);
+            Some(VersionMeta { ancestry, state: VersionPhase::Sealed(summary) }) => {
+                let loaded = Arc::new(read_sealed(state, key, &ancestry, summary)?);
                 self.inner.write().base = Some((key, loaded.clone()));
                 Ok(loaded)
             }
@@ -191,17 +191,19 @@ impl Versions {
         inner.view_cache.clear();
     }
 
-    /// Returns the versions that `view` needs, or `None` if any of them is not resident.
+    /// Returns the versions that `view` needs, or `None` if any of them is not resident. `dnc_planted` injects a bug in
+    /// chaos test builds only.
     pub fn for_view(&self, view: &View) -> Option<ViewVersions> {
         {
             let inner = self.inner.read();
-            if let Some((_, versions)) = inner.view_cache.iter().find(|(r, _)| *r == view.revision) {
+            if let Some((_, versions)) = inner.view_cache.iter().find(|(revision, _)| *revision == view.revision) {
                 return Some(versions.clone());
             }
         }
         let mut inner = self.inner.write();
-        let is_included =
-            |key: &VersionKey| inner.resident.contains_key(key) || !dnc_planted::is(Bug::AnswerWithoutVersion);
+        let is_included = |key: &VersionKey| {
+            inner.resident.contains_key(key) || !dnc_planted::is_bug_enabled(Bug::ServeMissingVersion)
+        };
         let versions: Option<Vec<_>> =
             view.versions().filter(is_included).map(|key| Some((key.0, inner.resident.get(&key)?.clone()))).collect();
         let versions = Arc::new(versions?);
@@ -236,7 +238,7 @@ impl Versions {
             match read_versions(state, registry, missing.collect()) {
                 Ok(loaded) => {
                     for (version, content) in loaded {
-                        if let Content::Sealed(loaded) = content {
+                        if let LoadedVersion::Sealed(loaded) = content {
                             self.inner.write().resident.entry((registry, version)).or_insert_with(|| Arc::new(loaded));
                         }
                     }
@@ -259,7 +261,7 @@ impl Versions {
     pub fn size(&self) -> (u64, u64, u64) {
         let inner = self.inner.read();
         inner.resident.values().fold((0, 0, 0), |(blocks, bytes, numbers), resident| {
-            (blocks + resident.len() as u64, bytes + resident.bytes(), numbers + resident.seal().numbers)
+            (blocks + resident.len() as u64, bytes + resident.bytes(), numbers + resident.summary().numbers)
         })
     }
 }

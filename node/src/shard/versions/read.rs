@@ -1,5 +1,6 @@
-//! Loads list versions from disk. A version stores only its changed blocks and inherits the rest from its ancestors.
-//! Its *seal* is its checksum and count of numbers.
+//! Loads list versions from disk. A version stores only its changed blocks (ranges of 10,000 numbers) and inherits the
+//! rest from its ancestors. It is *staged* during its import, and then *sealed* with a summary: its checksum and count
+//! of numbers.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -16,7 +17,7 @@ use crate::shard::stage::Blocks;
 use crate::shard::{ShardError, keys, scan, scan_from};
 
 /// The loaded content of a version.
-pub enum Content {
+pub enum LoadedVersion {
     /// Only the blocks staged so far.
     Staged(Blocks),
     /// The complete version, including inherited blocks.
@@ -33,12 +34,12 @@ struct VersionLoader {
 }
 
 /// Loads several versions of a registry in one scan, so that they share their common blocks in memory. A version that
-/// does not match its seal is an error, because a missing block would make listed numbers CLEAR.
+/// does not match its summary is an error, because a missing block would make listed numbers CLEAR.
 pub fn read_versions(
     state: &Keyspace,
     registry: RegistryId,
     versions: Vec<(VersionId, VersionMeta)>,
-) -> Result<Vec<(VersionId, Content)>, ShardError> {
+) -> Result<Vec<(VersionId, LoadedVersion)>, ShardError> {
     let mut loaders: Vec<VersionLoader> = versions
         .into_iter()
         .map(|(version, meta)| {
@@ -52,14 +53,14 @@ pub fn read_versions(
         .map(|loader| {
             let VersionLoader { version, state, blocks, .. } = loader;
             let content = match state {
-                VersionPhase::Sealed(seal) => {
+                VersionPhase::Sealed(summary) => {
                     let resident = ResidentVersion::new(blocks);
-                    if resident.seal() != seal {
-                        return Err(ShardError::Checksum(registry, version));
+                    if resident.summary() != summary {
+                        return Err(ShardError::ChecksumMismatch(registry, version));
                     }
-                    Content::Sealed(resident)
+                    LoadedVersion::Sealed(resident)
                 }
-                VersionPhase::Staging | VersionPhase::Dropped => Content::Staged(blocks.into_iter().collect()),
+                VersionPhase::Staging | VersionPhase::Dropped => LoadedVersion::Staged(blocks.into_iter().collect()),
             };
             Ok((version, content))
         })
@@ -89,19 +90,19 @@ fn read_into(state: &Keyspace, registry: RegistryId, loaders: &mut [VersionLoade
     })
 }
 
-/// Loads a sealed version and verifies it against `seal`.
+/// Loads a sealed version and verifies it against `summary`.
 pub fn read_sealed(
     state: &Keyspace,
     key: VersionKey,
     ancestry: &[VersionId],
-    seal: SealSummary,
+    summary: SealSummary,
 ) -> Result<ResidentVersion, ShardError> {
     let resident = read_lineage(state, key, ancestry)?;
-    if resident.seal() == seal { Ok(resident) } else { Err(ShardError::Checksum(key.0, key.1)) }
+    if resident.summary() == summary { Ok(resident) } else { Err(ShardError::ChecksumMismatch(key.0, key.1)) }
 }
 
-/// Whether loading a version from disk with `ancestry` would reproduce `seal`, which was computed from its parent and
-/// staged blocks.
+/// Whether loading a version from disk with `ancestry` would reproduce `summary`, which was computed from its parent
+/// and staged blocks.
 ///
 /// Staged blocks are stored as they are staged, and the parent was verified when it was sealed. So nothing needs to be
 /// read, unless `ancestry` omits a version that supplies blocks to the parent. The catalog omits versions that it
@@ -110,7 +111,7 @@ pub fn is_reloadable(
     state: &Keyspace,
     key: VersionKey,
     ancestry: &[VersionId],
-    seal: SealSummary,
+    summary: SealSummary,
 ) -> Result<bool, ShardError> {
     let omitted: BTreeSet<VersionId> = match ancestry.split_first() {
         None => BTreeSet::new(),
@@ -124,7 +125,7 @@ pub fn is_reloadable(
     if !has_stored_blocks(state, key.0, &omitted)? {
         return Ok(true);
     }
-    Ok(read_lineage(state, key, ancestry)?.seal() == seal)
+    Ok(read_lineage(state, key, ancestry)?.summary() == summary)
 }
 
 /// Whether any of `versions` has a stored block.

@@ -149,8 +149,8 @@ mod tests {
         for handshake in [handshake(1, 1), handshake(1, 3), handshake(4, 70_000)] {
             let mut bytes = handshake.encode();
             assert_eq!(Handshake::read(&mut bytes.as_slice()).await.expect("the handshake should decode"), handshake);
-            for bad_format in [0, 3, 255] {
-                bytes[3] = bad_format;
+            for unknown_format in [0, 3, 255] {
+                bytes[3] = unknown_format;
                 assert!(Handshake::read(&mut bytes.as_slice()).await.is_err());
             }
         }

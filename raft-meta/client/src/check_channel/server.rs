@@ -7,7 +7,7 @@ use std::time::Duration;
 use dnc_core::ids::NodeId;
 use dnc_proto::ProtocolVersions;
 use dnc_proto::internal::{NodeCheckRequest, NodeCheckResponse};
-use dnc_tls::{Connection, Peer, Port, Role, Tls};
+use dnc_tls::{AuthenticatedPeer, Connection, PortKind, Role, Tls};
 use futures::Stream;
 use prost::bytes::BytesMut;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -38,7 +38,7 @@ const GRPC_BACKLOG: usize = 64;
 
 /// The roles that may connect to a node. They include the meta group's leader, and nodes that check whether another
 /// process runs with their data directory.
-const PORT: Port = Port::Internal(&[Role::Router, Role::Operator, Role::Meta, Role::Node]);
+const PORT_ACCESS: PortKind = PortKind::Internal(&[Role::Router, Role::Operator, Role::Meta, Role::Node]);
 
 /// Serves the requests that arrive on check channels.
 pub trait CheckHandler: Clone + Send + Sync + 'static {
@@ -98,7 +98,7 @@ async fn dispatch(
     grpc_sender: mpsc::Sender<io::Result<Connection>>,
 ) {
     let peek = async {
-        let mut connection = tls.accept(stream, PORT).await?;
+        let mut connection = tls.accept(stream, PORT_ACCESS).await?;
         let first = timeout(HANDSHAKE_TIMEOUT, connection.first_byte()).await.ok()?.ok()??;
         Some((connection, first))
     };
@@ -121,27 +121,27 @@ async fn serve_channel(mut stream: Connection, handler: impl CheckHandler, stop:
     else {
         return Ok(());
     };
-    let mut out = BytesMut::new();
+    let mut write_buffer = BytesMut::new();
     let admitted = admit(&handler, &handshake??, stream.info().peer.as_deref());
     match &admitted {
-        Ok(version) => frame::write(&mut out, version),
-        Err(status) => frame::write_error(&mut out, status),
+        Ok(version) => frame::write(&mut write_buffer, version),
+        Err(status) => frame::write_error(&mut write_buffer, status),
     }
-    let mut received = BytesMut::new();
+    let mut read_buffer = BytesMut::new();
     loop {
-        if !out.is_empty() {
-            timeout(WRITE_TIMEOUT, write(&mut stream, &out)).await??;
-            out.clear();
+        if !write_buffer.is_empty() {
+            timeout(WRITE_TIMEOUT, write(&mut stream, &write_buffer)).await??;
+            write_buffer.clear();
         }
         // On shutdown, the pending responses have been written above.
         if admitted.is_err() || stop.is_cancelled() {
             return Ok(());
         }
-        if serve_batch(&mut received, &handler, &mut out).await? {
+        if serve_batch(&mut read_buffer, &handler, &mut write_buffer).await? {
             continue;
         }
         match stop
-            .run_until_cancelled(timeout(IDLE_TIMEOUT, stream.read_buf(&mut received)))
+            .run_until_cancelled(timeout(IDLE_TIMEOUT, stream.read_buf(&mut read_buffer)))
             .await
             .transpose()?
             .transpose()?
@@ -160,20 +160,24 @@ async fn write(stream: &mut Connection, bytes: &[u8]) -> io::Result<()> {
 
 /// Authorizes a handshake and returns the negotiated protocol version.
 #[allow(clippy::result_large_err)] // tonic's own error type.
-fn admit(handler: &impl CheckHandler, handshake: &Handshake, peer: Option<&Peer>) -> Result<u32, Status> {
+fn admit(handler: &impl CheckHandler, handshake: &Handshake, peer: Option<&AuthenticatedPeer>) -> Result<u32, Status> {
     dnc_tls::require_role(&[Role::Router, Role::Operator], peer)?;
     handler.admit(handshake.cluster, handshake.node)?;
     ProtocolVersions::OURS.common(handshake.versions).map_err(|error| Status::failed_precondition(error.to_string()))
 }
 
 /// Serves one batch of buffered requests. Returns whether there were any.
-async fn serve_batch(received: &mut BytesMut, handler: &impl CheckHandler, out: &mut BytesMut) -> io::Result<bool> {
+async fn serve_batch(
+    read_buffer: &mut BytesMut,
+    handler: &impl CheckHandler,
+    write_buffer: &mut BytesMut,
+) -> io::Result<bool> {
     let mut numbers = 0;
     for count in 0..MAX_BATCH_RESPONSES {
         if numbers >= MAX_BATCH_NUMBERS {
             break;
         }
-        let Some(request) = frame::next(received).map_err(io::Error::other)? else {
+        let Some(request) = frame::next(read_buffer).map_err(io::Error::other)? else {
             return Ok(count > 0);
         };
         let response = match frame::read::<NodeCheckRequest>(request) {
@@ -184,8 +188,8 @@ async fn serve_batch(received: &mut BytesMut, handler: &impl CheckHandler, out: 
             Err(error) => Err(Status::invalid_argument(error.message())),
         };
         match response {
-            Ok(response) => frame::write(out, &response),
-            Err(status) => frame::write_error(out, &status),
+            Ok(response) => frame::write(write_buffer, &response),
+            Err(status) => frame::write_error(write_buffer, &status),
         }
     }
     Ok(true)

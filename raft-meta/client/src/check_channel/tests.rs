@@ -1,4 +1,4 @@
-//! Tests of the check channel client and server over loopback TCP.
+//! Tests of the client and server of check channels (dedicated router-to-node connections) over loopback TCP.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -27,7 +27,8 @@ const NODE: NodeId = 3;
 /// Generous enough for loopback I/O on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Echoes the request's `view`. The first `hangs` requests for view 9 never get a response.
+/// Echoes the request's `view` (a catalog revision). View 0 is rejected, and the first `hangs` requests for view 9
+/// never get a response.
 #[derive(Clone, Default)]
 struct EchoHandler {
     hangs: Arc<AtomicUsize>,
@@ -40,11 +41,11 @@ impl CheckHandler for EchoHandler {
     }
 
     async fn handle_check(&self, request: NodeCheckRequest) -> Result<NodeCheckResponse, Status> {
-        let hangs =
+        let take_hang =
             || self.hangs.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |remaining| remaining.checked_sub(1));
         match request.view {
             0 => Err(Status::invalid_argument("no view")),
-            9 if hangs().is_ok() => std::future::pending().await,
+            9 if take_hang().is_ok() => std::future::pending().await,
             view => Ok(NodeCheckResponse { view, node: NODE, ..NodeCheckResponse::default() }),
         }
     }
@@ -55,12 +56,12 @@ impl CheckHandler for EchoHandler {
 async fn start_server(echo: EchoHandler, stop: &CancellationToken) -> (String, mpsc::Receiver<Connection>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();
-    let (others, channels) = incoming(listener, Tls::plaintext(), echo, stop.clone());
+    let (grpc_connections, channels) = incoming(listener, Tls::plaintext(), echo, stop.clone());
     let (sender, receiver) = mpsc::channel(4);
     tokio::spawn(channels);
-    tokio::spawn(others.for_each(move |other| {
+    tokio::spawn(grpc_connections.for_each(move |connection| {
         // Most tests ignore these connections.
-        let _ = sender.try_send(other.expect("accepted"));
+        let _ = sender.try_send(connection.expect("accepted"));
         std::future::ready(())
     }));
     (address, receiver)
@@ -73,7 +74,7 @@ fn request_for_view(view: u64) -> NodeCheckRequest {
 #[tokio::test]
 async fn concurrent_requests_get_matching_responses() {
     let stop = CancellationToken::new();
-    let (address, _others) = start_server(EchoHandler::default(), &stop).await;
+    let (address, _grpc_connections) = start_server(EchoHandler::default(), &stop).await;
     let channel = CheckChannel::new(&address, CLUSTER, NODE, Tls::plaintext());
     let views = 10..1_010;
     let responses = join_all(views.clone().map(|view| {
@@ -89,7 +90,7 @@ async fn concurrent_requests_get_matching_responses() {
 #[tokio::test]
 async fn wrong_node_or_cluster_is_rejected() {
     let stop = CancellationToken::new();
-    let (address, _others) = start_server(EchoHandler::default(), &stop).await;
+    let (address, _grpc_connections) = start_server(EchoHandler::default(), &stop).await;
     for (cluster, node) in [(CLUSTER, NODE + 1), (CLUSTER + 1, NODE)] {
         let channel = CheckChannel::new(&address, cluster, node, Tls::plaintext());
         let error = timeout(TIMEOUT, channel.check(request_for_view(1)))
@@ -103,7 +104,7 @@ async fn wrong_node_or_cluster_is_rejected() {
 #[tokio::test]
 async fn handshake_negotiates_common_version_or_fails() {
     let stop = CancellationToken::new();
-    let (address, _others) = start_server(EchoHandler::default(), &stop).await;
+    let (address, _grpc_connections) = start_server(EchoHandler::default(), &stop).await;
     for (oldest, newest, expected) in [(1, 1, Some(1)), (1, 9, Some(1)), (8, 9, None)] {
         let versions = ProtocolVersions::new(oldest, newest).expect("a range");
         let mut stream = TcpStream::connect(&address).await.expect("connects");
@@ -132,7 +133,8 @@ async fn handshake_negotiates_common_version_or_fails() {
 async fn stalled_connection_is_dropped_and_reopened() {
     let stop = CancellationToken::new();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let (address, _others) = start_server(EchoHandler { hangs: Arc::new(AtomicUsize::new(cores)) }, &stop).await;
+    let (address, _grpc_connections) =
+        start_server(EchoHandler { hangs: Arc::new(AtomicUsize::new(cores)) }, &stop).await;
     let channel = CheckChannel::new(&address, CLUSTER, NODE, Tls::plaintext());
     // Send at least one request that hangs on each connection.
     let unanswered = join_all((0..cores).map(|_| {
@@ -157,7 +159,7 @@ async fn stalled_connection_is_dropped_and_reopened() {
 #[tokio::test]
 async fn channel_reconnects_after_server_restart() {
     let stop = CancellationToken::new();
-    let (address, _others) = start_server(EchoHandler::default(), &stop).await;
+    let (address, _grpc_connections) = start_server(EchoHandler::default(), &stop).await;
     let channel = CheckChannel::new(&address, CLUSTER, NODE, Tls::plaintext());
     channel.check(request_for_view(1)).await.expect("the check should succeed");
     stop.cancel();
@@ -165,7 +167,7 @@ async fn channel_reconnects_after_server_restart() {
     timeout(TIMEOUT, until_down).await.expect("the server should stop");
     let listener = TcpListener::bind(&address).await.expect("the port should be free again");
     let stop = CancellationToken::new();
-    let (_others, channels) = incoming(listener, Tls::plaintext(), EchoHandler::default(), stop.clone());
+    let (_grpc_connections, channels) = incoming(listener, Tls::plaintext(), EchoHandler::default(), stop.clone());
     tokio::spawn(channels);
     let until_up = async { while channel.check(request_for_view(1)).await.is_err() {} };
     timeout(TIMEOUT, until_up).await.expect("the channel should reconnect");
@@ -176,7 +178,7 @@ async fn partial_handshake_does_not_delay_shutdown() {
     let stop = CancellationToken::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");
-    let (_others, channels) = incoming(listener, Tls::plaintext(), EchoHandler::default(), stop.clone());
+    let (_grpc_connections, channels) = incoming(listener, Tls::plaintext(), EchoHandler::default(), stop.clone());
     let channels = tokio::spawn(channels);
     let mut stalled = TcpStream::connect(address).await.expect("connects");
     stalled.write_all(&frame::MAGIC).await.expect("sent");
@@ -193,10 +195,11 @@ async fn partial_handshake_does_not_delay_shutdown() {
 #[tokio::test]
 async fn other_protocol_is_forwarded_with_its_bytes_intact() {
     let stop = CancellationToken::new();
-    let (address, mut others) = start_server(EchoHandler::default(), &stop).await;
+    let (address, mut grpc_connections) = start_server(EchoHandler::default(), &stop).await;
     let mut client = TcpStream::connect(&address).await.expect("connects");
     client.write_all(b"PRI * HTTP/2.0").await.expect("sent");
-    let mut forwarded = timeout(TIMEOUT, others.recv()).await.expect("in time").expect("a forwarded connection");
+    let mut forwarded =
+        timeout(TIMEOUT, grpc_connections.recv()).await.expect("in time").expect("a forwarded connection");
     let mut preface = [0; 14];
     timeout(TIMEOUT, forwarded.read_exact(&mut preface)).await.expect("in time").expect("the full preface");
     assert_eq!(&preface, b"PRI * HTTP/2.0");

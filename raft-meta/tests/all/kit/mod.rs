@@ -18,13 +18,13 @@ use tokio_util::sync::CancellationToken;
 /// The timeout for any test step, generous enough for a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub struct Voters {
+pub struct TestVoters {
     dir: tempfile::TempDir,
     pub voters: Vec<Voter>,
-    slots: Vec<Slot>,
+    slots: Vec<VoterSlot>,
 }
 
-enum Slot {
+enum VoterSlot {
     /// Holds the listeners until the first start, so that no other process takes the ports.
     Stopped(Option<Listeners>),
     Running {
@@ -35,16 +35,16 @@ enum Slot {
 }
 
 /// A background task that keeps a catalog cache up to date.
-pub struct CatalogFollower {
+pub struct CatalogWatcher {
     pub cache: CatalogCache,
     pub client: MetaClient,
     stop: CancellationToken,
     task: JoinHandle<Result<(), DiscoveryError>>,
 }
 
-// === impl Voters ===
+// === impl TestVoters ===
 
-impl Voters {
+impl TestVoters {
     /// Allocates addresses and data directories for `count` voters, without starting them.
     pub fn new(count: u64) -> Result<Self> {
         let mut voters = Vec::new();
@@ -52,7 +52,7 @@ impl Voters {
         for id in 1..=count {
             let (service, raft) = (listen(0)?, listen(0)?);
             voters.push(Voter { id, service: service.local_addr()?.to_string(), raft: raft.local_addr()?.to_string() });
-            slots.push(Slot::Stopped(Some(Listeners { service, raft, tls: Tls::plaintext(), issuer: None })));
+            slots.push(VoterSlot::Stopped(Some(Listeners { service, raft, tls: Tls::plaintext(), issuer: None })));
         }
         Ok(Self { dir: tempfile::tempdir()?, voters, slots })
     }
@@ -84,8 +84,8 @@ impl Voters {
     pub fn start_with(&mut self, id: u64, options: Options) -> Result<()> {
         let voter = &self.voters[index_of(id)];
         let listeners = match &mut self.slots[index_of(id)] {
-            Slot::Running { .. } => anyhow::bail!("voter {id} is already running"),
-            Slot::Stopped(reserved) => match reserved.take() {
+            VoterSlot::Running { .. } => anyhow::bail!("voter {id} is already running"),
+            VoterSlot::Stopped(reserved) => match reserved.take() {
                 Some(listeners) => listeners,
                 None => Listeners {
                     service: listen(port(&voter.service)?)?,
@@ -98,12 +98,12 @@ impl Voters {
         let (sender, ready) = watch::channel(false);
         let stop = CancellationToken::new();
         let task = tokio::spawn(run(options, listeners, DiskMonitor::default(), sender, stop.clone()));
-        self.slots[index_of(id)] = Slot::Running { ready, stop, task };
+        self.slots[index_of(id)] = VoterSlot::Running { ready, stop, task };
         Ok(())
     }
 
     pub async fn wait_ready(&mut self, id: u64) -> Result<()> {
-        let Slot::Running { ready, .. } = &mut self.slots[index_of(id)] else {
+        let VoterSlot::Running { ready, .. } = &mut self.slots[index_of(id)] else {
             anyhow::bail!("voter {id} is not running");
         };
         timeout(TIMEOUT, ready.wait_for(|ready| *ready))
@@ -115,14 +115,14 @@ impl Voters {
 
     pub fn is_ready(&self, id: u64) -> bool {
         match &self.slots[index_of(id)] {
-            Slot::Running { ready, .. } => *ready.borrow(),
-            Slot::Stopped(_) => false,
+            VoterSlot::Running { ready, .. } => *ready.borrow(),
+            VoterSlot::Stopped(_) => false,
         }
     }
 
     /// Stops a voter, and fails if that takes 6 seconds or more.
     pub async fn stop(&mut self, id: u64) -> Result<()> {
-        if let Slot::Running { stop, .. } = &self.slots[index_of(id)] {
+        if let VoterSlot::Running { stop, .. } = &self.slots[index_of(id)] {
             stop.cancel();
         }
         let started = Instant::now();
@@ -148,11 +148,11 @@ impl Voters {
 
     /// Waits for a voter to exit, and returns its result.
     pub async fn wait_for_exit(&mut self, id: u64) -> Result<Result<(), Error>> {
-        match std::mem::replace(&mut self.slots[index_of(id)], Slot::Stopped(None)) {
-            Slot::Running { task, .. } => {
+        match std::mem::replace(&mut self.slots[index_of(id)], VoterSlot::Stopped(None)) {
+            VoterSlot::Running { task, .. } => {
                 Ok(timeout(TIMEOUT, task).await.with_context(|| format!("wait for voter {id} to exit"))??)
             }
-            Slot::Stopped(_) => anyhow::bail!("voter {id} is not running"),
+            VoterSlot::Stopped(_) => anyhow::bail!("voter {id} is not running"),
         }
     }
 
@@ -165,18 +165,18 @@ impl Voters {
         MetaClient::new(self.voters.iter().map(|voter| voter.service.clone()).collect())
     }
 
-    pub fn follow(&self, ids: &[u64]) -> CatalogFollower {
-        start_follower(self.addresses(ids), Catalog::default())
+    pub fn watch_catalog(&self, ids: &[u64]) -> CatalogWatcher {
+        start_watcher(self.addresses(ids), Catalog::default())
     }
 }
 
-impl Drop for Voters {
+impl Drop for TestVoters {
     /// Stops all running voters. Exiting while RocksDB is active destroys locks that its threads still use, which
     /// aborts the process.
     fn drop(&mut self) {
         let mut tasks = Vec::new();
         for slot in &mut self.slots {
-            if let Slot::Running { stop, task, .. } = std::mem::replace(slot, Slot::Stopped(None)) {
+            if let VoterSlot::Running { stop, task, .. } = std::mem::replace(slot, VoterSlot::Stopped(None)) {
                 stop.cancel();
                 tasks.push(task);
             }
@@ -193,9 +193,9 @@ impl Drop for Voters {
     }
 }
 
-// === impl CatalogFollower ===
+// === impl CatalogWatcher ===
 
-impl CatalogFollower {
+impl CatalogWatcher {
     pub async fn shutdown(self) -> Result<()> {
         self.stop.cancel();
         timeout(TIMEOUT, self.task).await???;
@@ -203,14 +203,14 @@ impl CatalogFollower {
     }
 }
 
-/// Starts a follower of these voters, with `catalog` in its cache.
-pub fn start_follower(addresses: Vec<String>, catalog: Catalog) -> CatalogFollower {
+/// Starts watching the voters at `addresses`, with `catalog` in the cache.
+pub fn start_watcher(addresses: Vec<String>, catalog: Catalog) -> CatalogWatcher {
     let cache = CatalogCache::new();
     cache.offer(catalog).expect("an empty cache accepts any catalog");
     let stop = CancellationToken::new();
     let client = MetaClient::new(addresses);
     let task = tokio::spawn(follow(client.clone(), cache.clone(), stop.clone()));
-    CatalogFollower { cache, client, stop, task }
+    CatalogWatcher { cache, client, stop, task }
 }
 
 fn index_of(id: u64) -> usize {

@@ -44,13 +44,13 @@ pub fn status(failure: &dyn Failure) -> Status {
     let mut metadata = tonic::metadata::MetadataMap::new();
     if let Some(wait) = failure.retry_after() {
         details.set_retry_info(Some(wait));
-        // gRPC's built-in retries read only this.
+        // gRPC's built-in retries read the delay only from this header.
         metadata.insert(PUSHBACK_KEY, AsciiMetadataValue::from(ceil_millis(wait)));
     }
     with_reason(&Status::with_error_details_and_metadata(code, message, details, metadata), reason)
 }
 
-/// Adds a reason to a status of the transport, whose code gRPC prescribes.
+/// Adds a reason to a transport-level status, and keeps the code that gRPC prescribes for it.
 pub fn status_with_reason(status: Status, reason: Reason) -> Status {
     with_reason(&Status::with_error_details(status.code(), status.message(), error_info(&reason)), reason)
 }

@@ -87,7 +87,7 @@ fn query_error(error: &str) -> Problem {
     // serde takes this name from the type, not from the request.
     if let Some((_, name)) = error.rsplit_once("missing field `").filter(|(_, name)| has_no_digits(name)) {
         let name = name.trim_end_matches('`');
-        return Problem::missing(name, format!("{name}: is required"));
+        return Problem::missing_field(name, format!("{name}: is required"));
     }
     match error
         .rsplit_once("`, expected ")
@@ -176,7 +176,7 @@ fn json_error(error: &serde_json::Error) -> Problem {
         Category::Data => {
             let text = error.to_string();
             if let Some((name, _)) = text.strip_prefix("missing field `").and_then(|rest| rest.split_once('`')) {
-                return Problem::missing(name, text.clone());
+                return Problem::missing_field(name, text.clone());
             }
             let names_a_field = ["unknown field", "duplicate field"].iter().any(|start| text.starts_with(start));
             Problem::malformed(if names_a_field {

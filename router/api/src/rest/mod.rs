@@ -16,7 +16,7 @@ pub use self::problem::{Problem, body_problem, parameter_problem};
 pub use self::schemas::{Binary, KeyHeader, RegistryPath, TenantHeader};
 pub use self::write_id::{IDEMPOTENCY_KEY, WriteId};
 
-/// Names the REST parameter that resolves an error.
+/// For each error code, advice that names the REST parameter that resolves it.
 pub(crate) const ADVICE: AdviceTable = AdviceTable(include_str!("advice.tsv"));
 
 /// The text of a response's `notes`, with advice for a REST client.

@@ -2,6 +2,10 @@
 //!
 //! A handler returns a [`Problem`], and the server serializes it, because only the server knows the request ID. The
 //! server also converts any other error response from an inner layer, so every error has this format.
+//!
+//! The variants of `Code` are named after released API values: `TooMuch` is a rate limit, `TooSlow` a timeout,
+//! `NotPossible` a failed precondition, `Overtaken` a concurrent change, `ForeignPage` a cross-origin request, and
+//! `Fault` an internal error.
 
 mod code;
 #[cfg(test)]
@@ -42,7 +46,7 @@ pub struct Problem {
     title: &'static str,
     /// The HTTP status code.
     #[schema(value_type = u16, minimum = 400, maximum = 599)]
-    #[serde(serialize_with = "number")]
+    #[serde(serialize_with = "serialize_status")]
     status: StatusCode,
     /// What is wrong with this request. Never contains a phone number.
     detail: String,
@@ -168,7 +172,7 @@ impl Problem {
     }
 
     /// The request lacks a parameter or a field of its body.
-    pub fn missing(field: &str, detail: impl Into<String>) -> Self {
+    pub fn missing_field(field: &str, detail: impl Into<String>) -> Self {
         Self::new(Code::MalformedRequest, reason!("malformed_request", field), detail)
     }
 
@@ -187,7 +191,7 @@ impl Problem {
     }
 
     /// The body would need too much memory when parsed.
-    pub fn too_many_items(error: dnc_pipeline::TooLarge) -> Self {
+    pub fn too_many_items(error: dnc_pipeline::RequestTooLarge) -> Self {
         Self::new(Code::BodyTooLarge, reason!("too_many_items"), error.to_string())
     }
 
@@ -336,7 +340,7 @@ pub fn render(mut response: Response, request_id: &str) -> Response {
     response
 }
 
-fn number<S: serde::Serializer>(status: &StatusCode, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_status<S: serde::Serializer>(status: &StatusCode, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_u16(status.as_u16())
 }
 

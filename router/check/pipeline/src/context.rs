@@ -1,4 +1,6 @@
-//! The context of a check, and the checks that an adapter can make with it.
+//! The context of an admitted request, and the kinds of Do-Not-Call check that an API handler can run with it.
+//!
+//! A packed check is a bulk check with numbers as integers and compact results. A scrub checks a file of sales leads.
 
 use std::sync::Arc;
 
@@ -103,7 +105,7 @@ impl RequestContext {
     }
 
     /// Whether the client requested each number's calling hours.
-    pub fn with_hours(&self) -> bool {
+    pub fn wants_hours(&self) -> bool {
         self.with_hours
     }
 
@@ -139,8 +141,9 @@ impl RequestContext {
         self.check_digits(digits, false).await
     }
 
-    /// Checks the next batch of a lead file, without calling hours. A scrub over its rate limit is slowed down instead of rejected.
-    pub async fn check_scrubbed(&self, digits: &[u64]) -> Result<PackedResult, Rejection> {
+    /// Checks the next batch of a lead file, without enforcing calling hours. A scrub over its rate limit is slowed
+    /// down instead of rejected.
+    pub async fn check_scrub_batch(&self, digits: &[u64]) -> Result<PackedResult, Rejection> {
         self.throttle(digits.len()).await;
         self.check_digits(digits, true).await
     }
@@ -159,7 +162,7 @@ impl RequestContext {
             } else {
                 let invalid: Vec<NumberError> = errors.iter().map(|(_, error)| *error).collect();
                 let call_later = is_scrub || self.call_later;
-                let lookup = Lookup { invalid: &invalid, call_later, ..self.lookup(CheckKind::Packed, &numbers) };
+                let lookup = Lookup { invalid: &invalid, call_later, ..self.new_lookup(CheckKind::Packed, &numbers) };
                 self.evaluate_queued(lookup, PACKED_RESULT_BYTES).await?
             };
         self.recheck_key(PackedResult { revision, checked_at, evaluations, errors })
@@ -168,7 +171,7 @@ impl RequestContext {
     /// Checks the next numbers of a stream. A stream over its rate limit is slowed down instead of rejected.
     ///
     /// `ids` and `addresses` have one entry for each valid number, or none if this context's apply to all.
-    pub async fn check_streamed(
+    pub async fn check_stream_batch(
         &self,
         numbers: Vec<Result<PhoneNumber, NumberError>>,
         ids: &[AuditIds<'_>],
@@ -179,8 +182,8 @@ impl RequestContext {
     }
 
     /// Charges numbers to the rate limit, and waits until it allows them.
-    async fn throttle(&self, numbers: usize) {
-        let wait = self.ticket.session().map(|session| session.charge_numbers(numbers));
+    async fn throttle(&self, count: usize) {
+        let wait = self.ticket.session().map(|session| session.charge_numbers(count));
         if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
             tokio::time::sleep(wait).await;
         }
@@ -190,8 +193,8 @@ impl RequestContext {
         &self.ticket.0.stages
     }
 
-    /// A lookup for one request, which starts now.
-    pub(crate) fn lookup<'a>(&self, kind: CheckKind, numbers: &'a [PhoneNumber]) -> Lookup<'a> {
+    /// Builds the lookup parameters for one request. Its time budget starts now.
+    pub(crate) fn new_lookup<'a>(&self, kind: CheckKind, numbers: &'a [PhoneNumber]) -> Lookup<'a> {
         let deadline = Instant::now() + self.ticket.0.budget;
         Lookup {
             kind,
@@ -221,7 +224,7 @@ impl RequestContext {
     ) -> Result<BulkResult, Rejection> {
         let valid: Vec<PhoneNumber> = numbers.iter().flatten().copied().collect();
         let invalid: Vec<NumberError> = numbers.iter().filter_map(|number| number.err()).collect();
-        let lookup = Lookup { invalid: &invalid, ids, addresses, ..self.lookup(kind, &valid) };
+        let lookup = Lookup { invalid: &invalid, ids, addresses, ..self.new_lookup(kind, &valid) };
         let results = self.evaluate_queued(lookup, RESULT_BYTES).await?;
         let mut positions = 0..;
         let mut next_result = |number| results.result_at(positions.next().unwrap_or_default(), number);

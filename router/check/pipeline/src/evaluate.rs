@@ -1,4 +1,6 @@
-//! The stages that every number passes: lookup and verdict, policies, audit log, events and counters.
+//! The stages of a check: lookup and verdict, policies (calling hours and consent), audit log, events and counters.
+//!
+//! A view is the part of the catalog (cluster metadata) that checks use: active list versions, tenants and rules.
 
 use std::sync::Arc;
 
@@ -27,13 +29,13 @@ const MIN_HEAVY_NUMBERS: usize = 8;
 /// How numbers are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CheckKind {
-    /// One number per request, including the gate.
+    /// One number per request, including requests to the allow/deny endpoint (the gate).
     Single,
     /// Many numbers in one request.
     Bulk,
-    /// A bulk check in the packed encoding.
+    /// A bulk check with numbers as integers and compact results.
     Packed,
-    /// A stream.
+    /// A batch of numbers from a streaming request.
     Stream,
 }
 
@@ -80,11 +82,11 @@ pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Lo
     // reports.
     let checked_at = dnc_clock::timestamp();
     policy::apply(context, &lookup, &mut results, checked_at, snapshot.catalog.audit.log.is_some());
-    let result = record(context, &lookup, &snapshot, results, (started, checked_at)).await;
-    publish(context, &lookup, &snapshot, &result);
-    count(context, &lookup, &result.evaluations, started);
+    let result = write_audit_record(context, &lookup, &snapshot, results, (started, checked_at)).await;
+    publish_events(context, &lookup, &snapshot, &result);
+    update_counters(context, &lookup, &result.evaluations, started);
     if let Some(key) = key.filter(|_| tracing::enabled!(target: TARGET, Level::DEBUG)) {
-        span.in_scope(|| log(&lookup, &result, key));
+        span.in_scope(|| log_results(&lookup, &result, key));
     }
     result
 }
@@ -121,8 +123,9 @@ async fn look_up(context: &RequestContext, lookup: &Lookup<'_>, snapshot: &Catal
     results
 }
 
-/// Writes the audit record. A strict tenant gets UNKNOWN unless the record is replicated by the deadline.
-async fn record(
+/// Writes the audit record. A tenant with strict recording gets UNKNOWN unless the record is replicated by the
+/// deadline.
+async fn write_audit_record(
     context: &RequestContext,
     lookup: &Lookup<'_>,
     snapshot: &CatalogSnapshot,
@@ -134,10 +137,10 @@ async fn record(
     let mode = view.tenant(context.scope.tenant).map_or(RecordingMode::Off, |tenant| tenant.audit.recording);
     let recorder = Some(&*context.stages().outputs.audit).filter(|_| snapshot.catalog.audit.log.is_some());
     if !lookup.numbers.is_empty() && (recorder.is_some() || mode == RecordingMode::Strict) {
-        let own_ids = [context.audit_ids()];
+        let context_ids = [context.audit_ids()];
         let record = crate::CheckRecord {
             scope: &context.scope,
-            ids: if lookup.ids.is_empty() { &own_ids } else { lookup.ids },
+            ids: if lookup.ids.is_empty() { &context_ids } else { lookup.ids },
             api: context.ticket.0.api.as_str(),
             numbers: lookup.numbers,
             evaluations: &evaluations,
@@ -155,7 +158,7 @@ async fn record(
 }
 
 /// Sends check events to subscribers, if there are any.
-fn publish(context: &RequestContext, lookup: &Lookup<'_>, snapshot: &CatalogSnapshot, result: &LookupResult) {
+fn publish_events(context: &RequestContext, lookup: &Lookup<'_>, snapshot: &CatalogSnapshot, result: &LookupResult) {
     let sink = &context.stages().outputs.events;
     if !sink.wants_checks() || lookup.numbers.is_empty() {
         return;
@@ -170,15 +173,15 @@ fn publish(context: &RequestContext, lookup: &Lookup<'_>, snapshot: &CatalogSnap
 }
 
 /// Updates the metrics and the counters for reports.
-fn count(context: &RequestContext, lookup: &Lookup<'_>, evaluations: &Evaluations, started: Instant) {
+fn update_counters(context: &RequestContext, lookup: &Lookup<'_>, evaluations: &Evaluations, started: Instant) {
     let elapsed = started.elapsed();
-    let mut numbers = vec![0; evaluations.distinct().len()];
-    evaluations.indices().for_each(|index| numbers[index] += 1);
+    let mut occurrences = vec![0; evaluations.distinct().len()];
+    evaluations.indices().for_each(|index| occurrences[index] += 1);
     let (mut tally, mut counts) = (Tally::default(), Counts::default());
-    for (shared, numbers) in evaluations.distinct().iter().zip(numbers) {
-        if numbers > 0 && Lookup::is_final(lookup.retry_at, shared.verdict()) {
-            tally.add(Some(shared.verdict()), numbers);
-            counts.record_evaluation(shared.evaluation(), numbers);
+    for (shared, count) in evaluations.distinct().iter().zip(occurrences) {
+        if count > 0 && Lookup::is_final(lookup.retry_at, shared.verdict()) {
+            tally.add(Some(shared.verdict()), count);
+            counts.record_evaluation(shared.evaluation(), count);
         }
     }
     counts.errors = lookup.invalid.len() as u64;
@@ -190,7 +193,7 @@ fn count(context: &RequestContext, lookup: &Lookup<'_>, evaluations: &Evaluation
 }
 
 /// Logs each result. Numbers appear only as their HMAC.
-fn log(lookup: &Lookup<'_>, result: &LookupResult, key: LogKey) {
+fn log_results(lookup: &Lookup<'_>, result: &LookupResult, key: LogKey) {
     for (index, number) in lookup.numbers.iter().enumerate() {
         let verdict = result.result_at(index, *number).verdict();
         debug!(target: TARGET, number = key.pseudonym(*number), %verdict, revision = result.revision, "checked");
@@ -226,12 +229,12 @@ impl Lookup<'_> {
 // === impl LookupResult ===
 
 impl LookupResult {
-    /// UNKNOWN for this many numbers.
-    pub fn unavailable(context: &RequestContext, numbers: usize) -> Self {
+    /// UNKNOWN for `count` numbers.
+    pub fn unavailable(context: &RequestContext, count: usize) -> Self {
         Self {
             revision: context.stages().cluster.snapshot().view.revision,
             checked_at: dnc_clock::timestamp(),
-            evaluations: Evaluations::uniform(Evaluation::unavailable(), numbers),
+            evaluations: Evaluations::uniform(Evaluation::unavailable(), count),
         }
     }
 

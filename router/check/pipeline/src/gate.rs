@@ -9,7 +9,7 @@ use dnc_core::gate::{self, GateOutcome};
 use dnc_core::ids::RequestId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::Verdict;
-use dnc_proof::facts::Outcome;
+use dnc_proof::facts::RecordOutcome;
 use dnc_read::response::NumberResult;
 
 use crate::{Rejection, RequestContext, batch, telemetry};
@@ -37,11 +37,12 @@ fn decide(context: &RequestContext, result: &NumberResult) -> GateOutcome {
     if result.verdict() == Verdict::Clear {
         return GateOutcome::Clear;
     }
-    // A view that is no longer cached has no rollout.
+    // If that revision's view (registries and tenant settings) is no longer cached, an empty one is used, so no rollout
+    // applies.
     let view = context.stages().cluster.cache().view(result.revision).unwrap_or_default();
     match gate::decide_call(result.number, result.evaluation.evaluation(), &view, &context.scope, dnc_clock::now()) {
-        // A rollout waives the listing, never a policy.
-        GateOutcome::AllowedByRollout(_) if result.policy.blocks() => GateOutcome::Denied,
+        // A rollout waives the listing, never a policy (calling hours or consent).
+        GateOutcome::AllowedByRollout(_) if result.policy.forbids_call() => GateOutcome::Denied,
         decision => decision,
     }
 }
@@ -68,7 +69,7 @@ fn record(context: &RequestContext, result: &NumberResult, decision: &GateOutcom
             registries: evaluation.registries(),
             call_id: context.call_id().into(),
         };
-        let outcome = Outcome::new(if stopped { "call_stopped" } else { "call_let_pass" })
+        let outcome = RecordOutcome::new(if stopped { "call_stopped" } else { "call_let_pass" })
             .with("why", violation.reasons.join(", "))
             .with("registries", violation.registries.join(", "))
             .with("call_id", &violation.call_id);

@@ -39,7 +39,9 @@ use dnc_core::access::ApiKey;
 use self::admission::{Admission, Connections};
 pub use self::admission::{ConnectionSlot, Overloaded};
 use self::authentication::Authentication;
-pub use self::authentication::{AuthError, Mode, Peer, Session, TenantLimit, bearer, jwt, required_access};
+pub use self::authentication::{
+    AuthError, AuthMode, PeerState, Session, TenantLimit, bearer_credential, jwt, required_access,
+};
 use self::batch::Batcher;
 pub use self::context::{BulkResult, CallDetails, PackedResult, RequestContext};
 use self::evaluate::CheckKind;
@@ -47,8 +49,8 @@ pub use self::gate::GateDecision;
 pub use self::outputs::{AuditIds, AuditSink, CheckEvents, CheckRecord, EventSink, Outputs, Receipt};
 pub use self::packed::packed_response;
 use self::policy::PolicyCache;
-pub use self::request::{Api, Rejection, RequestHead, TenantError, TooLarge, request_id};
-pub use self::ticket::{Ticket, budget, memory_cost};
+pub use self::request::{Api, Rejection, RequestHead, RequestTooLarge, TenantError, request_id};
+pub use self::ticket::{Ticket, memory_cost, time_budget};
 
 /// The pipeline of one router. Clones share it.
 #[derive(Clone)]
@@ -75,7 +77,7 @@ pub struct Limits {
 #[derive(Default)]
 pub struct AuthSettings {
     /// Whether a key is required.
-    pub mode: Mode,
+    pub mode: AuthMode,
     /// A cluster admin's key that is valid without the catalog.
     pub admin_key: Option<ApiKey>,
     /// The JWT verifier, if tokens are accepted.
@@ -101,7 +103,7 @@ impl Pipeline {
     /// Creates a pipeline that looks numbers up in `cluster`.
     pub fn new(cluster: SharedCluster, limits: Limits, auth: AuthSettings, outputs: Outputs) -> Self {
         Self(Arc::new(Stages {
-            connections: Connections::new(limits.max_connections, auth.mode == Mode::Required),
+            connections: Connections::new(limits.max_connections, auth.mode == AuthMode::Required),
             authentication: Authentication::new(auth, cluster.clone()),
             admission: Admission::new(&limits),
             batcher: Batcher::default(),

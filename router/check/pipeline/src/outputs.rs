@@ -9,7 +9,7 @@ use dnc_core::feed::Violation;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{CallScope, Evaluation};
-use dnc_proof::facts::Outcome;
+use dnc_proof::facts::RecordOutcome;
 use dnc_read::route::Evaluations;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
@@ -33,11 +33,18 @@ pub trait AuditSink: Send + Sync {
     /// Queues the records of checks without waiting. If the queue is full, they are dropped and the log reports a gap.
     fn record_checks(&self, record: &CheckRecord<'_>) -> Receipt;
 
-    /// Whether the records are on the disks of a majority by the deadline. Only strict tenants wait for this.
-    fn is_replicated(&self, receipt: Receipt, deadline: Instant) -> BoxFuture<'_, bool>;
+    /// Waits until the records are on the disks of a majority. Returns false if they are not by the deadline. Only
+    /// checks of tenants with strict recording wait for this.
+    fn wait_until_replicated(&self, receipt: Receipt, deadline: Instant) -> BoxFuture<'_, bool>;
 
     /// Records an action for a tenant, or for the whole cluster, at best effort and only if a log is open.
-    fn record_action(&self, tenant: Option<TenantId>, actor: &Actor, number: Option<PhoneNumber>, outcome: &Outcome);
+    fn record_action(
+        &self,
+        tenant: Option<TenantId>,
+        actor: &Actor,
+        number: Option<PhoneNumber>,
+        outcome: &RecordOutcome,
+    );
 }
 
 /// The publisher of check and violation events. No method waits.
@@ -55,7 +62,7 @@ pub trait EventSink: Send + Sync {
         catalog: &Catalog,
     );
 
-    /// Publishes a call that reached the gate and was not CLEAR.
+    /// Publishes a call attempt at the allow/deny endpoint (the gate) whose number was not CLEAR.
     fn publish_violation(&self, violation: Violation);
 }
 

@@ -1,4 +1,6 @@
-//! The packed form of results: a byte for each number, and each distinct result once.
+//! The packed form of check results: a verdict byte for each number, and each distinct result once.
+//!
+//! In the protobuf message, `answers` holds the distinct results, and `answer` holds each number's index into them.
 
 use std::collections::HashMap;
 
@@ -21,7 +23,7 @@ pub fn packed_response(context: &RequestContext, count: usize, result: &PackedRe
         checked_at: Some(response::timestamp_to_proto(result.checked_at)),
         ..v1::PackedCheckResponse::default()
     };
-    if context.with_hours() {
+    if context.wants_hours() {
         let policies = result.evaluations.policies();
         response.hours = policies.hours.iter().map(|hours| hours.message().clone()).collect();
         let (mut indexes, mut errors) =
@@ -59,7 +61,7 @@ fn verdict_byte(verdict: v1::PackedVerdict) -> u8 {
     u8::try_from(i32::from(verdict)).expect("a verdict fits in a byte")
 }
 
-fn packed_error(at: usize, error: NumberError) -> v1::PackedError {
-    let at = u32::try_from(at).expect("limited by max_bulk_grpc");
-    v1::PackedError { at, error: Some(response::invalid_number(error)) }
+fn packed_error(position: usize, error: NumberError) -> v1::PackedError {
+    let position = u32::try_from(position).expect("limited by max_bulk_grpc");
+    v1::PackedError { at: position, error: Some(response::invalid_number(error)) }
 }

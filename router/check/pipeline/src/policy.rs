@@ -1,14 +1,14 @@
-//! The policy stage: calling hours and consent.
+//! The policy stage of a check: calling hours and consent.
 //!
 //! It runs after the verdict and outside the evaluation cache, which keeps results for a whole UTC day. Its own results
-//! are cached for one minute of the cluster's clock: every window and closure starts and ends on a whole minute, so no
-//! result outlives a window.
+//! are cached for the current minute of the cluster's clock. Every calling window and blackout period starts and ends
+//! on a whole minute, so no result outlives one.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 use dnc_core::ids::TenantId;
-use dnc_core::policy::{Address, CallProfile, Consent, LineType, LocationId, Mode, Rulebook};
+use dnc_core::policy::{Address, CallProfile, Consent, LineType, LocationId, PolicyMode, Rulebook};
 use dnc_core::verdict::{Cause, Evaluation, Verdict};
 use dnc_core::view::View;
 use dnc_read::policy::{self, PolicyColumns, SharedConsent, SharedHours, SharedResult};
@@ -20,36 +20,37 @@ use parking_lot::Mutex;
 use crate::evaluate::Lookup;
 use crate::{CheckKind, RequestContext};
 
-/// The most tables in the cache. A tenant has one for each kind of call that it makes. Beyond this, results are computed each time.
+/// The most tables in the cache. A tenant has one for each call profile that it uses. Beyond this, results are computed
+/// each time.
 const MAX_TABLES: usize = 2_048;
-/// The most addresses in a table. All ZIP codes of a state and time zone count as one.
+/// The most called-party addresses in a table. All ZIP codes of a state and time zone count as one.
 const MAX_ADDRESSES: usize = 256;
 const NO_INDEX: u32 = u32::MAX;
 
-/// The policy results of the current minute and catalog view.
+/// The policy results for the current minute and view (the catalog's tenants and rules at one revision).
 #[derive(Default)]
-pub(crate) struct PolicyCache(Mutex<Generation>);
+pub(crate) struct PolicyCache(Mutex<CachedTables>);
 
 #[derive(Default)]
-struct Generation {
+struct CachedTables {
     view: Arc<View>,
     minute: i64,
-    tables: HashMap<Key, Arc<Table>, RandomState>,
+    tables: HashMap<PolicyKey, Arc<ResultTable>, RandomState>,
 }
 
 /// The inputs of a policy result, besides the number and the address.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-struct Key {
+struct PolicyKey {
     tenant: TenantId,
     profile: CallProfile,
-    hours: Mode,
-    consent: Mode,
+    hours: PolicyMode,
+    consent: PolicyMode,
     with_window: bool,
 }
 
 /// The results for one key, each computed on first use.
-struct Table {
-    key: Key,
+struct ResultTable {
+    key: PolicyKey,
     view: Arc<View>,
     at: Timestamp,
     /// By [`LocationId::index`].
@@ -65,30 +66,30 @@ pub(crate) fn apply(
     lookup: &Lookup<'_>,
     results: &mut CheckResults,
     now: Timestamp,
-    is_recorded: bool,
+    has_audit_log: bool,
 ) {
     let Some(tenant) = results.view.tenant(context.scope.tenant) else { return };
     let settings = &tenant.options.policies;
     // A packed response has no field for report-only results, so they are skipped unless the audit log records them.
-    let skip_reports = lookup.kind == CheckKind::Packed && !is_recorded;
-    let effective_mode = |mode| if mode == Mode::Report && skip_reports { Mode::Off } else { mode };
+    let skip_reports = lookup.kind == CheckKind::Packed && !has_audit_log;
+    let effective_mode = |mode| if mode == PolicyMode::Report && skip_reports { PolicyMode::Off } else { mode };
     let hours = match (lookup.call_later, context.with_hours) {
-        (true, true) => Mode::Report,
-        (true, false) => Mode::Off,
-        (false, true) => settings.hours.max(Mode::Report),
+        (true, true) => PolicyMode::Report,
+        (true, false) => PolicyMode::Off,
+        (false, true) => settings.hours.max(PolicyMode::Report),
         (false, false) => effective_mode(settings.hours),
     };
     let consent = effective_mode(settings.consent);
-    if hours == Mode::Off && consent == Mode::Off {
+    if hours == PolicyMode::Off && consent == PolicyMode::Off {
         return;
     }
     let profile = tenant.options.resolve_profile(context.options.profile, context.scope.campaign.as_deref());
-    let key = Key { tenant: tenant.id, profile, hours, consent, with_window: context.with_hours };
+    let key = PolicyKey { tenant: tenant.id, profile, hours, consent, with_window: context.with_hours };
     let (table, mut columns) = (context.stages().policies.table(&results.view, key, now), PolicyColumns::default());
-    if hours != Mode::Off {
+    if hours != PolicyMode::Off {
         table.add_hours(&mut columns, lookup, context.options.address);
     }
-    if consent != Mode::Off {
+    if consent != PolicyMode::Off {
         columns.consents =
             results.evaluations.distinct().iter().map(|shared| table.consent(shared.evaluation())).collect();
     }
@@ -96,16 +97,19 @@ pub(crate) fn apply(
 }
 
 impl PolicyCache {
-    fn table(&self, view: &Arc<View>, key: Key, at: Timestamp) -> Arc<Table> {
+    fn table(&self, view: &Arc<View>, key: PolicyKey, at: Timestamp) -> Arc<ResultTable> {
         let (mut current, minute) = (self.0.lock(), at.as_second().div_euclid(60));
         // Freed after the lock is released.
         let outdated = (!Arc::ptr_eq(&current.view, view) || current.minute != minute).then(|| {
-            std::mem::replace(&mut *current, Generation { view: Arc::clone(view), minute, tables: HashMap::default() })
+            std::mem::replace(
+                &mut *current,
+                CachedTables { view: Arc::clone(view), minute, tables: HashMap::default() },
+            )
         });
         let table = current.tables.get(&key).cloned().unwrap_or_else(|| {
             let (hours, (by_address, consents)) =
                 (vec![OnceLock::new(); LocationId::count()].into(), Default::default());
-            let table = Arc::new(Table { key, view: Arc::clone(view), at, hours, by_address, consents });
+            let table = Arc::new(ResultTable { key, view: Arc::clone(view), at, hours, by_address, consents });
             if current.tables.len() < MAX_TABLES {
                 current.tables.insert(key, Arc::clone(&table));
             }
@@ -116,9 +120,9 @@ impl PolicyCache {
     }
 }
 
-impl Table {
-    /// Adds the hours of each number. `shared` is the address of numbers that have none of their own.
-    fn add_hours(&self, columns: &mut PolicyColumns, lookup: &Lookup<'_>, shared: Address) {
+impl ResultTable {
+    /// Adds the calling hours of each number. `default_address` applies to numbers that have no address of their own.
+    fn add_hours(&self, columns: &mut PolicyColumns, lookup: &Lookup<'_>, default_address: Address) {
         let mut add = |hours: SharedHours| {
             columns.hours.push(hours);
             (columns.hours.len() - 1) as u32
@@ -129,30 +133,30 @@ impl Table {
             let index = |id: LocationId| {
                 let index = &mut indexes[id.index()];
                 if *index == NO_INDEX {
-                    *index = add(self.hours(id, shared));
+                    *index = add(self.hours(id, default_address));
                 }
                 *index
             };
             locations.map(index).collect()
         } else {
-            let addresses = lookup.addresses.iter().copied().chain(std::iter::repeat(shared));
+            let addresses = lookup.addresses.iter().copied().chain(std::iter::repeat(default_address));
             locations.zip(addresses).map(|(id, address)| add(self.hours(id, address))).collect()
         };
     }
 
-    fn hours(&self, number: LocationId, address: Address) -> SharedHours {
+    fn hours(&self, number_location: LocationId, address: Address) -> SharedHours {
         let evaluate = || {
-            let (location, technology) = (address.locate(number), self.key.profile.technology);
-            let mut message = policy::hours(self.rulebook(), self.key.hours, &location, technology, self.at);
+            let (location, technology) = (address.locate(number_location), self.key.profile.technology);
+            let mut message = policy::evaluate_hours(self.rulebook(), self.key.hours, &location, technology, self.at);
             if self.key.with_window {
                 message.window = self.rulebook().weekly_window(&location, technology, self.at);
             }
             SharedResult::new(message)
         };
         if address.is_empty() {
-            return Arc::clone(self.hours[number.index()].get_or_init(evaluate));
+            return Arc::clone(self.hours[number_location.index()].get_or_init(evaluate));
         }
-        let key = (address, address.depends_on(number).then_some(number));
+        let key = (address, address.depends_on(number_location).then_some(number_location));
         let mut cached = self.by_address.lock();
         if cached.len() >= MAX_ADDRESSES && !cached.contains_key(&key) {
             cached.clear();
@@ -165,7 +169,7 @@ impl Table {
         let Evaluation { line_type, consent, verdict, .. } = *evaluation;
         let evaluate = || {
             let day = jiff::tz::Offset::UTC.to_datetime(self.at).date();
-            SharedResult::new(policy::consent(
+            SharedResult::new(policy::evaluate_consent(
                 self.rulebook(),
                 self.key.consent,
                 self.key.profile,
@@ -188,22 +192,22 @@ mod tests {
 
     use super::*;
 
-    fn enforcing_hours() -> Key {
-        Key {
+    fn enforcing_hours() -> PolicyKey {
+        PolicyKey {
             tenant: TenantId(1),
             profile: CallProfile::default(),
-            hours: Mode::Enforce,
-            consent: Mode::Off,
+            hours: PolicyMode::Enforce,
+            consent: PolicyMode::Off,
             with_window: false,
         }
     }
 
     #[test]
-    fn a_florida_number_does_not_share_the_result_of_its_address() {
+    fn florida_number_keeps_florida_hours_despite_cached_address() {
         let at = "2026-01-15T01:30:00Z".parse().expect("a time");
         let table = PolicyCache::default().table(&Arc::default(), enforcing_hours(), at);
         let address = Address::parse("NJ", "", "").expect("a state");
-        let blocks = |text: &str| table.hours(LocationId::for_number(number(text)), address).blocks();
+        let blocks = |text: &str| table.hours(LocationId::for_number(number(text)), address).forbids_call();
         assert_eq!(["2015550100", "3055550100", "2125550100"].map(blocks), [false, true, false]);
     }
 
@@ -215,7 +219,7 @@ mod tests {
                 cache
                     .table(&view, key, at.parse().expect("a time"))
                     .hours(LocationId::for_number(number("2015550100")), address)
-                    .blocks()
+                    .forbids_call()
             };
             let times =
                 ["2026-01-15T01:59:00Z", "2026-01-15T01:59:59.999Z", "2026-01-15T02:00:00Z", "2026-01-15T01:59:59Z"];

@@ -23,11 +23,11 @@ pub async fn record(
         return None;
     }
     if let Some((recorder, receipt)) = recorded
-        && recorder.is_replicated(receipt, deadline).await
+        && recorder.wait_until_replicated(receipt, deadline).await
     {
         return None;
     }
-    telemetry::audit_records("unconfirmed", checks.numbers.len() as u64);
+    telemetry::count_audit_records("unconfirmed", checks.numbers.len() as u64);
     let unknown = Evaluations::uniform(Evaluation::unavailable(), checks.numbers.len());
     // The first record may still be replicated. This one follows it, and has the result that the client received.
     if let Some(recorder) = recorder {

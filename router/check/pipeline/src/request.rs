@@ -11,7 +11,7 @@ use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::endpoint::Endpoint;
 use uuid::Uuid;
 
-use crate::{AuthError, Overloaded, Peer};
+use crate::{AuthError, Overloaded, PeerState};
 
 /// The API that received a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Api {
     DncScrub,
     /// VICIdial's Dispo Call URL.
     Vicidial,
-    /// The one-word check for phone switches.
+    /// The plain-text check for phone switches, whose response is a single word.
     Switch,
     /// External authorization for proxies.
     Authz,
@@ -38,12 +38,12 @@ pub enum Api {
 
 /// The headers of a request, in any API. Byte fields are exactly as the client sent them.
 pub struct RequestHead<'a> {
-    /// The API.
+    /// The API that received the request.
     pub api: Api,
-    /// The endpoint. An undeclared one is closed when authentication is required.
+    /// `None` for an undeclared endpoint, which is rejected when authentication is required.
     pub endpoint: Option<&'a Endpoint>,
-    /// The connection.
-    pub peer: &'a Peer,
+    /// The state of the client's connection.
+    pub peer: &'a PeerState,
     /// The API key or JWT.
     pub credential: Option<&'a [u8]>,
     /// The tenant's name.
@@ -68,7 +68,7 @@ pub enum Rejection {
     Tenant(#[from] TenantError),
     /// The request alone would need more memory than a request may use.
     #[error(transparent)]
-    TooLarge(#[from] TooLarge),
+    TooLarge(#[from] RequestTooLarge),
     /// A field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
@@ -79,9 +79,9 @@ pub enum Rejection {
 #[error(
     "the request has too many items to decode within the router's max_request_memory_bytes; split it into smaller requests"
 )]
-pub struct TooLarge;
+pub struct RequestTooLarge;
 
-impl Failure for TooLarge {
+impl Failure for RequestTooLarge {
     fn kind(&self) -> FailureKind {
         FailureKind::Invalid
     }
@@ -192,7 +192,7 @@ pub fn request_id(given: Option<&[u8]>) -> String {
         .map_or_else(|| Uuid::now_v7().to_string(), str::to_owned)
 }
 
-impl Diagnose for TooLarge {
+impl Diagnose for RequestTooLarge {
     fn reason(&self) -> Reason {
         reason!("too_many_items")
     }

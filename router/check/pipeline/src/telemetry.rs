@@ -1,4 +1,4 @@
-//! The pipeline's metrics. Labels have few values: never a number, a client or an id.
+//! The check pipeline's metrics. Labels have low cardinality: never a phone number, a client or an ID.
 
 use std::time::Duration;
 
@@ -68,7 +68,7 @@ impl Tally {
     }
 }
 
-/// Counts a call at the gate by its decision.
+/// Counts a call at the allow/deny endpoint (the gate). The label `passage` is its decision.
 pub(crate) fn count_gate_call(decision: &'static str) {
     metrics::counter!("dnc_gate_calls_total", "passage" => decision).increment(1);
 }
@@ -100,6 +100,6 @@ pub fn initialize_api(api: Api) {
 }
 
 /// Counts this router's audit records by outcome: `replicated`, `dropped` or `unconfirmed`.
-pub fn audit_records(outcome: &'static str, count: u64) {
+pub fn count_audit_records(outcome: &'static str, count: u64) {
     counter!("dnc_audit_records_total", "outcome" => outcome).increment(count);
 }

@@ -8,7 +8,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::feed::Violation;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_proof::facts::Outcome;
+use dnc_proof::facts::RecordOutcome;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 
@@ -42,11 +42,11 @@ impl AuditSink for NullSink {
         Receipt(None)
     }
 
-    fn is_replicated(&self, _: Receipt, _: Instant) -> BoxFuture<'_, bool> {
+    fn wait_until_replicated(&self, _: Receipt, _: Instant) -> BoxFuture<'_, bool> {
         Box::pin(async { false })
     }
 
-    fn record_action(&self, _: Option<TenantId>, _: &Actor, _: Option<PhoneNumber>, _: &Outcome) {}
+    fn record_action(&self, _: Option<TenantId>, _: &Actor, _: Option<PhoneNumber>, _: &RecordOutcome) {}
 }
 
 impl EventSink for NullSink {

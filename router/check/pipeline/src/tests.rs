@@ -1,10 +1,10 @@
-//! The pipeline over an in-memory cluster.
+//! Tests of the check pipeline against an in-memory cluster.
 
-use dnc_cluster::testing::{FakeCluster, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
 use dnc_core::catalog::Change;
 use dnc_core::failure::{Failure, MAX_ID_BYTES};
 use dnc_core::number::NumberError;
-use dnc_core::policy::{Closure, Consent, Mode};
+use dnc_core::policy::{Closure, Consent, PolicyMode};
 use dnc_core::tenant::{DEFAULT_TENANT_ID, SettingsPatch, TenantOptions};
 use dnc_core::verdict::{Cause, Evaluation, Verdict};
 use dnc_proto::endpoint;
@@ -23,9 +23,9 @@ const UNAVAILABLE: Verdict = Verdict::Unknown(Cause::Unavailable);
 const CHECK: &str = "/dnc.v1.CheckService/Check";
 
 fn cluster() -> FakeCluster {
-    let fake = FakeCluster::upgraded();
-    fake.set_evaluation(number(LISTED), listed("federal"));
-    fake.set_evaluation(number(CLEAR), clear("federal"));
+    let fake = FakeCluster::at_latest_level();
+    fake.set_evaluation(number(LISTED), listed_evaluation("federal"));
+    fake.set_evaluation(number(CLEAR), clear_evaluation("federal"));
     fake
 }
 
@@ -49,7 +49,7 @@ fn set_options(fake: &FakeCluster, options: TenantOptions) {
 }
 
 fn admit(pipeline: &Pipeline, path: &str, timeout: Option<Duration>) -> Result<Ticket, Rejection> {
-    let (endpoint, peer) = (endpoint::find("POST", path), &Peer::default());
+    let (endpoint, peer) = (endpoint::find("POST", path), &PeerState::default());
     pipeline.admit(RequestHead {
         api: Api::Grpc,
         endpoint,
@@ -182,26 +182,26 @@ async fn a_number_without_a_result_is_unknown() {
 }
 
 #[tokio::test]
-async fn enforced_policies_turn_clear_into_unknown_in_every_kind_of_check_and_change_nothing_else() {
+async fn enforced_policies_only_turn_clear_into_unknown_in_all_check_kinds() {
     let (fake, consented, mut options) = (cluster(), "2015550102", TenantOptions::default());
-    fake.set_evaluation(number(consented), Evaluation { consent: Consent::Written, ..clear("federal") });
-    let (place, start) = ("US".parse().expect("a country"), jiff::Timestamp::UNIX_EPOCH);
-    options.policies.rules.closures.push(Closure { place, start, end: None, reason: "storm".into() });
+    fake.set_evaluation(number(consented), Evaluation { consent: Consent::Written, ..clear_evaluation("federal") });
+    let (jurisdiction, start) = ("US".parse().expect("a country"), jiff::Timestamp::UNIX_EPOCH);
+    options.policies.rules.closures.push(Closure { jurisdiction, start, end: None, reason: "storm".into() });
     let (pipeline, texts) = (pipeline(&fake), [CLEAR, consented, LISTED, UNREACHABLE]);
-    let set = |hours, consent| {
+    let set_modes = |hours, consent| {
         let mut options = options.clone();
         (options.policies.hours, options.policies.consent) = (hours, consent);
         set_options(&fake, options);
     };
-    set(Mode::Report, Mode::Off);
+    set_modes(PolicyMode::Report, PolicyMode::Off);
     let reported = context(&pipeline).check(number(CLEAR)).await.expect("checked");
     assert_eq!(reported.verdict(), Verdict::Clear);
     assert!(reported.policy.consent.is_none() && reported.policy.hours.is_some_and(|hours| !hours.message().allowed));
 
-    set(Mode::Enforce, Mode::Enforce);
+    set_modes(PolicyMode::Enforce, PolicyMode::Enforce);
     let [no_consent, outside_hours] = [Cause::NoConsent, Cause::OutsideHours].map(Verdict::Unknown);
     let scrubbed = context(&pipeline)
-        .check_scrubbed(&[CLEAR, consented].map(|text| number(text).to_u64()))
+        .check_scrub_batch(&[CLEAR, consented].map(|text| number(text).to_u64()))
         .await
         .expect("checked");
     assert_eq!(
@@ -213,7 +213,7 @@ async fn enforced_policies_turn_clear_into_unknown_in_every_kind_of_check_and_ch
     for (text, expected) in texts.into_iter().zip(expected) {
         assert_eq!(verdict(context(&pipeline), text).await, expected);
         assert_eq!(packed_verdict(context(&pipeline), text).await, expected);
-        let streamed = context(&pipeline).check_streamed(vec![Ok(number(text))], &[], &[]).await.expect("checked");
+        let streamed = context(&pipeline).check_stream_batch(vec![Ok(number(text))], &[], &[]).await.expect("checked");
         assert_eq!(streamed.items[0].as_ref().map(|result| result.verdict()), Ok(expected));
         let decision = context(&pipeline).gate(number(text)).await.expect("checked");
         assert_eq!((decision.allowed, decision.result.verdict()), (expected == Verdict::Clear, expected));
@@ -234,13 +234,13 @@ async fn requests_beyond_the_limit_are_rejected_with_a_retry_time_but_probes_are
 #[tokio::test]
 async fn rollout_waives_a_listing_but_not_a_policy() {
     let (fake, listed_number) = (cluster(), "2015550103");
-    fake.set_evaluation(number(listed_number), listed("federal"));
+    fake.set_evaluation(number(listed_number), listed_evaluation("federal"));
     let mut catalog = fake.snapshot().catalog.clone();
-    dnc_cluster::testing::activate(&mut catalog);
+    dnc_cluster::testing::activate_empty_federal_list(&mut catalog);
     let registry = catalog.registry_named("federal").expect("the registry exists").id;
     fake.set_catalog(catalog);
     fake.change(Change::SetRollout { tenant: DEFAULT_TENANT_ID, registry, stage: "shadow".parse().ok() });
-    for (consent, expected) in [(Mode::Report, true), (Mode::Enforce, false)] {
+    for (consent, expected) in [(PolicyMode::Report, true), (PolicyMode::Enforce, false)] {
         let mut options = TenantOptions::default();
         options.policies.consent = consent;
         set_options(&fake, options);

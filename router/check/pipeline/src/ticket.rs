@@ -1,4 +1,4 @@
-//! An admitted request.
+//! The [`Ticket`] of an admitted request: its identity, tenant, time budget and reserved capacity.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +18,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::admission::TenantQueues;
 use crate::request::resolve_tenant;
-use crate::{Api, AuthError, Rejection, RequestHead, Session, Stages, TenantError, TooLarge};
+use crate::{Api, AuthError, Rejection, RequestHead, RequestTooLarge, Session, Stages, TenantError};
 
 /// The most that is subtracted from a client's timeout, to leave time for sending the response.
 const MAX_RESPONSE_MARGIN: Duration = Duration::from_millis(20);
@@ -45,7 +45,7 @@ pub(crate) struct TicketData {
     is_check: bool,
     memory: Mutex<Option<Permit>>,
     _slot: Option<Permit>,
-    _watch: Option<OwnedSemaphorePermit>,
+    _health_watch: Option<OwnedSemaphorePermit>,
 }
 
 // === impl Ticket ===
@@ -61,7 +61,7 @@ impl Ticket {
         if tenant == Err(TenantError::Suspended) {
             return Err(TenantError::Suspended.into());
         }
-        let account = account(endpoint, tenant.ok(), session.as_ref(), &head);
+        let account = account_to_charge(endpoint, tenant.ok(), session.as_ref(), &head);
         let is_anonymous_watch = (endpoint.access, endpoint.weight) == (Access::Open, Weight::Subscription)
             && stages.connections.is_anonymous(head.peer);
         let is_for_tenant = endpoint.takes_tenant && tenant.is_ok();
@@ -71,7 +71,7 @@ impl Ticket {
             (None, None) => HeaderValue::from_static(DEFAULT_TENANT),
         });
         Ok(Self(Arc::new(TicketData {
-            _watch: is_anonymous_watch.then(|| head.peer.reserve_watch()).transpose()?,
+            _health_watch: is_anonymous_watch.then(|| head.peer.reserve_health_watch()).transpose()?,
             _slot: endpoint
                 .weight
                 .takes_slot()
@@ -80,7 +80,7 @@ impl Ticket {
             stages: Arc::clone(stages),
             api: head.api,
             request_id: head.request_id.to_owned(),
-            budget: budget(head.timeout, stages.limits.deadline),
+            budget: time_budget(head.timeout, stages.limits.deadline),
             is_defaulted: AtomicBool::new(is_for_tenant && requested.is_none() && snapshot.catalog.tenants.len() > 1),
             is_check: endpoint.weight == Weight::Check,
             memory: Mutex::default(),
@@ -91,7 +91,7 @@ impl Ticket {
         })))
     }
 
-    /// The request's id.
+    /// The client's request ID, or a generated one.
     pub fn request_id(&self) -> &str {
         &self.0.request_id
     }
@@ -111,7 +111,7 @@ impl Ticket {
         self.0.tenant_name.as_ref().map(|name| (name, self.0.is_defaulted.load(Ordering::Relaxed)))
     }
 
-    /// The client's identity. Where no key is required, every client is an admin.
+    /// The client's identity. Unless keys are required, a client without a valid one is an admin.
     pub fn principal(&self) -> Result<Principal, AuthError> {
         self.0.stages.authentication.principal(self.session())
     }
@@ -130,7 +130,7 @@ impl Ticket {
             return Ok(());
         }
         if bytes > stages.admission.max_memory(*account) {
-            return Err(TooLarge.into());
+            return Err(RequestTooLarge.into());
         }
         Ok(stages.admission.reserve_memory(&mut memory.lock(), *account, bytes, &stages.cluster.snapshot().catalog)?)
     }
@@ -147,7 +147,7 @@ impl Ticket {
         self.0.stages.admission.queues(self.0.account, &self.0.stages.cluster.snapshot().catalog)
     }
 
-    /// The client's session, if it needed a key.
+    /// The client's session, if the request was authenticated.
     pub fn session(&self) -> Option<&Session> {
         self.0.session.as_ref()
     }
@@ -187,8 +187,9 @@ fn served_tenant(
     }
 }
 
-/// A tenant is charged only for endpoints that need a key, so naming it in a header without one costs it nothing.
-fn account(
+/// Selects the account whose share of the limits the request uses. A tenant is never charged for public endpoints, so
+/// an anonymous client cannot use them to exhaust its share.
+fn account_to_charge(
     endpoint: &Endpoint,
     tenant: Option<TenantId>,
     session: Option<&Session>,
@@ -201,7 +202,7 @@ fn account(
             Account::Tenant(tenant)
         }
         (Access::Guarded(..), _) if !endpoint.takes_tenant || session.is_some() => Account::Cluster,
-        _ => Account::Address(head.peer.address().map(|address| address.ip())),
+        _ => Account::Anonymous(head.peer.address().map(|address| address.ip())),
     }
 }
 
@@ -211,7 +212,7 @@ pub fn memory_cost(bytes: usize, items: ItemCount) -> usize {
 }
 
 /// The time limit for a request: the default, or a little less than the client's timeout if that is shorter.
-pub fn budget(timeout: Option<Duration>, default: Duration) -> Duration {
+pub fn time_budget(timeout: Option<Duration>, default: Duration) -> Duration {
     timeout.map_or(default, |timeout| default.min(timeout - (timeout / 10).min(MAX_RESPONSE_MARGIN)))
 }
 
@@ -222,10 +223,10 @@ mod tests {
     #[test]
     fn the_shorter_timeout_applies_less_a_margin_for_the_response() {
         let second = Duration::from_secs(1);
-        assert_eq!(budget(None, second), second);
-        assert_eq!(budget(Some(Duration::from_secs(9)), second), second);
-        assert_eq!(budget(Some(Duration::from_millis(300)), second), Duration::from_millis(280));
-        assert_eq!(budget(Some(Duration::from_millis(10)), second), Duration::from_millis(9));
-        assert_eq!(budget(Some(Duration::ZERO), second), Duration::ZERO);
+        assert_eq!(time_budget(None, second), second);
+        assert_eq!(time_budget(Some(Duration::from_secs(9)), second), second);
+        assert_eq!(time_budget(Some(Duration::from_millis(300)), second), Duration::from_millis(280));
+        assert_eq!(time_budget(Some(Duration::from_millis(10)), second), Duration::from_millis(9));
+        assert_eq!(time_budget(Some(Duration::ZERO), second), Duration::ZERO);
     }
 }

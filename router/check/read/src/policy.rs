@@ -1,17 +1,19 @@
 //! Calling hours and consent as API messages. Many checks share each result, so it is encoded once.
+//!
+//! In protobuf field names, a `place` is a legal jurisdiction.
 
 use std::sync::{Arc, OnceLock};
 
 use dnc_core::failure::InvalidField;
 use dnc_core::policy::{
-    Address, CallOptions, CallProfile, Consent, Hours, LineType, Location, Mode, Rulebook, Technology,
+    Address, CallOptions, CallProfile, Consent, Hours, LineType, Location, PolicyMode, Rulebook, Technology,
 };
 use dnc_proto::v1;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use serde::Serialize;
 
-/// One of the policies.
+/// A restriction on the call itself, as opposed to a listing of the number.
 #[derive(Clone, Copy, Debug)]
 pub enum PolicyKind {
     /// Calling hours.
@@ -26,29 +28,29 @@ pub trait PolicyMessage: prost::Message + Serialize {
     const FIELD: (u32, &'static str);
 
     /// Whether the policy is enforced and forbids the call.
-    fn blocks(&self) -> bool;
+    fn forbids_call(&self) -> bool;
 }
 
 /// A result that many checks share.
 #[derive(Debug)]
 pub struct SharedResult<M> {
     message: M,
-    blocks: bool,
+    forbids_call: bool,
     encoded: OnceLock<Vec<u8>>,
     json: OnceLock<Vec<u8>>,
 }
 
 /// The calling hours of a location.
 pub type SharedHours = Arc<SharedResult<v1::CallingHours>>;
-/// The consent result of a kind of call and line.
+/// The consent result for a call profile and line type.
 pub type SharedConsent = Arc<SharedResult<v1::ConsentCheck>>;
 
 /// The policy results of one number. A policy that is off has none.
 #[derive(Clone, Debug, Default)]
 pub struct PolicyResults {
-    /// Its calling hours.
+    /// Whether the number may be called at this time.
     pub hours: Option<SharedHours>,
-    /// Its consent.
+    /// Whether the recorded consent is sufficient for the call.
     pub consent: Option<SharedConsent>,
 }
 
@@ -73,16 +75,16 @@ pub fn parse_options(options: &v1::CallOptions) -> Result<CallOptions, InvalidFi
 }
 
 /// Evaluates the calling hours, without the weekly window.
-pub fn hours(
+pub fn evaluate_hours(
     rulebook: Rulebook<'_>,
-    mode: Mode,
+    mode: PolicyMode,
     location: &Location,
     technology: Option<Technology>,
     at: Timestamp,
 ) -> v1::CallingHours {
     let message = v1::CallingHours {
         mode: mode.as_str().into(),
-        places: location.places().iter().map(ToString::to_string).collect(),
+        places: location.jurisdictions().iter().map(ToString::to_string).collect(),
         time_zones: location.zones().iter().map(|zone| zone.name().into()).collect(),
         version: rulebook.version(),
         ..v1::CallingHours::default()
@@ -93,16 +95,16 @@ pub fn hours(
             next_allowed: next.map(|next| next.to_string()).unwrap_or_default(),
             rule: restriction.to_string(),
             reason: restriction.code().into(),
-            rule_place: restriction.place().unwrap_or_default(),
+            rule_place: restriction.jurisdiction().unwrap_or_default(),
             ..message
         },
     }
 }
 
 /// Evaluates whether the recorded consent is enough.
-pub fn consent(
+pub fn evaluate_consent(
     rulebook: Rulebook<'_>,
-    mode: Mode,
+    mode: PolicyMode,
     profile: CallProfile,
     (line_type, recorded): (LineType, Consent),
     day: Date,
@@ -127,34 +129,39 @@ pub fn consent(
 impl PolicyMessage for v1::CallingHours {
     const FIELD: (u32, &'static str) = (17, "hours");
 
-    fn blocks(&self) -> bool {
-        !self.allowed && self.mode == Mode::Enforce.as_str()
+    fn forbids_call(&self) -> bool {
+        !self.allowed && self.mode == PolicyMode::Enforce.as_str()
     }
 }
 
 impl PolicyMessage for v1::ConsentCheck {
     const FIELD: (u32, &'static str) = (18, "consent");
 
-    fn blocks(&self) -> bool {
-        !self.allowed && self.mode == Mode::Enforce.as_str()
+    fn forbids_call(&self) -> bool {
+        !self.allowed && self.mode == PolicyMode::Enforce.as_str()
     }
 }
 
 impl<M: PolicyMessage> SharedResult<M> {
     /// Wraps a message for sharing between checks.
     pub fn new(message: M) -> Arc<Self> {
-        Arc::new(Self { blocks: message.blocks(), message, encoded: OnceLock::new(), json: OnceLock::new() })
+        Arc::new(Self {
+            forbids_call: message.forbids_call(),
+            message,
+            encoded: OnceLock::new(),
+            json: OnceLock::new(),
+        })
     }
 
-    /// The message.
+    /// The result as a protobuf message.
     pub fn message(&self) -> &M {
         &self.message
     }
 
     /// Whether the policy is enforced and forbids the call.
     #[inline]
-    pub fn blocks(&self) -> bool {
-        self.blocks
+    pub fn forbids_call(&self) -> bool {
+        self.forbids_call
     }
 
     fn encoded(&self) -> &[u8] {
@@ -176,9 +183,9 @@ impl<M: PolicyMessage> SharedResult<M> {
 
 impl PolicyResults {
     /// Whether an enforced policy forbids the call.
-    pub fn blocks(&self) -> bool {
-        self.hours.as_ref().is_some_and(|result| result.blocks)
-            || self.consent.as_ref().is_some_and(|result| result.blocks)
+    pub fn forbids_call(&self) -> bool {
+        self.hours.as_ref().is_some_and(|result| result.forbids_call)
+            || self.consent.as_ref().is_some_and(|result| result.forbids_call)
     }
 
     /// Appends the fields to an encoded `CheckResponse`.

@@ -1,6 +1,7 @@
 //! Converts check results and invalid numbers to API responses, for both gRPC and REST.
 //!
-//! gRPC sends these messages as they are. REST sends their JSON form, which `dnc_proto::json` defines.
+//! gRPC sends these messages as they are. REST sends their JSON form, which `dnc_proto::json` defines. In protobuf
+//! names, an answer is a result, `ground` is an exemption's legal basis, and `lifted` means overridden by an exemption.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -131,18 +132,18 @@ impl NumberResult {
 }
 
 /// Returns a response with only the fields that depend on the evaluation.
-pub fn shared_fields(result: &SharedEvaluation) -> v1::CheckResponse {
-    let (message, result) = (result.as_proto(), result.verdict());
-    let cause = match result {
+pub fn shared_fields(evaluation: &SharedEvaluation) -> v1::CheckResponse {
+    let (message, verdict) = (evaluation.as_proto(), evaluation.verdict());
+    let cause = match verdict {
         Verdict::Unknown(cause) => cause_to_proto(cause),
         Verdict::Clear | Verdict::Listed => v1::UnknownCause::Unspecified,
     };
     v1::CheckResponse {
-        verdict: verdict_to_proto(result).into(),
-        list_verdict: verdict_to_proto(result.before_policies()).into(),
+        verdict: verdict_to_proto(verdict).into(),
+        list_verdict: verdict_to_proto(verdict.before_policies()).into(),
         unknown_cause: cause.into(),
         // Only CLEAR may be called.
-        may_call: result == Verdict::Clear,
+        may_call: verdict == Verdict::Clear,
         reasons: message.reasons.clone(),
         evidence: message.evidence.clone(),
         exemption: message.exemption.clone(),
@@ -203,7 +204,7 @@ fn exemption_to_proto((id, basis): (RequestId, Basis)) -> v1::LiftingExemption {
 }
 
 /// The response for an input of a bulk check or stream that is not a phone number.
-pub fn malformed(
+pub fn invalid_input_response(
     text: &str,
     error: v1::ItemError,
     correlation_id: String,
@@ -299,24 +300,24 @@ mod tests {
 
     use super::*;
     use crate::policy::SharedResult;
-    use crate::samples::{clear, listed, number};
+    use crate::samples::{clear_evaluation, listed_evaluation, number};
 
     /// An evaluation with a matching rule, and a listing that an exemption overrides.
     fn with_rule_and_exemption() -> Evaluation {
-        let mut evaluation = listed("state");
+        let mut evaluation = listed_evaluation("state");
         let rule = Some((RequestId(9), "no pay phones".to_owned()));
         evaluation.evidence.push(Evidence { rule, version: None, source: None, ..evaluation.evidence[0].clone() });
         evaluation.evidence[0].overridden = true;
         evaluation.reasons.push(Reason::MatchedSuppressionRule);
-        Evaluation { exemption: Some((RequestId(8), Basis::Consent)), ..evaluation }
+        Evaluation { exemption: Some((RequestId(8), Basis::WrittenConsent)), ..evaluation }
     }
 
     #[test]
     fn cached_encodings_match_the_message() {
-        let unknown = |cause| Evaluation { verdict: Verdict::Unknown(cause), ..clear("federal") };
+        let unknown = |cause| Evaluation { verdict: Verdict::Unknown(cause), ..clear_evaluation("federal") };
         let evaluations = [
-            clear("federal"),
-            listed("federal"),
+            clear_evaluation("federal"),
+            listed_evaluation("federal"),
             unknown(Cause::NotCovered),
             unknown(Cause::Stale),
             unknown(Cause::Restored),

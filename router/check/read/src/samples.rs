@@ -2,7 +2,7 @@
 
 use dnc_core::ids::VersionId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::registry::Source;
+use dnc_core::registry::SourceFile;
 use dnc_core::verdict::{Evaluation, Evidence, Reason, Verdict};
 use jiff::civil::date;
 
@@ -12,7 +12,7 @@ pub fn number(text: &str) -> PhoneNumber {
 }
 
 /// A LISTED evaluation with evidence from `registry`.
-pub fn listed(registry: &str) -> Evaluation {
+pub fn listed_evaluation(registry: &str) -> Evaluation {
     Evaluation {
         verdict: Verdict::Listed,
         reasons: vec![Reason::FederalDncRegistry],
@@ -22,7 +22,7 @@ pub fn listed(registry: &str) -> Evaluation {
 }
 
 /// A CLEAR evaluation: `registry` covers the number and does not list it.
-pub fn clear(registry: &str) -> Evaluation {
+pub fn clear_evaluation(registry: &str) -> Evaluation {
     let evidence = vec![evidence(registry, false)];
     Evaluation { verdict: Verdict::Clear, evidence, ..Evaluation::unavailable() }
 }
@@ -32,12 +32,12 @@ fn evidence(registry: &str, listed: bool) -> Evidence {
         registry: registry.into(),
         listed,
         version: Some(VersionId(3)),
-        source: Some(Source {
+        source: Some(SourceFile {
             list_date: date(2026, 11, 9),
             file: "2026-11-9_201_x.txt".into(),
             sha256: [7; 32],
             numbers: 5,
-            changed: None,
+            last_change: None,
         }),
         suppression: None,
         rule: None,

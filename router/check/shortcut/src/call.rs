@@ -26,11 +26,11 @@ pub struct Call {
 /// The gRPC methods that the fast path serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
-    /// `Check`.
+    /// Returns the verdict for one phone number.
     Check,
-    /// `Gate`.
+    /// Allows or denies a call to one phone number.
     Gate,
-    /// `PackedCheck`.
+    /// `PackedCheck`: a bulk check with phone numbers as integers.
     Packed,
 }
 
@@ -84,7 +84,7 @@ pub struct CallResponse<P> {
 pub struct EncodedReply {
     /// The request ID for the response headers.
     pub request_id: String,
-    /// The tenant's name, and whether the request fell back to it.
+    /// The tenant's name, and whether it is the default tenant only because the request named none.
     pub tenant: Option<(HeaderValue, bool)>,
     /// The encoded message with its gRPC length prefix.
     pub body: Vec<u8>,

@@ -62,8 +62,8 @@ pub fn write_message(buffer: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
 
 /// Parses a `grpc-timeout` value: up to 8 digits and a unit ("gRPC over HTTP2", Timeout).
 pub fn parse_timeout(text: &str) -> Option<Duration> {
-    let (unit_at, unit) = text.char_indices().last()?;
-    let digits = &text[..unit_at];
+    let (unit_offset, unit) = text.char_indices().last()?;
+    let digits = &text[..unit_offset];
     if digits.is_empty() || digits.len() > 8 || !digits.bytes().all(|b| b.is_ascii_digit()) {
         return None;
     }

@@ -9,12 +9,12 @@ use crate::framing::MessageError;
 
 /// The most concurrent fast-path streams. The server allows the same number of its own.
 const MAX_FAST_STREAMS: usize = 1_024;
-/// The most partially received packed checks. The fast path buffers them before admission control, whereas the server
-/// admits a request first.
+/// The most partially received packed (bulk) checks. The fast path buffers them before admission control, whereas the
+/// server admits a request first.
 const MAX_PARTIAL_PACKED: usize = 8;
 
 /// The bytes that calls may buffer on all connections before they are authenticated. Further calls go to the general server.
-static BUFFERS: Semaphore = Semaphore::const_new(128 << 20);
+static BUFFER_BUDGET: Semaphore = Semaphore::const_new(128 << 20);
 /// The most bytes of a call's metadata.
 const MAX_METADATA_BYTES: usize = 16 << 10;
 
@@ -67,7 +67,7 @@ impl Streams {
 impl FastStream {
     /// Opens a stream after its headers. Returns `None` if no buffer is free for its message.
     pub fn new(method: Method, metadata: CallMetadata) -> Option<FastStream> {
-        let buffer = BUFFERS.try_acquire_many((method.max_message_bytes() + MAX_METADATA_BYTES) as u32).ok()?;
+        let buffer = BUFFER_BUDGET.try_acquire_many((method.max_message_bytes() + MAX_METADATA_BYTES) as u32).ok()?;
         Some(FastStream {
             partial: Some(PartialRequest { method, metadata, body: Some(Vec::new()), _buffer: buffer }),
             window_delta: 0,

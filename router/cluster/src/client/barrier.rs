@@ -1,5 +1,5 @@
-//! Barriers: log entries that inform every shard of a catalog revision. Concurrent changes share a barrier, because
-//! each one costs an entry in every shard's log.
+//! Barriers: log entries that set, in every shard, the minimum revision of the catalog (cluster metadata) that checks
+//! may use. Concurrent changes share a barrier, because each one costs an entry in every shard's log.
 
 use dnc_core::command::ShardCommand;
 use dnc_core::ids::ShardId;

@@ -1,4 +1,5 @@
-//! Writes, queries, barriers and node status, over the connections and leader hints that checks use.
+//! Shard writes, queries and node status, over the connections and leader hints that checks use. Also writes barriers:
+//! log entries that set the minimum catalog revision for checks.
 
 mod barrier;
 mod query;

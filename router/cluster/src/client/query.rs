@@ -16,7 +16,7 @@ use super::ClusterClient;
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delays between attempts.
-const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_millis(10), Duration::from_millis(200));
+const RETRY: RetryPolicy = RetryPolicy::without_jitter(Duration::from_millis(10), Duration::from_millis(200));
 
 /// Why a shard query failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,7 +29,7 @@ pub enum QueryError {
     NotPlaced,
     /// The response cannot be decoded.
     #[error("failed to decode the response of shard {0}")]
-    BadResponse(ShardId),
+    InvalidResponse(ShardId),
 }
 
 enum AttemptOutcome {
@@ -65,12 +65,13 @@ impl ClusterClient {
             match self.try_query(node, shard, &encoded, deadline).await {
                 AttemptOutcome::Response(response) => {
                     self.nodes().record_leader(shard, node);
-                    let response = codec::decode(&response).map_err(|_| QueryError::BadResponse(shard))?;
-                    // Catch up as checks do, so that a router that is cut off from the meta group never delivers events
-                    // to a key that was revoked before them.
-                    if let QueryResponse::Feed(FeedPage { barrier, .. }) = response {
-                        self.catch_up(barrier, Some(node), deadline).await;
-                        if self.snapshot().catalog.revision < barrier {
+                    let response = codec::decode(&response).map_err(|_| QueryError::InvalidResponse(shard))?;
+                    // A page of events carries the shard's minimum catalog revision. Catch up to it as checks do, so
+                    // that a router that is cut off from the meta group never delivers events to a key that was revoked
+                    // before them.
+                    if let QueryResponse::Feed(FeedPage { barrier_revision, .. }) = response {
+                        self.catch_up(barrier_revision, Some(node), deadline).await;
+                        if self.snapshot().catalog.revision < barrier_revision {
                             return Err(QueryError::NoResponse(shard));
                         }
                     }

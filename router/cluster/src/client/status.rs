@@ -1,4 +1,5 @@
-//! Requests to all nodes: list version progress for imports, replica status for sweeps and reports, and cache warming.
+//! Requests to all nodes: list version progress for imports, replica status for cleanup tasks and reports, and cache
+//! warming.
 //!
 //! The nodes are queried concurrently. Replica status comes from every node that has an address, and the other requests
 //! go to the nodes in the shard map. A response is accepted only if it has the ID of the queried node.
@@ -87,7 +88,7 @@ impl ClusterClient {
         };
         let message = wire::ReplicasRequest { checksums: false };
         let results =
-            self.call_all(self.reachable_nodes(), message, time_limit, call, |(response, _)| response.node).await;
+            self.call_all(self.nodes_with_addresses(), message, time_limit, call, |(response, _)| response.node).await;
         let to_status = |(node, result): (_, Result<(_, Duration), _>)| {
             let round_trip = result.as_ref().ok().map(|(_, elapsed)| *elapsed);
             NodeReplicas { node, result: result.map(|(response, _)| response), round_trip }
@@ -114,9 +115,9 @@ impl ClusterClient {
     }
 
     /// All nodes that can be queried, whether or not they have replicas.
-    fn reachable_nodes(&self) -> BTreeSet<NodeId> {
+    fn nodes_with_addresses(&self) -> BTreeSet<NodeId> {
         let snapshot = self.snapshot();
-        snapshot.catalog.nodes.values().filter(|node| node.is_reachable()).map(|node| node.id).collect()
+        snapshot.catalog.nodes.values().filter(|node| node.has_addresses()).map(|node| node.id).collect()
     }
 
     async fn call_all<M: Clone, R, F>(
@@ -133,7 +134,7 @@ impl ClusterClient {
         let snapshot = self.snapshot();
         let (call, snapshot, message) = (&call, &snapshot, &message);
         join_all(targets.into_iter().map(|node| async move {
-            let received = async {
+            let rpc = async {
                 let client = self.nodes().client(&snapshot.catalog, node).map_err(|s| s.message().to_owned())?;
                 let request = nodes::request(&snapshot.catalog, node, message.clone(), time_limit);
                 match timeout(time_limit, call(client, request)).await {
@@ -142,10 +143,10 @@ impl ClusterClient {
                     Err(_) => Err("request timed out".to_owned()),
                 }
             };
-            let result = received.await.and_then(|response| {
-                let received = node_of(&response);
-                let wrong_node = || format!("node {received} responded at the address of node {node}");
-                if self.verify_responder(node, received) { Ok(response) } else { Err(wrong_node()) }
+            let result = rpc.await.and_then(|response| {
+                let responder = node_of(&response);
+                let wrong_node = || format!("node {responder} responded at the address of node {node}");
+                if self.verify_responder(node, responder) { Ok(response) } else { Err(wrong_node()) }
             });
             (node, result)
         }))

@@ -19,7 +19,7 @@ use super::ClusterClient;
 /// Longer than a commit, and shorter than an election.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// Delays between attempts.
-const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_millis(10), Duration::from_millis(200));
+const RETRY: RetryPolicy = RetryPolicy::without_jitter(Duration::from_millis(10), Duration::from_millis(200));
 
 /// Why a write was not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,20 +37,20 @@ pub enum WriteError {
     },
     /// The write may have been applied, or may still be. It is safe to retry.
     #[error("shard {0} did not respond in time; the write may have been applied, and it is safe to retry")]
-    Unknown(ShardId),
+    OutcomeUnknown(ShardId),
     /// The shards are not assigned to nodes yet.
     #[error("the shards are not placed yet")]
     NotPlaced,
     /// The reply cannot be decoded.
     #[error("failed to decode the response of shard {0}")]
-    BadReply(ShardId),
+    InvalidReply(ShardId),
 }
 
 enum AttemptOutcome {
     Done(Vec<u8>),
     NotLeader(NodeId),
     Unknown,
-    Rejected,
+    NotApplied,
     /// The node is temporarily not accepting writes, for this reason.
     NotAccepting(String),
 }
@@ -85,16 +85,17 @@ impl ClusterClient {
             match self.try_write(node, shard, &encoded, deadline).await {
                 AttemptOutcome::Done(reply) => {
                     self.nodes().record_leader(shard, node);
-                    return codec::decode(&reply).map_err(|_| WriteError::BadReply(shard));
+                    return codec::decode(&reply).map_err(|_| WriteError::InvalidReply(shard));
                 }
                 AttemptOutcome::NotLeader(leader) if leader != 0 && leader != node => {
                     self.nodes().record_leader(shard, leader);
                 }
                 AttemptOutcome::NotLeader(_) => self.nodes().forget_leader(shard),
-                AttemptOutcome::Rejected => {
+                AttemptOutcome::NotApplied => {
                     self.nodes().forget_leader(shard);
                     if matches!(command, ShardCommand::Barrier { .. }) {
-                        // A node accepts a barrier only for a catalog revision that it has.
+                        // A barrier sets the minimum catalog revision for checks, and a node accepts it only if it has
+                        // that revision.
                         self.push_catalog(node, &snapshot);
                     }
                 }
@@ -111,7 +112,7 @@ impl ClusterClient {
             let delay = backoff.next_delay();
             if Instant::now() + delay >= deadline {
                 return Err(match last_reason {
-                    _ if maybe_applied => WriteError::Unknown(shard),
+                    _ if maybe_applied => WriteError::OutcomeUnknown(shard),
                     Some(reason) => WriteError::NotAccepting { shard, reason },
                     None => WriteError::NoLeader(shard),
                 });
@@ -123,12 +124,12 @@ impl ClusterClient {
     async fn try_write(&self, node: NodeId, shard: ShardId, command: &[u8], deadline: Instant) -> AttemptOutcome {
         let snapshot = self.snapshot();
         let Ok(mut client) = self.nodes().client(&snapshot.catalog, node) else {
-            return AttemptOutcome::Rejected;
+            return AttemptOutcome::NotApplied;
         };
         let time_limit = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT_TIMEOUT);
         if time_limit.is_zero() {
             // Nothing was sent, so the write cannot have been applied.
-            return AttemptOutcome::Rejected;
+            return AttemptOutcome::NotApplied;
         }
         let message = wire::ShardWriteRequest {
             shard: shard.0,
@@ -150,17 +151,17 @@ impl ClusterClient {
                 tracing::debug!(node, shard = shard.0, code = ?status.code(), "write");
                 // A broken connection may still have delivered the command.
                 return match status.code() {
-                    tonic::Code::NotFound | tonic::Code::InvalidArgument => AttemptOutcome::Rejected,
+                    tonic::Code::NotFound | tonic::Code::InvalidArgument => AttemptOutcome::NotApplied,
                     // The node is overloaded, or its disk is unhealthy.
                     tonic::Code::ResourceExhausted => AttemptOutcome::NotAccepting(status.message().to_owned()),
                     // The address now belongs to a different node or cluster.
                     tonic::Code::FailedPrecondition => {
                         self.nodes().disconnect(node);
-                        AttemptOutcome::Rejected
+                        AttemptOutcome::NotApplied
                     }
                     _ => {
                         self.nodes().mark_unresponsive(node);
-                        if never_left(&status) { AttemptOutcome::Rejected } else { AttemptOutcome::Unknown }
+                        if never_left(&status) { AttemptOutcome::NotApplied } else { AttemptOutcome::Unknown }
                     }
                 };
             }

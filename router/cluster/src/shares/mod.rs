@@ -1,4 +1,5 @@
-//! A limit of one router that is divided among accounts by the rule in [`dnc_core::share`].
+//! A semaphore that divides one of a router's limits among accounts, so that one tenant cannot starve the others.
+//! [`dnc_core::share`] defines each account's share.
 
 mod retry_schedule;
 
@@ -21,11 +22,11 @@ pub enum Account {
     Tenant(TenantId),
     /// The cluster's administrators.
     Cluster,
-    /// A client that belongs to no tenant.
-    Address(Option<IpAddr>),
+    /// An anonymous client, identified by its IP address.
+    Anonymous(Option<IpAddr>),
 }
 
-/// A rejected claim.
+/// Why a permit was not granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shortfall {
     /// Whether the whole limit or only the account's share is exhausted.
@@ -36,7 +37,7 @@ pub struct Shortfall {
 
 /// A limit, and how much of it each account uses.
 #[derive(Debug)]
-pub struct Shares {
+pub struct FairSemaphore {
     limit: usize,
     started: Instant,
     ledger: Mutex<Ledger>,
@@ -53,31 +54,31 @@ struct Ledger {
 struct Load {
     amount: usize,
     permits: usize,
-    released: u64,
+    released_permits: u64,
     retries: RetrySchedule,
 }
 
 /// A part of a limit. Dropping it frees that part.
 #[derive(Debug)]
 pub struct Permit {
-    shares: Arc<Shares>,
+    semaphore: Arc<FairSemaphore>,
     account: Account,
     claimant: Claimant,
     amount: usize,
 }
 
 impl Account {
-    /// How much of a limit this account may claim in a cluster.
+    /// The account's class, which determines how much of a limit it may use.
     pub fn claimant(self, catalog: &Catalog) -> Claimant {
         match self {
             Account::Tenant(_) | Account::Cluster if catalog.tenants.len() <= 1 => Claimant::OnlyTenant,
             Account::Cluster => Claimant::Cluster,
-            Account::Tenant(_) | Account::Address(_) => Claimant::Tenant,
+            Account::Tenant(_) | Account::Anonymous(_) => Claimant::Tenant,
         }
     }
 }
 
-impl Shares {
+impl FairSemaphore {
     /// Creates a limit with no usage.
     pub fn new(limit: usize) -> Arc<Self> {
         Arc::new(Self { limit, started: Instant::now(), ledger: Mutex::default() })
@@ -97,16 +98,20 @@ impl Shares {
     ) -> Result<Permit, Shortfall> {
         let claimant = account.claimant(catalog);
         self.add(account, claimant, amount, 1)?;
-        Ok(Permit { shares: Arc::clone(self), account, claimant, amount })
+        Ok(Permit { semaphore: Arc::clone(self), account, claimant, amount })
     }
 
     fn add(&self, account: Account, claimant: Claimant, amount: usize, permits: usize) -> Result<(), Shortfall> {
         let Ledger { total, by_account } = &mut *self.ledger.lock();
-        let own = by_account.get_mut(&account);
-        let usage = Usage { limit: self.limit, total: total.amount, own: own.as_ref().map_or(0, |own| own.amount) };
+        let account_load = by_account.get_mut(&account);
+        let usage = Usage {
+            limit: self.limit,
+            total: total.amount,
+            own: account_load.as_ref().map_or(0, |account_load| account_load.amount),
+        };
         if let Err(shortage) = usage.check(claimant, amount) {
-            let load = own.filter(|_| shortage == Shortage::Share).unwrap_or(total);
-            let retry_after = load.retries.next_delay(self.started.elapsed(), load.released, load.permits);
+            let load = account_load.filter(|_| shortage == Shortage::Share).unwrap_or(total);
+            let retry_after = load.retries.next_delay(self.started.elapsed(), load.released_permits, load.permits);
             return Err(Shortfall { shortage, retry_after });
         }
         for load in [total, by_account.entry(account).or_default()] {
@@ -121,7 +126,7 @@ impl Permit {
     /// Increases the permit to at least this amount.
     pub fn grow_to(&mut self, amount: usize) -> Result<(), Shortfall> {
         if amount > self.amount {
-            self.shares.add(self.account, self.claimant, amount - self.amount, 0)?;
+            self.semaphore.add(self.account, self.claimant, amount - self.amount, 0)?;
             self.amount = amount;
         }
         Ok(())
@@ -130,14 +135,15 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let Ledger { total, by_account } = &mut *self.shares.ledger.lock();
-        let own = by_account.get_mut(&self.account).expect("an account stays until its last permit is dropped");
-        for load in [total, &mut *own] {
+        let Ledger { total, by_account } = &mut *self.semaphore.ledger.lock();
+        let account_load =
+            by_account.get_mut(&self.account).expect("an account stays until its last permit is dropped");
+        for load in [total, &mut *account_load] {
             load.amount -= self.amount;
             load.permits -= 1;
-            load.released += 1;
+            load.released_permits += 1;
         }
-        if own.permits == 0 {
+        if account_load.permits == 0 {
             by_account.remove(&self.account);
         }
     }
@@ -159,28 +165,28 @@ mod tests {
         catalog
     }
 
-    fn acquire_all(shares: &Arc<Shares>, account: Account, catalog: &Catalog) -> Vec<Permit> {
-        std::iter::from_fn(|| shares.try_acquire(account, 1, catalog).ok()).collect()
+    fn acquire_all(semaphore: &Arc<FairSemaphore>, account: Account, catalog: &Catalog) -> Vec<Permit> {
+        std::iter::from_fn(|| semaphore.try_acquire(account, 1, catalog).ok()).collect()
     }
 
     #[test]
     fn a_tenant_is_limited_to_its_share_only_if_there_are_others() {
-        let (shares, several) = (Shares::new(12), with_tenants(&["noisy", "quiet"]));
-        assert_eq!(acquire_all(&shares, NOISY, &with_tenants(&[])).len(), 12);
-        let permits = [NOISY, QUIET, Account::Cluster].map(|account| acquire_all(&shares, account, &several));
+        let (semaphore, several) = (FairSemaphore::new(12), with_tenants(&["noisy", "quiet"]));
+        assert_eq!(acquire_all(&semaphore, NOISY, &with_tenants(&[])).len(), 12);
+        let permits = [NOISY, QUIET, Account::Cluster].map(|account| acquire_all(&semaphore, account, &several));
         assert_eq!(permits.each_ref().map(Vec::len), [6, 3, 2]);
-        assert_eq!(shares.try_acquire(NOISY, 1, &several).expect_err("over its share").shortage, Shortage::Share);
+        assert_eq!(semaphore.try_acquire(NOISY, 1, &several).expect_err("over its share").shortage, Shortage::Share);
     }
 
     #[test]
     fn a_permit_grows_within_the_share_and_frees_all_that_it_had() {
-        let (shares, catalog) = (Shares::new(160), with_tenants(&["noisy"]));
-        let mut permit = shares.try_acquire(NOISY, 10, &catalog).expect("within the limit");
+        let (semaphore, catalog) = (FairSemaphore::new(160), with_tenants(&["noisy"]));
+        let mut permit = semaphore.try_acquire(NOISY, 10, &catalog).expect("within the limit");
         permit.grow_to(80).expect("within the share");
         permit.grow_to(20).expect("the permit is already larger");
         assert!(permit.grow_to(81).is_err());
         drop(permit);
-        let ledger = shares.ledger.lock();
+        let ledger = semaphore.ledger.lock();
         assert_eq!((ledger.total.amount, ledger.by_account.len()), (0, 0));
     }
 }

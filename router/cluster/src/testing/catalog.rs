@@ -4,32 +4,37 @@ use std::sync::Arc;
 
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry, Node, NodeAddresses, ShardMap};
 use dnc_core::ids::TenantId;
-use dnc_core::registry::{Content, Coverage, LoadReport, RegistryKind, Settings, Source};
-use dnc_core::release::{LEVEL, Release};
+use dnc_core::registry::{ContentSummary, Coverage, ImportReport, RegistryKind, Settings, SourceFile};
+use dnc_core::release::{MAX_FEATURE_LEVEL, Release};
 use dnc_core::tenant::ListTerms;
 use dnc_meta_client::CatalogCache;
 
 use super::{FakeCluster, SHARDS};
 
 /// Activates a new, empty version of the federal list, dated today.
-pub fn activate(catalog: &mut Catalog) {
+pub fn activate_empty_federal_list(catalog: &mut Catalog) {
     let registry = catalog.registry_named("federal").expect("the federal registry exists").id;
     let from = catalog.active(registry);
-    let load = u128::from(catalog.next.version) + 1;
-    let started = catalog.apply(Change::BeginVersion { registry, load, now_ms: 0 });
+    let import_id = u128::from(catalog.last_ids.version) + 1;
+    let started = catalog.apply(Change::BeginVersion { registry, import_id, now_ms: 0 });
     let Decision::Version { id: version, .. } = started else {
         panic!("failed to start a version: {started:?}");
     };
-    let list =
-        Source { list_date: dnc_clock::today(), file: "all.txt".into(), sha256: [0; 32], numbers: 0, changed: None };
-    let content = Content {
+    let list = SourceFile {
+        list_date: dnc_clock::today(),
+        file: "all.txt".into(),
+        sha256: [0; 32],
+        numbers: 0,
+        last_change: None,
+    };
+    let content = ContentSummary {
         coverage: Coverage::Everywhere(list),
         numbers: 0,
         by_area: Default::default(),
         checksum: 0,
         additions: Default::default(),
         unconfirmed: Default::default(),
-        report: LoadReport::default(),
+        report: ImportReport::default(),
     };
     catalog.apply(Change::SealVersion { registry, version, content });
     let activated = catalog.apply(Change::Activate { registry, version, from, now_ms: 0 });
@@ -67,14 +72,14 @@ impl FakeCluster {
     }
 
     /// Like [`Self::bootstrapped`], at the newest feature level.
-    pub fn upgraded() -> Self {
+    pub fn at_latest_level() -> Self {
         let fake = Self::bootstrapped();
         let nodes: Vec<_> = fake.snapshot().catalog.nodes.values().cloned().collect();
         for Node { id: node, incarnation, addresses, zone, .. } in nodes {
             fake.change(Change::Announce { node, incarnation, addresses, zone, release: Release::current() });
         }
-        (1..=LEVEL).for_each(|to| _ = fake.change(Change::RaiseLevel { to }));
-        assert_eq!(fake.snapshot().catalog.level, LEVEL);
+        (1..=MAX_FEATURE_LEVEL).for_each(|to| _ = fake.change(Change::RaiseLevel { to }));
+        assert_eq!(fake.snapshot().catalog.level, MAX_FEATURE_LEVEL);
         fake
     }
 
@@ -101,7 +106,8 @@ impl FakeCluster {
         self.change(Change::CreateRegistry(registry));
     }
 
-    /// Disables a registry, or retires it if `retire` is set.
+    /// Disables a registry, or retires it if `retire` is set. `edition` is its resource version, which detects
+    /// concurrent updates.
     pub fn close_registry(&self, name: &str, retire: bool) {
         let snapshot = self.cache.get();
         let existing = snapshot.catalog.registry_named(name).expect("a registry");

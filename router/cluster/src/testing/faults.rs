@@ -17,7 +17,7 @@ pub enum WriteMode {
     Normal,
     /// Writes are not applied, and fail with an unknown outcome.
     Fail,
-    /// Only `Stage` commands fail.
+    /// Only `Stage` commands, which write the data of a list import, fail.
     RejectStaging,
 }
 
@@ -38,7 +38,7 @@ type ConcurrentChange = (fn(&Change) -> bool, Change);
 pub struct Faults {
     /// Checks return no evaluations.
     pub no_evaluations: bool,
-    /// Barriers do not reach all shards.
+    /// Barriers (writes of the minimum catalog revision for checks) do not reach all shards.
     pub no_barriers: bool,
     /// Replicas do not become ready.
     pub not_ready: bool,
@@ -62,7 +62,7 @@ impl Faults {
     /// Fails if the write should not be applied.
     pub fn before_write(&self, shard: ShardId, command: &ShardCommand) -> Result<(), WriteError> {
         match self.write_mode {
-            WriteMode::Fail => Err(WriteError::Unknown(shard)),
+            WriteMode::Fail => Err(WriteError::OutcomeUnknown(shard)),
             WriteMode::RejectStaging if matches!(command, ShardCommand::Stage { .. }) => {
                 Err(WriteError::NoLeader(shard))
             }
@@ -74,7 +74,7 @@ impl Faults {
     pub fn after_write(&mut self, shard: ShardId) -> Result<(), WriteError> {
         if self.lost_writes > 0 {
             self.lost_writes -= 1;
-            return Err(WriteError::Unknown(shard));
+            return Err(WriteError::OutcomeUnknown(shard));
         }
         Ok(())
     }
@@ -107,18 +107,18 @@ impl FakeCluster {
     }
 
     /// Applies the next `count` writes, but loses their responses.
-    pub fn lose_writes(&self, count: usize) {
+    pub fn lose_write_responses(&self, count: usize) {
         self.state.lock().faults.lost_writes = count;
     }
 
     /// Serves `count` more queries, and fails all later ones.
-    pub fn lose_queries_after(&self, count: usize) {
+    pub fn fail_queries_after(&self, count: usize) {
         let mut state = self.state.lock();
         state.faults.query_limit = Some(state.requests.queries + count);
     }
 
     /// Fails all later queries.
-    pub fn lose_queries(&self) {
+    pub fn fail_queries(&self) {
         self.state.lock().faults.no_queries = true;
     }
 
@@ -143,7 +143,7 @@ impl FakeCluster {
     }
 
     /// Fails all later barriers.
-    pub fn lose_barriers(&self) {
+    pub fn fail_barriers(&self) {
         self.state.lock().faults.no_barriers = true;
     }
 

@@ -21,7 +21,7 @@ pub struct RequestLog {
     pub written: Vec<(ShardId, ShardCommand)>,
     /// The number of queries received.
     pub queries: usize,
-    /// The revisions of the barriers that reached all shards.
+    /// The revisions of the barriers (minimum catalog revisions for checks) that reached all shards.
     pub barriers: Vec<u64>,
 }
 
@@ -63,7 +63,7 @@ impl FakeCluster {
         self.state.lock().shards.dropped.clone()
     }
 
-    /// The number of blocks in a list version, over all shards.
+    /// The number of blocks (ranges of 10,000 phone numbers) in a list version, over all shards.
     pub fn block_count(&self, version: VersionId) -> usize {
         let state = self.state.lock();
         state.shards.versions.iter().filter(|((_, id), _)| *id == version).map(|(_, blocks)| blocks.len()).sum()
@@ -79,7 +79,7 @@ impl FakeCluster {
         let mut numbers: Vec<PhoneNumber> = (0..SHARDS)
             .filter_map(|shard| state.shards.versions.get(&(ShardId(shard), active)))
             .flatten()
-            .flat_map(|(id, block)| block.iter().filter_map(|line| id.number(line)))
+            .flat_map(|(id, block)| block.iter().filter_map(|last_digits| id.number(last_digits)))
             .collect();
         numbers.sort_unstable();
         numbers

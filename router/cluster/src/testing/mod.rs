@@ -25,11 +25,11 @@ use dnc_core::verdict::CallScope;
 use dnc_meta_client::{CatalogCache, CatalogSnapshot, ProposeError, VoterChange};
 use dnc_proto::internal::{ShardVersion, VotersResponse};
 use dnc_read::route::{CheckResults, Evaluations};
-pub use dnc_read::samples::{clear, listed, number};
+pub use dnc_read::samples::{clear_evaluation, listed_evaluation, number};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-pub use self::catalog::activate;
+pub use self::catalog::activate_empty_federal_list;
 use self::faults::Faults;
 pub use self::faults::{ProposalLoss, WriteMode};
 use self::inspect::RequestLog;
@@ -66,7 +66,7 @@ impl FakeCluster {
         self.clone().into()
     }
 
-    /// Appends an entry to a shard's opt-out feed.
+    /// Appends an entry to a shard's feed (event log) of opt-outs.
     pub fn publish(&self, shard: ShardId, entry: FeedEntry) {
         self.state.lock().shards.publish(shard, Topic::OptOuts, entry);
     }
@@ -74,8 +74,8 @@ impl FakeCluster {
     /// Discards all current entries of a shard's opt-out feed.
     pub fn trim_feed(&self, shard: ShardId) {
         let mut state = self.state.lock();
-        let feed = state.shards.feed(shard, Topic::OptOuts);
-        feed.begin = feed.end;
+        let feed = state.shards.feed_mut(shard, Topic::OptOuts);
+        feed.start = feed.end;
     }
 
     /// The current catalog.
@@ -129,7 +129,7 @@ impl Cluster for FakeCluster {
             return Err(QueryError::NoResponse(shard));
         }
         let mut response = state.shards.query(shard, query).ok_or(QueryError::NoResponse(shard))?;
-        if let QueryResponse::Live(counts) = &mut response {
+        if let QueryResponse::ActiveCounts(counts) = &mut response {
             counts.extend(state.responses.opt_out_counts.iter().copied());
         }
         Ok(response)
@@ -144,9 +144,9 @@ impl Cluster for FakeCluster {
         let state = self.state.lock();
         let shards: Vec<ShardVersion> = (0..SHARDS)
             .map(|shard| {
-                let seal = state.shards.seal(ShardId(shard), version);
+                let summary = state.shards.summarize(ShardId(shard), version);
                 let ready = !state.faults.not_ready;
-                ShardVersion { shard, ready, checksum: seal.checksum, numbers: seal.numbers }
+                ShardVersion { shard, ready, checksum: summary.checksum, numbers: summary.numbers }
             })
             .collect();
         let status = |node: NodeId| NodeVersionStatus { node, result: Ok(shards.clone()) };
@@ -175,7 +175,7 @@ impl Cluster for FakeCluster {
         if let Some(other) = concurrent {
             self.change(other);
         }
-        let timed_out = || ProposeError::TimedOut { limit: timeout, last_error: "lost".into() };
+        let timed_out = || ProposeError::TimedOut { total_timeout: timeout, last_error: "lost".into() };
         match loss {
             Some(ProposalLoss::Request) => Err(timed_out()),
             Some(ProposalLoss::Response) => {

@@ -1,5 +1,9 @@
 //! The fake cluster's opt-outs and exemptions. Implements the commands and index queries of all shards with plain
 //! lists.
+//!
+//! Here "opt-out" means any suppression (an entry on a tenant's internal DNC list), although only some origins revoke
+//! exemptions. `Verify` records when an entry was last reconfirmed. Unlike a real shard, the fake keeps no inactive
+//! entries after an erasure.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,7 +12,7 @@ use dnc_core::erasure::ErasureCounts;
 use dnc_core::exemption::Exemption;
 use dnc_core::ids::{RegistryId, RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::past::NumberHistory;
+use dnc_core::number_history::NumberHistory;
 use dnc_core::query::{
     ExemptionEntry, ExemptionSearch, QueryResponse, SearchIndex, ShardQuery, SuppressionEntry, SuppressionSearch,
 };
@@ -33,9 +37,9 @@ fn shard_of(number: PhoneNumber) -> ShardId {
     ShardId(number.block().shard(SHARDS))
 }
 
-/// The entry's sort key in the index that `by` selects.
-fn index_key(by: &SearchIndex, entry: &SuppressionEntry) -> Vec<u8> {
-    let time = match by {
+/// The entry's sort key in `index`.
+fn index_key(index: &SearchIndex, entry: &SuppressionEntry) -> Vec<u8> {
+    let time = match index {
         SearchIndex::Number { .. } => 0,
         SearchIndex::Added { .. } | SearchIndex::Reason { .. } | SearchIndex::AddedBy { .. } => {
             entry.suppression.added_ms
@@ -54,11 +58,11 @@ fn decode_details(entry: &SuppressionEntry) -> SuppressionDetails {
     SuppressionDetails::decode(entry.suppression.details.as_slice()).expect("details")
 }
 
-/// Whether an entry is in the index range that `by` selects.
-fn matches_range(by: &SearchIndex, entry: &SuppressionEntry) -> bool {
+/// Whether an entry is in the range that `index` selects. Both ends of a range are inclusive.
+fn matches_range(index: &SearchIndex, entry: &SuppressionEntry) -> bool {
     let suppression = &entry.suppression;
-    let in_range = |from: &u64, until: &u64, at: u64| (*from..=*until).contains(&at);
-    match by {
+    let in_range = |from: &u64, until: &u64, value: u64| (*from..=*until).contains(&value);
+    match index {
         SearchIndex::Number { first, last } => in_range(first, last, entry.number.to_u64()),
         SearchIndex::Added { from_ms, until_ms } => in_range(from_ms, until_ms, suppression.added_ms),
         SearchIndex::Reason { reason, from_ms, until_ms } => {
@@ -94,11 +98,11 @@ impl OptOutStore {
                     id: addition.suppression.id,
                     exemptions_ended: revoked.iter().map(|(_, revoked)| revoked).sum(),
                 },
-                Err(rejection) => ShardReply::Refused(rejection),
+                Err(rejection) => ShardReply::Rejected(rejection),
             },
             ShardCommand::SuppressMany { additions, .. } => match self.add(shard, additions) {
                 Ok((added, exemptions_ended)) => ShardReply::SuppressedMany { added, exemptions_ended },
-                Err(rejection) => ShardReply::Refused(rejection),
+                Err(rejection) => ShardReply::Rejected(rejection),
             },
             ShardCommand::Unsuppress { number, registry, tenant, entries, removal, .. } => {
                 let is_selected = |entry: &mut SuppressionEntry| {
@@ -147,8 +151,8 @@ impl OptOutStore {
                 let mut removed = 0;
                 for (number, id) in exemptions {
                     let existing = self.exemptions.entry(*number).or_default().iter_mut();
-                    for (_, revoked) in
-                        existing.filter(|(e, revoked)| (e.tenant, e.id) == (*tenant, *id) && revoked.is_none())
+                    for (_, revoked) in existing
+                        .filter(|(entry, revoked)| (entry.tenant, entry.id) == (*tenant, *id) && revoked.is_none())
                     {
                         *revoked = Some(removal.clone());
                         removed += 1;
@@ -164,38 +168,38 @@ impl OptOutStore {
     }
 
     fn erase(&mut self, number: PhoneNumber, tenant: TenantId, dry_run: bool) -> ErasureCounts {
-        let is_own = |entry: &SuppressionEntry| (entry.number, entry.suppression.tenant) == (number, tenant);
+        let is_target = |entry: &SuppressionEntry| (entry.number, entry.suppression.tenant) == (number, tenant);
         let exemptions = self.exemptions.entry(number).or_default();
         let is_revoked =
             |(exemption, removal): &(Exemption, Option<Removal>)| exemption.tenant == tenant && removal.is_some();
-        let has_details = |entry: &&SuppressionEntry| is_own(entry) && !entry.suppression.details.is_empty();
+        let has_details = |entry: &&SuppressionEntry| is_target(entry) && !entry.suppression.details.is_empty();
         let erased = ErasureCounts {
             opt_outs: self.active.iter().filter(has_details).count() as u64,
-            removed_opt_outs: self.removed.iter().filter(|entry| is_own(entry)).count() as u64,
+            removed_opt_outs: self.removed.iter().filter(|entry| is_target(entry)).count() as u64,
             ended_exemptions: exemptions.iter().filter(|existing| is_revoked(existing)).count() as u64,
-            standing_opt_outs: self.active.iter().filter(|entry| is_own(entry)).count() as u64,
-            standing_exemptions: exemptions
+            active_opt_outs: self.active.iter().filter(|entry| is_target(entry)).count() as u64,
+            active_exemptions: exemptions
                 .iter()
-                .filter(|(e, revoked)| e.tenant == tenant && revoked.is_none())
+                .filter(|(entry, revoked)| entry.tenant == tenant && revoked.is_none())
                 .count() as u64,
-            past: 0,
+            inactive_entries: 0,
         };
         if !dry_run {
-            self.active.iter_mut().filter(|e| is_own(e)).for_each(|e| e.suppression.details.clear());
-            self.removed.retain(|entry| !is_own(entry));
+            self.active.iter_mut().filter(|entry| is_target(entry)).for_each(|entry| entry.suppression.details.clear());
+            self.removed.retain(|entry| !is_target(entry));
             exemptions.retain(|existing| !is_revoked(existing));
         }
         erased
     }
 
-    /// Grants one exemption of a batch, unless one with the same basis and date is active. Rejects one that an opt-out
-    /// has revoked.
+    /// Grants one exemption of a batch, unless one with the same tenant, basis and date is active. Rejects it if a
+    /// request (an opt-out or a manual revocation) has revoked that one.
     fn grant(&mut self, number: PhoneNumber, exemption: &Exemption) -> Result<RequestId, ShardRejection> {
         let existing = self.exemptions.entry(number).or_default();
-        let identity = |e: &Exemption| (e.tenant, e.basis, e.since);
-        match existing.iter().find(|(e, _)| identity(e) == identity(exemption)) {
-            Some((e, None)) => Ok(e.id),
-            Some((e, Some(removal))) if removal.request.is_some() => Err(ShardRejection::Revoked(e.since)),
+        let identity = |entry: &Exemption| (entry.tenant, entry.basis, entry.since);
+        match existing.iter().find(|(entry, _)| identity(entry) == identity(exemption)) {
+            Some((entry, None)) => Ok(entry.id),
+            Some((entry, Some(removal))) if removal.request.is_some() => Err(ShardRejection::Revoked(entry.since)),
             _ => {
                 existing.push((exemption.clone(), None));
                 Ok(exemption.id)
@@ -203,15 +207,16 @@ impl OptOutStore {
         }
     }
 
-    /// Adds opt-outs atomically. Returns how many were new, and how many exemptions each one revoked, if any.
+    /// Adds all opt-outs or none; exemptions that were revoked before a rejection stay revoked. Returns how many
+    /// opt-outs were new, and how many exemptions each one revoked, if any.
     fn add(&mut self, shard: ShardId, additions: &[Addition]) -> Result<(u64, Vec<(RequestId, u64)>), ShardRejection> {
         if additions.is_empty() || additions.len() > MAX_BATCH {
-            return Err(ShardRejection::BadBatch(MAX_BATCH as u32));
+            return Err(ShardRejection::InvalidBatchSize(MAX_BATCH as u32));
         }
         if additions.iter().any(|addition| shard_of(addition.number) != shard) {
             return Err(ShardRejection::WrongShard);
         }
-        let (before, mut revoked) = (self.active.len(), Vec::new());
+        let (original_len, mut revoked) = (self.active.len(), Vec::new());
         for Addition { number, registry, suppression } in additions {
             let same_number = |entry: &&SuppressionEntry| (entry.number, entry.registry) == (*number, *registry);
             let is_duplicate = |entry: &SuppressionEntry| {
@@ -221,7 +226,7 @@ impl OptOutStore {
                 continue;
             }
             if self.active.iter().filter(same_number).count() >= MAX_ENTRIES {
-                self.active.truncate(before);
+                self.active.truncate(original_len);
                 return Err(ShardRejection::TooManyEntries(MAX_ENTRIES as u32));
             }
             if suppression.origin.revokes_exemptions() {
@@ -231,9 +236,10 @@ impl OptOutStore {
                     removed_by: String::new(),
                     removed_ms: suppression.added_ms,
                 };
-                let own = self.exemptions.entry(*number).or_default().iter_mut();
-                let own = own.filter(|(e, revoked)| e.tenant == suppression.tenant && revoked.is_none());
-                let count = own.map(|(_, revoked)| *revoked = Some(removal.clone())).count() as u64;
+                let to_revoke = self.exemptions.entry(*number).or_default().iter_mut();
+                let to_revoke =
+                    to_revoke.filter(|(entry, revoked)| entry.tenant == suppression.tenant && revoked.is_none());
+                let count = to_revoke.map(|(_, revoked)| *revoked = Some(removal.clone())).count() as u64;
                 revoked.extend(Some((suppression.id, count)).filter(|(_, count)| *count > 0));
             }
             let suppression = suppression.clone();
@@ -246,7 +252,7 @@ impl OptOutStore {
             };
             self.active.push(entry);
         }
-        Ok(((self.active.len() - before) as u64, revoked))
+        Ok(((self.active.len() - original_len) as u64, revoked))
     }
 
     /// All opt-outs and exemptions that a number has had.
@@ -267,7 +273,7 @@ impl OptOutStore {
             ShardQuery::Search(search) => Some(self.search(shard, search)),
             ShardQuery::Exemptions { tenant, number } => {
                 let found = self.exemptions.get(number).into_iter().flatten();
-                Some(QueryResponse::Exemptions(found.filter(|(e, _)| e.tenant == *tenant).cloned().collect()))
+                Some(QueryResponse::Exemptions(found.filter(|(entry, _)| entry.tenant == *tenant).cloned().collect()))
             }
             ShardQuery::ExemptTenants(number) => {
                 let active = self.exemptions.get(number).into_iter().flatten().filter(|(_, revoked)| revoked.is_none());
@@ -280,39 +286,39 @@ impl OptOutStore {
 
     fn search_exemptions(&self, shard: ShardId, search: &ExemptionSearch) -> QueryResponse {
         let in_shard = self.exemptions.iter().filter(|(number, _)| shard_of(**number) == shard);
-        let all =
-            in_shard.flat_map(|(number, existing)| existing.iter().map(move |(e, removal)| (*number, e, removal)));
-        let source = |e: &Exemption| ExemptionDetails::decode(e.details.as_slice()).expect("details").source;
+        let all = in_shard
+            .flat_map(|(number, existing)| existing.iter().map(move |(entry, removal)| (*number, entry, removal)));
+        let source = |entry: &Exemption| ExemptionDetails::decode(entry.details.as_slice()).expect("details").source;
         let mut found: Vec<ExemptionEntry> = all
-            .filter(|(number, e, removal)| {
+            .filter(|(number, entry, removal)| {
                 (search.first..=search.last).contains(&number.to_u64())
-                    && (e.tenant, removal.is_some()) == (search.tenant, search.ended)
-                    && search.ground.is_none_or(|basis| basis == e.basis)
-                    && search.source.as_ref().is_none_or(|wanted| *wanted == source(e))
+                    && (entry.tenant, removal.is_some()) == (search.tenant, search.revoked)
+                    && search.basis.is_none_or(|basis| basis == entry.basis)
+                    && search.source.as_ref().is_none_or(|wanted| *wanted == source(entry))
             })
-            .map(|(number, e, removal)| {
-                let key = [&number.to_u64().to_be_bytes()[..], &e.id.0.to_be_bytes()].concat();
-                ExemptionEntry { sort_key: key, number, exemption: e.clone(), removal: removal.clone() }
+            .map(|(number, entry, removal)| {
+                let sort_key = [&number.to_u64().to_be_bytes()[..], &entry.id.0.to_be_bytes()].concat();
+                ExemptionEntry { sort_key, number, exemption: entry.clone(), removal: removal.clone() }
             })
             .filter(|found| search.after.as_ref().is_none_or(|after| *after < found.sort_key))
             .collect();
-        found.sort_by(|one, other| one.sort_key.cmp(&other.sort_key));
+        found.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
         let more = found.len() > search.limit as usize;
         found.truncate(search.limit as usize);
         QueryResponse::FoundExemptions { found, more }
     }
 
     fn search(&self, shard: ShardId, search: &SuppressionSearch) -> QueryResponse {
-        let entries = if matches!(search.by, SearchIndex::Removed { .. }) { &self.removed } else { &self.active };
-        let only = |registry: RegistryId| search.registry.is_none_or(|only| only == registry);
+        let entries = if matches!(search.index, SearchIndex::Removed { .. }) { &self.removed } else { &self.active };
+        let matches_registry = |registry: RegistryId| search.registry.is_none_or(|wanted| wanted == registry);
         let mut found: Vec<SuppressionEntry> = entries
             .iter()
             .filter(|entry| shard_of(entry.number) == shard && entry.suppression.tenant == search.tenant)
-            .filter(|entry| only(entry.registry) && matches_range(&search.by, entry))
-            .map(|entry| SuppressionEntry { sort_key: index_key(&search.by, entry), ..entry.clone() })
+            .filter(|entry| matches_registry(entry.registry) && matches_range(&search.index, entry))
+            .map(|entry| SuppressionEntry { sort_key: index_key(&search.index, entry), ..entry.clone() })
             .filter(|entry| search.after.as_ref().is_none_or(|after| *after < entry.sort_key))
             .collect();
-        found.sort_by(|one, other| one.sort_key.cmp(&other.sort_key));
+        found.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
         let more = found.len() > search.limit as usize;
         found.truncate(search.limit as usize);
         QueryResponse::Entries { entries: found, more }

@@ -1,16 +1,21 @@
 //! The fake cluster's shards: their state as plain maps, and their commands and queries.
+//!
+//! A list version is stored in blocks of 10,000 numbers, in which a line is a number's last 4 digits. An import stages
+//! runs (ranges) of blocks or amends single ones, and then seals the version as complete. A cell is a named
+//! compare-and-swap register, and a feed is an event log. A barrier sets the minimum catalog revision for checks, and a
+//! sweep expires entries; the fake ignores both.
 
 use std::collections::{BTreeMap, HashMap};
 
 use dnc_core::block::{Block, BlockBuilder, BlockId};
-use dnc_core::cell::{Cell, CellName};
+use dnc_core::cell::{CellName, CoordinationCell};
 use dnc_core::command::{BlockEdit, BlockRun, DiffCounts, SealSummary, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::counts::Counts;
 use dnc_core::feed::{FeedEntry, FeedPage, Topic};
 use dnc_core::ids::{Position, RequestId, ShardId, TenantId, VersionId};
 use dnc_core::journal::{JournalEntry, JournalPage};
 use dnc_core::number::PhoneNumber;
-use dnc_core::past::{NumberHistory, PastPage, PastQuery};
+use dnc_core::number_history::{HistoryPage, HistoryQuery, NumberHistory};
 use dnc_core::query::{QueryResponse, ShardQuery};
 use jiff::civil::Date;
 
@@ -23,16 +28,16 @@ pub struct Shards {
     opt_outs: OptOutStore,
     /// The blocks of each version in each shard; versions share none.
     pub versions: HashMap<(ShardId, VersionId), BTreeMap<BlockId, Block>>,
-    /// The versions that were dropped.
+    /// Every `Drop` command so far, for assertions.
     pub dropped: Vec<(ShardId, VersionId)>,
-    /// The content hash that each request ID was claimed with.
+    /// Idempotency keys: the content hash that each request ID was first used with.
     claims: HashMap<RequestId, u128>,
     /// Report counters, by request ID.
     pub report_counts: HashMap<RequestId, (TenantId, Date, Counts)>,
-    /// Each shard's audit batches. `batches` counts all that were ever accepted.
+    /// Each shard's queue of audit batches. The fake ignores a queue's capacity unless it is 0.
     journals: HashMap<ShardId, Vec<(Position, JournalEntry)>>,
-    batches: u64,
-    cells: HashMap<CellName, Cell>,
+    total_audit_batches: u64,
+    cells: HashMap<CellName, CoordinationCell>,
     /// Each feed is stored as a single page.
     feeds: Vec<((ShardId, Topic), FeedPage)>,
 }
@@ -50,7 +55,7 @@ impl Shards {
             ShardCommand::Amend { version, ancestry, edits, .. } => self.amend(shard, *version, ancestry, edits),
             ShardCommand::Seal { version, ancestry, .. } => {
                 self.blocks_mut(shard, *version, ancestry);
-                ShardReply::Sealed(self.seal(shard, *version))
+                ShardReply::Sealed(self.summarize(shard, *version))
             }
             ShardCommand::Prune { keep, from, limit, .. } => self.prune(shard, keep, *from, *limit as usize),
             ShardCommand::Drop { version, .. } => {
@@ -60,29 +65,29 @@ impl Shards {
             }
             ShardCommand::Barrier { .. } => ShardReply::Done,
             ShardCommand::Sweep { .. } => ShardReply::Swept { ended: 0, more: false },
-            ShardCommand::Count { request, tenant, day, counts } => {
+            ShardCommand::AddCounts { request, tenant, day, counts } => {
                 self.report_counts.insert(*request, (*tenant, *day, (**counts).clone()));
                 ShardReply::Done
             }
-            ShardCommand::Claim { request, content } => match self.claims.insert(*request, *content) {
+            ShardCommand::ClaimRequest { request, content } => match self.claims.insert(*request, *content) {
                 Some(existing) if existing != *content => {
                     self.claims.insert(*request, existing);
-                    ShardReply::Refused(ShardRejection::RequestReused)
+                    ShardReply::Rejected(ShardRejection::RequestReused)
                 }
                 existing => ShardReply::Claimed { first: existing.is_none() },
             },
-            ShardCommand::Unclaim { request } => {
+            ShardCommand::UnclaimRequest { request } => {
                 self.claims.remove(request);
                 ShardReply::Done
             }
-            ShardCommand::Record { capacity: 0, .. } => ShardReply::Refused(ShardRejection::JournalFull),
-            ShardCommand::Record { batch, .. } => {
-                self.batches += 1;
-                let entry = (Position { term: 1, index: self.batches }, JournalEntry::Batch(batch.clone()));
+            ShardCommand::AppendAudit { capacity: 0, .. } => ShardReply::Rejected(ShardRejection::JournalFull),
+            ShardCommand::AppendAudit { batch, .. } => {
+                self.total_audit_batches += 1;
+                let entry = (Position { term: 1, index: self.total_audit_batches }, JournalEntry::Batch(batch.clone()));
                 self.journals.entry(shard).or_default().push(entry);
                 ShardReply::Done
             }
-            ShardCommand::Trim { through } => {
+            ShardCommand::TrimJournal { through } => {
                 self.journals.entry(shard).or_default().retain(|(position, _)| position > through);
                 ShardReply::Done
             }
@@ -90,7 +95,7 @@ impl Shards {
                 self.cells.insert(*name, cell.clone());
                 ShardReply::Done
             }
-            ShardCommand::SetCell(..) => ShardReply::Refused(ShardRejection::ConcurrentChange),
+            ShardCommand::SetCell(..) => ShardReply::Rejected(ShardRejection::ConcurrentChange),
             ShardCommand::Publish(entry) => {
                 self.publish(shard, Topic::Violations, entry.clone());
                 ShardReply::Done
@@ -102,11 +107,11 @@ impl Shards {
     /// Runs a query. Returns `None` if the fake does not support it.
     pub fn query(&self, shard: ShardId, query: &ShardQuery) -> Option<QueryResponse> {
         match query {
-            ShardQuery::Live => Some(QueryResponse::Live(self.opt_outs.counts(shard))),
+            ShardQuery::ActiveCounts => Some(QueryResponse::ActiveCounts(self.opt_outs.counts(shard))),
             ShardQuery::Counts { tenant, first, last } => {
                 let is_on_shard = |day: Date| crate::counting::shard_of(day, SHARDS) == shard;
                 let is_requested = |(owner, day, _): &&(TenantId, Date, Counts)| {
-                    tenant.is_none_or(|only| only == *owner) && (*first..=*last).contains(day) && is_on_shard(*day)
+                    tenant.is_none_or(|wanted| wanted == *owner) && (*first..=*last).contains(day) && is_on_shard(*day)
                 };
                 Some(QueryResponse::Counts(self.report_counts.values().filter(is_requested).cloned().collect()))
             }
@@ -118,7 +123,7 @@ impl Shards {
             ShardQuery::Feed { topic, after, .. } => {
                 let feed = self.feeds.iter().find(|(key, _)| *key == (shard, *topic));
                 let mut page = feed.map(|(_, page)| page.clone()).unwrap_or_default();
-                page.entries.retain(|(end, _)| after.is_some_and(|after| *end > after.max(page.begin)));
+                page.entries.retain(|(end, _)| after.is_some_and(|after| *end > after.max(page.start)));
                 Some(QueryResponse::Feed(page))
             }
             ShardQuery::NumberEvents { tenant, number, through } => {
@@ -128,7 +133,7 @@ impl Shards {
                     entries.flat_map(|(end, entry)| entry.events_for_number(*end, *tenant, *number)).collect();
                 Some(QueryResponse::Feed(FeedPage { entries, ..FeedPage::default() }))
             }
-            ShardQuery::Past(PastQuery { tenant, numbers, versions }) => {
+            ShardQuery::NumberHistory(HistoryQuery { tenant, numbers, versions }) => {
                 let blocks = |version: VersionId| self.versions.get(&(shard, version));
                 let history = |number: &PhoneNumber| {
                     let lists_number = |version: &VersionId| {
@@ -139,9 +144,9 @@ impl Shards {
                     let listed = versions.iter().map(|(_, version)| *version).filter(lists_number).collect();
                     NumberHistory { listed, ..self.opt_outs.history(*tenant, *number) }
                 };
-                Some(QueryResponse::Past(PastPage {
+                Some(QueryResponse::NumberHistory(HistoryPage {
                     numbers: numbers.iter().map(history).collect(),
-                    ..PastPage::default()
+                    ..HistoryPage::default()
                 }))
             }
             other => self.opt_outs.query(shard, other),
@@ -149,7 +154,7 @@ impl Shards {
     }
 
     /// Returns a feed, and creates it if needed.
-    pub fn feed(&mut self, shard: ShardId, topic: Topic) -> &mut FeedPage {
+    pub fn feed_mut(&mut self, shard: ShardId, topic: Topic) -> &mut FeedPage {
         let index = self.feeds.iter().position(|(key, _)| *key == (shard, topic)).unwrap_or_else(|| {
             self.feeds.push(((shard, topic), FeedPage::default()));
             self.feeds.len() - 1
@@ -159,7 +164,7 @@ impl Shards {
 
     /// Appends an entry to a feed.
     pub fn publish(&mut self, shard: ShardId, topic: Topic, entry: FeedEntry) {
-        let feed = self.feed(shard, topic);
+        let feed = self.feed_mut(shard, topic);
         feed.end += entry.event_count();
         feed.entries.push((feed.end, entry));
     }
@@ -170,7 +175,7 @@ impl Shards {
         let in_range = |id: &BlockId| run.first <= *id && *id <= run.last;
         let is_misplaced = |(id, _): &(BlockId, Block)| !in_range(id) || id.shard(SHARDS) != shard.0;
         if run.blocks.iter().any(is_misplaced) {
-            return ShardReply::Refused(ShardRejection::BadRun);
+            return ShardReply::Rejected(ShardRejection::InvalidBlocks);
         }
         let staged = self.blocks_mut(shard, version, ancestry);
         staged.retain(|id, _| !in_range(id));
@@ -185,14 +190,14 @@ impl Shards {
     fn amend(&mut self, shard: ShardId, version: VersionId, ancestry: &[VersionId], edits: &[BlockEdit]) -> ShardReply {
         let parent = ancestry.first().and_then(|parent| self.versions.get(&(shard, *parent))).cloned();
         let (Some(parent), false) = (parent, edits.iter().any(|edit| edit.block.shard(SHARDS) != shard.0)) else {
-            return ShardReply::Refused(ShardRejection::BadRun);
+            return ShardReply::Rejected(ShardRejection::InvalidBlocks);
         };
         let staged = self.blocks_mut(shard, version, ancestry);
         for BlockEdit { block, add, drop } in edits {
             let before = parent.get(block).cloned().unwrap_or_default();
             let mut after = BlockBuilder::new();
             for line in before.iter().filter(|line| !drop.contains(*line)).chain(add.iter()) {
-                after.insert(line).expect("a line of a block");
+                after.insert(line).expect("a line number is below 10,000");
             }
             match after.build() {
                 after if after.is_empty() => staged.remove(block),
@@ -221,7 +226,7 @@ impl Shards {
         let mut ids: Vec<BlockId> = self
             .versions
             .iter()
-            .filter(|((owner, _), _)| *owner == shard)
+            .filter(|((stored_shard, _), _)| *stored_shard == shard)
             .flat_map(|(_, blocks)| blocks.keys().copied())
             .filter(|id| *id >= from)
             .collect();
@@ -230,41 +235,41 @@ impl Shards {
         let next = ids.get(limit).copied();
         let in_page = |id: &BlockId| *id >= from && next.is_none_or(|next| *id < next);
         let mut deleted = 0;
-        for ((owner, version), blocks) in &mut self.versions {
-            if *owner == shard && is_obsolete(version) {
+        for ((stored_shard, version), blocks) in &mut self.versions {
+            if *stored_shard == shard && is_obsolete(version) {
                 let before = blocks.len();
                 blocks.retain(|id, _| !in_page(id));
                 deleted += (before - blocks.len()) as u64;
             }
         }
-        let holding = self
+        let still_stored = self
             .versions
             .iter()
-            .filter(|((owner, _), blocks)| *owner == shard && blocks.keys().any(in_page))
+            .filter(|((stored_shard, _), blocks)| *stored_shard == shard && blocks.keys().any(in_page))
             .map(|((_, version), _)| *version)
             .collect();
-        ShardReply::Pruned { deleted, next, holding }
+        ShardReply::Pruned { deleted, next, still_stored }
     }
 
     /// Computes the checksum and number count of a version in one shard.
-    pub fn seal(&self, shard: ShardId, version: VersionId) -> SealSummary {
-        let mut seal = SealSummary { checksum: 0, numbers: 0 };
+    pub fn summarize(&self, shard: ShardId, version: VersionId) -> SealSummary {
+        let mut summary = SealSummary { checksum: 0, numbers: 0 };
         for (id, block) in self.versions.get(&(shard, version)).into_iter().flatten() {
-            seal.checksum = seal.checksum.wrapping_add(block.checksum(*id));
-            seal.numbers += block.len() as u64;
+            summary.checksum = summary.checksum.wrapping_add(block.checksum(*id));
+            summary.numbers += block.len() as u64;
         }
-        seal
+        summary
     }
 }
 
 /// Counts the added, dropped and unchanged numbers in the blocks `ids`.
 fn diff_blocks(after: &BTreeMap<BlockId, Block>, before: &BTreeMap<BlockId, Block>, ids: &[BlockId]) -> DiffCounts {
     let empty = Block::default();
-    let mut changed = DiffCounts::default();
+    let mut counts = DiffCounts::default();
     for id in ids {
         let diff = after.get(id).unwrap_or(&empty).diff(before.get(id).unwrap_or(&empty));
-        changed +=
+        counts +=
             DiffCounts { added: diff.added.into(), dropped: diff.dropped.into(), unchanged: diff.unchanged.into() };
     }
-    changed
+    counts
 }

@@ -1,4 +1,8 @@
-//! The fake cluster's meta voters. They always report a leader, as real voters can even after they have lost it.
+//! The fake cluster's meta voters: the members of the Raft group that stores the catalog. They always report a leader,
+//! as real voters can even after they have lost it.
+//!
+//! In [`VoterState`], `Votes` is a voting member, `Learns` is a learner, `Lost` has lost its data, `New` is waiting to
+//! be added, and `Outside` is not a member.
 
 use dnc_core::catalog::{CatalogRejection, Decision};
 use dnc_meta_client::VoterChange;
@@ -35,16 +39,16 @@ impl Voters {
     pub fn change(&mut self, voter: u64, change: VoterChange, revision: u64) -> Decision {
         use VoterState::{Learns, Lost, New, Outside, Votes};
         let state = usize::try_from(voter).ok().and_then(|id| self.states.get_mut(id.wrapping_sub(1)));
-        let Some(state) = state else { return Decision::Refused(CatalogRejection::UnknownVoter(voter)) };
+        let Some(state) = state else { return Decision::Rejected(CatalogRejection::UnknownVoter(voter)) };
         *state = match (change, *state) {
             (VoterChange::Replace, Lost | Learns) | (VoterChange::Add, New | Learns) => Learns,
             (VoterChange::Add, Votes) => Votes,
             (VoterChange::Remove, _) => Outside,
             (VoterChange::Replace, other) => {
-                return Decision::Refused(CatalogRejection::VoterNotReplaced(voter, format!("{other:?}")));
+                return Decision::Rejected(CatalogRejection::VoterNotReplaced(voter, format!("{other:?}")));
             }
             (VoterChange::Add, other) => {
-                return Decision::Refused(CatalogRejection::VoterNotAdded(voter, format!("{other:?}")));
+                return Decision::Rejected(CatalogRejection::VoterNotAdded(voter, format!("{other:?}")));
             }
         };
         Decision::Done { revision }

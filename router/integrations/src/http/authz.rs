@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use dnc_pipeline::GateDecision;
 use dnc_proto::API_KEY;
-use dnc_wire::Outcome;
+use dnc_wire::DialOutcome;
 
 use super::exchange::Exchange;
 use super::switch::{call_details, called_number};
@@ -29,7 +29,7 @@ pub fn status(allowed: bool) -> StatusCode {
     if allowed { StatusCode::OK } else { StatusCode::FORBIDDEN }
 }
 
-async fn gate(exchange: &mut Exchange<'_>) -> Result<(bool, Outcome), AdapterError> {
+async fn gate(exchange: &mut Exchange<'_>) -> Result<(bool, DialOutcome), AdapterError> {
     if is_ambiguous(&exchange.head.headers) {
         return Err(AdapterError::invalid("x-api-key or an x-dnc- header is repeated, or is not UTF-8"));
     }
@@ -47,7 +47,7 @@ async fn gate(exchange: &mut Exchange<'_>) -> Result<(bool, Outcome), AdapterErr
     Ok((allowed, result.verdict().into()))
 }
 
-/// Whether the upstream service could read a header differently.
+/// Whether a header is repeated or not UTF-8, so that the upstream service could read it differently.
 fn is_ambiguous(headers: &HeaderMap) -> bool {
     let mut names = headers.keys().filter(|name| name.as_str().starts_with(HEADER_PREFIX) || *name == API_KEY);
     names.any(|name| headers.get_all(name).iter().count() > 1 || str::from_utf8(headers[name].as_bytes()).is_err())

@@ -3,13 +3,13 @@
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use dnc_pipeline::CallDetails;
-use dnc_wire::{Outcome, sip};
+use dnc_wire::{DialOutcome, sip};
 use serde_json::{Value, json};
 
 use super::exchange::{self, Exchange};
 use super::rows::{self, Format, RowResult};
 use super::{authz, switch};
-use crate::admission::READ;
+use crate::admission::READ_ENDPOINT;
 use crate::error::AdapterError;
 
 pub fn respond(result: Result<Value, AdapterError>) -> Response {
@@ -32,7 +32,7 @@ pub async fn status(exchange: &mut Exchange<'_>) -> Result<Value, AdapterError> 
         "allow_removal": settings.options.allow_removal,
         "needs_key": settings.needs_key,
     });
-    Ok(exchange.integrations.admit(exchange.client(), &READ)?.run(async { status }).await?)
+    Ok(exchange.integrations.admit(exchange.client(), &READ_ENDPOINT)?.run(async { status }).await?)
 }
 
 /// Makes one real check. It does not go through the listeners, and ignores rollouts and the settings of SIP peers.
@@ -42,11 +42,11 @@ pub async fn test(exchange: &mut Exchange<'_>) -> Result<Value, AdapterError> {
     let text = exchange.params.text("number");
     let number = switch::called_number(text, "")?;
     let result = ticket.context(CallDetails::default())?.check(number).await?;
-    let (outcome, mut row) = (Outcome::from(result.verdict()), Vec::new());
+    let (outcome, mut row) = (DialOutcome::from(result.verdict()), Vec::new());
     for entry in rows::entries(text).take(1) {
         Format::new("", "").write(entry, RowResult::Checked(number, result.evaluation.evaluation()), &mut row);
     }
-    let is_clear = outcome == Outcome::Clear;
+    let is_clear = outcome == DialOutcome::Clear;
     let sip_status = if is_clear { crate::sip::REDIRECT } else { crate::sip::DECLINE };
     Ok(json!({
         "verdict": outcome.as_str(),

@@ -1,4 +1,4 @@
-//! VICIdial's Dispo Call URL: an opt-out by GET, when an agent sets a do-not-call status.
+//! VICIdial's Dispo (disposition) Call URL: records an opt-out when an agent gives a call a do-not-call status.
 //!
 //! VICIdial can append fields of its own, so unknown parameters are ignored.
 
@@ -26,7 +26,7 @@ async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str
     exchange.read_form(body).await?;
     let ticket = exchange.integrations.admit_opt_outs(exchange.client(), 1).await?;
     let (ticket, params) = (exchange.record_tenant(ticket), &exchange.params);
-    // A wrong tenant shows up in the first test call, whatever its status.
+    // Validate the tenant before the status, so that a wrong tenant shows up in the first test call.
     ticket.tenant().map_err(Rejection::from)?;
     let status = Some(params.unique(&["dispo", "status"])?).filter(|status| !status.is_empty());
     if status.is_some_and(|status| status.contains(PLACEHOLDER)) {
@@ -47,7 +47,7 @@ async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str
         metadata: metadata.into_iter().filter_map(|(name, value)| Some((name.into(), truncate_id(value?)))).collect(),
         ..Addition::default()
     };
-    let added = exchange.integrations.opt_out(ticket, vec![number], details).await?;
+    let added = exchange.integrations.add_opt_outs(ticket, vec![number], details).await?;
     Ok(if added == 0 { "EXISTS" } else { "ADDED" })
 }
 

@@ -8,13 +8,13 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use dnc_core::failure::FailureKind;
 use dnc_core::verdict::Evaluation;
-use dnc_pipeline::{Api, Peer, Ticket, bearer};
+use dnc_pipeline::{Api, PeerState, Ticket, bearer_credential};
 use dnc_proto::{API_KEY, REQUEST_ID_KEY, TENANT_DEFAULTED_KEY, TENANT_KEY};
 use futures::TryStreamExt;
 
 use super::params::Params;
 use crate::Integrations;
-use crate::admission::{ANONYMOUS, Client, MemoryLease, TRANSFER_TIMEOUT};
+use crate::admission::{ANONYMOUS_ENDPOINT, Client, MemoryReservation, TRANSFER_TIMEOUT};
 use crate::error::AdapterError;
 
 /// Large enough for 100,000 numbers in every encoding.
@@ -25,30 +25,30 @@ pub struct Exchange<'a> {
     pub integrations: &'a Integrations,
     pub head: Parts,
     pub params: Params,
-    /// The memory reservation for the body.
-    pub lease: MemoryLease,
+    /// Memory reserved for the body.
+    pub reservation: MemoryReservation,
     api: Api,
-    peer: &'a Peer,
+    peer: &'a PeerState,
     request_id: String,
     basic_password: Option<Vec<u8>>,
     /// The tenant's name and whether it was defaulted, for the response headers.
     tenant: Option<(HeaderValue, bool)>,
     reason: Option<String>,
     /// Overrides the status code of the error's kind with a more specific one.
-    status: Option<StatusCode>,
+    status_override: Option<StatusCode>,
 }
 
 impl<'a> Exchange<'a> {
-    pub fn new(integrations: &'a Integrations, api: Api, peer: &'a Peer, head: Parts) -> Self {
+    pub fn new(integrations: &'a Integrations, api: Api, peer: &'a PeerState, head: Parts) -> Self {
         let value = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
         Self {
             request_id: dnc_pipeline::request_id(value(REQUEST_ID_KEY)),
             basic_password: value("authorization").and_then(basic_password),
             params: Params::default(),
-            lease: MemoryLease::default(),
+            reservation: MemoryReservation::default(),
             tenant: None,
             reason: None,
-            status: None,
+            status_override: None,
             integrations,
             head,
             api,
@@ -65,7 +65,7 @@ impl<'a> Exchange<'a> {
         let credential = (self.header(API_KEY).or_else(|| self.header("loginid")))
             .or_else(|| self.params.first(&["loginid", "key"]).map(str::as_bytes))
             .or(self.basic_password.as_deref())
-            .or_else(|| self.header("authorization").map(bearer));
+            .or_else(|| self.header("authorization").map(bearer_credential));
         // An empty name, from a dial plan's unset variable, is an error and not the default tenant.
         let tenant = self.header(TENANT_KEY).or_else(|| self.params.get("tenant").map(str::as_bytes));
         Client { api: self.api, peer: self.peer, credential, tenant, request_id: &self.request_id }
@@ -98,24 +98,25 @@ impl<'a> Exchange<'a> {
 
     async fn receive(&mut self, body: Body) -> Result<Vec<u8>, AdapterError> {
         let mut expected = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
-        let (mut chunks, mut bytes, mut lease) = (body.into_data_stream(), Vec::new(), MemoryLease::default());
+        let (mut chunks, mut bytes, mut reservation) =
+            (body.into_data_stream(), Vec::new(), MemoryReservation::default());
         loop {
             if expected > MAX_BODY_BYTES {
                 return Err(self.too_large(format!("the body can have at most {MAX_BODY_BYTES} bytes")));
             }
-            lease.reserve(self.integrations, self.client(), &ANONYMOUS, expected).await?;
+            reservation.reserve(self.integrations, self.client(), &ANONYMOUS_ENDPOINT, expected).await?;
             match chunks.try_next().await.map_err(|_| AdapterError::invalid("failed to read the request body"))? {
                 Some(chunk) => bytes.extend_from_slice(&chunk),
                 None => break,
             }
             expected = expected.max(bytes.len());
         }
-        self.lease = lease;
+        self.reservation = reservation;
         Ok(bytes)
     }
 
     pub fn too_large(&mut self, limit: String) -> AdapterError {
-        self.status = Some(StatusCode::PAYLOAD_TOO_LARGE);
+        self.status_override = Some(StatusCode::PAYLOAD_TOO_LARGE);
         AdapterError::invalid(format!("{limit}; split the request"))
     }
 
@@ -123,7 +124,7 @@ impl<'a> Exchange<'a> {
         if methods.contains(&self.head.method) {
             return Ok(());
         }
-        self.status = Some(StatusCode::METHOD_NOT_ALLOWED);
+        self.status_override = Some(StatusCode::METHOD_NOT_ALLOWED);
         Err(AdapterError::invalid(format!("unsupported method; {advice}")))
     }
 
@@ -149,9 +150,9 @@ impl<'a> Exchange<'a> {
 
     /// Counts and logs an error, sets `dnc-reason`, and returns the matching status code.
     pub fn record_error(&mut self, error: &AdapterError) -> StatusCode {
-        self.integrations.failures().record(self.api, error);
+        self.integrations.failure_log().record(self.api, error);
         self.reason = Some(error.message.clone());
-        self.status.unwrap_or(status(error.kind))
+        self.status_override.unwrap_or(status(error.kind))
     }
 
     /// The response to a write that failed, or to a request that could not be read.

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use dnc_pipeline::{Api, Peer};
+use dnc_pipeline::{Api, PeerState};
 use futures::future::BoxFuture;
 
 use self::exchange::Exchange;
@@ -43,12 +43,12 @@ enum Handler {
     Switch,
     Authz,
     Scrub,
-    Pdnc,
-    Dispo,
-    Status,
-    Test,
-    Live,
-    Ready,
+    InternalDnc,
+    Disposition,
+    ConsoleStatus,
+    ConsoleTest,
+    Liveness,
+    Readiness,
 }
 
 impl Integrations {
@@ -60,34 +60,34 @@ impl Integrations {
         let is_path = |route: &str| path.trim_end_matches('/').eq_ignore_ascii_case(route);
         let is_under = |route| path.strip_prefix(route).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         Some(Route(match port {
-            HttpPort::Rest if is_path("/integrations/status") => Handler::Status,
-            HttpPort::Rest if is_path("/integrations/test") => Handler::Test,
+            HttpPort::Rest if is_path("/integrations/status") => Handler::ConsoleStatus,
+            HttpPort::Rest if is_path("/integrations/test") => Handler::ConsoleTest,
             HttpPort::Rest if !self.settings().options.on_rest_port => return None,
-            HttpPort::Dedicated if is_path("/healthz") => Handler::Live,
-            HttpPort::Dedicated if is_path("/readyz") => Handler::Ready,
+            HttpPort::Dedicated if is_path("/healthz") => Handler::Liveness,
+            HttpPort::Dedicated if is_path("/readyz") => Handler::Readiness,
             _ if is_under(switch::PATH) => Handler::Switch,
             _ if is_under("/authz") => Handler::Authz,
             _ if is_path("/app/main/rpc/scrub") => Handler::Scrub,
-            _ if is_path("/app/main/rpc/pdnc") => Handler::Pdnc,
-            _ if is_path("/vicidial/opt-out") => Handler::Dispo,
+            _ if is_path("/app/main/rpc/pdnc") => Handler::InternalDnc,
+            _ if is_path("/vicidial/opt-out") => Handler::Disposition,
             _ => return None,
         }))
     }
 
-    /// Serves a request.
+    /// Dispatches a request to its route's handler, and adds the common response headers.
     pub fn respond<'a>(
         &'a self,
         Route(handler): Route,
-        peer: &'a Arc<Peer>,
+        peer: &'a Arc<PeerState>,
         request: Request,
     ) -> BoxFuture<'a, Response> {
         Box::pin(async move {
             let api = match handler {
                 Handler::Switch => Api::Switch,
                 Handler::Authz => Api::Authz,
-                Handler::Scrub | Handler::Pdnc => Api::DncScrub,
-                Handler::Dispo => Api::Vicidial,
-                Handler::Status | Handler::Test | Handler::Live | Handler::Ready => Api::Rest,
+                Handler::Scrub | Handler::InternalDnc => Api::DncScrub,
+                Handler::Disposition => Api::Vicidial,
+                Handler::ConsoleStatus | Handler::ConsoleTest | Handler::Liveness | Handler::Readiness => Api::Rest,
             };
             let (head, body) = request.into_parts();
             let mut exchange = Exchange::new(self, api, peer, head);
@@ -95,13 +95,13 @@ impl Integrations {
                 Handler::Switch => switch::respond(&mut exchange).await,
                 Handler::Authz => authz::respond(&mut exchange).await,
                 Handler::Scrub => Box::pin(scrub::respond(&mut exchange, body)).await,
-                Handler::Pdnc => Box::pin(pdnc::respond(&mut exchange, body)).await,
-                Handler::Dispo => Box::pin(dispo::respond(&mut exchange, body)).await,
-                Handler::Status => console::respond(console::status(&mut exchange).await),
-                Handler::Test => console::respond(console::test(&mut exchange).await),
-                Handler::Live => "ok\n".into_response(),
-                Handler::Ready if self.is_ready() => "ready\n".into_response(),
-                Handler::Ready => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n").into_response(),
+                Handler::InternalDnc => Box::pin(pdnc::respond(&mut exchange, body)).await,
+                Handler::Disposition => Box::pin(dispo::respond(&mut exchange, body)).await,
+                Handler::ConsoleStatus => console::respond(console::status(&mut exchange).await),
+                Handler::ConsoleTest => console::respond(console::test(&mut exchange).await),
+                Handler::Liveness => "ok\n".into_response(),
+                Handler::Readiness if self.is_ready() => "ready\n".into_response(),
+                Handler::Readiness => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n").into_response(),
             };
             exchange.finish(response)
         })

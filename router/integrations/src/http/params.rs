@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::error::AdapterError;
 
-/// VICIdial can append about 100 of its own.
+/// Generous, because VICIdial can append about 100 parameters of its own.
 const MAX_PARAMS: usize = 1_000;
 /// Bounds on a JSON body, checked before parsing, because a parsed value is far larger than its text.
 const MAX_JSON_COMMAS: usize = 101_000;

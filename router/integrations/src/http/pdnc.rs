@@ -1,4 +1,4 @@
-//! `/app/main/rpc/pdnc`: the DNCScrub API for the internal DNC list.
+//! `/app/main/rpc/pdnc`: emulates the DNCScrub vendor's API for the internal DNC list (opt-outs).
 
 use axum::Json;
 use axum::body::Body;
@@ -7,7 +7,7 @@ use dnc_core::failure::FailureKind;
 use dnc_core::ids::{ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_optouts::suppress::{Addition, BulkRemoval, Error, Outcome};
+use dnc_optouts::suppress::{Addition, BulkItemOutcome, BulkRemoval, Error};
 use dnc_pipeline::{Rejection, Ticket};
 use dnc_proto::endpoint::Endpoint;
 use dnc_wire::dialed;
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::exchange::Exchange;
 use super::rows::{self, Format};
-use crate::admission::{LOGIN, READ, REMOVE, TRANSFER_TIMEOUT, truncate_id};
+use crate::admission::{LOGIN_ENDPOINT, READ_ENDPOINT, REMOVE_ENDPOINT, TRANSFER_TIMEOUT, truncate_id};
 use crate::error::AdapterError;
 use crate::opt_outs::CONCURRENCY;
 
@@ -54,7 +54,7 @@ async fn add(exchange: &mut Exchange<'_>, list: &str) -> Result<(), AdapterError
         metadata: project.into_iter().collect(),
         ..Addition::default()
     };
-    exchange.integrations.opt_out(exchange.record_tenant(ticket), numbers, details).await.map(drop)
+    exchange.integrations.add_opt_outs(exchange.record_tenant(ticket), numbers, details).await.map(drop)
 }
 
 async fn remove(exchange: &mut Exchange<'_>, list: &str) -> Result<(), AdapterError> {
@@ -63,7 +63,7 @@ async fn remove(exchange: &mut Exchange<'_>, list: &str) -> Result<(), AdapterEr
         let message = "removal is off; set integrations.allow_removal, or use `dnc suppress remove`";
         return Err(AdapterError::new(FailureKind::Forbidden, message));
     }
-    let (ticket, tenant) = admit(exchange, &REMOVE)?;
+    let (ticket, tenant) = admit(exchange, &REMOVE_ENDPOINT)?;
     if ticket.session().is_none() {
         return Err(AdapterError::new(
             FailureKind::Forbidden,
@@ -78,16 +78,18 @@ async fn remove(exchange: &mut Exchange<'_>, list: &str) -> Result<(), AdapterEr
         ..BulkRemoval::default()
     };
     let response = ticket.run(exchange.integrations.services().suppressions.remove_bulk(tenant, removal)).await??;
-    match response.items.into_iter().map(|item| item.outcome).find(|outcome| *outcome != Outcome::Acknowledged) {
+    match response.items.into_iter().map(|item| item.outcome).find(|outcome| *outcome != BulkItemOutcome::Acknowledged)
+    {
         None => Ok(()),
-        Some(Outcome::Rejected(reason)) => Err(AdapterError::new(FailureKind::Precondition, reason.message)),
+        Some(BulkItemOutcome::Rejected(reason)) => Err(AdapterError::new(FailureKind::Precondition, reason.message)),
         Some(_) => Err(AdapterError::new(FailureKind::Unavailable, "not all removals were confirmed; retry")),
     }
 }
 
-/// The vendor does not document this response, so the format is ours.
+/// Reports whether each number has an active opt-out. The vendor does not document this response, so the format is
+/// ours.
 async fn status(exchange: &mut Exchange<'_>, list: &str) -> Result<Response, AdapterError> {
-    let (ticket, tenant) = admit(exchange, &LOGIN)?;
+    let (ticket, tenant) = admit(exchange, &LOGIN_ENDPOINT)?;
     let (integrations, numbers) = (exchange.integrations, parse_numbers(list, false)?);
     if integrations.services().cluster.snapshot().view.restore_unconfirmed {
         return Err(AdapterError::new(
@@ -115,10 +117,12 @@ async fn status(exchange: &mut Exchange<'_>, list: &str) -> Result<Response, Ada
 }
 
 async fn count(exchange: &mut Exchange<'_>) -> Result<u64, AdapterError> {
-    let (ticket, tenant) = admit(exchange, &READ)?;
+    let (ticket, tenant) = admit(exchange, &READ_ENDPOINT)?;
     let (cluster, deadline) = (&exchange.integrations.services().cluster, Instant::now() + TRANSFER_TIMEOUT);
     let count_shard = |shard| async move {
-        let QueryResponse::Live(counts) = cluster.query(ShardId(shard), &ShardQuery::Live, deadline).await? else {
+        let QueryResponse::ActiveCounts(counts) =
+            cluster.query(ShardId(shard), &ShardQuery::ActiveCounts, deadline).await?
+        else {
             return Err(Error::Unexpected);
         };
         Ok(counts.iter().filter(|(_, owner, _)| *owner == tenant).map(|(_, _, count)| count).sum::<u64>())

@@ -7,8 +7,8 @@
 use std::borrow::Cow;
 
 use dnc_core::area::Area;
+use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::number::PhoneNumber;
-use dnc_core::place::Jurisdiction;
 use dnc_core::verdict::{Evaluation, Reason, Verdict};
 
 use crate::error::AdapterError;
@@ -88,8 +88,9 @@ impl Format {
 
     /// Appends a row. In JSON, that is an object without a separator.
     pub fn write(self, entry: Entry<'_>, result: RowResult<'_>, out: &mut Vec<u8>) {
-        let location = if let RowResult::Checked(number, _) = result { location(number.area()) } else { String::new() };
-        let (country, region) = location.split_once('-').unwrap_or((location.as_str(), ""));
+        let iso_code =
+            if let RowResult::Checked(number, _) = result { jurisdiction_code(number.area()) } else { String::new() };
+        let (country, region) = iso_code.split_once('-').unwrap_or((iso_code.as_str(), ""));
         let (code, reason) = code_and_reason(result, country, region);
         let values = [entry.phone, code, entry.id, &reason, region, country].into_iter().chain(std::iter::repeat(""));
         match self {
@@ -116,6 +117,9 @@ fn sanitize(byte: u8) -> u8 {
     if byte.is_ascii_alphanumeric() || b" ();:._/-+".contains(&byte) { byte } else { b'_' }
 }
 
+/// Returns the result code and its text. `C` (clear) and `O` (exempt) may be called. `D` (on a list), `P` (internal
+/// DNC), `B` (blocked: unknown or failed) and `I` (invalid) may not.
+///
 /// VICIdial's inbound filter looks for `National (USA)`, `Litigator` and `not a valid number` in the text.
 fn code_and_reason(result: RowResult<'_>, country: &str, region: &str) -> (&'static str, Cow<'static, str>) {
     let evaluation = match result {
@@ -150,7 +154,7 @@ fn code_and_reason(result: RowResult<'_>, country: &str, region: &str) -> (&'sta
 }
 
 /// The ISO 3166 code of an area code's state, or else of its country; empty if that is not known.
-fn location(area: Area) -> String {
+fn jurisdiction_code(area: Area) -> String {
     match Jurisdiction::for_area(area) {
         [jurisdiction] => jurisdiction.to_string(),
         [first, others @ ..] if others.iter().all(|other| other.country() == first.country()) => {
@@ -162,7 +166,7 @@ fn location(area: Area) -> String {
 
 #[cfg(test)]
 mod tests {
-    use dnc_cluster::testing::{clear, listed, number};
+    use dnc_cluster::testing::{clear_evaluation, listed_evaluation, number};
     use dnc_core::exemption::Basis;
     use dnc_core::ids::RequestId;
 
@@ -179,7 +183,8 @@ mod tests {
         let row_fields = |evaluation: Evaluation| {
             row("2015550100", RowResult::Checked(number("2015550100"), &evaluation))[11..].replace(",,,,,,,,,,,\n", "")
         };
-        let listed_by = |reasons: &[Reason]| row_fields(Evaluation { reasons: reasons.to_vec(), ..listed("x") });
+        let listed_by =
+            |reasons: &[Reason]| row_fields(Evaluation { reasons: reasons.to_vec(), ..listed_evaluation("x") });
         assert_eq!(listed_by(&[Reason::ConsumerOptOut, Reason::LitigationList]), "P,,Internal DNC,NJ,US");
         assert_eq!(listed_by(&[Reason::LitigationList, Reason::FederalDncRegistry]), "D,,Litigator,NJ,US");
         assert_eq!(
@@ -188,7 +193,7 @@ mod tests {
         );
         assert_eq!(listed_by(&[Reason::WirelessList]), "D,,;;;W,NJ,US");
         assert_eq!(
-            row_fields(Evaluation { exemption: Some((RequestId(1), Basis::Consent)), ..clear("x") }),
+            row_fields(Evaluation { exemption: Some((RequestId(1), Basis::WrittenConsent)), ..clear_evaluation("x") }),
             "O,,Exempt,NJ,US"
         );
     }

@@ -1,7 +1,8 @@
-//! `/app/main/rpc/scrub`: the DNCScrub API, which VICIdial's batch and inbound filters call.
+//! `/app/main/rpc/scrub`: emulates the DNCScrub vendor's API, which the VICIdial dialer's batch and inbound filters
+//! call.
 //!
-//! VICIdial leaves a lead dialable unless it gets a row for it. So once the list is read, every entry gets a row with status 200, and a
-//! bad key, overload or shutdown is the code `B`.
+//! VICIdial leaves a lead dialable unless it gets a row for it. So once the list is read, every entry gets a row with
+//! status 200, and an invalid key, overload or shutdown results in the code `B` (blocked).
 
 use std::convert::Infallible;
 
@@ -17,7 +18,7 @@ use super::exchange::Exchange;
 use super::rows::{self, Format, RowResult};
 use super::switch::call_details;
 use crate::Integrations;
-use crate::admission::{CHECK, MemoryLease, reserve_or_wait, retry_throttled, truncate_id};
+use crate::admission::{CHECK_ENDPOINT, MemoryReservation, reserve_or_wait, retry_throttled, truncate_id};
 use crate::error::AdapterError;
 
 const MAX_NUMBERS: usize = 100_000;
@@ -35,7 +36,7 @@ struct ScrubResponse {
     list: String,
     /// The byte offset in `list` of the first entry that has no row yet.
     offset: usize,
-    _lease: MemoryLease,
+    _reservation: MemoryReservation,
 }
 
 pub async fn respond(exchange: &mut Exchange<'_>, body: Body) -> Response {
@@ -45,10 +46,17 @@ pub async fn respond(exchange: &mut Exchange<'_>, body: Body) -> Response {
     };
     let context = admit(exchange, &list).await.inspect_err(|error| _ = exchange.record_error(error));
     let format = Format::new(exchange.params.text("output"), exchange.params.text("version"));
-    // An admitted scrub is charged to its tenant instead.
-    let lease = if context.is_ok() { MemoryLease::default() } else { std::mem::take(&mut exchange.lease) };
-    let scrub =
-        ScrubResponse { integrations: exchange.integrations.clone(), context, format, list, offset: 0, _lease: lease };
+    // An admitted scrub's memory is charged to its tenant, so only a rejected one keeps the body's reservation.
+    let reservation =
+        if context.is_ok() { MemoryReservation::default() } else { std::mem::take(&mut exchange.reservation) };
+    let scrub = ScrubResponse {
+        integrations: exchange.integrations.clone(),
+        context,
+        format,
+        list,
+        offset: 0,
+        _reservation: reservation,
+    };
     let batches = futures::stream::unfold(scrub, |mut scrub| async {
         let rows = scrub.next_rows().await?;
         Some((Ok::<_, Infallible>(rows), scrub))
@@ -67,7 +75,7 @@ async fn read_list(exchange: &mut Exchange<'_>, body: Body) -> Result<String, Ad
 }
 
 async fn admit(exchange: &mut Exchange<'_>, list: &str) -> Result<RequestContext, AdapterError> {
-    let ticket = exchange.integrations.admit_or_wait(exchange.client(), &CHECK).await?;
+    let ticket = exchange.integrations.admit_or_wait(exchange.client(), &CHECK_ENDPOINT).await?;
     let (ticket, params) = (exchange.record_tenant(ticket), &exchange.params);
     reserve_or_wait(&ticket, 2 * list.len() + rows::entries(list).take(BATCH_SIZE).count() * ROW_BYTES).await?;
     // These are the vendor's IDs. As a brand or campaign they would match none of ours, and opt-outs for those would not apply.
@@ -84,11 +92,11 @@ impl ScrubResponse {
         }
         self.offset += rest.split_inclusive(',').take(BATCH_SIZE).map(str::len).sum::<usize>();
         let entries = rows::entries(&self.list[start..self.offset]);
-        let digits: Vec<u64> = entries.clone().map(|entry| dialed::packed(entry.phone.as_bytes(), &[])).collect();
+        let digits: Vec<u64> = entries.clone().map(|entry| dialed::parse_to_u64(entry.phone.as_bytes(), &[])).collect();
         let result = self.check(&digits).await;
         let (mut out, mut valid_indices, is_json) = (Vec::new(), 0.., self.format == Format::Json);
         for (entry, digits) in entries.zip(digits) {
-            let finding = match (&result, PhoneNumber::from_u64_strict(digits)) {
+            let row_result = match (&result, PhoneNumber::from_u64_strict(digits)) {
                 (Err(error), _) => RowResult::Failed(error),
                 (Ok(result), Ok(number)) => {
                     let evaluation = valid_indices.next().and_then(|index| result.evaluations.get(index));
@@ -99,7 +107,7 @@ impl ScrubResponse {
             if is_json {
                 out.push(if start == 0 && out.is_empty() { b'[' } else { b',' });
             }
-            self.format.write(entry, finding, &mut out);
+            self.format.write(entry, row_result, &mut out);
         }
         if is_json && self.offset == self.list.len() {
             out.push(b']');
@@ -109,11 +117,11 @@ impl ScrubResponse {
 
     async fn check(&self, digits: &[u64]) -> Result<PackedResult, AdapterError> {
         let context = self.context.as_ref().map_err(AdapterError::clone)?;
-        let checking = retry_throttled(|| async { Ok(context.check_scrubbed(digits).await?) });
+        let checking = retry_throttled(|| async { Ok(context.check_scrub_batch(digits).await?) });
         // A rate-limited scrub can outlast the shutdown grace period.
         let result = self.integrations.services().stop.run_until_cancelled(checking).await;
         let result =
             result.unwrap_or_else(|| Err(AdapterError::new(FailureKind::Unavailable, "the router is shutting down")));
-        result.inspect_err(|error| self.integrations.failures().record(Api::DncScrub, error))
+        result.inspect_err(|error| self.integrations.failure_log().record(Api::DncScrub, error))
     }
 }

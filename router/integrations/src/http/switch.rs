@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use dnc_core::number::PhoneNumber;
 use dnc_pipeline::CallDetails;
 use dnc_proto::v1::CallOptions;
-use dnc_wire::Outcome;
+use dnc_wire::DialOutcome;
 use dnc_wire::dialed::{self, DialPrefix};
 use percent_encoding::percent_decode_str;
 
@@ -36,13 +36,13 @@ pub async fn respond(exchange: &mut Exchange<'_>) -> Response {
         Ok(outcome) => (StatusCode::OK, outcome),
         Err(error) => {
             let status = exchange.record_error(&error);
-            (if error.outcome == Outcome::Error { status } else { StatusCode::OK }, error.outcome)
+            (if error.outcome == DialOutcome::Error { status } else { StatusCode::OK }, error.outcome)
         }
     };
     (status, outcome.as_str()).into_response()
 }
 
-async fn check(exchange: &mut Exchange<'_>) -> Result<Outcome, AdapterError> {
+async fn check(exchange: &mut Exchange<'_>) -> Result<DialOutcome, AdapterError> {
     exchange.read_query()?;
     // A misspelled `tenant` would check against another tenant's opt-outs.
     if !exchange.params.has_only(PARAMS) {

@@ -2,7 +2,7 @@ use axum::body::{Body, to_bytes};
 use dnc_cluster::testing::{WriteMode, number};
 use dnc_core::access::Role;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_pipeline::Mode;
+use dnc_pipeline::AuthMode;
 use serde_json::{Value, json};
 
 use super::*;
@@ -38,14 +38,14 @@ fn ok(body: &str) -> (u16, String) {
     (200, body.into())
 }
 
-fn codes(csv: &str) -> String {
+fn result_codes(csv: &str) -> String {
     csv.lines().map(|row| row.split(',').nth(1).unwrap()).collect()
 }
 
 #[tokio::test]
 async fn the_rest_port_serves_the_integrations_only_if_configured() {
     let route = |on_rest_port, path| {
-        let router = TestRouter::with(Mode::Off, |settings, _| settings.options.on_rest_port = on_rest_port);
+        let router = TestRouter::with(AuthMode::Off, |settings, _| settings.options.on_rest_port = on_rest_port);
         router.integrations.route(HttpPort::Rest, path).is_some()
     };
     assert!(route(true, SCRUB) && !route(false, SCRUB) && route(false, "/integrations/status"));
@@ -54,14 +54,14 @@ async fn the_rest_port_serves_the_integrations_only_if_configured() {
 
 #[tokio::test]
 async fn a_switch_gets_clear_only_for_a_clear_number_and_a_valid_request() {
-    let router = TestRouter::new(Mode::Required);
+    let router = TestRouter::new(AuthMode::Required);
     let (key, _) = router.create_key(Role::Telephony).await;
     for (rest, status, outcome) in [
         (format!("/{CLEAR}?key={key}"), 200, "CLEAR"),
         (format!("?number=sip:9{CLEAR};rn={LISTED}@sbc&prefix=9,011+&Key={key}"), 200, "CLEAR"),
         (format!("/%2B1{LISTED};npdi;rn=+1{CLEAR}?key={key}"), 200, "LISTED"),
         (format!("/{UNKNOWN}?key={key}"), 200, "UNKNOWN"),
-        // Egypt, and not the North American number with the same digits.
+        // With the plus sign, these digits are an Egyptian number (+20) instead of a North American one.
         (format!("?number=+{CLEAR}&key={key}"), 200, "UNKNOWN"),
         (format!("/9{CLEAR}?key={key}"), 200, "INVALID"),
         (format!("/?key={key}"), 200, "INVALID"),
@@ -82,7 +82,7 @@ async fn a_switch_gets_clear_only_for_a_clear_number_and_a_valid_request() {
 
 #[tokio::test]
 async fn authz_returns_403_unless_clear() {
-    let router = TestRouter::new(Mode::Required);
+    let router = TestRouter::new(AuthMode::Required);
     let (key, _) = router.create_key(Role::Telephony).await;
     let (key, clear) = (("x-api-key", key.as_str()), ("x-dnc-number", CLEAR));
     let authorize =
@@ -102,18 +102,18 @@ async fn authz_returns_403_unless_clear() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_overloaded_router_blocks_in_each_protocol() {
-    let router = TestRouter::with(Mode::Off, |_, limits| limits.max_in_flight = 0);
+async fn overloaded_router_denies_calls_in_each_protocol() {
+    let router = TestRouter::with(AuthMode::Off, |_, limits| limits.max_in_flight = 0);
     assert_eq!(get(&router, &format!("/switch/check/{CLEAR}")).await, ok("UNKNOWN"));
     assert_eq!(send(&router, "GET", "/authz", &[("x-dnc-number", CLEAR)], "").await, (403, "UNKNOWN".into()));
     let (status, rows) = multipart(&router, &[("phoneList", &format!("{CLEAR},{CLEAR}"))]).await;
-    assert_eq!((status, codes(&rows)), ok("BB"));
+    assert_eq!((status, result_codes(&rows)), ok("BB"));
     assert_eq!(get(&router, &format!("/vicidial/opt-out?number={CLEAR}")).await.0, 429);
 }
 
 #[tokio::test]
 async fn all_four_encodings_of_a_scrub_give_the_same_rows() {
-    let (router, list) = (TestRouter::new(Mode::Required), format!("{LISTED},{CLEAR}|7,,12,{UNKNOWN},{LISTED}"));
+    let (router, list) = (TestRouter::new(AuthMode::Required), format!("{LISTED},{CLEAR}|7,,12,{UNKNOWN},{LISTED}"));
     let (key, _) = router.create_key(Role::Telephony).await;
     let expected = ok("2015550100,D,,National (USA);;;,NJ,US,,,,,,,,\n2015550101,C,7,;;;,NJ,US,,,,,,,,\n\
          ,I,,not a valid number,,,,,,,,,,\n12,I,,not a valid number,,,,,,,,,,\n\
@@ -128,20 +128,20 @@ async fn all_four_encodings_of_a_scrub_give_the_same_rows() {
 
 #[tokio::test]
 async fn vicidials_largest_batch_keeps_its_order_and_duplicates_even_with_a_bad_key() {
-    let router = TestRouter::new(Mode::Required);
+    let router = TestRouter::new(AuthMode::Required);
     let (key, _) = router.create_key(Role::Telephony).await;
     let numbers: Vec<&str> = [LISTED, CLEAR, "0000000000"].into_iter().cycle().take(50_999).collect();
     for (key, pattern) in [(key.as_str(), "DCI"), ("wrong", "BBB")] {
         let (status, rows) = multipart(&router, &[("loginId", key), ("phoneList", &numbers.join(","))]).await;
         assert_eq!(status, 200);
         assert!(rows.lines().map(|row| &row[..10]).eq(numbers.iter().copied()));
-        assert!(codes(&rows).chars().eq(pattern.chars().cycle().take(numbers.len())));
+        assert!(result_codes(&rows).chars().eq(pattern.chars().cycle().take(numbers.len())));
     }
 }
 
 #[tokio::test]
 async fn a_json_scrub_is_one_array_of_strings_across_batches() {
-    let (router, mut list) = (TestRouter::new(Mode::Off), vec![CLEAR; 2_000]);
+    let (router, mut list) = (TestRouter::new(AuthMode::Off), vec![CLEAR; 2_000]);
     list.push("2015550100|O'Neil \"7\"");
     let (_, text) = send(&router, "POST", SCRUB, &[], &json!({"phoneList": list, "output": "json"}).to_string()).await;
     let rows: Vec<Value> = serde_json::from_str(&text).unwrap();
@@ -151,7 +151,7 @@ async fn a_json_scrub_is_one_array_of_strings_across_batches() {
 
 #[tokio::test]
 async fn a_scrub_without_a_readable_list_is_an_error() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     assert_eq!(get(&router, SCRUB).await.0, 400);
     assert_eq!(send(&router, "POST", SCRUB, &[], "{\"phoneList\": ").await.0, 400);
     assert_eq!(send(&router, "POST", SCRUB, &[], &format!("phoneList={}", ",".repeat(100_001))).await.0, 413);
@@ -159,8 +159,8 @@ async fn a_scrub_without_a_readable_list_is_an_error() {
 }
 
 #[tokio::test]
-async fn pdnc_adds_reports_counts_and_removes() {
-    let router = TestRouter::with(Mode::Required, |settings, _| settings.options.allow_removal = true);
+async fn internal_dnc_api_supports_add_status_count_and_remove() {
+    let router = TestRouter::with(AuthMode::Required, |settings, _| settings.options.allow_removal = true);
     let ((dialer, _), (officer, _)) =
         (router.create_key(Role::Telephony).await, router.create_key(Role::Compliance).await);
     let pdnc = async |key: &str, rest: &str| get(&router, &format!("{PDNC}?loginId={key}&actionType={rest}")).await;
@@ -174,13 +174,13 @@ async fn pdnc_adds_reports_counts_and_removes() {
     assert_eq!(pdnc(&dialer, &format!("remove&phoneList={CLEAR}")).await.0, 403);
     assert_eq!(pdnc(&officer, &format!("remove&phoneList={CLEAR},{LISTED}")).await, ok(""));
     assert_eq!(pdnc(&dialer, &status).await, ok("2015550100,0\n2015550101,0\n"));
-    router.fake.lose_queries();
+    router.fake.fail_queries();
     assert_eq!(pdnc(&dialer, &status).await.0, 503);
 }
 
 #[tokio::test]
 async fn a_request_that_would_lose_an_opt_out_is_not_acknowledged() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     for url in [
         format!("{PDNC}?actionType=add&phoneList={CLEAR}%7Ca%0A{LISTED}%7Cb"),
         format!("{PDNC}?actionType=add&phoneList={CLEAR},{CLEAR};{LISTED}&ignoreInvalid=1"),
@@ -200,7 +200,7 @@ async fn a_request_that_would_lose_an_opt_out_is_not_acknowledged() {
 
 #[tokio::test]
 async fn removal_needs_both_the_setting_and_a_key() {
-    for (mode, allow_removal) in [(Mode::Required, false), (Mode::Off, true)] {
+    for (mode, allow_removal) in [(AuthMode::Required, false), (AuthMode::Off, true)] {
         let router = TestRouter::with(mode, |settings, _| settings.options.allow_removal = allow_removal);
         let (key, _) = router.create_key(Role::Admin).await;
         assert_eq!(get(&router, &format!("{PDNC}?loginId={key}&actionType=remove&phoneList={CLEAR}")).await.0, 403);
@@ -209,7 +209,7 @@ async fn removal_needs_both_the_setting_and_a_key() {
 
 #[tokio::test]
 async fn only_a_do_not_call_disposition_is_an_opt_out() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     let dispo = async |query: &str| get(&router, &format!("/vicidial/opt-out?{query}")).await;
     assert_eq!(dispo(&format!("number={CLEAR}&status=SALE")).await, ok("IGNORED"));
     assert_eq!(dispo(&format!("number={CLEAR}&status=--A--dispoo--B--")).await.0, 400);
@@ -225,13 +225,13 @@ async fn only_a_do_not_call_disposition_is_an_opt_out() {
 
 #[tokio::test]
 async fn duplicate_opt_out_succeeds_and_failed_write_returns_503() {
-    let (router, url) = (TestRouter::new(Mode::Off), format!("/vicidial/opt-out?number={CLEAR}"));
+    let (router, url) = (TestRouter::new(AuthMode::Off), format!("/vicidial/opt-out?number={CLEAR}"));
     assert_eq!(get(&router, &url).await, ok("ADDED"));
     for _ in 0..70 {
         assert_eq!(get(&router, &url).await, ok("EXISTS"));
     }
     assert_eq!(router.opt_outs().len(), 1);
-    router.fake.lose_queries();
+    router.fake.fail_queries();
     assert_eq!(get(&router, &format!("/vicidial/opt-out?number={UNKNOWN}")).await, ok("ADDED"));
     router.fake.set_write_mode(WriteMode::Fail);
     assert_eq!(get(&router, &format!("/vicidial/opt-out?number={LISTED}")).await.0, 503);
@@ -240,7 +240,7 @@ async fn duplicate_opt_out_succeeds_and_failed_write_returns_503() {
 
 #[tokio::test]
 async fn a_web_page_cannot_write_by_get() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     for url in [format!("/vicidial/opt-out?number={CLEAR}"), format!("{PDNC}?actionType=add&phoneList={CLEAR}")] {
         for headers in [
             vec![("sec-fetch-site", "cross-site")],
@@ -256,7 +256,7 @@ async fn a_web_page_cannot_write_by_get() {
 
 #[tokio::test]
 async fn the_console_sees_the_listeners_and_each_reply() {
-    let router = TestRouter::new(Mode::Required);
+    let router = TestRouter::new(AuthMode::Required);
     let (key, _) = router.create_key(Role::Admin).await;
     let read = async |uri: &str| {
         serde_json::from_str::<Value>(&send(&router, "GET", uri, &[("x-api-key", &key)], "").await.1).unwrap()

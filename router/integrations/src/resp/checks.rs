@@ -1,9 +1,10 @@
-//! The commands that check numbers. They never reply with an error or nil, which clients read as "not in the set".
+//! The Redis commands that check numbers. They never reply with an error or nil, which clients read as "not in the DNC
+//! set".
 
 use dnc_core::number::PhoneNumber;
 use dnc_pipeline::Api;
 use dnc_wire::resp::{Command, Replies};
-use dnc_wire::{Outcome, dialed};
+use dnc_wire::{DialOutcome, dialed};
 
 use super::session::Session;
 use crate::RespOptions;
@@ -18,7 +19,7 @@ pub struct PendingChecks {
     commands: Vec<(ReplyShape, usize)>,
     /// The numbers of all commands, and their results.
     digits: Vec<u64>,
-    outcomes: Vec<Outcome>,
+    outcomes: Vec<DialOutcome>,
     /// The latest usage error in a command, for the log.
     usage_error: Option<&'static str>,
 }
@@ -50,12 +51,12 @@ impl PendingChecks {
     }
 
     /// Queues `command` if it is a check, and returns whether it is.
-    pub fn add(&mut self, command: Command<'_>, options: &RespOptions) -> bool {
+    pub fn try_add(&mut self, command: Command<'_>, options: &RespOptions) -> bool {
         let Some(&(_, shape)) = CHECK_COMMANDS.iter().find(|(name, _)| command.is(name)) else { return false };
         let mut args = command.words();
         args.next();
         let set = matches!(shape, ReplyShape::Member | ReplyShape::Members).then(|| args.next().unwrap_or_default());
-        let (count, packed) = (args.len(), |text| dialed::packed(text, &options.dial_prefixes));
+        let (count, packed) = (args.len(), |text| dialed::parse_to_u64(text, &options.dial_prefixes));
         if count == 0 || (count > 1 && matches!(shape, ReplyShape::Member | ReplyShape::Verdict)) {
             self.usage_error = Some("a check has the wrong number of arguments");
             self.digits.push(NOT_A_NUMBER);
@@ -64,7 +65,7 @@ impl PendingChecks {
         }
         match set {
             Some(set) if is_dnc_set(set, options) => self.digits.extend(args.map(packed)),
-            // Another name may be another tenant's list.
+            // An unknown set could mean another tenant's list, so its numbers are reported as blocked.
             Some(_) => {
                 self.usage_error = Some("a check names a set that is not in resp.sets");
                 self.digits.extend(args.map(|_| NOT_A_NUMBER));
@@ -78,17 +79,17 @@ impl PendingChecks {
     /// Checks all numbers, and writes the replies.
     pub async fn run(&mut self, session: &Session, replies: &mut Replies) {
         if let Some(usage_error) = self.usage_error.take() {
-            session.integrations.failures().record(Api::Resp, &AdapterError::invalid(usage_error));
+            session.integrations.failure_log().record(Api::Resp, &AdapterError::invalid(usage_error));
         }
         if let Err(error) = self.look_up(session).await {
-            session.integrations.failures().record(Api::Resp, &error);
+            session.integrations.failure_log().record(Api::Resp, &error);
         }
-        self.outcomes.resize(self.digits.len(), Outcome::Unknown);
+        self.outcomes.resize(self.digits.len(), DialOutcome::Unknown);
         let mut rest = self.outcomes.as_slice();
         for (shape, count) in self.commands.drain(..) {
             let outcomes;
             (outcomes, rest) = rest.split_at(count);
-            let blocked = outcomes.iter().map(|outcome| *outcome != Outcome::Clear);
+            let blocked = outcomes.iter().map(|outcome| *outcome != DialOutcome::Clear);
             if matches!(shape, ReplyShape::Members | ReplyShape::Verdicts) {
                 replies.array(count);
             }
@@ -114,14 +115,14 @@ impl PendingChecks {
             self.outcomes.push(context.check(number).await?.verdict().into());
             return Ok(());
         }
-        for digits in self.digits.chunks(session.integrations.settings().max_packed) {
+        for digits in self.digits.chunks(session.integrations.settings().max_packed_numbers) {
             // Boxed, so that single checks do not pay for the size of this future.
             let result = Box::pin(context.check_packed("numbers", digits)).await?;
-            let distinct: Vec<Outcome> =
+            let distinct: Vec<DialOutcome> =
                 result.evaluations.distinct().iter().map(|evaluation| evaluation.verdict().into()).collect();
             let (mut valid, mut filled) = (result.evaluations.indices().map(|index| distinct[index]), 0);
             for (position, _) in &result.errors {
-                self.outcomes.extend(valid.by_ref().take(position - filled).chain([Outcome::Invalid]));
+                self.outcomes.extend(valid.by_ref().take(position - filled).chain([DialOutcome::Invalid]));
                 filled = position + 1;
             }
             self.outcomes.extend(valid);

@@ -5,7 +5,7 @@ use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 
-use dnc_pipeline::{Api, Peer};
+use dnc_pipeline::{Api, PeerState};
 use dnc_wire::resp::{Command, MAX_COMMAND_BYTES, Parser, ProtocolError, Replies};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -13,13 +13,13 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::checks::PendingChecks;
 use super::session::Session;
 use crate::Integrations;
-use crate::admission::{ANONYMOUS, LOGIN, MemoryLease, TRANSFER_TIMEOUT};
+use crate::admission::{ANONYMOUS_ENDPOINT, LOGIN_ENDPOINT, MemoryReservation, TRANSFER_TIMEOUT};
 use crate::error::AdapterError;
 
-/// The initial size of the input buffer. `MAX_UNLEASED_BYTES` is the most input or output that a connection buffers
-/// without a [`MemoryLease`].
+/// The initial size of the input buffer. `MAX_UNRESERVED_BYTES` is the most input or output that a connection buffers
+/// without a [`MemoryReservation`].
 const INITIAL_BUFFER_BYTES: usize = 4 << 10;
-const MAX_UNLEASED_BYTES: usize = 64 << 10;
+const MAX_UNRESERVED_BYTES: usize = 64 << 10;
 
 pub struct Connection<S> {
     socket: S,
@@ -28,7 +28,7 @@ pub struct Connection<S> {
     replies: Replies,
     /// The commands since `MULTI`, as they were sent, and their count.
     transaction: Option<(Vec<u8>, usize)>,
-    lease: MemoryLease,
+    reservation: MemoryReservation,
 }
 
 enum CloseReason {
@@ -44,14 +44,14 @@ impl From<ProtocolError> for CloseReason {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
-    pub fn new(integrations: Integrations, peer: Arc<Peer>, socket: S) -> Self {
+    pub fn new(integrations: Integrations, peer: Arc<PeerState>, socket: S) -> Self {
         Self {
             socket,
             session: Session::new(integrations, peer),
             checks: PendingChecks::default(),
             replies: Replies::default(),
             transaction: None,
-            lease: MemoryLease::default(),
+            reservation: MemoryReservation::default(),
         }
     }
 
@@ -61,7 +61,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             Err(CloseReason::Io(error)) => return Err(error),
             Err(CloseReason::Rejected(error)) => {
                 self.run_checks().await;
-                self.session.integrations.failures().record(Api::Resp, &error);
+                self.session.integrations.failure_log().record(Api::Resp, &error);
                 self.replies.error("ERR", &error.message);
             }
         }
@@ -93,7 +93,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             let (was_full, mut consumed) = (input.len() == input.capacity(), 0);
             while let Some(command) = parser.parse(&input[consumed..])? {
                 consumed += command.bytes.len();
-                // Most commands are checks, and need no future.
+                // Most commands are checks, which are queued without allocating a future.
                 if self.transaction.is_some() || !self.add_check(command) {
                     Box::pin(self.handle(command)).await?;
                 }
@@ -101,22 +101,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.run_checks().await;
             self.flush_replies().await.map_err(CloseReason::Io)?;
             input.drain(..consumed);
-            if was_full && (input.capacity() < MAX_UNLEASED_BYTES || consumed == 0) {
+            if was_full && (input.capacity() < MAX_UNRESERVED_BYTES || consumed == 0) {
                 Box::pin(self.reserve(2 * input.capacity())).await?;
                 input.reserve_exact(2 * input.capacity() - input.len());
-            } else if self.lease.is_held() && input.is_empty() && self.transaction.is_none() {
-                (input, parser) = (Vec::with_capacity(MAX_UNLEASED_BYTES), Parser::default());
-                (self.checks, self.replies.bytes, self.lease) = Default::default();
+            } else if self.reservation.is_held() && input.is_empty() && self.transaction.is_none() {
+                (input, parser) = (Vec::with_capacity(MAX_UNRESERVED_BYTES), Parser::default());
+                (self.checks, self.replies.bytes, self.reservation) = Default::default();
             }
-            // An idle connection may stay open. One that holds a partial command or a lease must make progress.
-            let is_waiting = !input.is_empty() || self.lease.is_held();
+            // An idle connection may stay open. One that holds a partial command or a memory reservation must make
+            // progress.
+            let is_waiting = !input.is_empty() || self.reservation.is_held();
             deadline = is_waiting
                 .then(|| deadline.filter(|_| consumed == 0).unwrap_or_else(|| Instant::now() + TRANSFER_TIMEOUT));
         }
     }
 
     fn add_check(&mut self, command: Command<'_>) -> bool {
-        self.checks.add(command, &self.session.integrations.settings().resp)
+        self.checks.try_add(command, &self.session.integrations.settings().resp)
     }
 
     async fn run_checks(&mut self) {
@@ -179,28 +180,30 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     async fn execute(&mut self, command: Command<'_>) -> Result<(), CloseReason> {
-        // Earlier replies do not wait for a write, which can take seconds.
-        if command.is("SADD") || self.replies.bytes.len() > MAX_UNLEASED_BYTES {
+        // Flush first, so that earlier replies do not wait for an opt-out write, which can take seconds.
+        if command.is("SADD") || self.replies.bytes.len() > MAX_UNRESERVED_BYTES {
             self.flush_replies().await.map_err(CloseReason::Io)?;
         }
         self.session.execute(command, &mut self.replies).await;
         Ok(())
     }
 
-    /// Reserves memory for a buffer of `bytes`, if that exceeds `MAX_UNLEASED_BYTES`.
+    /// Reserves memory for a buffer of `bytes`, if that exceeds `MAX_UNRESERVED_BYTES`.
     async fn reserve(&mut self, bytes: usize) -> Result<(), CloseReason> {
         if bytes > MAX_COMMAND_BYTES {
             return Err(ProtocolError::TooLarge.into());
         }
-        if bytes <= MAX_UNLEASED_BYTES {
+        if bytes <= MAX_UNRESERVED_BYTES {
             return Ok(());
         }
         let (integrations, client) = (&self.session.integrations, self.session.client());
-        if self.session.is_logged_in && self.lease.reserve(integrations, client, &LOGIN, bytes).await.is_ok() {
+        if self.session.is_logged_in
+            && self.reservation.reserve(integrations, client, &LOGIN_ENDPOINT, bytes).await.is_ok()
+        {
             return Ok(());
         }
-        // Without a valid key, the checks still get their replies.
-        self.lease.reserve(integrations, client, &ANONYMOUS, bytes).await.map_err(CloseReason::Rejected)
+        // Without a valid key, charge the client's address, so that its checks still get their "do not call" replies.
+        self.reservation.reserve(integrations, client, &ANONYMOUS_ENDPOINT, bytes).await.map_err(CloseReason::Rejected)
     }
 
     async fn flush_replies(&mut self) -> io::Result<()> {

@@ -12,7 +12,7 @@ mod tests;
 use std::io;
 use std::net::TcpListener;
 
-use dnc_tls::{Port, Tls};
+use dnc_tls::{PortKind, Tls};
 use futures::future::BoxFuture;
 
 use self::connection::Connection;
@@ -29,7 +29,7 @@ impl RespServer {
                 let (integrations, tls) = (integrations.clone(), tls.clone());
                 async move {
                     // Redis clients send no ALPN, so the HTTP port's configuration suits them.
-                    let Some(socket) = tls.accept(socket, Port::Http).await else { return Ok(()) };
+                    let Some(socket) = tls.accept(socket, PortKind::Http).await else { return Ok(()) };
                     Connection::new(integrations, peer, socket).serve().await
                 }
             };

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use dnc_core::failure::FailureKind;
 use dnc_optouts::suppress::Addition;
-use dnc_pipeline::{Api, CallDetails, Peer, Rejection};
+use dnc_pipeline::{Api, CallDetails, PeerState, Rejection};
 use dnc_wire::resp::{Command, Replies};
-use dnc_wire::{Outcome, dialed};
+use dnc_wire::{DialOutcome, dialed};
 
 use super::checks::is_dnc_set;
 use crate::Integrations;
-use crate::admission::{Client, LOGIN, truncate_id};
+use crate::admission::{Client, LOGIN_ENDPOINT, truncate_id};
 use crate::error::AdapterError;
 
 const SOURCE: &str = "Redis protocol";
@@ -26,20 +26,28 @@ const MAX_ARGS: usize = 8;
 /// The client identity of one connection.
 pub struct Session {
     pub integrations: Integrations,
-    peer: Arc<Peer>,
+    peer: Arc<PeerState>,
     /// Shared by all commands of the connection, because generating an ID would cost more than parsing a command.
     request_id: String,
     /// The last login, even if it failed: checks must not continue under an earlier one.
     credential: Option<Vec<u8>>,
     tenant: Option<Vec<u8>>,
     pub is_logged_in: bool,
-    name: String,
+    client_name: String,
 }
 
 impl Session {
-    pub fn new(integrations: Integrations, peer: Arc<Peer>) -> Self {
+    pub fn new(integrations: Integrations, peer: Arc<PeerState>) -> Self {
         let (request_id, is_logged_in) = (dnc_pipeline::request_id(None), !integrations.settings().needs_key);
-        Self { integrations, peer, request_id, credential: None, tenant: None, is_logged_in, name: String::new() }
+        Self {
+            integrations,
+            peer,
+            request_id,
+            credential: None,
+            tenant: None,
+            is_logged_in,
+            client_name: String::new(),
+        }
     }
 
     /// Restores the state of a new connection.
@@ -53,21 +61,21 @@ impl Session {
     }
 
     pub fn call_details(&self) -> CallDetails {
-        CallDetails { checked_by: self.name.clone(), ..CallDetails::default() }
+        CallDetails { checked_by: self.client_name.clone(), ..CallDetails::default() }
     }
 
     /// Runs a command and writes its reply.
     pub async fn execute(&mut self, command: Command<'_>, replies: &mut Replies) {
         let result = match command.is("SADD") {
             true => self
-                .add(command)
+                .add_opt_outs(command)
                 .await
                 .map(|added| replies.integer(added))
                 .map_err(|error| (error_code(error.kind), error)),
             false => self.execute_locally(command, replies),
         };
         if let Err((code, error)) = result {
-            self.integrations.failures().record(Api::Resp, &error);
+            self.integrations.failure_log().record(Api::Resp, &error);
             replies.error(code, &error.message);
         }
     }
@@ -88,7 +96,7 @@ impl Session {
             (b"HELLO", _) => self.hello(arguments, replies)?,
             (b"SELECT", [_]) => replies.status("OK"),
             (b"CLIENT", [action, name]) if equals(action, "SETNAME") => {
-                self.name = truncate_id(&String::from_utf8_lossy(name));
+                self.client_name = truncate_id(&String::from_utf8_lossy(name));
                 replies.status("OK");
             }
             (b"CLIENT", [action, _, _]) if equals(action, "SETINFO") => replies.status("OK"),
@@ -119,9 +127,9 @@ impl Session {
         let truncate = |text: &[u8]| text[..text.len().min(MAX_LOGIN_BYTES)].to_vec();
         self.credential = Some(truncate(key));
         self.tenant = (user != DEFAULT_USER && !user.is_empty()).then(|| truncate(user));
-        let ticket = self.integrations.admit(self.client(), &LOGIN);
+        let ticket = self.integrations.admit(self.client(), &LOGIN_ENDPOINT);
         let result = ticket.and_then(|ticket| Ok(ticket.tenant().map_err(Rejection::from)?));
-        let error = result.err().filter(|error| error.outcome == Outcome::Error);
+        let error = result.err().filter(|error| error.outcome == DialOutcome::Error);
         self.is_logged_in = error.is_none();
         error.map_or(Ok(()), |error| Err(("WRONGPASS", error)))
     }
@@ -140,7 +148,7 @@ impl Session {
                     rest
                 }
                 [option, name, rest @ ..] if option.eq_ignore_ascii_case(b"SETNAME") => {
-                    self.name = truncate_id(&String::from_utf8_lossy(name));
+                    self.client_name = truncate_id(&String::from_utf8_lossy(name));
                     rest
                 }
                 _ => return Err(("ERR", AdapterError::invalid("syntax error in HELLO"))),
@@ -158,7 +166,7 @@ impl Session {
     }
 
     /// `SADD`. An invalid number does not keep the others from being stored, but the reply is an error.
-    async fn add(&self, command: Command<'_>) -> Result<usize, AdapterError> {
+    async fn add_opt_outs(&self, command: Command<'_>) -> Result<usize, AdapterError> {
         let (options, mut args) = (&self.integrations.settings().resp, command.words().skip(1));
         if !args.next().is_some_and(|set| is_dnc_set(set, options)) || args.len() == 0 {
             return Err(AdapterError::invalid("SADD needs a set that is in resp.sets, and at least one number"));
@@ -166,14 +174,14 @@ impl Session {
         let ticket = self.integrations.admit_opt_outs(self.client(), args.len()).await?;
         let parsed: Vec<_> =
             args.map(|text| dialed::parse(&String::from_utf8_lossy(text), &options.dial_prefixes)).collect();
-        let key = ticket.session().map_or(SOURCE, |session| session.name());
+        let key_name = ticket.session().map_or(SOURCE, |session| session.name());
         let details = Addition {
             reason: "do-not-call request".into(),
-            added_by: truncate_id(if self.name.trim().is_empty() { key } else { &self.name }),
+            added_by: truncate_id(if self.client_name.trim().is_empty() { key_name } else { &self.client_name }),
             source: SOURCE.into(),
             ..Addition::default()
         };
-        let added = self.integrations.opt_out(ticket, parsed.iter().flatten().copied().collect(), details).await?;
+        let added = self.integrations.add_opt_outs(ticket, parsed.iter().flatten().copied().collect(), details).await?;
         match parsed.iter().zip(1..).find_map(|(number, position)| Some((number.err()?, position))) {
             None => Ok(added),
             Some((error, position)) => Err(AdapterError::invalid(format!(

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use dnc_cluster::testing::WriteMode;
 use dnc_core::access::Role;
-use dnc_pipeline::Mode;
+use dnc_pipeline::AuthMode;
 use dnc_wire::resp::Replies;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
@@ -15,7 +15,8 @@ fn connect(router: &TestRouter) -> DuplexStream {
     client
 }
 
-/// Sends commands as one pipeline, and returns the lines of all replies, joined by spaces.
+/// Sends Redis commands as one pipeline, and returns the lines of all replies, joined by spaces. For a check, `:1`
+/// means "do not call" and `:0` means CLEAR.
 async fn pipeline(router: &TestRouter, commands: &[&str]) -> String {
     let mut encoded = Replies::default();
     for command in commands {
@@ -38,8 +39,8 @@ fn sismember(number: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_pipeline_of_checks_is_one_lookup_and_only_clear_is_0() {
-    let router = TestRouter::new(Mode::Off);
+async fn pipelined_checks_share_a_lookup_and_only_clear_is_a_non_member() {
+    let router = TestRouter::new(AuthMode::Off);
     let commands = [
         (sismember(CLEAR), ":0"),
         (sismember(LISTED), ":1"),
@@ -59,14 +60,14 @@ async fn a_pipeline_of_checks_is_one_lookup_and_only_clear_is_0() {
 
 #[tokio::test]
 async fn single_checks_of_several_connections_share_a_lookup() {
-    let (router, command) = (TestRouter::new(Mode::Off), sismember(CLEAR));
+    let (router, command) = (TestRouter::new(AuthMode::Off), sismember(CLEAR));
     let replies = futures::future::join_all((0..8).map(async |_| pipeline(&router, &[&command]).await)).await;
     assert_eq!((replies, router.fake.checks().len()), (vec![":0".to_owned(); 8], 1));
 }
 
 #[tokio::test]
-async fn without_a_valid_login_every_number_is_a_member() {
-    let (router, check) = (TestRouter::new(Mode::Required), sismember(CLEAR));
+async fn every_number_is_blocked_without_a_valid_login() {
+    let (router, check) = (TestRouter::new(AuthMode::Required), sismember(CLEAR));
     let (key, _) = router.create_key(Role::Telephony).await;
     assert_eq!(pipeline(&router, &[&check, &format!("GET {CLEAR}")]).await, ":1 $7 UNKNOWN");
     assert_eq!(pipeline(&router, &[&format!("AUTH {key}"), &check, "RESET", &check]).await, "+OK :0 +RESET :1");
@@ -81,7 +82,7 @@ async fn without_a_valid_login_every_number_is_a_member() {
 
 #[tokio::test]
 async fn a_key_that_is_revoked_stops_working_on_an_open_connection() {
-    let router = TestRouter::new(Mode::Required);
+    let router = TestRouter::new(AuthMode::Required);
     let ((key, id), mut client, mut reply) = (router.create_key(Role::Telephony).await, connect(&router), [0; 9]);
     client.write_all(format!("AUTH {key}\r\n{}\r\n", sismember(CLEAR)).as_bytes()).await.unwrap();
     client.read_exact(&mut reply).await.unwrap();
@@ -93,8 +94,8 @@ async fn a_key_that_is_revoked_stops_working_on_an_open_connection() {
 }
 
 #[tokio::test]
-async fn overload_is_1_and_not_an_error() {
-    let router = TestRouter::with(Mode::Off, |_, limits| limits.max_in_flight = 0);
+async fn overload_blocks_numbers_instead_of_returning_an_error() {
+    let router = TestRouter::with(AuthMode::Off, |_, limits| limits.max_in_flight = 0);
     assert_eq!(
         pipeline(&router, &["AUTH any", &sismember(CLEAR), "PING", &sismember(CLEAR), &sismember(CLEAR)]).await,
         "+OK :1 +PONG :1 :1"
@@ -103,7 +104,7 @@ async fn overload_is_1_and_not_an_error() {
 
 #[tokio::test]
 async fn the_handshakes_of_client_libraries_succeed() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     let hello =
         pipeline(&router, &["HELLO 3 AUTH default x SETNAME dialer", "CONFIG GET save", &sismember(CLEAR)]).await;
     assert!(hello.starts_with("%7 $6 server") && hello.contains("proto :3") && hello.ends_with("*0 %0 :0"), "{hello}");
@@ -116,7 +117,7 @@ async fn the_handshakes_of_client_libraries_succeed() {
 
 #[tokio::test]
 async fn a_transaction_gets_its_replies_at_exec() {
-    let (router, add) = (TestRouter::new(Mode::Off), format!("SADD dnc {UNKNOWN}"));
+    let (router, add) = (TestRouter::new(AuthMode::Off), format!("SADD dnc {UNKNOWN}"));
     let replies =
         pipeline(&router, &["MULTI", &sismember(CLEAR), &add, &sismember(LISTED), "EXEC", &sismember(CLEAR)]).await;
     assert_eq!(replies, "+OK +QUEUED +QUEUED +QUEUED *3 :0 :1 :1 :0");
@@ -126,7 +127,7 @@ async fn a_transaction_gets_its_replies_at_exec() {
 
 #[tokio::test]
 async fn sadd_acknowledges_only_durable_opt_outs_and_nothing_deletes() {
-    let (router, add) = (TestRouter::new(Mode::Off), format!("SADD dnc {CLEAR} {LISTED} {CLEAR}"));
+    let (router, add) = (TestRouter::new(AuthMode::Off), format!("SADD dnc {CLEAR} {LISTED} {CLEAR}"));
     assert_eq!(pipeline(&router, &[&add, &add]).await, ":2 :0");
     assert!(pipeline(&router, &[&format!("SADD dnc 12 {UNKNOWN}")]).await.starts_with("-ERR member 1 "));
     assert!(pipeline(&router, &["SADD other 2015550102"]).await.starts_with("-ERR"));
@@ -140,7 +141,7 @@ async fn sadd_acknowledges_only_durable_opt_outs_and_nothing_deletes() {
 
 #[tokio::test]
 async fn a_large_sadd_is_written_in_batches_and_counts_only_new_numbers() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     let add =
         |lines: std::ops::Range<u32>| lines.fold("SADD dnc".to_owned(), |add, line| format!("{add} 201556{line:04}"));
     assert_eq!(pipeline(&router, &[&add(0..200), &add(100..400), &add(0..400)]).await, ":200 :200 :0");
@@ -151,7 +152,7 @@ async fn a_large_sadd_is_written_in_batches_and_counts_only_new_numbers() {
 
 #[tokio::test]
 async fn a_command_larger_than_one_lookup_keeps_its_order() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     let command = format!("SMISMEMBER dnc {}", vec![format!("{CLEAR} x {LISTED}"); 7_000].join(" "));
     let expected = format!("*21000{} :0", " :0 :1 :1".repeat(7_000));
     assert!(pipeline(&router, &[&command, &sismember(CLEAR)]).await == expected);
@@ -159,7 +160,7 @@ async fn a_command_larger_than_one_lookup_keeps_its_order() {
 
 #[tokio::test(start_paused = true)]
 async fn bad_input_closes_connection_after_earlier_replies() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     let replies = send_raw(&router, format!("{}\r\n*1\r\n$9999999\r\nPING\r\n", sismember(CLEAR)).as_bytes()).await;
     assert!(replies.starts_with(":0 -ERR Protocol error") && !replies.contains("PONG"), "{replies}");
     send_raw(&router, format!("POST / HTTP/1.1\r\nHost: x\r\n\r\nSADD dnc {CLEAR}\r\n").as_bytes()).await;

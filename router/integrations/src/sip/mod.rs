@@ -1,9 +1,9 @@
 //! A stateless SIP redirect server, which session border controllers (SBCs) and carriers query before they route a
 //! call.
 //!
-//! An INVITE gets one final response: 302 if the number is CLEAR, and otherwise 603, the only code after which every
-//! SBC stops trying other routes. A source that is not a configured peer gets no response. `udp` and `stream` are the
-//! transports; start at [`SipServer`].
+//! An INVITE gets one final response: the peer's `clear_status` (302 by default) if the number is CLEAR, and otherwise
+//! 603, the only code after which every SBC stops trying other routes. A source that is not a configured peer gets no
+//! response. `udp` and `stream` are the transports; start at [`SipServer`].
 
 mod peers;
 mod stream;
@@ -19,16 +19,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::policy::Mode;
+use dnc_core::policy::PolicyMode;
 use dnc_keyring::api_key::ApiKeyFileError;
-use dnc_pipeline::{Api, CallDetails, Peer, Ticket};
+use dnc_pipeline::{Api, CallDetails, PeerState, Ticket};
 use dnc_proto::v1::CallOptions;
 use dnc_wire::sip::{Method, Request, Response};
-use dnc_wire::{Outcome, dialed};
+use dnc_wire::{DialOutcome, dialed};
 use futures::future::BoxFuture;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-use self::peers::{Peers, SipPeer};
+use self::peers::{SipPeer, SipPeers};
 use self::tls::TlsFiles;
 use crate::admission::{Client, truncate_id};
 use crate::error::AdapterError;
@@ -39,7 +39,7 @@ pub const DECLINE: u16 = 603;
 
 /// The SIP server of a router, with its settings loaded.
 pub struct SipServer {
-    peers: Peers,
+    peers: SipPeers,
     sockets: Option<SipSockets>,
     tls: Option<(TcpListener, TlsFiles)>,
 }
@@ -70,7 +70,7 @@ pub enum SipSettingsError {
 /// State shared by the transports.
 struct Server {
     integrations: Integrations,
-    peers: Peers,
+    peers: SipPeers,
     /// Keeps transaction IDs and To tags unpredictable.
     seed: u64,
 }
@@ -81,7 +81,7 @@ struct PeerRequest {
     peer: Arc<SipPeer>,
     source: SocketAddr,
     /// The transaction ID, which is the same for each retransmission.
-    id: u128,
+    transaction_id: u128,
 }
 
 impl SipServer {
@@ -102,7 +102,7 @@ impl SipServer {
         if options.peers.is_empty() && (needs_key || !listeners.iter().all(is_local)) {
             return Err(SipSettingsError::NoPeers);
         }
-        let peers = Peers::load(options, needs_key)?;
+        let peers = SipPeers::load(options, needs_key)?;
         let tls = tls.map(|listener| TlsFiles::load(options).map(|files| (listener, files))).transpose()?;
         Ok(Some(Self { peers, sockets, tls }))
     }
@@ -133,38 +133,39 @@ impl Server {
     /// Pairs a request with its sender. Returns `None` if it is malformed or needs no response.
     fn peer_request(&self, request: Option<Request>, peer: &Arc<SipPeer>, source: SocketAddr) -> Option<PeerRequest> {
         let Some(request) = request else {
-            self.record_error(
+            self.record_failure(
                 peer,
                 &AdapterError::invalid("a message is not a request, or lacks Via, From, To, Call-ID or CSeq"),
             );
             return None;
         };
         (request.method != Method::Ignored).then(|| {
-            let id = xxh3_128_with_seed(request.transaction().join("\n").as_bytes(), self.seed);
-            PeerRequest { request, peer: Arc::clone(peer), source, id }
+            let transaction_id = xxh3_128_with_seed(request.transaction_key().join("\n").as_bytes(), self.seed);
+            PeerRequest { request, peer: Arc::clone(peer), source, transaction_id }
         })
     }
 
-    /// Admits an INVITE. Its ticket bounds the work that is in progress.
-    fn admit(&self, incoming: &PeerRequest, connection: &Peer) -> Result<Ticket, AdapterError> {
+    /// Authenticates an INVITE with its peer's API key, and applies admission control. The ticket holds a request slot
+    /// until it is dropped.
+    fn admit(&self, incoming: &PeerRequest, connection: &PeerState) -> Result<Ticket, AdapterError> {
         let (key, tenant) = (incoming.peer.key.as_ref(), &incoming.peer.options.tenant);
         self.integrations.admit_call(Client {
             api: Api::Sip,
             peer: connection,
             credential: key.map(|key| key.expose().as_bytes()),
             tenant: (!tenant.is_empty()).then_some(tenant.as_bytes()),
-            request_id: &format!("{:032x}", incoming.id),
+            request_id: &format!("{:032x}", incoming.transaction_id),
         })
     }
 
     /// Checks the called number. Also returns the time remaining in the calling window, if the tenant enforces calling
     /// hours.
-    async fn check(&self, incoming: &PeerRequest, ticket: &Ticket) -> (Outcome, Option<Duration>) {
+    async fn check(&self, incoming: &PeerRequest, ticket: &Ticket) -> (DialOutcome, Option<Duration>) {
         let (PeerRequest { request, peer, .. }, options) = (incoming, &incoming.peer.options);
         let checking = async {
             let number = dialed::parse(&request.uri, &options.dial_prefixes);
             let number =
-                number.and_then(|number| request.can_redirect().then_some(number).ok_or(dialed::DialError::Uri));
+                number.and_then(|number| request.can_redirect().then_some(number).ok_or(dialed::DialError::InvalidUri));
             let context = ticket.context(CallDetails {
                 call_id: truncate_id(request.call_id()),
                 checked_by: peer.name.clone(),
@@ -175,34 +176,34 @@ impl Server {
             })?;
             let result = context.check(number.map_err(AdapterError::not_a_number)?).await?;
             let hours = result.policy.hours.as_ref().map(|hours| hours.message());
-            let enforced = hours.filter(|hours| hours.allowed && hours.mode == Mode::Enforce.as_str());
+            let enforced = hours.filter(|hours| hours.allowed && hours.mode == PolicyMode::Enforce.as_str());
             let remaining =
                 enforced.and_then(|hours| Some(result.checked_at.duration_until(hours.until.parse().ok()?)));
             Ok::<_, AdapterError>((
-                Outcome::from(result.verdict()),
+                DialOutcome::from(result.verdict()),
                 remaining.map(|remaining| remaining.unsigned_abs()),
             ))
         };
-        checking.await.unwrap_or_else(|error| (self.record_error(peer, &error), None))
+        checking.await.unwrap_or_else(|error| (self.record_failure(peer, &error), None))
     }
 
-    fn record_error(&self, peer: &SipPeer, error: &AdapterError) -> Outcome {
+    fn record_failure(&self, peer: &SipPeer, error: &AdapterError) -> DialOutcome {
         let with_peer = AdapterError::new(error.kind, format!("peer {}: {}", peer.name, error.message));
-        self.integrations.failures().record(Api::Sip, &with_peer);
+        self.integrations.failure_log().record(Api::Sip, &with_peer);
         error.outcome
     }
 
     fn record_unknown_source(&self, source: SocketAddr) {
         self.integrations
-            .failures()
+            .failure_log()
             .record_as(Api::Sip, "unknown_source", || format!("{} is not in sip.peers", source.ip()));
     }
 
     /// The response to a request. Only an INVITE has an outcome.
-    fn respond(&self, incoming: &PeerRequest, outcome: Option<Outcome>) -> String {
+    fn build_response(&self, incoming: &PeerRequest, outcome: Option<DialOutcome>) -> String {
         let options = &incoming.peer.options;
         let status = match (incoming.request.method, outcome) {
-            (Method::Invite, Some(Outcome::Clear)) => options.clear_status,
+            (Method::Invite, Some(DialOutcome::Clear)) => options.clear_status,
             (Method::Invite, _) => DECLINE,
             // If `clear_status` means "try the next route", a switch that marks this server as down would allow every
             // call.
@@ -210,7 +211,8 @@ impl Server {
             (Method::Options, _) => 503,
             (Method::Ignored | Method::Unsupported, _) => 405,
         };
-        let response = Response { status, outcome, contact_host: &options.contact_host, tag: incoming.id as u64 };
-        incoming.request.respond(response, incoming.source)
+        let response =
+            Response { status, outcome, contact_host: &options.contact_host, tag: incoming.transaction_id as u64 };
+        incoming.request.encode_response(response, incoming.source)
     }
 }

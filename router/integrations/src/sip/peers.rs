@@ -7,7 +7,7 @@ use axum::http::uri::Authority;
 use dnc_core::access::ApiKey;
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_keyring::api_key::read_key;
-use dnc_pipeline::Peer;
+use dnc_pipeline::PeerState;
 use ipnet::IpNet;
 use parking_lot::Mutex;
 
@@ -16,7 +16,7 @@ use super::{REDIRECT, SipSettingsError};
 use crate::SipOptions;
 use crate::options::{Network, PeerOptions};
 
-pub struct Peers(Vec<Arc<SipPeer>>);
+pub struct SipPeers(Vec<Arc<SipPeer>>);
 
 /// A configured switch.
 pub struct SipPeer {
@@ -24,12 +24,12 @@ pub struct SipPeer {
     pub options: PeerOptions,
     pub key: Option<ApiKey>,
     /// The pipeline's per-connection state for this peer's UDP requests, which have no connection.
-    pub connection: Peer,
+    pub udp_auth_state: PeerState,
     /// Per peer, so that a busy peer does not evict the transactions of others.
     pub transactions: Mutex<Transactions>,
 }
 
-impl Peers {
+impl SipPeers {
     pub fn load(options: &SipOptions, needs_key: bool) -> Result<Self, SipSettingsError> {
         let mut configured = options.peers.clone();
         if configured.is_empty() {
@@ -45,18 +45,18 @@ impl Peers {
                 return Err(SipSettingsError::Peer(name, problem));
             }
             let key = read_key(&peer.key_file).map_err(|error| SipSettingsError::Key(name.clone(), error))?;
-            let (connection, transactions) = Default::default();
-            peers.push(Arc::new(SipPeer { name, options: peer, key, connection, transactions }));
+            let (udp_auth_state, transactions) = Default::default();
+            peers.push(Arc::new(SipPeer { name, options: peer, key, udp_auth_state, transactions }));
         }
         Ok(Self(peers))
     }
 
     /// The peer at an address, given the DNS names of its verified certificate. A certificate beats an address, and a smaller range
     /// beats a larger one. A tie has no winner, because the wrong tenant's opt-outs could make a number CLEAR.
-    pub fn find(&self, source: IpAddr, names: &[String]) -> Option<&Arc<SipPeer>> {
+    pub fn find(&self, source: IpAddr, cert_names: &[String]) -> Option<&Arc<SipPeer>> {
         let rank = |peer: &SipPeer| {
             let name = &peer.options.certificate;
-            let is_certified = names.iter().any(|dns_name| dns_name.eq_ignore_ascii_case(name));
+            let is_certified = cert_names.iter().any(|dns_name| dns_name.eq_ignore_ascii_case(name));
             Some((is_certified, peer.longest_prefix(source).filter(|_| is_certified || name.is_empty())?))
         };
         let best = self.0.iter().filter_map(|peer| rank(peer)).max()?;
@@ -65,7 +65,7 @@ impl Peers {
     }
 
     /// Whether an address could be a peer's, with the right certificate.
-    pub fn may_include(&self, source: IpAddr) -> bool {
+    pub fn could_match_address(&self, source: IpAddr) -> bool {
         self.0.iter().any(|peer| peer.longest_prefix(source).is_some())
     }
 }
@@ -79,9 +79,9 @@ impl SipPeer {
     }
 }
 
-fn are_indistinguishable(one: &PeerOptions, other: &PeerOptions) -> bool {
-    one.certificate.eq_ignore_ascii_case(&other.certificate)
-        && (one.sources == other.sources || one.sources.iter().any(|range| other.sources.contains(range)))
+fn are_indistinguishable(a: &PeerOptions, b: &PeerOptions) -> bool {
+    a.certificate.eq_ignore_ascii_case(&b.certificate)
+        && (a.sources == b.sources || a.sources.iter().any(|range| b.sources.contains(range)))
 }
 
 fn config_problem(name: &str, peer: &PeerOptions, options: &SipOptions, needs_key: bool) -> Option<&'static str> {
@@ -111,8 +111,8 @@ mod tests {
 
     use super::*;
 
-    fn load(peers: Value, needs_key: bool) -> Result<Peers, SipSettingsError> {
-        Peers::load(&serde_json::from_value(json!({"peers": peers, "tls_client_ca": "ca.pem"})).unwrap(), needs_key)
+    fn load(peers: Value, needs_key: bool) -> Result<SipPeers, SipSettingsError> {
+        SipPeers::load(&serde_json::from_value(json!({"peers": peers, "tls_client_ca": "ca.pem"})).unwrap(), needs_key)
     }
 
     #[test]
@@ -125,9 +125,9 @@ mod tests {
             "pinned": {"certificate": "pinned.example", "sources": ["192.0.2.0/24"]},
         });
         let peers = load(peers, false).unwrap();
-        let find = |source: &str, names: &[&str]| {
-            let names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
-            peers.find(source.parse().unwrap(), &names).map(|peer| peer.name.as_str())
+        let find = |source: &str, cert_names: &[&str]| {
+            let cert_names: Vec<String> = cert_names.iter().map(|name| name.to_string()).collect();
+            peers.find(source.parse().unwrap(), &cert_names).map(|peer| peer.name.as_str())
         };
         assert_eq!(find("10.1.1.1", &[]), Some("site"));
         assert_eq!(find("::ffff:10.0.0.7", &[]), Some("sbc"));

@@ -1,5 +1,5 @@
 use dnc_core::access::Role;
-use dnc_pipeline::Mode;
+use dnc_pipeline::AuthMode;
 use rustls::pki_types::PrivateKeyDer;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -52,7 +52,7 @@ fn statuses(output: &str) -> Vec<&str> {
 
 #[tokio::test]
 async fn only_clear_is_redirected_and_a_retransmission_is_not_checked_again() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     let (server, socket) = (start(&router, json!({})).0, UdpSocket::bind("127.0.0.1:0").await.unwrap());
     for (user, status, verdict) in
         [(CLEAR, "302", "CLEAR"), (LISTED, "603", "LISTED"), (UNKNOWN, "603", "UNKNOWN"), ("911", "603", "INVALID")]
@@ -76,7 +76,7 @@ async fn only_clear_is_redirected_and_a_retransmission_is_not_checked_again() {
 
 #[tokio::test]
 async fn unknown_source_gets_no_response() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     let peer = json!({"sources": ["127.0.0.2"], "dial_prefixes": ["9"], "clear_status": 503});
     let (server, _) = start(&router, json!({"peers": {"sbc": peer}}));
     let (non_peer, sbc) =
@@ -90,7 +90,7 @@ async fn unknown_source_gets_no_response() {
 
 #[tokio::test]
 async fn a_revoked_key_and_overload_are_declined() {
-    let router = TestRouter::new(Mode::Required);
+    let router = TestRouter::new(AuthMode::Required);
     let ((key, id), file) = (router.create_key(Role::Telephony).await, tempfile::NamedTempFile::new().unwrap());
     std::fs::write(&file, key).unwrap();
     let call =
@@ -99,13 +99,13 @@ async fn a_revoked_key_and_overload_are_declined() {
     assert_eq!(statuses(&call(server).await), ["302"]);
     router.revoke(id).await;
     assert_eq!(statuses(&call(server).await), ["603"]);
-    let overloaded = TestRouter::with(Mode::Off, |_, limits| limits.max_in_flight = 0);
+    let overloaded = TestRouter::with(AuthMode::Off, |_, limits| limits.max_in_flight = 0);
     assert_eq!(statuses(&call(start(&overloaded, json!({})).0).await), ["603"]);
 }
 
 #[tokio::test]
 async fn stream_is_split_into_messages_and_closes_on_oversized_one() {
-    let router = TestRouter::new(Mode::Off);
+    let router = TestRouter::new(AuthMode::Off);
     let (server, _) = start(&router, json!({}));
     let send = async |input: String| stream_exchange(TcpStream::connect(server).await.unwrap(), &input).await;
     let (clear, listed) = (request("INVITE", CLEAR), request("INVITE", LISTED));
@@ -120,7 +120,7 @@ async fn stream_is_split_into_messages_and_closes_on_oversized_one() {
 
 #[tokio::test]
 async fn over_tls_the_client_certificate_selects_the_peer() {
-    let (router, directory) = (TestRouter::new(Mode::Off), tempfile::tempdir().unwrap());
+    let (router, directory) = (TestRouter::new(AuthMode::Off), tempfile::tempdir().unwrap());
     let mut authority = rcgen::CertificateParams::default();
     authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     authority.distinguished_name.push(rcgen::DnType::CommonName, "ca");

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dnc_wire::Outcome;
-use dnc_wire::sip::{MAX_HEAD_BYTES, Message, Method, head_bytes};
+use dnc_wire::DialOutcome;
+use dnc_wire::sip::{MAX_HEAD_BYTES, Message, Method, head_len};
 use socket2::SockRef;
 use tokio::net::UdpSocket;
 use tokio_util::task::TaskTracker;
 
-use super::transactions::Progress;
+use super::transactions::TransactionState;
 use super::{PeerRequest, Server};
 
 /// Large enough to absorb a burst of calls. The kernel caps it at `net.core.rmem_max`.
@@ -44,9 +44,9 @@ fn parse_datagram(server: &Server, datagram: &[u8], source: SocketAddr) -> Optio
         server.record_unknown_source(source);
         return None;
     };
-    // Half of all datagrams are ACKs. Blank ones keep NAT bindings open.
+    // Skip ACKs, which are half of all datagrams, and the blank datagrams that keep NAT bindings open.
     let datagram = Some(datagram.trim_ascii_start()).filter(|text| !text.is_empty() && !text.starts_with(b"ACK "))?;
-    let request = head_bytes(datagram).and_then(|size| Message::parse(&datagram[..size]).request);
+    let request = head_len(datagram).and_then(|size| Message::parse(&datagram[..size]).request);
     server.peer_request(request, peer, source)
 }
 
@@ -54,21 +54,23 @@ async fn handle(server: &Arc<Server>, socket: &Arc<UdpSocket>, checks: &TaskTrac
     if incoming.request.method != Method::Invite {
         return send(server, socket, &incoming, None).await;
     }
-    let progress = incoming.peer.transactions.lock().start(incoming.id, Instant::now());
-    if progress != Progress::New {
+    let state = incoming.peer.transactions.lock().start(incoming.transaction_id, Instant::now());
+    if state != TransactionState::New {
         metrics::counter!("dnc_sip_retransmissions_total").increment(1);
     }
-    match progress {
-        Progress::Checking => {}
-        Progress::Done(outcome) => send(server, socket, &incoming, Some(outcome)).await,
-        Progress::New => match server.admit(&incoming, &incoming.peer.connection) {
+    match state {
+        TransactionState::Checking => {}
+        TransactionState::Done(outcome) => send(server, socket, &incoming, Some(outcome)).await,
+        TransactionState::New => match server.admit(&incoming, &incoming.peer.udp_auth_state) {
             Ok(ticket) => {
                 let (server, socket) = (Arc::clone(server), Arc::clone(socket));
                 checks.spawn(async move {
                     finish(&server, &socket, &incoming, server.check(&incoming, &ticket).await).await
                 });
             }
-            Err(error) => finish(server, socket, &incoming, (server.record_error(&incoming.peer, &error), None)).await,
+            Err(error) => {
+                finish(server, socket, &incoming, (server.record_failure(&incoming.peer, &error), None)).await
+            }
         },
     }
 }
@@ -77,14 +79,14 @@ async fn finish(
     server: &Server,
     socket: &UdpSocket,
     incoming: &PeerRequest,
-    (outcome, valid_for): (Outcome, Option<Duration>),
+    (outcome, valid_for): (DialOutcome, Option<Duration>),
 ) {
-    incoming.peer.transactions.lock().finish(incoming.id, outcome, valid_for);
+    incoming.peer.transactions.lock().finish(incoming.transaction_id, outcome, valid_for);
     send(server, socket, incoming, Some(outcome)).await;
 }
 
-async fn send(server: &Server, socket: &UdpSocket, incoming: &PeerRequest, outcome: Option<Outcome>) {
-    let response = server.respond(incoming, outcome);
+async fn send(server: &Server, socket: &UdpSocket, incoming: &PeerRequest, outcome: Option<DialOutcome>) {
+    let response = server.build_response(incoming, outcome);
     // The peer retransmits its request if the response is lost.
     if let Err(error) = socket.send_to(response.as_bytes(), incoming.request.reply_address(incoming.source)).await {
         tracing::debug!(%error, "failed to send a SIP response");

@@ -39,10 +39,10 @@ pub enum DialError {
     Number(#[from] NumberError),
     /// The URI is malformed, or there are several.
     #[error("not a single phone number, sip: URI or tel: URI")]
-    Uri,
+    InvalidUri,
     /// The digits mean something only within their `phone-context`.
     #[error("a local number with a phone-context other than +1; send it with its country code")]
-    Context,
+    ForeignContext,
     /// The input yields different numbers depending on which dial prefix is stripped, if any.
     #[error("ambiguous with the configured dial prefixes")]
     Ambiguous,
@@ -59,17 +59,18 @@ pub fn parse(text: &str, prefixes: &[DialPrefix]) -> Result<PhoneNumber, DialErr
     let digits = parts.next().unwrap_or_default();
     // `2015550100;2015550101` is two numbers.
     if !parts.clone().all(|parameter| parameter.starts_with(|first: char| first.is_ascii_alphabetic())) {
-        return Err(DialError::Uri);
+        return Err(DialError::InvalidUri);
     }
     if !digits.starts_with('+') && parts.chain(uri.split(';').skip(1)).any(is_foreign_context) {
-        return Err(DialError::Context);
+        return Err(DialError::ForeignContext);
     }
     parse_with_prefixes(digits, prefixes)
 }
 
-/// The E.164 digits for a packed check, which validates them again; 0 if the text is not a number.
+/// The number's E.164 digits as an integer, or 0 if the text is not a number. The fast path does not validate the
+/// digits, so the caller must.
 #[inline]
-pub fn packed(text: &[u8], prefixes: &[DialPrefix]) -> u64 {
+pub fn parse_to_u64(text: &[u8], prefixes: &[DialPrefix]) -> u64 {
     let national = match text {
         [b'+', b'1', national @ ..] => national,
         [b'1', national @ ..] if national.len() == 10 => national,
@@ -95,10 +96,10 @@ fn strip_display_name(text: &str) -> Result<&str, DialError> {
         None => text,
         Some((name, rest)) => match rest.split_once('>') {
             Some((uri, after)) if !name.contains(':') && !after.contains(['<', ',']) => uri,
-            _ => return Err(DialError::Uri),
+            _ => return Err(DialError::InvalidUri),
         },
     };
-    if uri.contains(',') { Err(DialError::Uri) } else { Ok(uri) }
+    if uri.contains(',') { Err(DialError::InvalidUri) } else { Ok(uri) }
 }
 
 /// The number of a URI, with its own parameters.
@@ -107,7 +108,7 @@ fn user_part(uri: &str) -> Result<&str, DialError> {
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("tel") => Ok(rest),
         Some((scheme, rest)) if is_sip(scheme) => match rest.split_once('@') {
             Some((user, host)) if !host.contains('@') => Ok(user),
-            _ => Err(DialError::Uri),
+            _ => Err(DialError::InvalidUri),
         },
         _ => Ok(uri),
     }
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_called_number_is_read_from_every_form_and_never_from_rn() {
+    fn parses_called_number_in_every_form_and_ignores_routing_number() {
         for text in [
             "2015550100",
             " (201) 555-0100 ",
@@ -249,7 +250,7 @@ mod tests {
     proptest! {
         #[test]
         fn the_fast_path_agrees_with_the_parser(text in r"(\+?1?[0-9]{9,11}|[0-9+:/ ]{10,12})") {
-            let fast = PhoneNumber::from_u64_strict(packed(text.as_bytes(), &[])).ok();
+            let fast = PhoneNumber::from_u64_strict(parse_to_u64(text.as_bytes(), &[])).ok();
             prop_assert_eq!(fast, parse(&text, &[]).ok());
         }
     }

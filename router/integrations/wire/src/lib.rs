@@ -8,9 +8,10 @@ pub mod sip;
 
 use dnc_core::verdict::Verdict;
 
-/// The result of a check in one word. No word starts with another, so a truncated reply is never a different one.
+/// The one-word result of a check, as sent to dialers and switches. No word starts with another, so a truncated reply
+/// is never a different one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum DialOutcome {
     /// The only outcome that allows the call.
     Clear,
     /// The number is on a list.
@@ -23,7 +24,7 @@ pub enum Outcome {
     Error,
 }
 
-impl Outcome {
+impl DialOutcome {
     /// The uppercase name that is sent to clients.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -36,7 +37,7 @@ impl Outcome {
     }
 }
 
-impl From<Verdict> for Outcome {
+impl From<Verdict> for DialOutcome {
     fn from(verdict: Verdict) -> Self {
         match verdict {
             Verdict::Clear => Self::Clear,

@@ -30,10 +30,10 @@ pub struct Command<'a> {
 /// A protocol violation, after which the connection must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
-    /// It is not RESP.
+    /// The input is not valid RESP.
     #[error("expected an array of bulk strings")]
     Malformed,
-    /// It exceeds a size limit.
+    /// The command exceeds a size limit.
     #[error("a command or transaction can have at most {MAX_COMMAND_BYTES} bytes and {MAX_ARGUMENTS} arguments")]
     TooLarge,
 }
@@ -138,40 +138,40 @@ pub struct Replies {
 }
 
 impl Replies {
-    /// A simple string.
+    /// Appends a simple string.
     pub fn status(&mut self, text: &str) {
         self.line('+', text);
     }
 
-    /// An error. `code` is its first word, such as `ERR`.
+    /// Appends an error. `code` is its first word, such as `ERR`.
     pub fn error(&mut self, code: &str, message: &str) {
         self.line('-', format_args!("{code} {}", message.replace(['\r', '\n'], " ")));
     }
 
-    /// An integer.
+    /// Appends an integer.
     pub fn integer(&mut self, value: usize) {
         self.line(':', value);
     }
 
-    /// The integer 1 or 0.
+    /// Appends the integer 1 or 0.
     #[inline]
     pub fn flag(&mut self, is_set: bool) {
         self.bytes.extend_from_slice(&[b':', b'0' + u8::from(is_set), b'\r', b'\n']);
     }
 
-    /// A bulk string.
+    /// Appends a bulk string.
     pub fn bulk(&mut self, value: impl AsRef<[u8]>) {
         self.line('$', value.as_ref().len());
         self.bytes.extend_from_slice(value.as_ref());
         self.bytes.extend_from_slice(b"\r\n");
     }
 
-    /// The start of an array. Its items follow.
+    /// Starts an array. The caller appends its items.
     pub fn array(&mut self, items: usize) {
         self.line('*', items);
     }
 
-    /// The start of a map, which is a flat array in RESP2. Its keys and values follow.
+    /// Starts a map, which is a flat array in RESP2. The caller appends its keys and values.
     pub fn map(&mut self, pairs: usize) {
         if self.is_resp3 { self.line('%', pairs) } else { self.array(2 * pairs) }
     }

@@ -14,7 +14,7 @@ use ezk_sip_types::header::HeaderParse;
 use ezk_sip_types::header::typed::Via;
 use ezk_sip_types::msg::{Line, PullParser};
 
-use crate::Outcome;
+use crate::DialOutcome;
 use crate::dialed::is_sip;
 
 /// Maximum size of the start line and headers.
@@ -27,21 +27,21 @@ const HOP_PARAMETERS: [&str; 4] = ["transport", "maddr", "ttl", "lr"];
 
 /// The start line and headers of a message.
 pub struct Message {
-    /// The request, unless it is a response or lacks a header that a response must echo.
+    /// `None` if the message is a response, or lacks a header that a response must echo.
     pub request: Option<Request>,
     /// The size of the body; `None` if it is unreadable or too large, so that a stream cannot continue.
-    pub body_bytes: Option<usize>,
+    pub body_len: Option<usize>,
 }
 
 /// A request with all the headers that a response needs. It has no `Debug`, because it contains phone numbers.
 pub struct Request {
-    /// The method.
+    /// The method from the start line.
     pub method: Method,
     /// The Request-URI.
     pub uri: String,
     /// The port in the top Via, if it is readable.
     via_port: Option<u16>,
-    /// Never empty.
+    /// The Via headers in order. Never empty.
     vias: Vec<Line>,
     from: Line,
     to: Line,
@@ -58,7 +58,7 @@ pub enum Method {
     Options,
     /// ACK or CANCEL, which get no response from a stateless server.
     Ignored,
-    /// Any other.
+    /// Any other method.
     Unsupported,
 }
 
@@ -68,7 +68,7 @@ pub struct Response<'a> {
     /// The status code.
     pub status: u16,
     /// The result of the check, for an INVITE.
-    pub outcome: Option<Outcome>,
+    pub outcome: Option<DialOutcome>,
     /// The host of a redirect's Contact; empty for the sender's own address.
     pub contact_host: &'a str,
     /// The To tag, which must be the same for each retransmission.
@@ -76,7 +76,7 @@ pub struct Response<'a> {
 }
 
 /// The size of the start line and headers at the start of `input`, if they are complete and within the limit.
-pub fn head_bytes(input: &[u8]) -> Option<usize> {
+pub fn head_len(input: &[u8]) -> Option<usize> {
     memchr::memmem::find(&input[..input.len().min(MAX_HEAD_BYTES)], b"\r\n\r\n").map(|index| index + 4)
 }
 
@@ -95,7 +95,7 @@ pub fn reason_phrase(status: u16) -> &'static str {
 // === impl Message ===
 
 impl Message {
-    /// Parses the bytes that [`head_bytes`] measured.
+    /// Parses the bytes that [`head_len`] measured.
     pub fn parse(head: &[u8]) -> Self {
         // Some switches send display names in Latin-1.
         let source = Bytes::from(String::from_utf8_lossy(head).into_owned());
@@ -133,8 +133,8 @@ impl Message {
                 cseq: cseq?,
             })
         };
-        let body_bytes = length.map_or(Some(0), |line| line.value.trim().parse().ok());
-        Self { request: request(), body_bytes: body_bytes.filter(|bytes| *bytes <= MAX_BODY_BYTES) }
+        let body_len = length.map_or(Some(0), |line| line.value.trim().parse().ok());
+        Self { request: request(), body_len: body_len.filter(|bytes| *bytes <= MAX_BODY_BYTES) }
     }
 }
 
@@ -161,7 +161,7 @@ impl Request {
     }
 
     /// The fields that are equal in a retransmission. The URI is among them, so that a reused branch never gets another number's result.
-    pub fn transaction(&self) -> [&str; 4] {
+    pub fn transaction_key(&self) -> [&str; 4] {
         [self.top_via().0, &self.call_id.value, &self.cseq.value, &self.uri]
     }
 
@@ -179,7 +179,7 @@ impl Request {
     }
 
     /// Encodes a response to this request, which came from `source`.
-    pub fn respond(&self, response: Response<'_>, source: SocketAddr) -> String {
+    pub fn encode_response(&self, response: Response<'_>, source: SocketAddr) -> String {
         let mut text = String::with_capacity(512);
         self.write(response, source, &mut text).expect("writing to a String cannot fail");
         text
@@ -218,8 +218,8 @@ impl Request {
             parameters.split(';').skip(1).filter(is_kept).try_for_each(|parameter| write!(text, ";{parameter}"))?;
             text.push('>');
         }
-        match outcome.map(Outcome::as_str) {
-            Some(verdict) if outcome == Some(Outcome::Clear) => write!(text, "\r\nX-DNC-Verdict: {verdict}")?,
+        match outcome.map(DialOutcome::as_str) {
+            Some(verdict) if outcome == Some(DialOutcome::Clear) => write!(text, "\r\nX-DNC-Verdict: {verdict}")?,
             Some(verdict) => {
                 write!(text, "\r\nX-DNC-Verdict: {verdict}\r\nReason: SIP;cause={status};text=\"{verdict}\"")?
             }
@@ -275,8 +275,8 @@ mod tests {
             "INVITE {uri} SIP/2.0\r\nv: {via}\r\nVIA : SIP/2.0/TCP pbx;branch=c\r\nf: <tel:+12125550100>\r\n ;tag=1\r\n\
              t: <tel:+12015550100;tag=no>\r\ni: id@pbx\r\nCSeq: 7 INVITE\r\nl: 4\r\n\r\nv=0\n"
         );
-        let message = Message::parse(&text.as_bytes()[..head_bytes(text.as_bytes()).unwrap()]);
-        assert_eq!(message.body_bytes, Some(4));
+        let message = Message::parse(&text.as_bytes()[..head_len(text.as_bytes()).unwrap()]);
+        assert_eq!(message.body_len, Some(4));
         message.request.unwrap()
     }
 
@@ -286,9 +286,9 @@ mod tests {
             "sip:+12015550100;npdi;rn=+12015559999@dnc;transport=udp;user=phone?x=y",
             "SIP/2.0/UDP sbc:5070;rport;received=x;branch=a, SIP/2.0/UDP b",
         );
-        let response = Response { status: 302, outcome: Some(Outcome::Clear), contact_host: "carrier", tag: 255 };
+        let response = Response { status: 302, outcome: Some(DialOutcome::Clear), contact_host: "carrier", tag: 255 };
         assert_eq!(
-            request.respond(response, SOURCE.parse().unwrap()),
+            request.encode_response(response, SOURCE.parse().unwrap()),
             "SIP/2.0 302 Moved Temporarily\r\n\
              Via: SIP/2.0/UDP sbc:5070;rport=40000;branch=a;received=192.0.2.7, SIP/2.0/UDP b\r\n\
              Via: SIP/2.0/TCP pbx;branch=c\r\nFrom: <tel:+12125550100> ;tag=1\r\nCall-ID: id@pbx\r\nCSeq: 7 INVITE\r\n\
@@ -302,10 +302,13 @@ mod tests {
     fn a_tel_uri_is_redirected_to_the_sender_and_a_decline_has_no_contact() {
         let request = parse("tel:+12015550100", "SIP/2.0/UDP sbc:5070;branch=a");
         let respond = |status, outcome| {
-            request.respond(Response { status, outcome: Some(outcome), ..Response::default() }, SOURCE.parse().unwrap())
+            request.encode_response(
+                Response { status, outcome: Some(outcome), ..Response::default() },
+                SOURCE.parse().unwrap(),
+            )
         };
-        assert!(respond(302, Outcome::Clear).contains("Contact: <sip:+12015550100@192.0.2.7:5070;user=phone>\r\n"));
-        let declined = respond(603, Outcome::Listed);
+        assert!(respond(302, DialOutcome::Clear).contains("Contact: <sip:+12015550100@192.0.2.7:5070;user=phone>\r\n"));
+        let declined = respond(603, DialOutcome::Listed);
         assert!(declined.contains("Reason: SIP;cause=603;text=\"LISTED\"") && !declined.contains("Contact"));
         for uri in ["2015550100", "tel:201 555 0100", "sip:2015550100@a;x=>", "http://a"] {
             assert!(!parse(uri, "SIP/2.0/UDP a").can_redirect(), "{uri}");
@@ -332,7 +335,7 @@ mod tests {
         assert!(parse_head(format!("INVITE tel:1 SIP/2.0\r\n{headers}")).request.is_some());
         assert!(parse_head(format!("SIP/2.0 200 SIP/2.0\r\n{headers}")).request.is_none());
         assert!(parse_head(format!("INVITE tel:1 SIP/2.0\r\n{}", headers.replace("CSeq", "X"))).request.is_none());
-        assert_eq!(parse_head("INVITE tel:1 SIP/2.0\r\nContent-Length: 65537\r\n".into()).body_bytes, None);
-        assert_eq!(head_bytes(format!("{}\r\n\r\n", "a".repeat(MAX_HEAD_BYTES)).as_bytes()), None);
+        assert_eq!(parse_head("INVITE tel:1 SIP/2.0\r\nContent-Length: 65537\r\n".into()).body_len, None);
+        assert_eq!(head_len(format!("{}\r\n\r\n", "a".repeat(MAX_HEAD_BYTES)).as_bytes()), None);
     }
 }

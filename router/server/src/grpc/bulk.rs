@@ -42,37 +42,41 @@ pub async fn check(ticket: &Ticket, request: v1::BulkCheckRequest) -> Result<v1:
 }
 
 /// Builds the response by pairing each request item with its result.
-fn response(items: Vec<v1::BulkItem>, evaluated: BulkResult, share_evidence: bool) -> v1::BulkCheckResponse {
-    let shared = share_evidence.then(|| SharedParts::new(&evaluated.items));
+fn response(items: Vec<v1::BulkItem>, bulk_result: BulkResult, share_evidence: bool) -> v1::BulkCheckResponse {
+    let shared = share_evidence.then(|| SharedParts::new(&bulk_result.items));
     let mut response = v1::BulkCheckResponse {
         results: Vec::with_capacity(items.len()),
         total_checked: u32::try_from(items.len()).expect("limited by max_bulk_grpc"),
-        revision: evaluated.revision,
-        checked_at: Some(response::timestamp_to_proto(evaluated.checked_at)),
+        revision: bulk_result.revision,
+        checked_at: Some(response::timestamp_to_proto(bulk_result.checked_at)),
         ..v1::BulkCheckResponse::default()
     };
     let malformed = |text: &str, error, correlation_id| {
-        response::malformed(text, error, correlation_id, evaluated.revision, evaluated.checked_at)
+        response::invalid_input_response(text, error, correlation_id, bulk_result.revision, bulk_result.checked_at)
     };
     let (mut hours, mut consents) = Default::default();
-    for (item, evaluated) in items.into_iter().zip(evaluated.items) {
-        let result = match evaluated {
+    for (item, item_result) in items.into_iter().zip(bulk_result.items) {
+        let result = match item_result {
             _ if item.correlation_id.len() > MAX_ID_BYTES => {
                 malformed(&item.phone_number, correlation_id_too_long(), String::new())
             }
             Ok(check_result) => {
-                let evaluated = match &shared {
+                let template = match &shared {
                     Some(shared) => shared.templates[&Arc::as_ptr(&check_result.evaluation)].clone(),
                     None => response::shared_fields(&check_result.evaluation),
                 };
-                // Always by index: in each result, they would push responses past the size that existing clients accept.
+                // Calling hours and consent are always shared by index. Repeating them in each result would push
+                // responses past the size that existing clients accept.
                 let shared_hours =
-                    check_result.policy.hours.as_ref().map(|it| index_of(it, &mut hours, &mut response.hours));
-                let shared_consent =
-                    check_result.policy.consent.as_ref().map(|it| index_of(it, &mut consents, &mut response.consents));
+                    check_result.policy.hours.as_ref().map(|result| index_of(result, &mut hours, &mut response.hours));
+                let shared_consent = check_result
+                    .policy
+                    .consent
+                    .as_ref()
+                    .map(|result| index_of(result, &mut consents, &mut response.consents));
                 check_result.complete_message(
                     item.correlation_id,
-                    v1::CheckResponse { shared_hours, shared_consent, ..evaluated },
+                    v1::CheckResponse { shared_hours, shared_consent, ..template },
                 )
             }
             Err(error) => malformed(&item.phone_number, response::invalid_number(error), item.correlation_id),
@@ -152,7 +156,7 @@ impl<T: Clone + Eq + Hash> Interner<T> {
 
 #[cfg(test)]
 mod tests {
-    use dnc_cluster::testing::{clear, listed};
+    use dnc_cluster::testing::{clear_evaluation, listed_evaluation};
     use dnc_core::exemption::Basis;
     use dnc_core::ids::RequestId;
     use dnc_core::number::PhoneNumber;
@@ -173,8 +177,8 @@ mod tests {
     type Scenario = fn(usize) -> Result<Evaluation, NumberError>;
 
     const SCENARIOS: [Scenario; 5] = [
-        |_| Ok(with_all_registries(clear("federal"))),
-        |_| Ok(with_all_registries(listed("federal"))),
+        |_| Ok(with_all_registries(clear_evaluation("federal"))),
+        |_| Ok(with_all_registries(listed_evaluation("federal"))),
         |index| Ok(with_everything(index)),
         |_| Ok(stale()),
         |_| Err(NumberError::Letter),
@@ -192,13 +196,13 @@ mod tests {
 
     /// The largest evaluation: listed by every registry, a rule and its own opt-out, and exempted.
     fn with_everything(index: usize) -> Evaluation {
-        let mut evaluation = with_all_registries(listed("federal"));
+        let mut evaluation = with_all_registries(listed_evaluation("federal"));
         let base = Evidence { version: None, source: None, overridden: true, ..evaluation.evidence[0].clone() };
         let rule = Some((RequestId(index as u128 % 100), "x".repeat(1_024)));
         let suppression = Some(RequestId(u128::MAX - index as u128));
         evaluation.evidence.extend([Evidence { rule, ..base.clone() }, Evidence { suppression, ..base }]);
         evaluation.reasons = vec![Reason::ConsumerOptOut, Reason::MatchedSuppressionRule, Reason::FederalDncRegistry];
-        Evaluation { exemption: Some((RequestId(index as u128), Basis::Consent)), ..evaluation }
+        Evaluation { exemption: Some((RequestId(index as u128), Basis::WrittenConsent)), ..evaluation }
     }
 
     fn stale() -> Evaluation {
@@ -206,7 +210,11 @@ mod tests {
         let missing =
             |index| MissingList { registry: Some(name(index)), kind: RegistryKind::State, fault, required: false };
         let verdict = Verdict::Unknown(Cause::Stale);
-        Evaluation { verdict, missing: (0..REGISTRIES).map(missing).collect(), ..with_all_registries(clear("federal")) }
+        Evaluation {
+            verdict,
+            missing: (0..REGISTRIES).map(missing).collect(),
+            ..with_all_registries(clear_evaluation("federal"))
+        }
     }
 
     /// The response for `count` numbers, each with a separate evaluation and a correlation ID of the maximum length.

@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status};
 
 use super::{bulk, packed, split_request, status};
 
-/// `CheckService`, except for its stream.
+/// Implements `CheckService`, except for `CheckStream`.
 pub struct Service;
 
 #[tonic::async_trait]
@@ -71,7 +71,7 @@ pub(in crate::grpc) fn correlation_id_too_long() -> v1::ItemError {
 mod tests {
     use std::time::Duration;
 
-    use dnc_cluster::testing::{FakeCluster, clear, listed, number};
+    use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
     use dnc_pipeline::Api;
     use tonic::Code;
 
@@ -109,7 +109,7 @@ mod tests {
     #[tokio::test]
     async fn listed_number_returns_reason_evidence_and_ids() {
         let fake = FakeCluster::bootstrapped();
-        fake.set_evaluation(number("2015550100"), listed("federal"));
+        fake.set_evaluation(number("2015550100"), listed_evaluation("federal"));
         let response = Service.check(admit(&fake, check_request("(201) 555-0100"))).await.expect("a response");
         let response = response.into_inner().into_message().expect("a valid message");
         assert_eq!(response.phone_number, "+12015550100");
@@ -159,8 +159,8 @@ mod tests {
     #[tokio::test]
     async fn bulk_check_keeps_order_ids_and_item_errors() {
         let fake = FakeCluster::bootstrapped();
-        fake.set_evaluation(number("2015550100"), listed("federal"));
-        fake.set_evaluation(number("2015550101"), clear("federal"));
+        fake.set_evaluation(number("2015550100"), listed_evaluation("federal"));
+        fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
         let mut request = bulk_request(&["2015550101", "x", "2015550100", "2015550100"]);
         request.items[0].correlation_id = "x".repeat(MAX_ID_BYTES + 1);
         let response = Service.bulk_check(admit(&fake, request)).await.expect("a response").into_inner();

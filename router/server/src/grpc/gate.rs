@@ -1,4 +1,5 @@
-//! The `Gate` RPC, on the general server.
+//! The `Gate` RPC, for requests that do not take the HTTP/2 fast path. The response field `passes` means that the phone
+//! call is allowed.
 
 use dnc_api::Call;
 use dnc_api::grpc::{Responses, decode, encode, status};
@@ -13,7 +14,7 @@ pub const PATH: &str = "/dnc.v1.GateService/Gate";
 
 /// Decides whether a phone call is allowed.
 pub async fn gate(call: Call, request: Bytes) -> Result<Responses<Bytes>, Status> {
-    let (GateDecision { allowed: passes, result }, id) =
+    let (GateDecision { allowed, result }, correlation_id) =
         check::gate(&call.ticket, decode(request)?).await.map_err(|error| status(&error))?;
-    Ok(encode(v1::GateResponse { passes, check: Some(result.into_message(id)) }))
+    Ok(encode(v1::GateResponse { passes: allowed, check: Some(result.into_message(correlation_id)) }))
 }

@@ -106,25 +106,25 @@ impl GuardedBody {
             return;
         }
         let mut combined = buffered.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&*shared));
-        // The declared length is validated and reserved by now.
+        // By now, the declared length has been validated, and memory has been reserved for it.
         combined.reserve((PREFIX_LEN + declared_length(&combined)).saturating_sub(combined.len()));
         combined.extend_from_slice(&chunk);
         self.received = combined.freeze();
     }
 
     fn poll_idle(&mut self, context: &mut Context<'_>) -> Poll<Status> {
-        let limit = match self.endpoint {
+        let timeout = match self.endpoint {
             Endpoint { weight: Weight::Probe, .. } => PROBE_IDLE_TIMEOUT,
             Endpoint { is_upload: true, access: Access::Guarded(..), .. } => STREAM_IDLE_TIMEOUT,
             _ => IDLE_TIMEOUT,
         };
-        let idle_timer = self.idle_timer.get_or_insert_with(|| Box::pin(sleep(limit)));
+        let idle_timer = self.idle_timer.get_or_insert_with(|| Box::pin(sleep(timeout)));
         if !std::mem::replace(&mut self.is_waiting, true) {
-            idle_timer.as_mut().reset(Instant::now() + limit);
+            idle_timer.as_mut().reset(Instant::now() + timeout);
         }
         ready!(idle_timer.as_mut().poll(context));
         Poll::Ready(status_with_reason(
-            Status::unavailable(format!("the client sent nothing for {} seconds; start a new call", limit.as_secs())),
+            Status::unavailable(format!("the client sent nothing for {} seconds; start a new call", timeout.as_secs())),
             reason!("timed_out"),
         ))
     }

@@ -19,7 +19,7 @@ use std::time::Duration;
 use dnc_api::Call;
 use dnc_api::grpc::{MAX_REQUEST_BYTES, Methods, status};
 use dnc_meta_client::trace::{RemoteParent, TRACEPARENT};
-use dnc_pipeline::{Api, AuthError, Peer, Rejection, RequestHead, Ticket, bearer};
+use dnc_pipeline::{Api, AuthError, PeerState, Rejection, RequestHead, Ticket, bearer_credential};
 use dnc_proto::endpoint::{self, NO_HANDLER, Weight};
 use dnc_proto::served::check_service_server::{self, CheckServiceServer};
 use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY, v1};
@@ -48,9 +48,9 @@ pub struct Services {
     checks: CheckServiceServer<check::Service>,
     methods: Arc<Methods>,
     /// Health and reflection.
-    others: Routes,
+    standard_services: Routes,
     /// The connection that these requests arrive on.
-    peer: Arc<Peer>,
+    peer: Arc<PeerState>,
 }
 
 /// Builds all gRPC services, and the handle that sets their health status.
@@ -77,7 +77,7 @@ pub fn services(
             state: state.clone(),
             checks,
             methods: Arc::new(methods),
-            others: routes.routes().prepare(),
+            standard_services: routes.routes().prepare(),
             peer: Arc::default(),
         },
         reporter,
@@ -88,7 +88,7 @@ pub fn services(
 
 impl Services {
     /// The services for one connection.
-    pub fn for_peer(&self, peer: Arc<Peer>) -> Self {
+    pub fn for_peer(&self, peer: Arc<PeerState>) -> Self {
         Self { peer, ..self.clone() }
     }
 
@@ -99,16 +99,16 @@ impl Services {
         let check_method =
             path.strip_prefix('/').and_then(|path| path.strip_prefix(check_service_server::SERVICE_NAME));
         let (is_stream, is_check) =
-            (check_method == Some(stream::METHOD), check_method.is_some_and(|it| it.starts_with('/')));
+            (check_method == Some(stream::METHOD), check_method.is_some_and(|method| method.starts_with('/')));
         let (endpoint, parent) = (endpoint::find("POST", path), RemoteParent::from_header(header_bytes(TRACEPARENT)));
         let ticket = self.state.pipeline.admit(RequestHead {
             api: if is_stream { Api::Stream } else { Api::Grpc },
             endpoint,
             peer: &self.peer,
-            credential: header_bytes(header::AUTHORIZATION.as_str()).map(bearer),
+            credential: header_bytes(header::AUTHORIZATION.as_str()).map(bearer_credential),
             tenant: header_bytes(TENANT_KEY),
             request_id,
-            timeout: timeout(headers).filter(|_| !is_stream),
+            timeout: client_timeout(headers).filter(|_| !is_stream),
         })?;
         let guarded = |body| GuardedBody::new(body, ticket.clone(), endpoint.unwrap_or(&NO_HANDLER));
         let mut request = request.map(guarded);
@@ -122,7 +122,7 @@ impl Services {
                 let call = Call {
                     context: Arc::clone(&self.state),
                     ticket: ticket.clone(),
-                    timeout: timeout(request.headers()),
+                    timeout: client_timeout(request.headers()),
                 };
                 let response = method.serve(call, request.map(Body::new)).map(Ok);
                 if endpoint.is_some_and(|endpoint| endpoint.weight == Weight::Heavy) {
@@ -131,7 +131,7 @@ impl Services {
                     response.await
                 }
             } else {
-                self.others.call(request).await
+                self.standard_services.call(request).await
             };
             response
         });
@@ -174,8 +174,8 @@ fn auth_error_trailers(error: AuthError) -> Result<Frame<Bytes>, Status> {
     Ok(Frame::trailers(trailers))
 }
 
-/// The client's timeout.
-fn timeout(headers: &HeaderMap) -> Option<Duration> {
+/// Parses the `grpc-timeout` header.
+fn client_timeout(headers: &HeaderMap) -> Option<Duration> {
     dnc_shortcut::parse_timeout(headers.get("grpc-timeout")?.to_str().ok()?)
 }
 

@@ -1,4 +1,5 @@
-//! The `PackedCheck` handler. Its response has 1 verdict byte per number, and each distinct result only once.
+//! The `PackedCheck` handler. Its response has 1 `PackedVerdict` byte per number, and each distinct result only once,
+//! in `answers`. `answer` has each number's index into `answers`.
 
 use dnc_pipeline::{CallDetails, Rejection, Ticket};
 use dnc_proto::v1;
@@ -14,7 +15,7 @@ pub async fn check(ticket: &Ticket, request: v1::PackedCheckRequest) -> Result<v
 
 #[cfg(test)]
 mod tests {
-    use dnc_cluster::testing::{FakeCluster, clear, listed};
+    use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation};
     use dnc_core::number::PhoneNumber;
     use dnc_core::verdict::{Cause, Evaluation, Verdict};
     use dnc_pipeline::Api;
@@ -38,7 +39,7 @@ mod tests {
     }
 
     fn stale() -> Evaluation {
-        Evaluation { verdict: Verdict::Unknown(Cause::Stale), ..clear("federal") }
+        Evaluation { verdict: Verdict::Unknown(Cause::Stale), ..clear_evaluation("federal") }
     }
 
     /// A `BulkCheck` result without its request-specific fields.
@@ -67,9 +68,9 @@ mod tests {
                 let number = PhoneNumber::from_u64(line).expect("a number");
                 match case {
                     0 => {}
-                    1 => fake.set_evaluation(number, clear("federal")),
-                    2 => fake.set_evaluation(number, listed("federal")),
-                    3 => fake.set_evaluation(number, listed("state")),
+                    1 => fake.set_evaluation(number, clear_evaluation("federal")),
+                    2 => fake.set_evaluation(number, listed_evaluation("federal")),
+                    3 => fake.set_evaluation(number, listed_evaluation("state")),
                     _ => fake.set_evaluation(number, stale()),
                 }
             }

@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use dnc_api::grpc::{status, status_with_request_id};
 use dnc_meta_client::trace::RemoteParent;
-use dnc_pipeline::{Api, GateDecision, Peer, Pipeline, Rejection, RequestHead, Ticket, bearer};
+use dnc_pipeline::{Api, GateDecision, PeerState, Pipeline, Rejection, RequestHead, Ticket, bearer_credential};
 use dnc_proto::PreparedResponse;
 use dnc_proto::endpoint::{self, Endpoint};
 use dnc_shortcut::CallHandler;
@@ -25,14 +25,14 @@ pub struct ShortcutHandler {
     /// Admits and evaluates the calls.
     pub pipeline: Pipeline,
     /// The client at the other end of the connection.
-    pub peer: Arc<Peer>,
+    pub peer: Arc<PeerState>,
 }
 
 /// A `GateResponse` whose check is already encoded.
 #[derive(prost::Message)]
 struct PreparedGateResponse {
     #[prost(bool, tag = "1")]
-    passes: bool,
+    allowed: bool,
     #[prost(message, optional, tag = "2")]
     check: Option<PreparedResponse>,
 }
@@ -53,18 +53,18 @@ impl ShortcutHandler {
         Call { stream, method, metadata, request }: Call,
     ) -> impl Future<Output = CallResponse<Ticket>> + use<> {
         let request_id = dnc_pipeline::request_id(metadata.request_id.as_deref());
-        let admitted = self.pipeline.admit(RequestHead {
+        let admission = self.pipeline.admit(RequestHead {
             api: Api::Grpc,
             endpoint: ENDPOINTS[method as usize],
             peer: &self.peer,
-            credential: metadata.authorization.as_deref().map(bearer),
+            credential: metadata.authorization.as_deref().map(bearer_credential),
             tenant: metadata.tenant.as_deref(),
             request_id: &request_id,
             timeout: metadata.timeout,
         });
         RemoteParent::from_header(metadata.traceparent.as_deref()).scope(async move {
             let failed = |error: Status, request_id: &str| Err(Box::new(status_with_request_id(error, request_id)));
-            let result = match (&admitted, request) {
+            let result = match (&admission, request) {
                 (Ok(ticket), Ok(request)) => match respond(ticket, request).await {
                     Ok(body) => {
                         let tenant = ticket.tenant_name().map(|(name, is_defaulted)| (name.clone(), is_defaulted));
@@ -79,7 +79,7 @@ impl ShortcutHandler {
                 (Ok(_), Err(error)) => failed(status(&error), &request_id),
                 (Err(error), _) => failed(status(error), &request_id),
             };
-            CallResponse { stream, result, _permit: admitted.ok() }
+            CallResponse { stream, result, _permit: admission.ok() }
         })
     }
 }
@@ -89,9 +89,9 @@ async fn respond(ticket: &Ticket, request: Request) -> Result<Vec<u8>, Rejection
     Ok(match request {
         Request::Check(request) => EncodedReply::encode_body(&check::single(ticket, request).await?),
         Request::Gate(request) => {
-            let (GateDecision { allowed: passes, result }, correlation_id) = check::gate(ticket, request).await?;
+            let (GateDecision { allowed, result }, correlation_id) = check::gate(ticket, request).await?;
             EncodedReply::encode_body(&PreparedGateResponse {
-                passes,
+                allowed,
                 check: Some(result.into_prepared(&correlation_id)),
             })
         }

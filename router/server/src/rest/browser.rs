@@ -1,7 +1,8 @@
 //! CORS, protection against cross-site requests, and response headers for browsers and proxies.
 //!
 //! Any open page can make a browser send requests, including to a router on the same machine or the company network. A
-//! page from another origin therefore cannot write or read anything, unless an operator lists it in `allowed_origins`.
+//! page from another origin may therefore neither write nor read responses, unless an operator lists it in
+//! `allowed_origins`. The exception is that pages from localhost may open the event WebSocket.
 
 use std::net::IpAddr;
 
@@ -12,7 +13,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use dnc_api::rest::IDEMPOTENCY_KEY;
 use dnc_api::{Origin, Settings};
 use dnc_meta_client::trace::TRACEPARENT;
-use dnc_pipeline::Mode;
+use dnc_pipeline::AuthMode;
 use dnc_proto::{API_KEY, REQUEST_ID_KEY, RETRY_AFTER_MS, TENANT_DEFAULTED_KEY, TENANT_KEY};
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
@@ -57,7 +58,11 @@ pub fn is_forbidden(request: &Request, settings: &Settings) -> bool {
     // Browsers let any page read a WebSocket. Pages from localhost are exempt, because they belong to a developer.
     let is_socket = request.uri().path() == dnc_api::rest::SOCKET_PATH && !is_localhost_origin(request.headers());
     (is_socket || !request.method().is_safe())
-        && is_untrusted_origin(request.headers(), &settings.allowed_origins, settings.authentication == Mode::Required)
+        && is_untrusted_origin(
+            request.headers(),
+            &settings.allowed_origins,
+            settings.authentication == AuthMode::Required,
+        )
 }
 
 /// Adds the headers that tell browsers and proxies how to treat a response.
@@ -69,7 +74,7 @@ pub fn add_headers(headers: &mut HeaderMap) {
 
 /// Whether the request comes from a page of another origin that is not in `allowed`. Clients other than browsers send
 /// neither `Origin` nor `Sec-Fetch-Site`.
-fn is_untrusted_origin(headers: &HeaderMap, allowed: &[Origin], needs_keys: bool) -> bool {
+fn is_untrusted_origin(headers: &HeaderMap, allowed: &[Origin], is_auth_required: bool) -> bool {
     let header_value = |name: HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     let origin = header_value(header::ORIGIN);
     if origin.is_some_and(|origin| allowed.iter().any(|allowed| allowed.as_str().eq_ignore_ascii_case(origin))) {
@@ -80,7 +85,7 @@ fn is_untrusted_origin(headers: &HeaderMap, allowed: &[Origin], needs_keys: bool
         (Some(site), _) => !matches!(site, "same-origin" | "none"),
         (None, Some(origin)) => match origin.split_once("://") {
             Some((scheme, host)) if Some(host) == header_value(header::HOST) => {
-                !needs_keys && may_be_rebound(scheme, host)
+                !is_auth_required && may_be_rebound(scheme, host)
             }
             _ => true,
         },
@@ -108,10 +113,10 @@ mod tests {
         rejects_with(true, headers)
     }
 
-    fn rejects_with(needs_keys: bool, headers: &[(&'static str, &'static str)]) -> bool {
+    fn rejects_with(is_auth_required: bool, headers: &[(&'static str, &'static str)]) -> bool {
         let headers =
             headers.iter().map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
-        is_untrusted_origin(&headers.collect(), &["https://crm.example".parse().expect("an origin")], needs_keys)
+        is_untrusted_origin(&headers.collect(), &["https://crm.example".parse().expect("an origin")], is_auth_required)
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use dnc_core::verdict::Verdict;
 use dnc_pipeline::BulkResult;
 use dnc_proto::json::CheckAnswer;
-use dnc_read::response::{JsonWriter, invalid_number, malformed};
+use dnc_read::response::{JsonWriter, invalid_input_response, invalid_number};
 use jiff::Timestamp;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -49,7 +49,7 @@ pub fn write(results: &BulkResult, inputs: &[String], call_id: &str) -> Vec<u8> 
             Err(error) => {
                 errors += 1;
                 let (error, correlation_id) = (invalid_number(*error), String::new());
-                let result = malformed(input, error, correlation_id, results.revision, results.checked_at);
+                let result = invalid_input_response(input, error, correlation_id, results.revision, results.checked_at);
                 json.extend_from_slice(to_json(&CheckAnswer::of(&result)).as_bytes());
             }
         }
@@ -76,7 +76,7 @@ fn to_json(value: &impl Serialize) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use dnc_cluster::testing::{clear, listed, number};
+    use dnc_cluster::testing::{clear_evaluation, listed_evaluation, number};
     use dnc_core::number::NumberError;
     use dnc_core::verdict::Evaluation;
     use dnc_read::evaluation::SharedEvaluation;
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn fast_writer_matches_serde() {
         let (revision, checked_at) = (7, Timestamp::UNIX_EPOCH);
-        let evaluations = [listed("federal"), clear("federal"), Evaluation::unavailable()]
+        let evaluations = [listed_evaluation("federal"), clear_evaluation("federal"), Evaluation::unavailable()]
             .map(|evaluation| Arc::new(SharedEvaluation::from(evaluation)));
         let inputs: Vec<String> = (0..20)
             .map(|index| if index % 5 == 4 { format!("no \"{index}\"") } else { format!("20155501{index:02}") })
@@ -109,7 +109,9 @@ mod tests {
             .zip(&inputs)
             .map(|(item, input)| match item {
                 Ok(result) => result.clone().into_message(String::new()),
-                Err(error) => malformed(input, invalid_number(*error), String::new(), revision, checked_at),
+                Err(error) => {
+                    invalid_input_response(input, invalid_number(*error), String::new(), revision, checked_at)
+                }
             })
             .collect();
         let expected = BulkResponse {

@@ -1,4 +1,5 @@
-//! Checks and the gate over REST.
+//! The REST handlers for checks, which return a number's verdict, and for the gate, which allows or denies a phone
+//! call.
 
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderName, HeaderValue, StatusCode};
@@ -207,9 +208,9 @@ async fn pass_gate(
 pub async fn gate(ticket: &Ticket, phone: &str, params: CheckParams) -> Result<Response, Problem> {
     let context = ticket.context(params.into()).map_err(Problem::in_parameters)?;
     let number = PhoneNumber::parse(phone).map_err(|error| Problem::call_blocked(invalid_number(error).message))?;
-    let GateDecision { allowed: passes, result } = context.gate(number).await.map_err(Problem::in_parameters)?;
+    let GateDecision { allowed, result } = context.gate(number).await.map_err(Problem::in_parameters)?;
     let evaluation = result.evaluation.evaluation();
-    let mut response = match passes {
+    let mut response = match allowed {
         true => (StatusCode::NO_CONTENT, new_response(Default::default())).into_response(),
         false => Problem::call_blocked(format!("{}: {}", evaluation.verdict, evaluation.reason_codes().join(", ")))
             .into_response(),

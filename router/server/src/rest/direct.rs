@@ -1,7 +1,8 @@
-//! Dispatches `GET` check and gate requests without axum's router, whose matching and extractors cost more than the check.
+//! Dispatches `GET` check and gate requests without axum's router, whose matching and extractors cost more than the
+//! check.
 //!
-//! Only the plain form is recognized. Any other, such as one from a browser or with a trailing slash, reaches the same handlers
-//! through the router.
+//! Only the plain form is recognized. Any other, such as one with an `Origin` header or a trailing slash, reaches the
+//! same handlers through axum's router.
 
 use std::sync::LazyLock;
 
@@ -9,7 +10,7 @@ use axum::extract::Request;
 use axum::http::{Method, header};
 use axum::response::{IntoResponse, Response};
 use dnc_api::rest::{Params, Problem};
-use dnc_pipeline::{Peer, Ticket};
+use dnc_pipeline::{PeerState, Ticket};
 use dnc_proto::endpoint::{self, Endpoint};
 
 use super::{check, lifecycle};
@@ -43,7 +44,7 @@ impl Route {
         (!digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())).then_some(phone)
     }
 
-    pub async fn serve(self, state: &State, peer: &Peer, request: Request) -> Response {
+    pub async fn serve(self, state: &State, peer: &PeerState, request: Request) -> Response {
         let route = (PATTERNS[self as usize], ENDPOINTS[self as usize]);
         lifecycle::serve(state, peer, route, request, |request, ticket| async move {
             self.handle(request.into_parts().0.uri, ticket).await.into_response()

@@ -35,7 +35,7 @@ pub async fn reject_reused_key(StateExtractor(state): StateExtractor<State>, req
         Ok((request, claim)) => {
             let response = next.run(request).await;
             if let Some(claim) = claim.filter(|_| response.status().is_client_error()) {
-                let unclaim = ShardCommand::Unclaim { request: claim.request };
+                let unclaim = ShardCommand::UnclaimRequest { request: claim.request_id };
                 // If this fails, the key stays claimed, and the client gets an error that asks for a new key.
                 let _ = state.cluster.write(claim.shard, &unclaim, claim.deadline).await;
             }
@@ -47,7 +47,7 @@ pub async fn reject_reused_key(StateExtractor(state): StateExtractor<State>, req
 /// A claim that this request was the first to make.
 struct Claim {
     shard: ShardId,
-    request: RequestId,
+    request_id: RequestId,
     deadline: Instant,
 }
 
@@ -73,18 +73,18 @@ async fn claim_key(state: &State, request: Request) -> Result<(Request, Option<C
             Err(Problem::not_ready())
         };
     }
-    let request = hash(&[b"dnc claim 1", &key.0.to_be_bytes()]);
-    let shard = u32::try_from(request % u128::from(snapshot.catalog.shard_map.shards())).expect("less than a u32");
-    let timeout = if is_claim_optional { OPTIONAL_CLAIM_TIMEOUT } else { state.settings.write_deadline };
-    let claim = Claim { shard: ShardId(shard), request: RequestId(request), deadline: Instant::now() + timeout };
-    let command = ShardCommand::Claim { request: claim.request, content: content_hash(&parts.uri, &body) };
-    let first = match state.cluster.write(claim.shard, &command, claim.deadline).await {
+    let claim_id = hash(&[b"dnc claim 1", &key.0.to_be_bytes()]);
+    let shard = u32::try_from(claim_id % u128::from(snapshot.catalog.shard_map.shards())).expect("less than a u32");
+    let timeout = if is_claim_optional { OPTIONAL_CLAIM_TIMEOUT } else { state.settings.write_timeout };
+    let claim = Claim { shard: ShardId(shard), request_id: RequestId(claim_id), deadline: Instant::now() + timeout };
+    let command = ShardCommand::ClaimRequest { request: claim.request_id, content: content_hash(&parts.uri, &body) };
+    let is_new_claim = match state.cluster.write(claim.shard, &command, claim.deadline).await {
         Ok(ShardReply::Claimed { first }) => first,
-        Ok(ShardReply::Refused(ShardRejection::RequestReused)) => return Err(Problem::idempotency_key_reused()),
+        Ok(ShardReply::Rejected(ShardRejection::RequestReused)) => return Err(Problem::idempotency_key_reused()),
         _ if is_claim_optional => false,
         _ => return Err(Problem::idempotency_key_unavailable()),
     };
-    Ok((Request::from_parts(parts, Body::from(body)), Some(claim).filter(|_| first)))
+    Ok((Request::from_parts(parts, Body::from(body)), Some(claim).filter(|_| is_new_claim)))
 }
 
 /// Hashes the query string and the body.

@@ -15,7 +15,7 @@ use dnc_api::rest::{Interceptor, Problem, problem};
 use dnc_api::{Call, telemetry};
 use dnc_core::privacy::{log_key, masked};
 use dnc_meta_client::trace::{RemoteParent, TRACEPARENT};
-use dnc_pipeline::{Api, Mode, Peer, RequestHead, Ticket, bearer};
+use dnc_pipeline::{Api, AuthMode, PeerState, RequestHead, Ticket, bearer_credential};
 use dnc_proto::endpoint::{self, Endpoint, NO_HANDLER, Weight};
 use dnc_proto::{API_KEY, REQUEST_ID_KEY, TENANT_KEY};
 use futures::FutureExt;
@@ -38,7 +38,7 @@ pub async fn serve_routed(
         _ => Some(&NO_HANDLER),
     };
     let filters: Vec<_> = interceptors.iter().filter_map(|intercept| intercept(&mut request)).collect();
-    let peer = request.extensions_mut().remove::<Arc<Peer>>().unwrap_or_default();
+    let peer = request.extensions_mut().remove::<Arc<PeerState>>().unwrap_or_default();
     let handler = |request, ticket| run_handler(&state, endpoint.unwrap_or(&NO_HANDLER), request, ticket, next);
     let response = serve(&state, &peer, (route.unwrap_or_default(), endpoint), request, handler).await;
     filters.into_iter().fold(response, |response, filter| filter(response))
@@ -47,30 +47,37 @@ pub async fn serve_routed(
 /// Admits a request through the pipeline, runs its handler, and adds the error body and common headers.
 pub async fn serve<F: Future<Output = Response>>(
     state: &State,
-    peer: &Peer,
+    peer: &PeerState,
     (route, endpoint): (&str, Option<&Endpoint>),
     request: Request,
     handler: impl FnOnce(Request, Ticket) -> F,
 ) -> Response {
-    let id = dnc_pipeline::request_id(header_bytes(&request, const { HeaderName::from_static(REQUEST_ID_KEY) }));
+    let request_id =
+        dnc_pipeline::request_id(header_bytes(&request, const { HeaderName::from_static(REQUEST_ID_KEY) }));
     let response = if browser::is_forbidden(&request, &state.settings) {
         Problem::origin_not_allowed().into_response()
-    } else if endpoint.is_none() && state.settings.authentication != Mode::Off {
+    } else if endpoint.is_none() && state.settings.authentication != AuthMode::Off {
         ([(header::ALLOW, endpoint::methods(route))], Problem::method_not_allowed()).into_response()
     } else {
-        let admitted = state.pipeline.admit(RequestHead {
+        let admission = state.pipeline.admit(RequestHead {
             api: Api::Rest,
             endpoint,
             peer,
             credential: header_bytes(&request, const { HeaderName::from_static(API_KEY) })
-                .or_else(|| header_bytes(&request, header::AUTHORIZATION).map(bearer)),
+                .or_else(|| header_bytes(&request, header::AUTHORIZATION).map(bearer_credential)),
             tenant: header_bytes(&request, const { HeaderName::from_static(TENANT_KEY) }),
-            request_id: &id,
+            request_id: &request_id,
             timeout: None,
         });
-        match admitted {
+        match admission {
             Ok(ticket) => {
-                let span = span(state, &request, route, &id, endpoint.is_some_and(|it| it.weight == Weight::Check));
+                let span = span(
+                    state,
+                    &request,
+                    route,
+                    &request_id,
+                    endpoint.is_some_and(|endpoint| endpoint.weight == Weight::Check),
+                );
                 let mut response = handler(request, ticket.clone()).instrument(span).await;
                 add_tenant_headers(&ticket, response.headers_mut());
                 response
@@ -78,14 +85,14 @@ pub async fn serve<F: Future<Output = Response>>(
             Err(error) => Problem::from_failure(&error).into_response(),
         }
     };
-    let mut response = problem::render(response, &id);
+    let mut response = problem::render(response, &request_id);
     let status = response.status();
     if status.is_client_error() || status.is_server_error() {
         telemetry::count_error(Api::Rest, status.canonical_reason().unwrap_or("other"));
     }
     browser::add_headers(response.headers_mut());
-    if let Ok(id) = HeaderValue::try_from(id) {
-        response.headers_mut().insert(const { HeaderName::from_static(REQUEST_ID_KEY) }, id);
+    if let Ok(request_id) = HeaderValue::try_from(request_id) {
+        response.headers_mut().insert(const { HeaderName::from_static(REQUEST_ID_KEY) }, request_id);
     }
     response
 }
@@ -94,14 +101,15 @@ fn header_bytes(request: &Request, name: HeaderName) -> Option<&[u8]> {
     request.headers().get(name).map(HeaderValue::as_bytes)
 }
 
-/// The span has the route's pattern and never the path, which can contain a number. Checks get one only at level `debug`, as in gRPC.
-fn span(state: &State, request: &Request, route: &str, id: &str, is_check: bool) -> Span {
-    let id = || masked(id, log_key(&state.cluster.snapshot().catalog));
+/// Creates the request's span. It has the route's pattern and never the path, which can contain a phone number. Checks
+/// get one only at level `debug`, as in gRPC.
+fn span(state: &State, request: &Request, route: &str, request_id: &str, is_check: bool) -> Span {
+    let request_id = || masked(request_id, log_key(&state.cluster.snapshot().catalog));
     let method = request.method().as_str();
     RemoteParent::from_header(header_bytes(request, const { HeaderName::from_static(TRACEPARENT) })).span(|| {
         match is_check {
-            true => tracing::debug_span!("http", %method, route, request_id = &*id()),
-            false => tracing::info_span!("http", %method, route, request_id = &*id()),
+            true => tracing::debug_span!("http", %method, route, request_id = &*request_id()),
+            false => tracing::info_span!("http", %method, route, request_id = &*request_id()),
         }
     })
 }
@@ -124,9 +132,10 @@ async fn run_handler(state: &State, endpoint: &Endpoint, request: Request, ticke
         next.run(request).await
     };
     let work = match endpoint.weight {
-        Weight::Heavy => {
-            ticket.run_cpu_limited(heavy::run(work.map(Ok::<_, Infallible>))).map(|Ok(it)| it.map(Body::new)).boxed()
-        }
+        Weight::Heavy => ticket
+            .run_cpu_limited(heavy::run(work.map(Ok::<_, Infallible>)))
+            .map(|Ok(response)| response.map(Body::new))
+            .boxed(),
         _ => work.boxed(),
     };
     match ticket.run(work).await {

@@ -1,4 +1,4 @@
-//! The time limit of a REST request.
+//! The timeout of a REST request.
 
 use std::time::Duration;
 
@@ -34,17 +34,17 @@ impl Failure for WriteTimeoutError {
 /// Middleware that applies the timeout to routes that are not long-running. The body has already been read.
 pub async fn enforce_timeout(StateExtractor(state): StateExtractor<State>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
-    let limit = time_limit(&state.settings);
+    let timeout = request_timeout(&state.settings);
     let is_write = is_write(request.method(), path);
-    match tokio::time::timeout(limit, next.run(request)).await {
+    match tokio::time::timeout(timeout, next.run(request)).await {
         Ok(response) => response,
         Err(_) if is_write => Problem::from_failure(&WriteTimeoutError).into_response(),
         Err(_) => Problem::timed_out().into_response(),
     }
 }
 
-fn time_limit(settings: &Settings) -> Duration {
-    settings.check_deadline.max(settings.write_deadline) + TIMEOUT_MARGIN
+fn request_timeout(settings: &Settings) -> Duration {
+    settings.check_timeout.max(settings.write_timeout) + TIMEOUT_MARGIN
 }
 
 fn is_write(method: &Method, path: &str) -> bool {
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn timeout_exceeds_the_service_deadline() {
         let settings = crate::testing::settings();
-        assert!(time_limit(&settings) > settings.write_deadline);
+        assert!(request_timeout(&settings) > settings.write_timeout);
     }
 
     #[test]

@@ -24,7 +24,7 @@ use axum::response::Response;
 use axum::{Router, middleware};
 use dnc_api::Service;
 use dnc_api::rest::{Problem, Routes};
-use dnc_pipeline::Peer;
+use dnc_pipeline::PeerState;
 use tower::ServiceExt;
 use tower_http::normalize_path::NormalizePath;
 use utoipa_axum::router::OpenApiRouter;
@@ -32,7 +32,7 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::State;
 
 /// Renders the process's metrics in the Prometheus text format.
-pub type Metrics = Arc<dyn Fn() -> String + Send + Sync>;
+pub type MetricsRenderer = Arc<dyn Fn() -> String + Send + Sync>;
 
 /// The REST service.
 #[derive(Clone)]
@@ -43,7 +43,7 @@ pub struct App {
 
 impl App {
     /// Serves a request from a client.
-    pub async fn respond(&self, peer: &Arc<Peer>, mut request: Request) -> Response {
+    pub async fn respond(&self, peer: &Arc<PeerState>, mut request: Request) -> Response {
         if let Some(route) = direct::Route::for_request(&request) {
             return route.serve(&self.state, peer, request).await;
         }
@@ -53,7 +53,8 @@ impl App {
     }
 }
 
-/// The routes of the server itself and of the services, before middleware.
+/// The routes of the server itself and of the services, before middleware. `brief` routes get the request timeout,
+/// `keyed` routes also get the `Idempotency-Key` check, and `long` routes get neither.
 pub fn routes(state: &State, services: &[Arc<dyn Service>]) -> Routes {
     let mut routes = Routes::default();
     routes.brief.push(check::routes().with_state(state.clone()));
@@ -63,7 +64,7 @@ pub fn routes(state: &State, services: &[Arc<dyn Service>]) -> Routes {
 }
 
 /// The REST API of these services. `pages` are served as they are, without a key.
-pub fn router(state: State, services: &[Arc<dyn Service>], metrics: Metrics, pages: Router) -> App {
+pub fn router(state: State, services: &[Arc<dyn Service>], metrics: MetricsRenderer, pages: Router) -> App {
     let Routes { brief, keyed, long, interceptors } = routes(&state, services);
     let timeout_layer = middleware::from_fn_with_state(state.clone(), limits::enforce_timeout);
     let idempotency_layer = middleware::from_fn_with_state(state.clone(), idempotency::reject_reused_key);

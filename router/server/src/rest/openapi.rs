@@ -105,7 +105,8 @@ fn operations(item: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
     [&mut item.get, &mut item.put, &mut item.post, &mut item.delete, &mut item.patch].into_iter().flatten()
 }
 
-/// Stored messages are read with empty defaults. As defaults of a date or a pattern they are invalid, and generators drop the schema.
+/// Removes the empty defaults that serde uses for absent fields. They are invalid for a date or a pattern, which makes
+/// client generators drop the schema.
 fn drop_empty_defaults(schema: &mut RefOr<Schema>) {
     let is_empty = |default: &mut serde_json::Value| default.is_null() || *default == "";
     match schema {
@@ -139,7 +140,7 @@ fn complete_operation(operation: &mut Operation, is_api_path: bool) {
             complete_response(status, response);
         }
     }
-    operation.parameters.get_or_insert_default().push(RefOr::T(request_id()));
+    operation.parameters.get_or_insert_default().push(RefOr::T(request_id_parameter()));
 }
 
 /// The error statuses, with descriptions, that follow from an operation's headers and body.
@@ -197,7 +198,7 @@ fn complete_response(status: &str, response: &mut ResponseSpec) {
     response.content.entry(problem::MEDIA_TYPE.into()).or_insert(RefOr::T(problem));
 }
 
-fn request_id() -> Parameter {
+fn request_id_parameter() -> Parameter {
     ParameterBuilder::new()
         .name(REQUEST_ID_KEY)
         .parameter_in(ParameterIn::Header)

@@ -8,11 +8,11 @@ use dnc_api::rest::Problem;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::Metrics;
+use super::MetricsRenderer;
 use crate::State;
 
 /// The routes `/healthz`, `/readyz` and `/metrics`.
-pub fn routes(metrics: Metrics) -> OpenApiRouter<State> {
+pub fn routes(metrics: MetricsRenderer) -> OpenApiRouter<State> {
     OpenApiRouter::new()
         .routes(routes!(live))
         .routes(routes!(ready))
@@ -60,6 +60,6 @@ async fn ready(StateExtractor(state): StateExtractor<State>) -> Result<&'static 
     tag = "process",
     responses((status = 200, description = "The metrics.", body = String, content_type = "text/plain"))
 )]
-async fn read_metrics(Extension(metrics): Extension<Metrics>) -> Response {
+async fn read_metrics(Extension(metrics): Extension<MetricsRenderer>) -> Response {
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], metrics()).into_response()
 }

@@ -8,8 +8,8 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use dnc_api::rest::{Body, Problem};
 use dnc_core::failure::{Failure, FailureKind};
 use dnc_diagnostic::Diagnose;
-use dnc_pipeline::jwt::{Credentials, Endpoints, Grant, Identity, SignIn};
-use dnc_pipeline::{Mode, bearer};
+use dnc_pipeline::jwt::{Credentials, Endpoints, Grant, Identity, OidcClient};
+use dnc_pipeline::{AuthMode, bearer_credential};
 use dnc_proto::API_KEY;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -95,7 +95,7 @@ struct SessionTokens {
     id_token: Option<String>,
 }
 
-/// The routes. Requests to the provider have their own time limit.
+/// The session routes. Requests to the identity provider have their own timeout.
 pub fn routes() -> OpenApiRouter<State> {
     OpenApiRouter::new()
         .routes(routes!(session))
@@ -121,14 +121,17 @@ async fn session(
 ) -> Result<Json<SessionInfo>, Problem> {
     let mode = state.settings.authentication;
     let credential = headers.get(API_KEY).map(HeaderValue::as_bytes);
-    let credential = credential.or_else(|| headers.get(header::AUTHORIZATION).map(|value| bearer(value.as_bytes())));
-    let (user, rejection) = match credential.filter(|_| mode != Mode::Off).map(|it| state.pipeline.identify(it)) {
-        None => (None, None),
-        Some(Ok(identity)) => (Some(identity.into()), None),
-        Some(Err(error)) if error.kind() == FailureKind::Unavailable => return Err(Problem::from_failure(&error)),
-        Some(Err(error)) => (None, Some((error.to_string(), error.reason().code))),
-    };
-    let (authentication_required, single_sign_on) = (mode == Mode::Required, state.pipeline.sign_in().is_some());
+    let credential =
+        credential.or_else(|| headers.get(header::AUTHORIZATION).map(|value| bearer_credential(value.as_bytes())));
+    let (user, rejection) =
+        match credential.filter(|_| mode != AuthMode::Off).map(|credential| state.pipeline.identify(credential)) {
+            None => (None, None),
+            Some(Ok(identity)) => (Some(identity.into()), None),
+            Some(Err(error)) if error.kind() == FailureKind::Unavailable => return Err(Problem::from_failure(&error)),
+            Some(Err(error)) => (None, Some((error.to_string(), error.reason().code))),
+        };
+    let (authentication_required, single_sign_on) =
+        (mode == AuthMode::Required, state.pipeline.oidc_client().is_some());
     let (rejection, rejection_reason) = rejection.unzip();
     Ok(Json(SessionInfo { authentication_required, single_sign_on, user, rejection, rejection_reason }))
 }
@@ -145,7 +148,7 @@ async fn session(
     )
 )]
 async fn provider(StateExtractor(state): StateExtractor<State>) -> Result<Json<IdentityProvider>, Problem> {
-    let endpoints = sign_in(&state)?.endpoints().await.map_err(|error| Problem::from_failure(&error))?;
+    let endpoints = sign_in_client(&state)?.endpoints().await.map_err(|error| Problem::from_failure(&error))?;
     let Endpoints { authorization, parameters, end_session } = endpoints;
     Ok(Json(IdentityProvider { authorization_endpoint: authorization, parameters, end_session_endpoint: end_session }))
 }
@@ -207,20 +210,20 @@ async fn revoke(
     StateExtractor(state): StateExtractor<State>,
     Body(body): Body<RefreshToken>,
 ) -> Result<StatusCode, Problem> {
-    sign_in(&state)?.revoke(&body.refresh_token).await.map_err(|error| Problem::from_failure(&error))?;
+    sign_in_client(&state)?.revoke(&body.refresh_token).await.map_err(|error| Problem::from_failure(&error))?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn exchange(state: &State, grant: Grant<'_>) -> Result<Json<SessionTokens>, Problem> {
     let Credentials { token, expires_in_s, refresh_token, id_token } =
-        sign_in(state)?.exchange(grant).await.map_err(|error| Problem::from_failure(&error))?;
+        sign_in_client(state)?.exchange(grant).await.map_err(|error| Problem::from_failure(&error))?;
     Ok(Json(SessionTokens { token, expires_in: expires_in_s, refresh_token, id_token }))
 }
 
 #[expect(clippy::result_large_err, reason = "handlers return it")]
-fn sign_in(state: &State) -> Result<SignIn<'_>, Problem> {
+fn sign_in_client(state: &State) -> Result<OidcClient<'_>, Problem> {
     let detail = "single sign-on is not configured; it needs the router settings authentication and jwt.client_id";
-    state.pipeline.sign_in().ok_or_else(|| Problem::not_found(detail))
+    state.pipeline.oidc_client().ok_or_else(|| Problem::not_found(detail))
 }
 
 impl From<Identity> for SessionUser {

@@ -1,5 +1,9 @@
 //! Converts verdicts, and changes to opt-outs, exemptions and the catalog, into the stored form of audit records
 //! ([`dnc_proof::facts`]). Also converts the times in records.
+//!
+//! Event and detail names are stored, so they keep older terms: `ground` is an exemption's basis, `holds` are
+//! subscriptions, `duty` is a node's mode, `edition` is a resource version, and `words_erased` is the erasure of an
+//! entry's personal details.
 
 pub mod policy;
 
@@ -10,14 +14,14 @@ use dnc_core::gate::RolloutStage;
 use dnc_core::hex;
 use dnc_core::ids::{RegistryId, TenantId, VersionId};
 use dnc_core::journal::JournalEvent;
-use dnc_core::registry::{Coverage, RegistryKind, Settings, Subscription, SyncRecord};
+use dnc_core::registry::{Coverage, RegistryKind, Settings, SubscriptionAccount, SyncRecord};
 use dnc_core::suppression::{Removal, Scope};
 use dnc_core::tenant::SettingsPatch;
 use dnc_core::tenant::{AreaSet, ListTerms, Subscriptions};
 use dnc_core::verdict::Verdict;
 use dnc_core::webhook::{Direction, Webhook};
 use dnc_proof::entry::{CLUSTER, Gap};
-use dnc_proof::facts::{Context, Evidence, Outcome};
+use dnc_proof::facts::{RecordContext, RecordEvidence, RecordOutcome};
 use dnc_proto::v1;
 use dnc_read::evaluation::SharedEvaluation;
 use dnc_remote::Location;
@@ -65,7 +69,7 @@ pub fn millis(at: Timestamp) -> u64 {
 }
 
 /// Parses a record's detail as a time in Unix milliseconds. Returns `None` if it is missing or invalid.
-pub fn detail_ms(outcome: &Outcome, detail: &str) -> Option<u64> {
+pub fn detail_ms(outcome: &RecordOutcome, detail: &str) -> Option<u64> {
     outcome.detail(detail).parse().ok().map(millis)
 }
 
@@ -80,12 +84,12 @@ pub fn midnight_ms(day: Date) -> u64 {
 }
 
 /// Returns a record context with the API key and router that made a change.
-pub fn actor_context(actor: &Actor) -> Context {
-    Context { key: actor.key.clone(), router: actor.router.clone(), ..Context::default() }
+pub fn actor_context(actor: &Actor) -> RecordContext {
+    RecordContext { key: actor.key.clone(), router: actor.router.clone(), ..RecordContext::default() }
 }
 
 /// Describes a check's verdict and evidence.
-pub fn check_outcome(shared: &SharedEvaluation) -> Outcome {
+pub fn check_outcome(shared: &SharedEvaluation) -> RecordOutcome {
     let (evaluation, proto) = (shared.evaluation(), shared.as_proto());
     let evidence = |proto: &v1::Evidence| {
         let v1::Evidence {
@@ -99,17 +103,17 @@ pub fn check_outcome(shared: &SharedEvaluation) -> Outcome {
             rule_id,
             // The `rule_added` record already has the description.
             rule: _,
-            lifted,
+            lifted: overridden,
         } = proto.clone();
-        Evidence { registry, listed, version, list_date, file, file_sha256, suppression_id, rule_id, lifted }
+        RecordEvidence { registry, listed, version, list_date, file, file_sha256, suppression_id, rule_id, overridden }
     };
     let exemption = proto.exemption.clone().unwrap_or_default();
-    let outcome = Outcome {
+    let outcome = RecordOutcome {
         verdict: evaluation.verdict.to_string(),
         cause: if let Verdict::Unknown(cause) = evaluation.verdict { cause.as_str().into() } else { String::new() },
         reasons: evaluation.reasons.iter().map(|reason| reason.as_str().into()).collect(),
         evidence: proto.evidence.iter().map(evidence).collect(),
-        ..Outcome::new("check")
+        ..RecordOutcome::new("check")
     };
     let missing =
         comma_list(proto.missing.iter().map(|list| format!("{} {}", list.registry, list.fault).trim().to_owned()));
@@ -118,9 +122,9 @@ pub fn check_outcome(shared: &SharedEvaluation) -> Outcome {
 }
 
 /// Describes a change to an opt-out or an exemption.
-pub fn event_outcome(event: &JournalEvent, catalog: &Catalog) -> Outcome {
+pub fn event_outcome(event: &JournalEvent, catalog: &Catalog) -> RecordOutcome {
     let removal_outcome = |name, removal: &Removal| {
-        Outcome::new(name).with("reason", &removal.reason).with("removed_by", &removal.removed_by)
+        RecordOutcome::new(name).with("reason", &removal.reason).with("removed_by", &removal.removed_by)
     };
     match event {
         JournalEvent::Suppressed { registry, scope, origin, added_ms, requested_ms, expires_ms, added_by, missing } => {
@@ -129,7 +133,7 @@ pub fn event_outcome(event: &JournalEvent, catalog: &Catalog) -> Outcome {
                 Scope::Brand(name) => format!("brand {name}"),
                 Scope::Campaign(name) => format!("campaign {name}"),
             };
-            let outcome = Outcome::new(OPT_OUT_ADDED)
+            let outcome = RecordOutcome::new(OPT_OUT_ADDED)
                 .with("registry", registry_name(catalog, *registry))
                 .with("scope", scope)
                 .with("origin", origin.as_str())
@@ -139,9 +143,9 @@ pub fn event_outcome(event: &JournalEvent, catalog: &Catalog) -> Outcome {
                 .with(MISSING_FIELDS, or_empty(missing.as_ref().map(missing_fields)));
             requested_ms.iter().fold(outcome, |outcome, ms| outcome.with("requested_at", format_rfc3339(*ms)))
         }
-        JournalEvent::Released(removal) => removal_outcome(OPT_OUT_REMOVED, removal),
-        JournalEvent::Verified => Outcome::new("opt_out_verified"),
-        JournalEvent::Granted { exemption, granted_by, proof_sha256, missing } => Outcome::new(EXEMPTION_GRANTED)
+        JournalEvent::Unsuppressed(removal) => removal_outcome(OPT_OUT_REMOVED, removal),
+        JournalEvent::Verified => RecordOutcome::new("opt_out_verified"),
+        JournalEvent::Granted { exemption, granted_by, proof_sha256, missing } => RecordOutcome::new(EXEMPTION_GRANTED)
             .with(MISSING_FIELDS, or_empty(missing.as_ref().map(missing_fields)))
             .with("ground", exemption.basis.as_str())
             .with("since", exemption.since)
@@ -149,14 +153,14 @@ pub fn event_outcome(event: &JournalEvent, catalog: &Catalog) -> Outcome {
             .with("expires_at", or_empty(exemption.expires_ms.map(format_rfc3339)))
             .with("granted_by", granted_by)
             .with("proof_sha256", proof_sha256),
-        JournalEvent::Ended(removal) => removal_outcome(EXEMPTION_ENDED, removal),
-        JournalEvent::Erased => Outcome::new("words_erased"),
+        JournalEvent::ExemptionEnded(removal) => removal_outcome(EXEMPTION_ENDED, removal),
+        JournalEvent::Erased => RecordOutcome::new("words_erased"),
     }
 }
 
 /// Describes a catalog change. Never includes the digest of an API key or a provider's key.
-pub fn change_outcome(change: &Change, catalog: &Catalog) -> Outcome {
-    let outcome = Outcome::new;
+pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
+    let outcome = RecordOutcome::new;
     let registry_outcome =
         |event, registry: &RegistryId| outcome(event).with("registry", registry_name(catalog, *registry));
     match change {
@@ -164,8 +168,8 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> Outcome {
             outcome("registry_created").with("registry", &new.name).with("type", new.kind.as_str()),
             &new.settings,
         ),
-        Change::UpdateRegistry { registry, settings: value, .. } => {
-            with_settings(registry_outcome("registry_updated", registry), value)
+        Change::UpdateRegistry { registry, settings, .. } => {
+            with_settings(registry_outcome("registry_updated", registry), settings)
         }
         Change::RetireRegistry { registry } => registry_outcome("registry_retired", registry),
         Change::Activate { registry, version, from, .. } => {
@@ -177,17 +181,15 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> Outcome {
             with_content(activated.with("replaces", or_empty(*from)), catalog, *registry, *version)
         }
         Change::EndSync { registry, record, .. } => with_sync(registry_outcome(SYNC_ENDED, registry), record),
-        Change::CreateTenant { name, terms: value } => {
-            with_terms(outcome("tenant_created").with("tenant", name), value, catalog)
+        Change::CreateTenant { name, terms } => {
+            with_terms(outcome("tenant_created").with("tenant", name), terms, catalog)
         }
-        Change::UpdateTenant { terms: value, .. } => with_terms(outcome("tenant_updated"), value, catalog),
-        Change::SetAuditPolicy { policy: value, .. } => with_audit_policy(outcome("audit_policy_set"), value),
+        Change::UpdateTenant { terms, .. } => with_terms(outcome("tenant_updated"), terms, catalog),
+        Change::SetAuditPolicy { policy, .. } => with_audit_policy(outcome("audit_policy_set"), policy),
         Change::SetRollout { registry, stage, .. } => registry_outcome("rollout_set", registry)
             .with("stage", stage.map_or(RolloutStage::ENFORCE.into(), |stage| stage.to_string())),
         Change::PatchTenant(patch) => patch_outcome(patch, catalog),
-        Change::SetWebhook { name, webhook: value, .. } => {
-            with_webhook(outcome("webhook_set").with("webhook", name), value)
-        }
+        Change::SetWebhook { name, webhook, .. } => with_webhook(outcome("webhook_set").with("webhook", name), webhook),
         Change::RemoveWebhook { name, .. } => outcome("webhook_removed").with("webhook", name),
         Change::ObserveClock { now_ms, .. } => outcome("clock_confirmed").with("time", format_rfc3339(*now_ms)),
         Change::CloseAudit => outcome("audit_closed"),
@@ -199,10 +201,10 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> Outcome {
             .with("author", &rule.author),
         Change::RemoveRule { rule } => outcome("rule_removed").with("rule_id", rule),
         Change::CreateKey(key) => outcome("key_created").with("api_key", key.principal()).with("role", key.role),
-        Change::RotateKey { key, ends_ms, successor } => outcome("key_rotated")
+        Change::RotateKey { key, expires_ms, successor } => outcome("key_rotated")
             .with("api_key", successor.principal())
             .with("replaces", key)
-            .with("ends_at", format_rfc3339(*ends_ms)),
+            .with("ends_at", format_rfc3339(*expires_ms)),
         Change::RevokeKey { key, .. } => outcome("key_revoked").with("api_key", key),
         Change::RegisterNode { addresses, .. } => outcome("node_joined").with("address", &addresses.service),
         Change::Announce { node, addresses, release, .. } => {
@@ -212,11 +214,11 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> Outcome {
             outcome("node_duty_set").with("node", node).with("duty", format!("{mode:?}").to_lowercase())
         }
         Change::RetireNode { node } => outcome("node_retired").with("node", node),
-        Change::ReportDamage { .. } => outcome("node_damaged"),
+        Change::ReportCorruption { .. } => outcome("node_damaged"),
         Change::GrantRepair { node } => outcome("node_repair_granted").with("node", node),
         Change::RecordSuccessor { .. } => outcome("node_repaired"),
-        Change::AdoptPlan { id, purpose, moves } => {
-            outcome("plan_adopted").with("plan", id).with("why", &purpose.reason).with("moves", moves.len())
+        Change::AdoptPlan { id, info, moves } => {
+            outcome("plan_adopted").with("plan", id).with("why", &info.reason).with("moves", moves.len())
         }
         Change::CancelPlan { id } => outcome("plan_cancelled").with("plan", id),
         Change::FinishMove { step, .. } => {
@@ -236,7 +238,7 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> Outcome {
             outcome("keys_restored").with("api_keys", comma_list(keys.iter().map(|key| key.id)))
         }
         Change::RaiseLevel { to } => outcome("level_raised").with("level", to),
-        Change::HoldLevel { at } => outcome("level_held").with("level", or_empty(*at)),
+        Change::HoldLevel { cap } => outcome("level_held").with("level", or_empty(*cap)),
         // These changes happen before any log is open, or are not recorded.
         Change::Bootstrap(_)
         | Change::PlaceShards(_)
@@ -245,14 +247,14 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> Outcome {
         | Change::SealVersion { .. }
         | Change::Preload { .. }
         | Change::Discard { .. }
-        | Change::Forget { .. }
+        | Change::RemoveDiscarded { .. }
         | Change::ClaimSync { .. }
         | Change::ScheduleSync { .. }
         | Change::RestorePart { .. }
-        | Change::NoteExpiry { .. }
+        | Change::RecordExpiryNotice { .. }
         | Change::Audited { .. }
         | Change::OpenAudit { .. }
-        | Change::Archived { .. } => outcome("cluster_changed"),
+        | Change::TrimArchived { .. } => outcome("cluster_changed"),
     }
 }
 
@@ -268,7 +270,7 @@ pub fn gap_to_proto(gap: &Gap) -> v1::AuditGap {
     }
 }
 
-fn with_settings(outcome: Outcome, settings: &Settings) -> Outcome {
+fn with_settings(outcome: RecordOutcome, settings: &Settings) -> RecordOutcome {
     let source = settings.fetch.as_ref().and_then(|fetch| Location::parse(&fetch.url).ok());
     outcome
         .with("enabled", settings.enabled)
@@ -283,9 +285,9 @@ fn with_settings(outcome: Outcome, settings: &Settings) -> Outcome {
 
 /// Adds the account under which a registry's lists are obtained. 16 CFR 310.5 requires it for the National DNC
 /// Registry.
-fn with_subscription(outcome: Outcome, catalog: &Catalog, registry: RegistryId) -> Outcome {
+fn with_subscription(outcome: RecordOutcome, catalog: &Catalog, registry: RegistryId) -> RecordOutcome {
     let Some(registry) = catalog.registries.get(&registry) else { return outcome };
-    let Subscription { account, accessed_by, campaign } = &registry.settings.subscription;
+    let SubscriptionAccount { account, accessed_by, campaign } = &registry.settings.subscription;
     let fields = [("subscription_account", account), ("accessed_by", accessed_by), ("campaign", campaign)];
     let missing = fields.iter().filter(|(_, text)| text.is_empty()).map(|(name, _)| name);
     let missing = (registry.kind == RegistryKind::Federal).then(|| missing_fields(missing));
@@ -296,7 +298,7 @@ fn with_subscription(outcome: Outcome, catalog: &Catalog, registry: RegistryId) 
 }
 
 /// Adds a version's size, coverage and source files, if the version is still in the catalog.
-fn with_content(outcome: Outcome, catalog: &Catalog, registry: RegistryId, version: VersionId) -> Outcome {
+fn with_content(outcome: RecordOutcome, catalog: &Catalog, registry: RegistryId, version: VersionId) -> RecordOutcome {
     let Some(content) = catalog.registries.get(&registry).and_then(|entry| entry.versions.get(&version)?.content())
     else {
         return outcome;
@@ -310,7 +312,7 @@ fn with_content(outcome: Outcome, catalog: &Catalog, registry: RegistryId, versi
     outcome.with("numbers", content.numbers).with("covers", covers).with("files", comma_list(files))
 }
 
-fn with_sync(outcome: Outcome, record: &SyncRecord) -> Outcome {
+fn with_sync(outcome: RecordOutcome, record: &SyncRecord) -> RecordOutcome {
     outcome
         .with("trigger", record.trigger.as_str())
         .with("started_at", format_rfc3339(record.started_ms))
@@ -324,13 +326,13 @@ fn with_sync(outcome: Outcome, record: &SyncRecord) -> Outcome {
 }
 
 /// A patch of one setting that existed before feature level 5 has the same record as it had then.
-fn patch_outcome(patch: &SettingsPatch, catalog: &Catalog) -> Outcome {
+fn patch_outcome(patch: &SettingsPatch, catalog: &Catalog) -> RecordOutcome {
     let name =
         |id: &RegistryId| catalog.registries.get(id).map_or_else(|| id.to_string(), |registry| registry.name.clone());
     let stage = |stage: &Option<RolloutStage>| stage.map_or(RolloutStage::ENFORCE.into(), |stage| stage.to_string());
-    let mut outcome = Outcome::new(match patch.single_change() {
+    let mut outcome = RecordOutcome::new(match patch.to_legacy_change() {
         Some(Change::SetRollout { registry, stage: value, .. }) => {
-            return Outcome::new("rollout_set").with("registry", name(&registry)).with("stage", stage(&value));
+            return RecordOutcome::new("rollout_set").with("registry", name(&registry)).with("stage", stage(&value));
         }
         Some(Change::SetAuditPolicy { .. }) => "audit_policy_set",
         _ => "tenant_updated",
@@ -356,21 +358,21 @@ fn patch_outcome(patch: &SettingsPatch, catalog: &Catalog) -> Outcome {
         .with("require_tenant", options.require_tenant)
 }
 
-fn with_terms(outcome: Outcome, terms: &ListTerms, catalog: &Catalog) -> Outcome {
+fn with_terms(outcome: RecordOutcome, terms: &ListTerms, catalog: &Catalog) -> RecordOutcome {
     let describe = |(registry, areas): (&RegistryId, &AreaSet)| match areas {
         AreaSet::All => registry_name(catalog, *registry),
-        AreaSet::These(areas) => format!("{} ({})", registry_name(catalog, *registry), comma_list(areas)),
+        AreaSet::Only(areas) => format!("{} ({})", registry_name(catalog, *registry), comma_list(areas)),
     };
     let subscriptions = match &terms.subscriptions {
         Subscriptions::Everything => "everything".into(),
-        Subscriptions::These(registries) => comma_list(registries.iter().map(describe)),
+        Subscriptions::Only(registries) => comma_list(registries.iter().map(describe)),
     };
     let requires = comma_list(terms.requires.registries.iter().map(describe));
     outcome.with("holds", subscriptions).with("requires_federal", terms.requires.federal).with("requires", requires)
 }
 
 /// Records only the origin of a URL, because its path may contain a secret.
-fn with_webhook(outcome: Outcome, webhook: &Webhook) -> Outcome {
+fn with_webhook(outcome: RecordOutcome, webhook: &Webhook) -> RecordOutcome {
     let outcome = outcome.with("edition", webhook.edition);
     match &webhook.direction {
         Direction::Outbound(outbound) => outcome
@@ -398,7 +400,7 @@ fn with_webhook(outcome: Outcome, webhook: &Webhook) -> Outcome {
     }
 }
 
-fn with_audit_policy(outcome: Outcome, policy: &TenantAuditPolicy) -> Outcome {
+fn with_audit_policy(outcome: RecordOutcome, policy: &TenantAuditPolicy) -> RecordOutcome {
     outcome
         .with("recording", policy.recording.as_str())
         .with("keep_checks_days", policy.keep_checks)

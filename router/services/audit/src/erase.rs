@@ -1,5 +1,6 @@
-//! Makes the records of one phone number unreadable by replacing the keys of their blocks. The erasure is logged before
-//! a key is replaced.
+//! Makes the audit records of one phone number unreadable by replacing the keys of their blocks (encrypted files). The
+//! key's next generation gives access only to the block's other records. The erasure is logged before a key is
+//! replaced.
 
 use std::sync::Arc;
 
@@ -9,14 +10,14 @@ use dnc_cluster::{actor, commit};
 use dnc_core::catalog::Change;
 use dnc_core::ids::TenantId;
 use dnc_proof::block::BlockKey;
-use dnc_proof::entry::Statement;
+use dnc_proof::entry::LogEvent;
 use dnc_proto::v1;
 use futures::{StreamExt, stream};
 use jiff::civil::Date;
 use tokio::time::Instant;
 
 use crate::archive::name::BlockName;
-use crate::archive::{Archive, Log, Retention, Scope, keys};
+use crate::archive::{Archive, Log, Retention, ScanScope, keys};
 use crate::search::CATCH_UP_TIMEOUT;
 use crate::{Audit, Error, JOB_TIMEOUT, convert, filter};
 
@@ -32,7 +33,9 @@ impl Audit {
         request: v1::EraseAuditRequest,
     ) -> Result<v1::EraseAuditResponse, Error> {
         let number = filter::parse_number("phone_number", &request.phone_number)?;
-        let day = |field, text: &str, open| if text.is_empty() { Ok(open) } else { filter::parse_date(field, text) };
+        let day = |field, text: &str, unbounded| {
+            if text.is_empty() { Ok(unbounded) } else { filter::parse_date(field, text) }
+        };
         let days = day("first_day", &request.first_day, Date::MIN)?..=day("last_day", &request.last_day, Date::MAX)?;
         let archive = &self.archiver()?.archive;
         let work = async {
@@ -46,8 +49,8 @@ impl Audit {
             for day in archive.days(&dir).await?.into_iter().filter(|day| days.contains(day)) {
                 let blocks = archive.blocks(&dir, day).await?;
                 if blocks.keys().any(|name| name.index >= log.size()) {
-                    // Archiving the record of the previous read changes the head, so a block that is not in the log
-                    // after that never will be.
+                    // `up_to_date_log` records each read. Archiving the previous one advances the log's head, so
+                    // concurrent appends fail, and a block that is still not in the log never will be.
                     log = self.up_to_date_log(&dir).await?;
                 }
                 let open = |(name, generations): (BlockName, Vec<u32>)| async move {
@@ -81,7 +84,7 @@ impl Audit {
             }
             self.archiver()?.prune_index(&dir).await?;
             // Last, so that one lost block does not keep the others from being erased.
-            self.scan(&log, Scope::new(&dir, days.clone(), None)).await?.require_keys().await?;
+            self.scan(&log, ScanScope::new(&dir, days.clone(), None)).await?.require_keys().await?;
             Ok(response)
         };
         self.run_job(self.acquire_slot(Account::Tenant(tenant))?, JOB_TIMEOUT, work).await
@@ -120,7 +123,7 @@ impl Audit {
             }
         }
         archiver
-            .append_statements(vec![Statement::Erased {
+            .append_events(vec![LogEvent::Erased {
                 block: name.index,
                 records: erased as u64,
                 by: actor::current().key,

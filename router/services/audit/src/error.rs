@@ -1,4 +1,5 @@
-//! The errors of the audit log.
+//! The errors of the audit log. The settings `audit.place` and `audit.keys_place` are the locations of the archive and
+//! of its keys.
 
 use std::time::Duration;
 

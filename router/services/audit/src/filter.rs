@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 
-use crate::archive::Scope;
+use crate::archive::ScanScope;
 use crate::convert::{self, millis, utc_date};
 
 const VERDICTS: [&str; 3] = ["CLEAR", "LISTED", "UNKNOWN"];
@@ -94,10 +94,10 @@ impl Filter {
     }
 
     /// Selects the blocks in an archive directory that can contain matching records.
-    pub fn scope(&self, dir: &str) -> Scope {
+    pub fn scope(&self, dir: &str) -> ScanScope {
         let last = millis(Timestamp::MAX);
         let days = utc_date((*self.times.start()).min(last))..=utc_date((*self.times.end()).min(last));
         let kind = self.kind.or(self.verdict.map(|_| RecordKind::Checks));
-        Scope { number: self.number, ..Scope::new(dir, days, kind) }
+        ScanScope { number: self.number, ..ScanScope::new(dir, days, kind) }
     }
 }

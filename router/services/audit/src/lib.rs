@@ -1,5 +1,5 @@
-//! The audit log: a record of every check, change and call, which can be proven years later. `docs/adr/0030` explains
-//! the design, and `dnc_proof` defines the formats.
+//! The audit log: records of checks, changes and calls, which can be proven years later. `docs/adr/0030` explains the
+//! design, and `dnc_proof` defines the formats.
 //!
 //! ```text
 //! checks, calls -> record/   -> shard journals ----------+
@@ -7,9 +7,9 @@
 //! catalog changes ------------> the catalog -------------+
 //! ```
 //!
-//! Every router records, without any configuration. Routers that are configured with the archive also write to it and
-//! read it. Start at [`Audit`]. The hidden public modules are for `dnc_compliance`, which reads the archive block by
-//! block.
+//! A journal is a shard's queue of unarchived records. Once a log is open, every router records, without any
+//! configuration. Routers that have the archive's location (`audit.place`) also write to the archive and read it. Start
+//! at [`Audit`]. The hidden public modules are for `dnc_compliance`, which reads the archive directly.
 
 mod api;
 #[doc(hidden)]
@@ -40,7 +40,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_cluster::shares::{Account, Permit, Shares};
+use dnc_cluster::shares::{Account, FairSemaphore, Permit};
 use dnc_core::access::Principal;
 use dnc_core::audit::Actor;
 use dnc_core::catalog::Catalog;
@@ -49,7 +49,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_pipeline::{AuditSink, CheckRecord, Receipt};
 use dnc_proof::entry::{CLUSTER, RecordKind};
 use dnc_proof::facts::Fact;
-pub use dnc_proof::facts::Outcome;
+pub use dnc_proof::facts::RecordOutcome;
 use dnc_proof::records::Record;
 use dnc_remote::SyncOptions;
 use futures::future::BoxFuture;
@@ -60,7 +60,7 @@ pub use self::api::{AuditApi, download, export_stream};
 use self::archive::Archive;
 use self::archiver::Archiver;
 pub use self::error::Error;
-pub use self::export::{Export, Format};
+pub use self::export::{AuditExportFormat, Export};
 pub use self::options::AuditOptions;
 pub use self::record::Recorder;
 pub use self::search::record_to_proto;
@@ -82,27 +82,27 @@ pub struct Audit {
     archiver: Option<Arc<Archiver>>,
     /// Whether [`Self::wait_open`] has returned.
     open_wait_done: Arc<AtomicBool>,
-    slots: Arc<Shares>,
+    slots: Arc<FairSemaphore>,
     /// Separate slots for cluster-wide jobs such as verification, so that tenants cannot starve them.
-    admin_slots: Arc<Shares>,
+    admin_slots: Arc<FairSemaphore>,
     stop: CancellationToken,
 }
 
 /// The access rights of a client that reads the log.
 #[derive(Clone, Copy, Debug)]
-pub struct Reader {
+pub struct ReadAccess {
     /// The tenant on whose behalf the client reads.
     pub tenant: TenantId,
     /// Whether the client has a cluster-wide key, and so may read cluster-wide records.
     pub may_see_cluster: bool,
 }
 
-// === impl Reader ===
+// === impl ReadAccess ===
 
-impl Reader {
+impl ReadAccess {
     /// Returns the rights of `principal` when it acts for `tenant`.
-    pub fn new(tenant: TenantId, principal: &Principal) -> Reader {
-        Reader { tenant, may_see_cluster: principal.tenant.is_none() }
+    pub fn new(tenant: TenantId, principal: &Principal) -> ReadAccess {
+        ReadAccess { tenant, may_see_cluster: principal.tenant.is_none() }
     }
 }
 
@@ -117,8 +117,8 @@ impl Audit {
             recorder,
             archiver: None,
             open_wait_done: Arc::default(),
-            slots: Shares::new(MAX_CONCURRENT_JOBS),
-            admin_slots: Shares::new(MAX_CONCURRENT_JOBS / 2),
+            slots: FairSemaphore::new(MAX_CONCURRENT_JOBS),
+            admin_slots: FairSemaphore::new(MAX_CONCURRENT_JOBS / 2),
             stop,
         }
     }
@@ -156,7 +156,7 @@ impl Audit {
             let is_open = |catalog: &Catalog| catalog.audit.log.is_some();
             while !is_open(&self.cluster.snapshot().catalog) {
                 let is_level_too_low =
-                    self.cluster.snapshot().catalog.level_held_at.is_some_and(|level| level < dnc_core::audit::LEVEL);
+                    self.cluster.snapshot().catalog.level_cap.is_some_and(|level| level < dnc_core::audit::AUDIT_LEVEL);
                 match archiver.owner().await.map(|id| id.map(|id| u128::from_str_radix(&id, 16))) {
                     Ok(Some(Ok(owner))) => return Some(owner),
                     Ok(None) if is_level_too_low => break,
@@ -190,13 +190,13 @@ impl Audit {
         self.archiver.as_ref().ok_or(Error::NoArchive)
     }
 
-    /// Returns the archive directory to read: the tenant's, or the cluster's if `cluster` is set and the reader may see
-    /// it.
-    fn archive_dir(&self, reader: Reader, cluster: bool) -> Result<String, Error> {
-        match cluster {
-            true if reader.may_see_cluster => Ok(CLUSTER.into()),
+    /// Returns the archive directory to read: the tenant's, or the cluster's if `cluster_wide` is set and `access`
+    /// allows it.
+    fn archive_dir(&self, access: ReadAccess, cluster_wide: bool) -> Result<String, Error> {
+        match cluster_wide {
+            true if access.may_see_cluster => Ok(CLUSTER.into()),
             true => Err(Error::ClusterKeyRequired),
-            false => convert::archive_dir(&self.cluster.snapshot().catalog, Some(reader.tenant)),
+            false => convert::archive_dir(&self.cluster.snapshot().catalog, Some(access.tenant)),
         }
     }
 
@@ -206,15 +206,15 @@ impl Audit {
         slots.try_acquire(account, 1, &self.cluster.snapshot().catalog).map_err(|_| Error::Busy)
     }
 
-    /// Runs a job while holding its slot. Aborts it after `limit` or when the router stops.
+    /// Runs a job while holding its slot. Aborts it after `timeout` or when the router stops.
     pub async fn run_job<T, E: From<Error>>(
         &self,
         _slot: impl Send,
-        limit: Duration,
+        timeout: Duration,
         work: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
-        match self.stop.run_until_cancelled(tokio::time::timeout(limit, work)).await {
-            Some(result) => result.map_err(|_| Error::TimedOut(limit))?,
+        match self.stop.run_until_cancelled(tokio::time::timeout(timeout, work)).await {
+            Some(result) => result.map_err(|_| Error::TimedOut(timeout))?,
             None => Err(Error::Stopping.into()),
         }
     }
@@ -225,7 +225,13 @@ impl AuditSink for Audit {
         !self.has_archive() || self.open_wait_done.load(Ordering::Relaxed)
     }
 
-    fn record_action(&self, tenant: Option<TenantId>, actor: &Actor, number: Option<PhoneNumber>, outcome: &Outcome) {
+    fn record_action(
+        &self,
+        tenant: Option<TenantId>,
+        actor: &Actor,
+        number: Option<PhoneNumber>,
+        outcome: &RecordOutcome,
+    ) {
         if self.cluster.snapshot().catalog.audit.log.is_some() {
             let (context, outcome) = (&convert::actor_context(actor).encode(), &outcome.encode());
             let number = number.map_or(0, PhoneNumber::to_u64);
@@ -238,7 +244,7 @@ impl AuditSink for Audit {
         self.recorder.record_checks(record)
     }
 
-    fn is_replicated(&self, receipt: Receipt, deadline: Instant) -> BoxFuture<'_, bool> {
+    fn wait_until_replicated(&self, receipt: Receipt, deadline: Instant) -> BoxFuture<'_, bool> {
         Box::pin(self.recorder.wait_replicated(receipt, deadline))
     }
 }

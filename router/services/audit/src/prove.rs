@@ -1,25 +1,25 @@
 //! Builds inclusion proofs for audit records.
 
 use dnc_proof::checkpoint::Checkpoint;
-use dnc_proof::entry::{Entry, Statement};
+use dnc_proof::entry::{Entry, LogEvent};
 use dnc_proof::merkle;
 use dnc_proof::proof::{LogInclusion, Proof};
 use dnc_proto::v1;
 
 use crate::archive::Log;
 use crate::archive::name::{BlockName, RecordId};
-use crate::{Audit, Error, Reader};
+use crate::{Audit, Error, ReadAccess};
 
 impl Audit {
     /// Returns a record's proof, co-signed by the witnesses that respond.
     pub async fn prove(
         &self,
-        reader: Reader,
+        access: ReadAccess,
         request: v1::ProveRecordRequest,
     ) -> Result<v1::ProveRecordResponse, Error> {
-        let (id, dir) = (request.id.parse()?, self.archive_dir(reader, request.cluster)?);
+        let (id, dir) = (request.id.parse()?, self.archive_dir(access, request.cluster)?);
         let archiver = self.archiver()?;
-        let log = archiver.log().await?;
+        let log = archiver.read_log().await?;
         let (checkpoint, missing_witnesses) = archiver.cosign(&log).await;
         let proof = self.build_proof(&log, checkpoint, &dir, id).await?.encode();
         self.record_read(&dir, "proof");
@@ -36,8 +36,8 @@ impl Audit {
     ) -> Result<Proof, Error> {
         let (archiver, RecordId(index, row)) = (self.archiver()?, id);
         let entry = log.entry(index).await?.ok_or(Error::RecordNotFound)?;
-        let logged = match Entry::decode(entry.as_bytes()).map(|entry| entry.statement) {
-            Some(Statement::Block(logged)) if logged.partition.tenant == dir => logged,
+        let logged = match Entry::decode(entry.as_bytes()).map(|entry| entry.event) {
+            Some(LogEvent::Block(logged)) if logged.partition.tenant == dir => logged,
             _ => return Err(Error::RecordNotFound),
         };
         let name = BlockName::new(logged.partition.clone(), index, &merkle::leaf(entry.as_bytes()));

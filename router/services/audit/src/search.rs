@@ -1,5 +1,5 @@
-//! Searches the audit archive. A search by phone number skips the blocks that the index rules out. Any other search
-//! reads all blocks of its days.
+//! Searches the audit archive. A search by phone number skips the blocks (files of records) that the index rules out.
+//! Any other search reads all blocks of its days.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use dnc_core::failure::InvalidField;
 use dnc_pipeline::AuditSink;
 use dnc_proof::block::Block;
 use dnc_proof::entry::{CLUSTER, RecordKind};
-use dnc_proof::facts::{Context, Evidence, Fact, Outcome};
+use dnc_proof::facts::{Fact, RecordContext, RecordEvidence, RecordOutcome};
 use dnc_proof::records::{Record, Records};
 use dnc_proto::v1;
 use futures::future::BoxFuture;
@@ -18,9 +18,9 @@ use jiff::civil::Date;
 use tokio::time::Instant;
 
 use crate::archive::name::{BlockName, RecordId};
-use crate::archive::{BlockScan, Log, Scope};
+use crate::archive::{BlockScan, Log, ScanScope};
 use crate::filter::Filter;
-use crate::{Audit, Error, JOB_TIMEOUT, Reader, convert};
+use crate::{Audit, Error, JOB_TIMEOUT, ReadAccess, convert};
 
 const DEFAULT_PAGE_SIZE: u32 = 100;
 const MAX_PAGE_SIZE: u32 = 1_000;
@@ -28,10 +28,10 @@ const MAX_PAGE_SIZE: u32 = 1_000;
 pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A block's contexts and outcomes, decoded once for all of its records.
+/// A block's contexts (who made a request) and outcomes (its result), decoded once for all of its records.
 pub struct BlockFacts {
-    pub contexts: Vec<Context>,
-    pub outcomes: Vec<Outcome>,
+    pub contexts: Vec<RecordContext>,
+    pub outcomes: Vec<RecordOutcome>,
 }
 
 /// Returns the block's records that match `filter`, starting at row `first`.
@@ -72,14 +72,34 @@ pub fn record_to_proto(
     position: (u64, u64),
     kind: RecordKind,
     record: &Record<'_>,
-    context: Context,
-    outcome: Outcome,
+    context: RecordContext,
+    outcome: RecordOutcome,
 ) -> v1::AuditRecord {
     let evidence = |evidence| {
-        let Evidence { registry, listed, version, list_date, file, file_sha256, suppression_id, rule_id, lifted } =
-            evidence;
+        let RecordEvidence {
+            registry,
+            listed,
+            version,
+            list_date,
+            file,
+            file_sha256,
+            suppression_id,
+            rule_id,
+            overridden,
+        } = evidence;
         let rule = String::new();
-        v1::Evidence { registry, listed, version, list_date, file, file_sha256, suppression_id, rule_id, rule, lifted }
+        v1::Evidence {
+            registry,
+            listed,
+            version,
+            list_date,
+            file,
+            file_sha256,
+            suppression_id,
+            rule_id,
+            rule,
+            lifted: overridden,
+        }
     };
     let (outcome, call_id) = match kind {
         RecordKind::Changes => (outcome.with("entry_id", record.id), ""),
@@ -133,11 +153,11 @@ impl Audit {
     /// Returns one page of the records that match a filter.
     pub async fn search(
         &self,
-        reader: Reader,
+        access: ReadAccess,
         request: v1::SearchAuditRequest,
     ) -> Result<v1::SearchAuditResponse, Error> {
         let raw_filter = request.filter.unwrap_or_default();
-        let (filter, dir) = (Filter::from_proto(&raw_filter)?, self.archive_dir(reader, raw_filter.cluster)?);
+        let (filter, dir) = (Filter::from_proto(&raw_filter)?, self.archive_dir(access, raw_filter.cluster)?);
         let limit = match request.limit {
             0 => DEFAULT_PAGE_SIZE,
             limit @ 1..=MAX_PAGE_SIZE => limit,
@@ -150,7 +170,7 @@ impl Audit {
             let day;
             (day, from) = parse_cursor(&request.cursor)?;
             (scope.days, scope.from_index) = (day..=*scope.days.end(), from.0);
-            (self.archiver()?.log().await?, false)
+            (self.archiver()?.read_log().await?, false)
         };
         let (mut scan, deadline) = (self.scan(&log, scope).await?, Instant::now() + PAGE_TIMEOUT);
         let mut page = v1::SearchAuditResponse { behind, ..v1::SearchAuditResponse::default() };
@@ -203,11 +223,11 @@ impl Audit {
     pub(crate) fn record_read(&self, dir: &str, operation: &str) {
         let tenant = self.cluster.snapshot().catalog.tenant_named(dir).map(|tenant| tenant.id);
         debug_assert!(tenant.is_some() || dir == CLUSTER);
-        self.record_action(tenant, &actor::current(), None, &Outcome::new("audit_read").with("how", operation));
+        self.record_action(tenant, &actor::current(), None, &RecordOutcome::new("audit_read").with("how", operation));
     }
 
     /// Brings the phone number index up to date.
-    pub async fn index(&self) -> Result<v1::AuditIndex, Error> {
+    pub async fn update_index(&self) -> Result<v1::AuditIndex, Error> {
         let work = async {
             let archiver = self.archiver()?;
             archiver.index_all(&archiver.catch_up(Instant::now() + CATCH_UP_TIMEOUT).await?.0).await
@@ -216,7 +236,7 @@ impl Audit {
     }
 
     /// Starts a scan of the blocks in `scope`.
-    pub fn scan<'a>(&'a self, log: &'a Arc<Log>, scope: Scope) -> BoxFuture<'a, Result<BlockScan, Error>> {
+    pub fn scan<'a>(&'a self, log: &'a Arc<Log>, scope: ScanScope) -> BoxFuture<'a, Result<BlockScan, Error>> {
         Box::pin(async move { BlockScan::new(self.archiver()?, log, scope).await })
     }
 }

@@ -8,7 +8,7 @@ use dnc_diagnostic::Diagnose;
 use dnc_proto::v1;
 use futures::future::BoxFuture;
 
-use crate::archiver::head::Head;
+use crate::archiver::head::LogHead;
 use crate::{Audit, Error};
 
 // === impl Audit ===
@@ -20,19 +20,19 @@ impl Audit {
             let snapshot = self.cluster.snapshot();
             let (audit, tenant) =
                 (&snapshot.catalog.audit, snapshot.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?);
-            let mut problem = self.archiver.as_ref().map(|archiver| archiver.problem()).unwrap_or_default();
+            let mut problem = self.archiver.as_ref().map(|archiver| archiver.last_error()).unwrap_or_default();
             let mut status = v1::AuditStatus {
                 open: audit.log.is_some(),
                 public_key: audit.log.as_ref().map(|log| log.key.clone()).unwrap_or_default(),
-                waiting_changes: audit.waiting.len() as u64,
+                waiting_changes: audit.unarchived.len() as u64,
                 has_archive: self.has_archive(),
                 tenant: tenant.name.clone(),
                 policy: Some(dnc_api::messages::audit_policy(&tenant.audit)),
                 ..v1::AuditStatus::default()
             };
             if status.open {
-                match Head::read(&self.cluster).await {
-                    Ok(Head { drained_ms: 0, .. }) => {}
+                match LogHead::read(&self.cluster).await {
+                    Ok(LogHead { drained_ms: 0, .. }) => {}
                     Ok(head) => {
                         (status.entries, status.archived_at) = (head.tree.size, format_rfc3339(head.drained_ms))
                     }

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use dnc_clock::now_ms;
-use dnc_cluster::testing::{FakeCluster, clear, number};
+use dnc_cluster::testing::{FakeCluster, clear_evaluation, number};
 use dnc_core::catalog::BootstrapConfig;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::verdict::{CallScope, Evaluation};
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::*;
 
-pub const READER: Reader = Reader { tenant: DEFAULT_TENANT_ID, may_see_cluster: true };
+pub const FULL_ACCESS: ReadAccess = ReadAccess { tenant: DEFAULT_TENANT_ID, may_see_cluster: true };
 pub const DAY_MS: u64 = 86_400_000;
 pub const ANN: &str = "+12015550100";
 pub const BOB: &str = "+12015550101";
@@ -31,7 +31,8 @@ pub struct AuditFixture {
     pub dir: TempDir,
 }
 
-/// Starts the audit service of one router, with its archive in `dir`.
+/// Starts the audit service of one router, with its archive in `dir`. `take_over` is the ID of the cluster whose
+/// archive it continues, or empty.
 pub fn start_router(fake: &FakeCluster, dir: &Path, take_over: &str) -> Audit {
     let key_file = dir.join("audit.key");
     std::fs::write(&key_file, "07".repeat(32)).expect("written");
@@ -44,7 +45,7 @@ pub fn start_router(fake: &FakeCluster, dir: &Path, take_over: &str) -> Audit {
 }
 
 /// Records checks that all had the same evaluation, and waits until the records are replicated.
-pub async fn check_at(audit: &Audit, tenant: TenantId, at_ms: u64, numbers: &[&str], evaluation: Evaluation) {
+pub async fn record_checks_at(audit: &Audit, tenant: TenantId, at_ms: u64, numbers: &[&str], evaluation: Evaluation) {
     let numbers: Vec<_> = numbers.iter().map(|text| number(text)).collect();
     let receipt = audit.recorder().record_checks(&CheckRecord {
         scope: &CallScope::tenant(tenant),
@@ -62,7 +63,7 @@ pub async fn check_at(audit: &Audit, tenant: TenantId, at_ms: u64, numbers: &[&s
 }
 
 pub fn other_cluster() -> FakeCluster {
-    let (mut catalog, fake) = (FakeCluster::upgraded().snapshot().catalog.clone(), FakeCluster::empty());
+    let (mut catalog, fake) = (FakeCluster::at_latest_level().snapshot().catalog.clone(), FakeCluster::empty());
     catalog.bootstrap = catalog.bootstrap.map(|bootstrap| BootstrapConfig { cluster: 2, ..bootstrap });
     fake.set_catalog(catalog);
     fake
@@ -94,9 +95,9 @@ pub fn copy_dir(from: &Path, to: &Path) {
 
 impl AuditFixture {
     pub async fn open() -> AuditFixture {
-        let (fake, dir) = (FakeCluster::upgraded(), tempfile::tempdir().expect("a directory"));
+        let (fake, dir) = (FakeCluster::at_latest_level(), tempfile::tempdir().expect("a directory"));
         let fixture = AuditFixture { audit: start_router(&fake, dir.path(), ""), fake, dir };
-        fixture.archive().await;
+        fixture.archive_pending().await;
         fixture
     }
 
@@ -108,41 +109,42 @@ impl AuditFixture {
         self.fake.snapshot().catalog.audit.log.as_ref().expect("open").key.parse().expect("a key")
     }
 
-    pub async fn archive(&self) {
+    pub async fn archive_pending(&self) {
         let (_, behind) =
             self.audit.archiver().expect("an archiver").catch_up(test_deadline()).await.expect("archived");
         assert!(!behind);
     }
 
-    pub async fn check(&self, numbers: &[&str]) {
-        check_at(&self.audit, DEFAULT_TENANT_ID, now_ms(), numbers, clear("federal")).await;
+    pub async fn record_checks(&self, numbers: &[&str]) {
+        record_checks_at(&self.audit, DEFAULT_TENANT_ID, now_ms(), numbers, clear_evaluation("federal")).await;
     }
 
     pub async fn search(&self, filter: v1::AuditFilter) -> Result<Vec<v1::AuditRecord>, Error> {
         let request = v1::SearchAuditRequest { filter: Some(filter), limit: 1_000, cursor: String::new() };
-        Ok(self.audit.search(READER, request).await?.records)
+        Ok(self.audit.search(FULL_ACCESS, request).await?.records)
     }
 
     pub async fn history(&self, phone_number: &str) -> Vec<v1::AuditRecord> {
         self.search(number_filter(phone_number)).await.expect("the search should succeed")
     }
 
-    pub async fn index(&self) {
+    pub async fn build_index(&self) {
         let archiver = self.audit.archiver().expect("an archiver");
-        archiver.index_all(&archiver.log().await.expect("a log")).await.expect("indexed");
+        archiver.index_all(&archiver.read_log().await.expect("a log")).await.expect("indexed");
     }
 
     pub async fn prove(&self, id: &str) -> Result<Proof, Error> {
-        let response = self.audit.prove(READER, v1::ProveRecordRequest { id: id.into(), cluster: false }).await?;
+        let response = self.audit.prove(FULL_ACCESS, v1::ProveRecordRequest { id: id.into(), cluster: false }).await?;
         Ok(Proof::decode(&response.proof).expect("a proof"))
     }
 
-    /// Verifies the archive offline, with only the public key. `since` contains earlier checkpoints.
-    pub async fn verify(&self, since: &[&str]) -> v1::AuditVerification {
+    /// Verifies the archive offline, with only the public key. The log must extend `earlier_checkpoints`.
+    pub async fn verify(&self, earlier_checkpoints: &[&str]) -> v1::AuditVerification {
         let (key, location) = (&self.public_key(), &self.path("archive").display().to_string());
         let open = |note: &&str| dnc_proof::checkpoint::Checkpoint::open(note, key).expect("a checkpoint");
-        let since = since.iter().map(open).collect();
-        let options = OfflineOptions { location, keys_location: None, key_file: None, key, since, witnesses: &[] };
+        let earlier_checkpoints = earlier_checkpoints.iter().map(open).collect();
+        let options =
+            OfflineOptions { location, keys_location: None, key_file: None, key, earlier_checkpoints, witnesses: &[] };
         verify_offline(options).await.expect("verified")
     }
 }

@@ -1,4 +1,7 @@
-//! Verifies a whole archive: rebuilds the Merkle log from its entries, and validates every file against it.
+//! Verifies a whole audit archive: rebuilds the Merkle log from its entries, and validates every file against it.
+//!
+//! A block is an encrypted file of records, a bundle is a file of log entries, and a tile is a file of hashes. A
+//! checkpoint is the log's signed size and root hash. In the report, `opened` means that the blocks were decrypted.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
@@ -6,7 +9,7 @@ use std::path::Path;
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_keyring::Keyring;
 use dnc_proof::checkpoint::Checkpoint;
-use dnc_proof::entry::{BlockEntry, CLUSTER, Entry, Gap, GapCause, Partition, Statement};
+use dnc_proof::entry::{BlockEntry, CLUSTER, Entry, Gap, GapCause, LogEvent, Partition};
 use dnc_proof::merkle::{self, Tree};
 use dnc_proof::note::PublicKey;
 use dnc_proof::tiles::{Edge, File, Tile, WIDTH};
@@ -43,8 +46,8 @@ pub struct OfflineOptions<'a> {
     pub key_file: Option<&'a Path>,
     /// The log's public key.
     pub key: &'a PublicKey,
-    /// Earlier checkpoints. The log must be an extension of each of them.
-    pub since: Vec<Checkpoint>,
+    /// The log must be an extension of each of these.
+    pub earlier_checkpoints: Vec<Checkpoint>,
     /// Witnesses that must have signed the checkpoint in `witnessed`.
     pub witnesses: &'a [PublicKey],
 }
@@ -75,9 +78,9 @@ enum BlockStatus {
 /// Verifies an archive without a cluster.
 pub fn verify_offline<'a>(options: OfflineOptions<'a>) -> BoxFuture<'a, Result<v1::AuditVerification, Error>> {
     Box::pin(async move {
-        let open_storage = |storage: &str| match storage.contains("://") {
-            true => ArchiveStorage::from_url("place", storage, &SyncOptions::default()),
-            false => Ok(ArchiveStorage::local(Path::new(storage))),
+        let open_storage = |location: &str| match location.contains("://") {
+            true => ArchiveStorage::from_url("place", location, &SyncOptions::default()),
+            false => Ok(ArchiveStorage::local(Path::new(location))),
         };
         let storage = open_storage(options.location)?;
         let keys = options.keys_location.map_or_else(|| Ok(storage.subdir(KEYS_DIR)), open_storage)?;
@@ -85,7 +88,7 @@ pub fn verify_offline<'a>(options: OfflineOptions<'a>) -> BoxFuture<'a, Result<v
         verify(
             &Archive { storage, keys: KeyStore { storage: keys, keyring } },
             options.key,
-            options.since,
+            options.earlier_checkpoints,
             options.witnesses,
         )
         .await
@@ -95,7 +98,7 @@ pub fn verify_offline<'a>(options: OfflineOptions<'a>) -> BoxFuture<'a, Result<v
 async fn verify(
     archive: &Archive,
     key: &PublicKey,
-    since: Vec<Checkpoint>,
+    earlier_checkpoints: Vec<Checkpoint>,
     witnesses: &[PublicKey],
 ) -> Result<v1::AuditVerification, Error> {
     let can_decrypt = !archive.keys.keyring.is_empty();
@@ -114,7 +117,7 @@ async fn verify(
         owner: String::new(),
         key_listings: BTreeMap::new(),
     };
-    let result = verifier.verify_all(key, since, witnesses).await;
+    let result = verifier.verify_all(key, earlier_checkpoints, witnesses).await;
     verifier.catch_corruption(result)?;
     let Verifier { report, gaps, .. } = verifier;
     Ok(v1::AuditVerification {
@@ -156,7 +159,7 @@ impl Verifier<'_> {
     async fn verify_all(
         &mut self,
         key: &PublicKey,
-        since: Vec<Checkpoint>,
+        earlier_checkpoints: Vec<Checkpoint>,
         witnesses: &[PublicKey],
     ) -> Result<(), Error> {
         let storage = &self.archive.storage;
@@ -176,7 +179,7 @@ impl Verifier<'_> {
                 format!("{WITNESSED_FILE} is not signed by the witness {}", witness.name()),
             );
         }
-        let mut earlier: Vec<Tree> = since.iter().chain(&witnessed).map(Checkpoint::tree).collect();
+        let mut earlier: Vec<Tree> = earlier_checkpoints.iter().chain(&witnessed).map(Checkpoint::tree).collect();
         earlier.sort_unstable_by_key(|tree| std::cmp::Reverse(tree.size));
         let mut edge = Edge::default();
         for first in (0..tree.size).step_by(WIDTH as usize) {
@@ -209,7 +212,7 @@ impl Verifier<'_> {
             self.catch_corruption(checked)?;
         }
         for tenant in storage.list(INDEX_DIR).await? {
-            for segment in self.archive.segment_files(&tenant).await? {
+            for segment in self.archive.segments_with_files(&tenant).await? {
                 if self.archive.is_segment_corrupt(&tenant, &segment).await? {
                     self.add_fault(
                         reason!("audit_index_corrupt", file = segment.path(&tenant)),
@@ -225,7 +228,7 @@ impl Verifier<'_> {
     async fn verify_bundle(&mut self, tile: Tile, edge: &mut Edge, earlier: &mut Vec<Tree>) -> Result<(), Error> {
         let archive = self.archive;
         let bundle = log::read_tile_file(&archive.storage, tile, Tile::bundle_path).await?;
-        let (mut statements, mut checks) = (Vec::new(), Vec::new());
+        let (mut events, mut checks) = (Vec::new(), Vec::new());
         for (index, entry) in (tile.index * WIDTH..).zip(log::parse_bundle(&bundle, tile)?) {
             for file in edge.push(entry) {
                 self.verify_file(file).await?;
@@ -238,14 +241,14 @@ impl Verifier<'_> {
                     );
                 }
             }
-            match Entry::decode(entry).map(|entry| entry.statement) {
-                Some(Statement::Block(block)) => {
+            match Entry::decode(entry).map(|entry| entry.event) {
+                Some(LogEvent::Block(block)) => {
                     let name = BlockName::new(block.partition.clone(), index, &merkle::leaf(entry));
                     let generations = self.generations(&name).await?;
                     checks.push(verify_block(archive, name, block.clone(), generations));
-                    statements.push((index, Statement::Block(block)));
+                    events.push((index, LogEvent::Block(block)));
                 }
-                Some(other) => statements.push((index, other)),
+                Some(other) => events.push((index, other)),
                 None => self.add_fault(
                     reason!("audit_entry_unreadable", index),
                     format!("entry {index} of the log cannot be read"),
@@ -253,9 +256,9 @@ impl Verifier<'_> {
             }
         }
         let mut checks = stream::iter(checks).buffered(MAX_CONCURRENT_READS);
-        for (index, statement) in statements {
-            let Statement::Block(block) = statement else {
-                self.apply_statement(statement);
+        for (index, event) in events {
+            let LogEvent::Block(block) = event else {
+                self.apply_event(event);
                 continue;
             };
             match self.catch_corruption(checks.next().await.expect("there is one check per block"))? {
@@ -273,22 +276,22 @@ impl Verifier<'_> {
         Ok(())
     }
 
-    fn apply_statement(&mut self, statement: Statement) {
-        match statement {
-            Statement::Opened { cluster } => self.owner = cluster,
-            Statement::Gap(gap) => {
+    fn apply_event(&mut self, event: LogEvent) {
+        match event {
+            LogEvent::Opened { cluster } => self.owner = cluster,
+            LogEvent::Gap(gap) => {
                 self.gaps.push_back(gap);
                 self.gaps.drain(..self.gaps.len().saturating_sub(MAX_GAPS));
             }
-            Statement::Resumed { run } => self.gaps.retain(|gap| gap.cause != GapCause::Silent || gap.run != run),
-            Statement::Erased { block, records, .. } => {
+            LogEvent::Resumed { run } => self.gaps.retain(|gap| gap.cause != GapCause::Silent || gap.run != run),
+            LogEvent::Erased { block, records, .. } => {
                 let logged = &mut self.erased.entry(block).or_default().1;
                 *logged = records.max(*logged);
             }
-            Statement::Expired(partition) => {
+            LogEvent::Expired(partition) => {
                 self.report.expired_blocks += self.missing.remove(&partition).map_or(0, |(blocks, _)| blocks);
             }
-            Statement::Block(_) | Statement::Other => {}
+            LogEvent::Block(_) | LogEvent::Other => {}
         }
     }
 
@@ -327,12 +330,9 @@ impl Verifier<'_> {
             .ok_or_else(|| Error::missing(CHECKPOINT_FILE))?;
         let latest = Log::open(storage, latest).await?;
         for index in log.size()..latest.size() {
-            let logged = latest
-                .entry(index)
-                .await?
-                .and_then(|entry| Entry::decode(entry.as_bytes()))
-                .map(|entry| entry.statement);
-            if matches!(logged, Some(Statement::Erased { .. } | Statement::Expired(_))) {
+            let logged =
+                latest.entry(index).await?.and_then(|entry| Entry::decode(entry.as_bytes())).map(|entry| entry.event);
+            if matches!(logged, Some(LogEvent::Erased { .. } | LogEvent::Expired(_))) {
                 return Err(Error::Conflict);
             }
         }
@@ -343,7 +343,7 @@ impl Verifier<'_> {
     /// if it `erases_too_few` records.
     async fn is_still_readable(&self, log: &Log, index: u64, erases_too_few: bool) -> Result<bool, Error> {
         let entry = log.entry(index).await?.unwrap_or_default();
-        let Some(Statement::Block(block)) = Entry::decode(entry.as_bytes()).map(|entry| entry.statement) else {
+        let Some(LogEvent::Block(block)) = Entry::decode(entry.as_bytes()).map(|entry| entry.event) else {
             return Ok(false);
         };
         let name = BlockName::new(block.partition, index, &merkle::leaf(entry.as_bytes()));

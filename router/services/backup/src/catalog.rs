@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 
 use dnc_core::access::KeyRecord;
-use dnc_core::catalog::{Catalog, NextIds, RestorePart};
+use dnc_core::catalog::{Catalog, LastIds, RestorePart};
 use dnc_core::registry::{Registry, SyncState};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_core::rule::Rule;
 use dnc_core::tenant::Tenant;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,8 @@ pub struct CatalogBackup {
     /// All rules.
     pub rules: Vec<Rule>,
     /// The ID counters: the most recently assigned IDs.
-    pub next: NextIds,
+    #[serde(rename = "next")]
+    pub last_ids: LastIds,
     /// The API keys. `None` below feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<ApiKeyBackup>,
@@ -66,18 +67,18 @@ impl CatalogBackup {
             // Without keys there is no reason to store the secret.
             hmac_keys: match catalog.keys.all.is_empty() {
                 true => Vec::new(),
-                false => catalog.hmac_key().into_iter().chain(catalog.keys.inherited.iter().copied()).collect(),
+                false => catalog.hmac_key().into_iter().chain(catalog.keys.inherited_secrets.iter().copied()).collect(),
             },
             records: catalog.keys.all.values().map(|key| key.as_ref().clone()).collect(),
         };
         let unconfirmed = catalog.restored.as_ref().filter(|restored| restored.unconfirmed);
         Self {
-            keys: (catalog.level >= TENANT_ISOLATION).then(keys),
+            keys: (catalog.level >= LEVEL_5).then(keys),
             incomplete_after_ms: unconfirmed.and_then(|restored| Some(restored.details.as_ref()?.complete_through_ms)),
             tenants: catalog.tenants.values().map(|tenant| tenant.as_ref().clone()).collect(),
             registries: catalog.registries.values().cloned().collect(),
             rules: catalog.rules.values().map(|rule| rule.as_ref().clone()).collect(),
-            next: catalog.next,
+            last_ids: catalog.last_ids,
         }
     }
 
@@ -110,8 +111,9 @@ impl CatalogBackup {
     }
 }
 
-/// Removes a registry's list. The numbers that it covered are UNKNOWN until it is loaded again.
-pub fn unload(registry: &mut Registry) {
+/// Removes a registry's list, and makes any scheduled sync due now. The numbers that the list covered are UNKNOWN until
+/// it is imported again.
+pub fn remove_list(registry: &mut Registry) {
     *registry = Registry { active: None, versions: BTreeMap::new(), ..with_active_version_only(registry) };
     registry.sync.next_ms = registry.sync.next_ms.map(|_| 0);
 }
@@ -136,8 +138,8 @@ mod tests {
     use dnc_core::catalog::{BootstrapConfig, Change, Decision, NewRegistry, RestoreRecord};
     use dnc_core::ids::{RegistryId, RequestId, TenantId};
     use dnc_core::registry::{
-        Claim, Content, Coverage, FetchSettings, LoadReport, Outcome, RegistryKind, Schedule, SealedKey, Settings,
-        Source, SyncRecord, Trigger,
+        Claim, ContentSummary, Coverage, FetchSettings, ImportReport, RegistryKind, Schedule, SealedKey, Settings,
+        SourceFile, SyncOutcome, SyncRecord, SyncTrigger,
     };
     use dnc_core::rule::Pattern;
     use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
@@ -147,7 +149,7 @@ mod tests {
 
     fn apply_ok(catalog: &mut Catalog, change: Change) -> Decision {
         let decision = catalog.apply(change);
-        assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
+        assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
         decision
     }
 
@@ -164,35 +166,35 @@ mod tests {
         apply_ok(&mut catalog, Change::CreateRegistry(new));
         let registry = catalog.registry_named("federal").expect("registry should exist").id;
         let area: Area = "201".parse().expect("an area");
-        for load in [u128::MAX, 7] {
+        for import_id in [u128::MAX, 7] {
             let from = catalog.active(registry);
-            let decision = apply_ok(&mut catalog, Change::BeginVersion { registry, load, now_ms: 5 });
+            let decision = apply_ok(&mut catalog, Change::BeginVersion { registry, import_id, now_ms: 5 });
             let Decision::Version { id: version, .. } = decision else { panic!("{decision:?}") };
-            let source = Source {
+            let source = SourceFile {
                 list_date: date(2026, 11, 9),
                 file: "a.txt".into(),
                 sha256: [255; 32],
                 numbers: 5,
-                changed: None,
+                last_change: None,
             };
-            let content = Content {
+            let content = ContentSummary {
                 coverage: Coverage::Areas(BTreeMap::from([(area, source)])),
                 numbers: 5,
                 by_area: BTreeMap::from([(area, 5)]),
                 checksum: u64::MAX,
                 additions: Default::default(),
                 unconfirmed: BTreeSet::new(),
-                report: LoadReport::default(),
+                report: ImportReport::default(),
             };
             apply_ok(&mut catalog, Change::SealVersion { registry, version, content });
             apply_ok(&mut catalog, Change::Activate { registry, version, from, now_ms: 6 });
         }
         let record = SyncRecord {
             sync: u128::MAX - 1,
-            trigger: Trigger::Import,
+            trigger: SyncTrigger::Import,
             started_ms: 1,
             completed_ms: 2,
-            outcome: Outcome::Done,
+            outcome: SyncOutcome::Done,
             version: catalog.active(registry),
             added: 5,
             removed: 0,
@@ -200,10 +202,10 @@ mod tests {
             message: String::new(),
         };
         apply_ok(&mut catalog, Change::EndSync { registry, record, next_ms: Some(9) });
-        let claim = Claim { sync: 3, router: "r".into(), since_ms: 1, until_ms: 5 };
+        let claim = Claim { sync: 3, router: "r".into(), started_ms: 1, expires_ms: 5 };
         apply_ok(&mut catalog, Change::ClaimSync { registry, claim });
-        let areas = BTreeMap::from([(registry, AreaSet::These(BTreeSet::from([area])))]);
-        let terms = ListTerms { subscriptions: Subscriptions::These(areas), requires: RequiredCoverage::default() };
+        let areas = BTreeMap::from([(registry, AreaSet::Only(BTreeSet::from([area])))]);
+        let terms = ListTerms { subscriptions: Subscriptions::Only(areas), requires: RequiredCoverage::default() };
         apply_ok(&mut catalog, Change::CreateTenant { name: "acme".into(), terms });
         for (id, (kind, text)) in (1u128..).zip([("area_code", "201"), ("prefix", "201555"), ("regex", r"^\+1201")]) {
             let rule = Rule {
@@ -242,7 +244,7 @@ mod tests {
             backup,
             cluster: 1,
             revision: old.revision,
-            next: saved.next,
+            last_ids: saved.last_ids,
             at_ms: 7,
             unconfirmed: false,
             details: None,

@@ -1,4 +1,6 @@
 //! Chooses the backup to restore when the request does not name one. Does no I/O.
+//!
+//! An *awaited predecessor* is a lost cluster that this one is known to replace, and whose data it waits for.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +12,7 @@ use super::{Error, Manifest};
 
 /// Returns the newest backup of `cluster_id` from which `target` can be restored. If `cluster_id` is empty, the cluster
 /// is inferred and must be unambiguous. `backups` must be sorted newest first.
-pub fn backup(
+pub fn newest_suitable(
     backups: Vec<Manifest>,
     catalog: &Catalog,
     cluster_id: &str,
@@ -26,7 +28,7 @@ pub fn backup(
 }
 
 /// Fails unless `backup` belongs to `cluster_id` (if given) and `target` can be restored from it.
-pub fn check(backup: &Manifest, cluster_id: &str, target: RestoreTarget) -> Result<(), Error> {
+pub fn ensure_suitable(backup: &Manifest, cluster_id: &str, target: RestoreTarget) -> Result<(), Error> {
     if !cluster_id.is_empty() && backup.cluster_id != cluster_id {
         return Err(no_suitable_backup(format!("backup {} is of cluster {}", backup.name, backup.cluster_id)));
     }
@@ -48,7 +50,7 @@ fn infer_cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Erro
     // A setting may still name a cluster that was itself replaced.
     let is_match = |id: &&&String| match expected.is_empty() {
         true => candidates.len() == 1,
-        false => expected.contains(id) && others().all(|backup| !backup.replaced.contains(id)),
+        false => expected.contains(id) && others().all(|backup| !backup.replaced_clusters.contains(id)),
     };
     if let [only] = candidates.iter().filter(is_match).collect::<Vec<_>>()[..] {
         return Ok((*only).clone());
@@ -69,7 +71,7 @@ fn infer_cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Erro
 
 /// Returns the newest cluster that replaced `cluster_id`, by a restore or by starting fresh.
 pub fn successor<'a>(backups: &'a [Manifest], cluster_id: &String) -> Option<&'a str> {
-    backups.iter().find(|backup| backup.replaced.contains(cluster_id)).map(|backup| backup.cluster_id.as_str())
+    backups.iter().find(|backup| backup.replaced_clusters.contains(cluster_id)).map(|backup| backup.cluster_id.as_str())
 }
 
 fn too_early(backup: &Manifest) -> Error {
@@ -95,7 +97,7 @@ mod tests {
             name: format!("{cluster}-{day}"),
             cluster_id: format!("{cluster:032x}"),
             completed_at: format!("2026-12-0{day}T02:00:00Z"),
-            replaced: replaced.iter().map(|id| format!("{id:032x}")).collect(),
+            replaced_clusters: replaced.iter().map(|id| format!("{id:032x}")).collect(),
             ..manifest()
         }
     }
@@ -103,7 +105,9 @@ mod tests {
     fn chosen_name(backups: &[Manifest], awaited: &[u128], target: RestoreTarget) -> Result<String, String> {
         let mut catalog = Catalog::default();
         catalog.predecessors.awaited.extend(awaited.iter().map(|id| (*id, PredecessorClue::Archive)));
-        backup(backups.to_vec(), &catalog, "", target).map(|backup| backup.name).map_err(|error| error.to_string())
+        newest_suitable(backups.to_vec(), &catalog, "", target)
+            .map(|backup| backup.name)
+            .map_err(|error| error.to_string())
     }
 
     #[test]

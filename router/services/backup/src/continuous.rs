@@ -1,4 +1,5 @@
-//! Runs the change log on a router, and reports how far it is behind.
+//! Runs the change log (the continuous backup of writes between full backups) on a router, and reports how far it is
+//! behind.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -77,7 +78,7 @@ impl ContinuousBackup {
             let backups = &self.backups.clone();
             let report_lag = async {
                 loop {
-                    telemetry::backup_lag(backups.status().lag_ms(now_ms()));
+                    telemetry::set_backup_lag(backups.status().lag_ms(now_ms()));
                     sleep(LAG_METRIC_INTERVAL).await;
                 }
             };

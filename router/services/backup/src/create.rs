@@ -18,8 +18,8 @@ use dnc_core::command::SealSummary;
 use dnc_core::ids::{RequestId, ShardId, VersionId};
 use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::record::Table;
-use dnc_core::registry::{Content, Registry};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::registry::{ContentSummary, Registry};
+use dnc_core::release::LEVEL_5;
 use dnc_meta_client::CatalogSnapshot;
 use jiff::Timestamp;
 use tokio::time::Instant;
@@ -51,19 +51,21 @@ pub fn generate_name(now: Timestamp) -> String {
     format!("{}-{suffix:08x}", now.strftime("%Y%m%dT%H%M%SZ"))
 }
 
-/// Creates the backup `name` and returns its manifest.
+/// Creates the backup `name` and returns its manifest, with an empty `sha256`: encoding sets that in the stored copy.
+/// `replaced_clusters` lists the lost clusters that this one was restored from or has abandoned.
 pub async fn run(
     cluster: &SharedCluster,
     store: &BackupStore,
     name: &str,
     progress: &Progress,
 ) -> Result<Manifest, Error> {
-    let started = clock::timestamp();
+    let started_at = clock::timestamp();
     let snapshot = read_catalog(cluster).await?;
     store.prepare_dir(name).await?;
-    // Read the positions before the catalog. The catalog then has the tenant of every entry up to these positions, so
+    // From feature level 5, each shard numbers its changes in a feed, and the change log continues from these
+    // positions. Read the catalog again after them. It then has the tenant of every entry up to these positions, so
     // none is skipped.
-    let feed_positions = match snapshot.catalog.level >= TENANT_ISOLATION {
+    let feed_positions = match snapshot.catalog.level >= LEVEL_5 {
         true => Some(change_log::feed_ends(cluster).await?),
         false => None,
     };
@@ -80,8 +82,8 @@ pub async fn run(
         writer.write_table(table, &names).await?;
     }
     for registry in catalog.registries.values() {
-        if let Some((version, content)) = registry.active_version() {
-            writer.write_version(registry, version, content).await?;
+        if let Some((version, metadata)) = registry.active_version() {
+            writer.write_version(registry, version, metadata).await?;
         }
     }
     let manifest = Manifest {
@@ -90,14 +92,14 @@ pub async fn run(
         backup_id: RequestId(id.as_u128()).to_string(),
         cluster_id: format!("{cluster_id:032x}"),
         revision: catalog.revision,
-        began_at: started.to_string(),
+        started_at: started_at.to_string(),
         completed_at: clock::timestamp().to_string(),
-        software: env!("CARGO_PKG_VERSION").into(),
+        dnc_version: env!("CARGO_PKG_VERSION").into(),
         level: catalog.level,
         shards,
         encrypted_with: store.encryption_key_name(),
         feed_positions,
-        replaced: catalog.predecessors.replaced.iter().map(|id| format!("{id:032x}")).collect(),
+        replaced_clusters: catalog.predecessors.replaced.iter().map(|id| format!("{id:032x}")).collect(),
         files: std::mem::take(&mut writer.files),
         sha256: String::new(),
     };
@@ -126,13 +128,13 @@ impl BackupWriter<'_> {
     async fn write_catalog(&mut self, catalog: &Catalog) -> Result<(), Error> {
         let text =
             serde_json::to_vec(&CatalogBackup::from_catalog(catalog)).expect("the catalog should serialize to JSON");
-        self.progress.step("writing", CATALOG_FILE);
+        self.progress.start_step("writing", CATALOG_FILE);
         let mut sink = self.store.create(&self.name, CATALOG_FILE).await?;
         sink.write(&text, self.progress).await?;
         let (bytes, sha256) = sink.finish(self.progress).await?;
         self.files.push(BackupFile {
             name: CATALOG_FILE.into(),
-            holds: BackupFileKind::Catalog,
+            kind: BackupFileKind::Catalog,
             bytes,
             sha256,
             entries: 1,
@@ -144,7 +146,7 @@ impl BackupWriter<'_> {
     /// Writes the entries of `table` from all shards to one file.
     async fn write_table(&mut self, table: Table, names: &NameMap) -> Result<(), Error> {
         let file = table_file(table);
-        self.progress.step("writing", file);
+        self.progress.start_step("writing", file);
         let mut sink = self.store.create(&self.name, file).await?;
         let mut entries = 0;
         for shard in (0..self.shards).map(ShardId) {
@@ -157,12 +159,12 @@ impl BackupWriter<'_> {
                 let QueryResponse::Table { records, next } = response else {
                     return Err(Error::Unexpected);
                 };
-                let before = entries;
+                let entries_before_page = entries;
                 for line in records.into_iter().filter_map(|record| names.encode_line(record)) {
                     sink.write(&line, self.progress).await?;
                     entries += 1;
                 }
-                self.progress.advance(entries - before, 0);
+                self.progress.add_entries_and_bytes(entries - entries_before_page, 0);
                 after = next;
                 if after.is_none() {
                     break;
@@ -171,26 +173,31 @@ impl BackupWriter<'_> {
         }
         let (bytes, sha256) = sink.finish(self.progress).await?;
         let kind = BackupFileKind::Table(table);
-        self.files.push(BackupFile { name: file.into(), holds: kind, bytes, sha256, entries, numbers: 0 });
+        self.files.push(BackupFile { name: file.into(), kind, bytes, sha256, entries, numbers: 0 });
         Ok(())
     }
 
     /// Writes the blocks of a list version from all shards to one file.
-    async fn write_version(&mut self, registry: &Registry, version: VersionId, content: &Content) -> Result<(), Error> {
+    async fn write_version(
+        &mut self,
+        registry: &Registry,
+        version: VersionId,
+        metadata: &ContentSummary,
+    ) -> Result<(), Error> {
         let file = format!("registry-{}-{version}.blocks", registry.name);
-        self.progress.step("writing", &file);
+        self.progress.start_step("writing", &file);
         let mut sink = self.store.create(&self.name, &file).await?;
-        let entries = copy_version(self.cluster, (registry, version, content), &mut sink, self.progress).await?;
+        let entries = copy_version(self.cluster, (registry, version, metadata), &mut sink, self.progress).await?;
         let (bytes, sha256) = sink.finish(self.progress).await?;
         let kind = BackupFileKind::Version { registry: registry.id, version };
-        self.files.push(BackupFile { name: file, holds: kind, bytes, sha256, entries, numbers: content.numbers });
+        self.files.push(BackupFile { name: file, kind, bytes, sha256, entries, numbers: metadata.numbers });
         Ok(())
     }
 
     /// Syncs the data files and then writes the manifest, which completes the backup.
     async fn write_manifest(&self, manifest: &Manifest) -> Result<(), Error> {
         self.store.sync_dir(&self.name).await?;
-        self.progress.step("writing", MANIFEST_FILE);
+        self.progress.start_step("writing", MANIFEST_FILE);
         let mut sink = self.store.create(&self.name, MANIFEST_FILE).await?;
         sink.write(&manifest.clone().encode(), self.progress).await?;
         sink.finish(self.progress).await?;
@@ -198,14 +205,15 @@ impl BackupWriter<'_> {
     }
 }
 
-/// Copies a list version from all shards to `sink` and verifies its checksum. Returns the number of blocks.
+/// Copies a list version from all shards to `sink`, and verifies its checksum and count against the version's
+/// `metadata`. Returns the number of blocks (ranges of 10,000 phone numbers).
 pub async fn copy_version(
     cluster: &SharedCluster,
-    (registry, version, content): (&Registry, VersionId, &Content),
+    (registry, version, metadata): (&Registry, VersionId, &ContentSummary),
     sink: &mut FileSink,
     progress: &Progress,
 ) -> Result<u64, Error> {
-    let mut sum = SealSummary { checksum: 0, numbers: 0 };
+    let mut totals = SealSummary { checksum: 0, numbers: 0 };
     let mut entries = 0;
     for shard in (0..cluster.snapshot().catalog.shard_map.shards()).map(ShardId) {
         let mut from = Some(BlockId(0));
@@ -219,17 +227,17 @@ pub async fn copy_version(
             };
             let mut bytes = Vec::new();
             for (id, block) in &blocks {
-                sum.checksum = sum.checksum.wrapping_add(block.checksum(*id));
-                sum.numbers += block.len() as u64;
+                totals.checksum = totals.checksum.wrapping_add(block.checksum(*id));
+                totals.numbers += block.len() as u64;
                 blocks::encode(*id, block, &mut bytes);
             }
             sink.write(&bytes, progress).await?;
             entries += blocks.len() as u64;
-            progress.advance(blocks.len() as u64, 0);
+            progress.add_entries_and_bytes(blocks.len() as u64, 0);
             from = next.filter(|next| *next > first);
         }
     }
-    if sum != (SealSummary { checksum: content.checksum, numbers: content.numbers }) {
+    if totals != (SealSummary { checksum: metadata.checksum, numbers: metadata.numbers }) {
         return Err(Error::ChecksumMismatch(registry.name.clone()));
     }
     Ok(entries)

@@ -5,7 +5,7 @@ use dnc_cluster::{QueryError, WriteError};
 use dnc_core::command::ShardRejection;
 use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::ShardId;
-use dnc_core::release::{LEVEL, VERSION};
+use dnc_core::release::{MAX_FEATURE_LEVEL, VERSION};
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_keyring::KeyFileError;
 use dnc_lists::import;
@@ -44,15 +44,15 @@ pub enum Error {
     Incomplete(String),
     /// This release cannot read the backup's format version.
     #[error("the backup has format {0}, which this release cannot read")]
-    Format(u32),
+    UnsupportedFormat(u32),
     /// The backup's feature level is higher than this release supports.
     #[error(
-        "the backup was created by dnc {software} at feature level {level}, but dnc {VERSION} supports only level \
-         {LEVEL}: restore it with dnc {software} or later; nothing was changed"
+        "the backup was created by dnc {dnc_version} at feature level {level}, but dnc {VERSION} supports only level \
+         {MAX_FEATURE_LEVEL}: restore it with dnc {dnc_version} or later; nothing was changed"
     )]
     TooNew {
         /// The release that created the backup.
-        software: String,
+        dnc_version: String,
         /// The feature level of the source cluster.
         level: u32,
     },
@@ -163,7 +163,7 @@ impl Failure for Error {
             Error::Invalid(_) | Error::Location(_) => FailureKind::Invalid,
             Error::NotFound(_) => FailureKind::NotFound,
             Error::Incomplete(_)
-            | Error::Format(_)
+            | Error::UnsupportedFormat(_)
             | Error::TooNew { .. }
             | Error::MissingKey(_)
             | Error::KeyFile(_)
@@ -204,7 +204,7 @@ impl Diagnose for Error {
             Self::Store { file, .. } => reason!("backup_location_unreachable", file),
             Self::NotFound(backup) => reason!("backup_not_found", backup),
             Self::Incomplete(backup) => reason!("backup_incomplete", backup),
-            Self::Format(..) | Self::TooNew { .. } => reason!("backup_too_new"),
+            Self::UnsupportedFormat(..) | Self::TooNew { .. } => reason!("backup_too_new"),
             Self::MissingKey(key) => reason!("backup_key_missing", key),
             Self::KeyFile(..) => reason!("invalid_key_file"),
             Self::Corrupt { file, .. } => reason!("backup_corrupt", file),

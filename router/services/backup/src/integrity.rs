@@ -1,4 +1,5 @@
-//! Periodically rereads the change log, to detect a corrupt or deleted file before a restore needs it.
+//! Periodically rereads the change log in the backup location (the setting `place`), to detect a corrupt or deleted
+//! file before a restore needs it.
 
 use std::time::Duration;
 

@@ -2,10 +2,11 @@
 //!
 //! A backup is a directory of files ([`store`]) plus a [`manifest`] with their sizes and SHA-256 hashes. The manifest
 //! is written last, so a backup without one is incomplete. Opt-outs, exemptions and counters are stored as JSON Lines
-//! ([`lines`]), and lists as [`blocks`]. If the router has backup keys, the files are encrypted
-//! ([`dnc_keyring::seal`]).
+//! ([`lines`]), and lists as [`blocks`] of 10,000 numbers. If the router has backup keys, all files but the manifest
+//! are encrypted ([`dnc_keyring::seal`]). In settings and requests, `place` is the URL of a backup location.
 //!
-//! - [`create`] reads one catalog revision, then each shard's tables and the blocks of each active list version.
+//! - [`create`] reads one revision of the catalog (the cluster metadata), then each shard's tables and the blocks of
+//!   each active list version.
 //! - [`restore`] verifies the whole backup, writes it to the shards, and activates it with a single catalog change.
 //! - Between full backups, routers write a [`change_log`].
 //!
@@ -109,7 +110,8 @@ impl Backups {
         if is_allowed { Ok(()) } else { Err(Error::UnconfiguredLocation) }
     }
 
-    /// Creates a full backup at the given location URL.
+    /// Creates a full backup at the given location URL. Fails while it is unknown whether this cluster replaces a lost
+    /// one (its predecessor).
     pub async fn create(&self, url: &str, progress: &Progress) -> Result<v1::BackupResult, Error> {
         if self.status().is_predecessor_unknown {
             return Err(Error::NotReady);
@@ -194,7 +196,7 @@ impl Backups {
             result = tokio::time::timeout(OPERATION_TIMEOUT, work) => result.unwrap_or(Err(Error::TimedOut)),
             () = progress.disconnected() => Err(Error::ClientDisconnected),
         };
-        telemetry::backup_operation(op, result.is_ok());
+        telemetry::record_operation(op, result.is_ok());
         match &result {
             Ok(_) => tracing::info!(op, "backup operation finished"),
             Err(error) => tracing::warn!(op, %error, "backup operation failed"),

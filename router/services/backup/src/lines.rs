@@ -1,5 +1,7 @@
 //! Encodes opt-outs, exemptions and counters as JSON Lines. Each line has the tenant's name and the entry in its REST
 //! form, so that a backup is readable without dnc.
+//!
+//! In that form, an opt-out is a `Suppression`, and `ground` is an exemption's legal basis.
 
 use std::collections::BTreeMap;
 
@@ -86,10 +88,10 @@ impl NameMap {
         })
     }
 
-    /// Decodes one line of `table`. The error never quotes the line's content.
+    /// Decodes one line of `table`. Active and removed opt-outs have separate tables. The error never quotes the line.
     pub fn decode_line(&self, table: Table, line: &[u8]) -> Result<Record, String> {
         let record = match table {
-            Table::Standing | Table::Removed => {
+            Table::Active | Table::Removed => {
                 let Line { tenant, mut entry }: Line<v1::Suppression> = parse(line)?;
                 let removal = entry.removal.take().map(parse_removal).transpose().map_err(error_message)?;
                 let registry =
@@ -109,7 +111,7 @@ impl NameMap {
             }
         };
         let matches_table = match (table, &record) {
-            (Table::Standing, Record::Suppression { removal, .. }) => removal.is_none(),
+            (Table::Active, Record::Suppression { removal, .. }) => removal.is_none(),
             (Table::Removed, Record::Suppression { removal, .. }) => removal.is_some(),
             _ => true,
         };
@@ -182,7 +184,7 @@ mod tests {
     }
 
     fn arb_number() -> impl Strategy<Value = PhoneNumber> {
-        (0u64..100).prop_map(|line| PhoneNumber::from_u64(12_015_550_100 + line).expect("a number"))
+        (0u64..100).prop_map(|suffix| PhoneNumber::from_u64(12_015_550_100 + suffix).expect("a number"))
     }
 
     fn arb_removal() -> impl Strategy<Value = Removal> {
@@ -233,7 +235,7 @@ mod tests {
     }
 
     fn arb_exemption() -> impl Strategy<Value = Record> {
-        let bases = prop_oneof![Just(Basis::Purchase), Just(Basis::Inquiry), Just(Basis::Consent)];
+        let bases = prop_oneof![Just(Basis::Purchase), Just(Basis::Inquiry), Just(Basis::WrittenConsent)];
         let expires = proptest::option::of(0..MAX_TIME_MS);
         (arb_number(), any::<u128>(), bases, expires, "\\PC{0,20}", 0..MAX_TIME_MS, proptest::option::of(arb_removal()))
             .prop_map(|(number, id, basis, expires_ms, proof, granted_ms, removal)| {
@@ -255,7 +257,7 @@ mod tests {
         #[test]
         fn entries_round_trip(record in prop_oneof![arb_suppression(), arb_exemption()]) {
             let table = match &record {
-                Record::Suppression { removal: None, .. } => Table::Standing,
+                Record::Suppression { removal: None, .. } => Table::Active,
                 Record::Suppression { .. } => Table::Removed,
                 _ => Table::Exemptions,
             };
@@ -285,6 +287,6 @@ mod tests {
         let error =
             names().decode_line(Table::Removed, &line).expect_err("an active opt-out should not decode as removed");
         assert!(!error.contains("5550100"), "{error}");
-        assert!(names().decode_line(Table::Standing, b"{}").is_err());
+        assert!(names().decode_line(Table::Active, b"{}").is_err());
     }
 }

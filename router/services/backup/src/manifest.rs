@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use dnc_core::hex;
 use dnc_core::ids::{RegistryId, RequestId, VersionId};
 use dnc_core::record::Table;
-use dnc_core::release::LEVEL;
+use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_proto::v1;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -38,11 +38,13 @@ pub struct Manifest {
     /// The catalog revision that was backed up.
     pub revision: u64,
     /// When the backup started, in RFC 3339 format.
-    pub began_at: String,
+    #[serde(rename = "began_at")]
+    pub started_at: String,
     /// When the backup finished, in RFC 3339 format.
     pub completed_at: String,
     /// The dnc version that created the backup.
-    pub software: String,
+    #[serde(rename = "software")]
+    pub dnc_version: String,
     /// The source cluster's feature level. Omitted at level 0, because releases at that level do not know the field.
     #[serde(default, skip_serializing_if = "dnc_proto::json::is_nothing")]
     pub level: u32,
@@ -54,9 +56,10 @@ pub struct Manifest {
     /// Where each shard's feed of changes ended when the backup started. Absent below feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feed_positions: Option<Vec<FeedPosition>>,
-    /// The IDs of the clusters that the source cluster had replaced.
+    /// The IDs of the lost clusters that the source cluster had replaced, by a restore or by starting fresh.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub replaced: Vec<String>,
+    #[serde(rename = "replaced")]
+    pub replaced_clusters: Vec<String>,
     /// Every file of the backup except the manifest.
     pub files: Vec<BackupFile>,
     /// SHA-256 of this manifest, in JSON without spaces and with this field empty.
@@ -70,7 +73,8 @@ pub struct BackupFile {
     /// The file name within the backup's directory.
     pub name: String,
     /// The kind of data in the file.
-    pub holds: BackupFileKind,
+    #[serde(rename = "holds")]
+    pub kind: BackupFileKind,
     /// The size as stored.
     pub bytes: u64,
     /// The SHA-256 of the stored bytes, in hexadecimal.
@@ -106,12 +110,12 @@ pub enum ManifestError {
     Corrupt(&'static str),
     /// This release cannot read the format version.
     #[error("unsupported format {0}")]
-    Format(u32),
+    UnsupportedFormat(u32),
     /// The backup's feature level is higher than this release supports.
-    #[error("it was created by dnc {software} at feature level {level}")]
+    #[error("it was created by dnc {dnc_version} at feature level {level}")]
     TooNew {
         /// The dnc version that created the backup.
-        software: String,
+        dnc_version: String,
         /// The source cluster's feature level.
         level: u32,
     },
@@ -130,20 +134,21 @@ impl Manifest {
     pub fn decode(name: &str, bytes: &[u8]) -> Result<Manifest, ManifestError> {
         /// The fields that every release can read, regardless of what later releases add.
         #[derive(Deserialize)]
-        struct Version {
+        struct VersionHeader {
             format: u32,
             #[serde(default)]
-            software: String,
+            #[serde(rename = "software")]
+            dnc_version: String,
             #[serde(default)]
             level: u32,
         }
         let corrupt = |_| ManifestError::Corrupt("it cannot be parsed");
-        let Version { format, software, level } = serde_json::from_slice(bytes).map_err(corrupt)?;
-        if level > LEVEL {
-            return Err(ManifestError::TooNew { software, level });
+        let VersionHeader { format, dnc_version, level } = serde_json::from_slice(bytes).map_err(corrupt)?;
+        if level > MAX_FEATURE_LEVEL {
+            return Err(ManifestError::TooNew { dnc_version, level });
         }
         if format != PLAINTEXT_FORMAT && format != ENCRYPTED_FORMAT {
-            return Err(ManifestError::Format(format));
+            return Err(ManifestError::UnsupportedFormat(format));
         }
         let manifest: Manifest = serde_json::from_slice(bytes).map_err(corrupt)?;
         if manifest.sha256 != manifest.checksum() {
@@ -170,7 +175,7 @@ impl Manifest {
 
     /// When the backup started, in Unix milliseconds.
     pub fn started_ms(&self) -> u64 {
-        parse_time_ms(&self.began_at).unwrap_or(0)
+        parse_time_ms(&self.started_at).unwrap_or(0)
     }
 
     /// When the backup finished, in Unix milliseconds.
@@ -180,7 +185,7 @@ impl Manifest {
 
     /// Returns the file of the given kind. Fails unless there is exactly one.
     pub fn file(&self, kind: BackupFileKind) -> Result<&BackupFile, Error> {
-        let mut matching = self.files.iter().filter(|file| file.holds == kind);
+        let mut matching = self.files.iter().filter(|file| file.kind == kind);
         match (matching.next(), matching.next()) {
             (Some(file), None) => Ok(file),
             _ => Err(Error::corrupt(MANIFEST_FILE, format!("it must list exactly one file for {kind:?}"))),
@@ -207,9 +212,9 @@ impl Manifest {
             backup_id: self.backup_id.clone(),
             cluster_id: self.cluster_id.clone(),
             revision: self.revision,
-            began_at: self.began_at.clone(),
+            began_at: self.started_at.clone(),
             completed_at: self.completed_at.clone(),
-            software: self.software.clone(),
+            software: self.dnc_version.clone(),
             shards: self.shards,
             bytes: self.total_bytes(),
             files: self.files.iter().map(file_to_proto).collect(),
@@ -232,7 +237,7 @@ pub fn parse_time_ms(time: &str) -> Option<u64> {
 /// The name of a table's file.
 pub fn table_file(table: Table) -> &'static str {
     match table {
-        Table::Standing => "suppressions.jsonl",
+        Table::Active => "suppressions.jsonl",
         Table::Removed => "removed.jsonl",
         Table::Exemptions => "exemptions.jsonl",
         Table::Counts => "counts.jsonl",
@@ -268,7 +273,7 @@ pub mod tests {
     pub fn manifest() -> Manifest {
         let file = |name: &str, kind| BackupFile {
             name: name.into(),
-            holds: kind,
+            kind,
             bytes: 5,
             sha256: "ab".repeat(32),
             entries: 1,
@@ -281,17 +286,17 @@ pub mod tests {
             backup_id: RequestId(7).to_string(),
             cluster_id: format!("{:032x}", u128::MAX),
             revision: 9,
-            began_at: "2026-11-21T15:50:00Z".into(),
+            started_at: "2026-11-21T15:50:00Z".into(),
             completed_at: "2026-11-21T15:51:00Z".into(),
-            software: "0.1.0".into(),
+            dnc_version: "0.1.0".into(),
             level: 1,
             shards: 16,
             encrypted_with: String::new(),
             feed_positions: None,
-            replaced: Vec::new(),
+            replaced_clusters: Vec::new(),
             files: vec![
                 file("catalog.json", BackupFileKind::Catalog),
-                file("suppressions.jsonl", BackupFileKind::Table(Table::Standing)),
+                file("suppressions.jsonl", BackupFileKind::Table(Table::Active)),
                 file("registry-federal-2.blocks", version),
             ],
             sha256: String::new(),
@@ -318,11 +323,11 @@ pub mod tests {
     #[test]
     fn unknown_format_or_invalid_name_is_rejected() {
         let other = Manifest { format: 3, ..manifest() }.encode();
-        assert_eq!(Manifest::decode(NAME, &other), Err(ManifestError::Format(3)));
-        for bad in ["../x", "a/b", ".x", "", "manifest.json", "A"] {
+        assert_eq!(Manifest::decode(NAME, &other), Err(ManifestError::UnsupportedFormat(3)));
+        for invalid in ["../x", "a/b", ".x", "", "manifest.json", "A"] {
             let mut other = manifest();
-            other.files[0].name = bad.into();
-            assert!(matches!(Manifest::decode(NAME, &other.encode()), Err(ManifestError::Corrupt(_))), "{bad}");
+            other.files[0].name = invalid.into();
+            assert!(matches!(Manifest::decode(NAME, &other.encode()), Err(ManifestError::Corrupt(_))), "{invalid}");
         }
         assert!(Manifest::decode("20261121T155000Z-0123abce", &manifest().encode()).is_err());
     }
@@ -330,11 +335,11 @@ pub mod tests {
     #[test]
     fn higher_feature_level_is_rejected_before_other_checks() {
         let mut later = serde_json::to_value(manifest()).expect("the manifest should serialize to JSON");
-        later["level"] = (LEVEL + 1).into();
+        later["level"] = (MAX_FEATURE_LEVEL + 1).into();
         later["software"] = "7.1.0".into();
         later["format"] = 9.into();
         later["more"] = serde_json::json!([1]);
-        let newer = ManifestError::TooNew { software: "7.1.0".into(), level: LEVEL + 1 };
+        let newer = ManifestError::TooNew { dnc_version: "7.1.0".into(), level: MAX_FEATURE_LEVEL + 1 };
         assert_eq!(Manifest::decode(NAME, later.to_string().as_bytes()), Err(newer));
         let level_zero = String::from_utf8(Manifest { level: 0, ..manifest() }.encode()).expect("text");
         assert!(!level_zero.contains("level"), "the first release must be able to read a level 0 manifest");
@@ -344,8 +349,10 @@ pub mod tests {
     #[test]
     fn malformed_backup_names_are_rejected() {
         assert!(is_backup_name(NAME));
-        for bad in ["", "..", "20261121T155000Z-0123abcg", "20261121T155000Z_0123abcd", "20261121T155000Z-0123abcd/"] {
-            assert!(!is_backup_name(bad), "{bad}");
+        for invalid in
+            ["", "..", "20261121T155000Z-0123abcg", "20261121T155000Z_0123abcd", "20261121T155000Z-0123abcd/"]
+        {
+            assert!(!is_backup_name(invalid), "{invalid}");
         }
     }
 }

@@ -4,8 +4,8 @@ use dnc_core::catalog::Catalog;
 use dnc_core::command::SealSummary;
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RegistryId, RequestId, VersionId};
-use dnc_core::registry::{Content, Registry};
-use dnc_core::release::LEVEL;
+use dnc_core::registry::{ContentSummary, Registry};
+use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_core::webhook::Direction;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
@@ -19,7 +19,7 @@ use super::{Error, Progress, choose, verify};
 
 /// The size limit for a backup's catalog JSON.
 const MAX_CATALOG_BYTES: usize = 256 << 20;
-/// The most rollouts that one warning lists by name.
+/// The most rollouts (registries that a tenant does not fully enforce yet) that one warning lists by name.
 const MAX_LISTED_ROLLOUTS: usize = 5;
 
 /// The verified input of a restore.
@@ -34,7 +34,7 @@ pub struct RestorePlan {
     /// Changes after this time may be missing.
     pub complete_through_ms: u64,
     /// Warnings for the operator to act on after the restore.
-    pub notes: Vec<Diagnostic>,
+    pub warnings: Vec<Diagnostic>,
     store: BackupStore,
     log: ChangeLog,
     /// The source cluster's complete backups, starting with `manifest`.
@@ -66,12 +66,12 @@ impl RestorePlan {
         let target = parse_target(request)?;
         let mut backups = verify::complete_backups(store).await?;
         let manifest = match request.name.as_str() {
-            "" => choose::backup(backups.clone(), current, &request.cluster_id, target)?,
+            "" => choose::newest_suitable(backups.clone(), current, &request.cluster_id, target)?,
             name => verify::read_manifest(store, name).await?,
         };
-        choose::check(&manifest, &request.cluster_id, target)?;
+        choose::ensure_suitable(&manifest, &request.cluster_id, target)?;
         let own_id = current.bootstrap.as_ref().map(|config| format!("{:032x}", config.cluster));
-        let successor =
+        let successor_warning =
             choose::successor(&backups, &manifest.cluster_id).filter(|id| Some(*id) != own_id.as_deref()).map(|id| {
                 reason!("successor_not_restored", cluster_id = id).message(format!(
                     "cluster {id} replaced this backup's cluster, and its opt-outs are NOT restored; if it is the \
@@ -99,7 +99,7 @@ impl RestorePlan {
                 RestoreTarget::Latest => backup.namespaced(b"latest"),
             },
             complete_through_ms: replay.complete_through_ms.min(catalog.incomplete_after_ms.unwrap_or(u64::MAX)),
-            notes: successor.into_iter().chain(std::mem::take(&mut replay.notes)).collect(),
+            warnings: successor_warning.into_iter().chain(std::mem::take(&mut replay.warnings)).collect(),
             store: store.clone(),
             target,
             manifest,
@@ -108,15 +108,15 @@ impl RestorePlan {
             log,
             backups,
         };
-        plan.unload_missing_lists(progress).await?;
+        plan.remove_missing_lists(progress).await?;
         plan.enforce_or_report_rollouts(request.enforce_rollouts);
         let mut webhooks = plan.catalog.tenants.iter().flat_map(|tenant| tenant.webhooks.values());
         if webhooks.any(|webhook| matches!(webhook.direction, Direction::Outbound(_))) {
-            plan.notes
+            plan.warnings
                 .push(reason!("webhooks_paused").message("outbound webhooks are paused after a restore; resume each"));
         }
         if request.with_keys && plan.catalog.keys.is_none() {
-            plan.notes.push(
+            plan.warnings.push(
                 reason!("keys_not_restored")
                     .message("this backup is from a release that did not back up API keys; create new ones"),
             );
@@ -134,23 +134,23 @@ impl RestorePlan {
         }
     }
 
-    async fn unload_missing_lists(&mut self, progress: &Progress) -> Result<(), Error> {
+    async fn remove_missing_lists(&mut self, progress: &Progress) -> Result<(), Error> {
         for index in 0..self.catalog.registries.len() {
             let registry = &self.catalog.registries[index];
-            let Some((version, content)) = registry.active_version() else { continue };
+            let Some((version, metadata)) = registry.active_version() else { continue };
             if self.manifest.file(BackupFileKind::Version { registry: registry.id, version }).is_ok() {
                 continue;
             }
-            progress.step("verifying", &registry.name);
+            progress.start_step("verifying", &registry.name);
             let is_intact = match self.open_list(registry.id, version).await {
-                Ok(Some(source)) => matches_checksum(source, content).await,
+                Ok(Some(source)) => matches_checksum(source, metadata).await,
                 other => other.map(|_| false),
             };
             match is_intact {
                 Ok(true) => {}
                 Ok(false) | Err(Error::Corrupt { .. }) => {
-                    self.notes.push(missing_list_warning(registry, content));
-                    catalog::unload(&mut self.catalog.registries[index]);
+                    self.warnings.push(missing_list_warning(registry, metadata));
+                    catalog::remove_list(&mut self.catalog.registries[index]);
                 }
                 Err(error) => return Err(error),
             }
@@ -163,7 +163,9 @@ impl RestorePlan {
             self.catalog.tenants.iter_mut().for_each(|tenant| tenant.rollout.clear());
         }
         let CatalogBackup { tenants, registries, .. } = &self.catalog;
-        let name = |id: &RegistryId| registries.iter().find(|registry| registry.id == *id).map_or("?", |it| &it.name);
+        let name = |id: &RegistryId| {
+            registries.iter().find(|registry| registry.id == *id).map_or("?", |registry| &registry.name)
+        };
         let stages = tenants.iter().flat_map(|tenant| {
             tenant.rollout.iter().map(move |(id, stage)| format!("{} for tenant {} ({stage})", name(id), tenant.name))
         });
@@ -172,7 +174,7 @@ impl RestorePlan {
             *more = "and more (see dnc doctor)".into();
         }
         if !stages.is_empty() {
-            self.notes.push(reason!("rollouts_restored").message(format!(
+            self.warnings.push(reason!("rollouts_restored").message(format!(
                 "these registries are restored at a rollout stage, not enforced: {}; enforce them",
                 stages.join(", ")
             )));
@@ -180,9 +182,9 @@ impl RestorePlan {
     }
 }
 
-fn missing_list_warning(registry: &Registry, content: &Content) -> Diagnostic {
+fn missing_list_warning(registry: &Registry, metadata: &ContentSummary) -> Diagnostic {
     let name = &registry.name;
-    let added = match content.additions.len() {
+    let added = match metadata.additions.len() {
         0 => String::new(),
         count => format!(", and add the {count} numbers that were added by hand again"),
     };
@@ -192,19 +194,19 @@ fn missing_list_warning(registry: &Registry, content: &Content) -> Diagnostic {
     ))
 }
 
-/// Whether a file has exactly the blocks of a version.
-async fn matches_checksum(mut source: FileSource, content: &Content) -> Result<bool, Error> {
-    let (mut decoder, mut sum) = (BlockDecoder::default(), SealSummary { checksum: 0, numbers: 0 });
+/// Whether the checksum and number count of a file's blocks match a list version's `metadata`.
+async fn matches_checksum(mut source: FileSource, metadata: &ContentSummary) -> Result<bool, Error> {
+    let (mut decoder, mut totals) = (BlockDecoder::default(), SealSummary { checksum: 0, numbers: 0 });
     while let Some(chunk) = source.next_chunk().await? {
         decoder.push(&chunk);
         while let Some((id, block)) =
             decoder.next_block().map_err(|error| Error::corrupt(source.name(), error.to_string()))?
         {
-            sum.checksum = sum.checksum.wrapping_add(block.checksum(id));
-            sum.numbers += block.len() as u64;
+            totals.checksum = totals.checksum.wrapping_add(block.checksum(id));
+            totals.numbers += block.len() as u64;
         }
     }
-    Ok(decoder.finish().is_ok() && sum == SealSummary { checksum: content.checksum, numbers: content.numbers })
+    Ok(decoder.finish().is_ok() && totals == SealSummary { checksum: metadata.checksum, numbers: metadata.numbers })
 }
 
 /// Reads the backup's catalog and updates its registries to this release's defaults.
@@ -213,8 +215,8 @@ async fn read_catalog(store: &BackupStore, manifest: &Manifest) -> Result<Catalo
     let text = store.read(manifest, file).await?.read_to_end(MAX_CATALOG_BYTES).await?;
     let mut catalog: CatalogBackup =
         serde_json::from_slice(&text).map_err(|_| Error::corrupt(&file.name, "it is not a valid catalog"))?;
-    for level in manifest.level + 1..=LEVEL {
-        catalog.registries.iter_mut().for_each(|registry| _ = registry.correct_defaults(level));
+    for level in manifest.level + 1..=MAX_FEATURE_LEVEL {
+        catalog.registries.iter_mut().for_each(|registry| _ = registry.migrate_defaults(level));
     }
     Ok(catalog)
 }

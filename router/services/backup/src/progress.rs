@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// The minimum time between two events for the same file.
+/// The minimum time between two events for the same step.
 const MIN_EVENT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Reports the progress of creating, verifying or restoring a backup.
@@ -36,14 +36,14 @@ impl Progress {
     }
 
     /// Reports that `step`, such as `writing`, has started on `file`.
-    pub fn step(&self, step: &str, file: &str) {
+    pub fn start_step(&self, step: &str, file: &str) {
         let mut state = self.state.lock();
         state.0 = v1::BackupProgress { step: step.into(), file: file.into(), entries: 0, ..state.0 };
         self.send(&mut state);
     }
 
     /// Adds to the counts of processed entries and bytes.
-    pub fn advance(&self, entries: u64, bytes: u64) {
+    pub fn add_entries_and_bytes(&self, entries: u64, bytes: u64) {
         let mut state = self.state.lock();
         state.0.entries += entries;
         state.0.bytes += bytes;

@@ -1,12 +1,15 @@
 //! Restores a backup and its change log into a newly bootstrapped cluster.
 //!
 //! 1. All files are verified before anything is changed ([`RestorePlan`]).
-//! 2. The catalog is marked as restoring, which blocks other changes to it.
+//! 2. The catalog (the cluster metadata) is marked as restoring, which blocks other changes to it.
 //! 3. The entries and list blocks are written to the shards.
 //! 4. A single catalog change activates the restored data.
 //!
 //! No registry is active before the last step, so no check returns CLEAR. New opt-outs go to the staged registries.
 //! Every step is idempotent, so an interrupted restore can simply be run again.
+//!
+//! [`confirm`] is the operator's sign-off. It is unrelated to confirming a catalog change in `commit`, which waits
+//! until every shard knows that change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +22,7 @@ use dnc_core::ids::ShardId;
 use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::registry::Registry;
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_lists::import::ImportOptions;
 use dnc_lists::import::ready::{self, ExpectedContent};
 use dnc_meta_client::CatalogSnapshot;
@@ -50,12 +53,13 @@ pub async fn run(
         return Err(Error::NotReady);
     }
     // A new cluster reaches its feature level shortly after bootstrap, and only then records which cluster it replaces.
-    cluster.reaches_level(TENANT_ISOLATION).await;
+    cluster.reaches_level(LEVEL_5).await;
     let plan = RestorePlan::prepare(store, request, &cluster.snapshot().catalog, progress).await?;
-    // Members running an older release would drop the settings of this feature level.
-    if plan.manifest.level >= TENANT_ISOLATION || plan.target != RestoreTarget::Backup {
-        let reached = cluster.wait_for(SHARD_TIMEOUT, |catalog| catalog.level >= TENANT_ISOLATION).await;
-        reached.map_err(|_| Error::NeedsLevel(TENANT_ISOLATION))?;
+    // The backup or its change log may have settings of feature level 5, which members running an older release would
+    // drop.
+    if plan.manifest.level >= LEVEL_5 || plan.target != RestoreTarget::Backup {
+        let reached = cluster.wait_for(SHARD_TIMEOUT, |catalog| catalog.level >= LEVEL_5).await;
+        reached.map_err(|_| Error::NeedsLevel(LEVEL_5))?;
     }
     let mut replayed_changes = 0;
     if start(cluster, &plan).await? {
@@ -80,8 +84,8 @@ pub async fn run(
         later_changes_through: plan.replay.last_skipped_ms.map(format_rfc3339).unwrap_or_default(),
         replayed_changes,
         restored_keys,
-        notes: dnc_diagnostic::messages(&plan.notes),
-        diagnostics: plan.notes,
+        notes: dnc_diagnostic::messages(&plan.warnings),
+        diagnostics: plan.warnings,
     })
 }
 
@@ -124,7 +128,7 @@ async fn check_mergeable(cluster: &SharedCluster, catalog: &Catalog, plan: &Rest
     };
     let tables = match catalog.registries.values().filter(|registry| registry.kind.is_internal()).all(is_in_backup) {
         true => [(Table::Exemptions, "exemptions")].as_slice(),
-        false => &[(Table::Exemptions, "exemptions"), (Table::Standing, "opt-outs"), (Table::Removed, "opt-outs")],
+        false => &[(Table::Exemptions, "exemptions"), (Table::Active, "opt-outs"), (Table::Removed, "opt-outs")],
     };
     let shards = (0..catalog.shard_map.shards()).map(ShardId);
     let queries: Vec<_> = shards.flat_map(|shard| tables.iter().map(move |table| (shard, *table))).collect();
@@ -179,16 +183,16 @@ async fn finish(cluster: &SharedCluster, plan: &RestorePlan, confirm: bool) -> R
     let details = RestoreDetails {
         backup: manifest.id().ok_or(Error::Unexpected)?,
         complete_through_ms: plan.complete_through_ms,
-        replaced: manifest.replaced.iter().map(parse_id).collect::<Result<_, _>>()?,
+        replaced: manifest.replaced_clusters.iter().map(parse_id).collect::<Result<_, _>>()?,
     };
     let restored = RestoreRecord {
         backup: plan.id,
         cluster: parse_id(&manifest.cluster_id)?,
         revision: manifest.revision,
-        next: plan.catalog.next,
+        last_ids: plan.catalog.last_ids,
         at_ms: now_ms(),
         unconfirmed: !confirm,
-        details: (cluster.snapshot().catalog.level >= TENANT_ISOLATION).then_some(details),
+        details: (cluster.snapshot().catalog.level >= LEVEL_5).then_some(details),
     };
     commit::propose(cluster, &Change::FinishRestore(restored), commit::deadline()).await?;
     Ok(())
@@ -205,14 +209,15 @@ async fn restore_keys(cluster: &SharedCluster, plan: &RestorePlan) -> Result<u64
     Ok(active.len() as u64)
 }
 
-/// Writes a registry's active list version to the shards, and waits until the replicas can serve it.
+/// Writes a registry's active list version to the shards, and waits until the replicas can serve it. A *seal* is one
+/// shard's checksum and count for the completed version.
 async fn restore_version(
     loader: &ShardLoader<'_>,
     plan: &RestorePlan,
     registry: &Registry,
     options: &ImportOptions,
 ) -> Result<(), Error> {
-    let Some((version, content)) = registry.active_version() else {
+    let Some((version, metadata)) = registry.active_version() else {
         return Ok(());
     };
     let source =
@@ -223,7 +228,7 @@ async fn restore_version(
         numbers: sum.numbers + seal.numbers,
     });
     // The checksum does not depend on how blocks are spread over shards.
-    if sum != (SealSummary { checksum: content.checksum, numbers: content.numbers }) {
+    if sum != (SealSummary { checksum: metadata.checksum, numbers: metadata.numbers }) {
         return Err(Error::ChecksumMismatch(registry.name.clone()));
     }
     let deadline = Instant::now() + Duration::from_secs(options.verify_s);

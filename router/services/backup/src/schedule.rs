@@ -2,8 +2,8 @@
 //!
 //! When a backup is due, each router with the same settings checks the location after a random delay. The first one
 //! creates the backup, and the others see it in progress. A compare-and-swap on a cell (a shared value in shard 0)
-//! breaks ties. Below feature level 5 that cell is not available, so a tie creates an extra backup, which retention
-//! later deletes. Backups continue while the meta group has no quorum.
+//! breaks ties. Below feature level 5 there is neither that cell nor a change log, so a tie creates an extra backup,
+//! which retention later deletes. This coordination does not need the meta group, but creating a backup does.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use dnc_clock::{self as clock, now_ms};
 use dnc_cluster::{SharedCluster, can_serve, cells};
 use dnc_core::catalog::Catalog;
 use dnc_core::cell::CellName;
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_lists::schedule::{Schedule, ScheduleError};
 use dnc_retry::RetryPolicy;
 use jiff::civil::DateTime;
@@ -88,7 +88,7 @@ impl Backups {
         let (false, Ok(schedule)) = (options.place.is_empty(), options.schedule()) else { return };
         // Report a backup as due until the location has been read, so that an unreachable location counts as having
         // none.
-        telemetry::backup_due(now_ms());
+        telemetry::set_backup_due(now_ms());
         let (mut pause_ms, mut backoff) = (0, RETRY_POLICY.backoff());
         let schedule_loop = async {
             loop {
@@ -96,7 +96,7 @@ impl Backups {
                 if tokio::time::timeout(stagger, self.needs_backup.notified()).await.is_ok() {
                     tokio::time::sleep(Duration::from_millis(rand::random_range(0..URGENT_STAGGER_MS))).await;
                 }
-                while self.cluster.wait_for(SCHEDULED_BACKUP_TIMEOUT, has_data).await.is_err() {}
+                while self.cluster.wait_for(SCHEDULED_BACKUP_TIMEOUT, can_back_up).await.is_err() {}
                 let result = self.back_up_and_prune(&schedule).await;
                 self.status.lock().backup_problem = result.as_ref().err().map(Error::to_string);
                 match result {
@@ -119,7 +119,7 @@ impl Backups {
     /// milliseconds.
     async fn back_up_and_prune(&self, schedule: &Schedule) -> Result<u64, Error> {
         let (options, cluster_id) = (&self.options, self.cluster_id()?);
-        let has_log = self.cluster.reaches_level(TENANT_ISOLATION).await;
+        let has_change_log = self.cluster.reaches_level(LEVEL_5).await;
         let store =
             BackupStore::open_writable(&options.place, &self.list_options.sync).await?.with_keys(options).await?;
         let log = ChangeLog::new(&store, &cluster_id);
@@ -129,17 +129,17 @@ impl Backups {
             let own_backups: Vec<Manifest> = all.into_iter().filter(|backup| backup.cluster_id == cluster_id).collect();
             // The metric ignores a backup in progress. Otherwise its failure would go unnoticed.
             if let Some(last) = own_backups.first() {
-                telemetry::backup_due(next_scheduled_ms(schedule, last.started_ms()));
+                telemetry::set_backup_due(next_scheduled_ms(schedule, last.started_ms()));
             }
-            let gap_ms = log.head().await?.and_then(|head| head.gap).map_or(0, |gap| gap.found_ms);
+            let gap_ms = log.head().await?.and_then(|head| head.gap).map_or(0, |gap| gap.detected_ms);
             let is_usable =
-                |last: &&Manifest| !has_log || (last.feed_positions.is_some() && last.started_ms() >= gap_ms);
+                |last: &&Manifest| !has_change_log || (last.feed_positions.is_some() && last.started_ms() >= gap_ms);
             let last = own_backups.first().filter(is_usable).map(Manifest::started_ms);
             Ok::<_, Error>((next_due_ms(schedule, last, &incomplete, now_ms()), own_backups))
         };
         let (mut next_ms, mut own_backups) = scan_location().await?;
         if next_ms <= now_ms() {
-            if has_log && !try_claim_start(&self.cluster, now_ms()).await {
+            if has_change_log && !try_claim_start(&self.cluster, now_ms()).await {
                 return Ok(now_ms() + START_GRACE_MS);
             }
             let (sender, _receiver) = mpsc::channel(1);
@@ -183,7 +183,7 @@ impl Backups {
 }
 
 /// Whether the cluster is ready and not waiting on a restore, so that a backup would be complete.
-fn has_data(catalog: &Catalog) -> bool {
+fn can_back_up(catalog: &Catalog) -> bool {
     can_serve(catalog) && catalog.restoring.is_none() && !catalog.awaits_restore()
 }
 
@@ -255,7 +255,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_one_router_claims_a_due_backup() {
-        let (cluster, now) = (dnc_cluster::testing::FakeCluster::upgraded().shared(), ms("2026-12-20T02:00:30Z"));
+        let (cluster, now) =
+            (dnc_cluster::testing::FakeCluster::at_latest_level().shared(), ms("2026-12-20T02:00:30Z"));
         let (one, other) = tokio::join!(try_claim_start(&cluster, now), try_claim_start(&cluster, now));
         assert!(one != other && !try_claim_start(&cluster, now + 1_000).await);
         assert!(try_claim_start(&cluster, now + START_GRACE_MS).await, "the first router may have died");

@@ -1,5 +1,5 @@
-//! Writes the contents of a backup to a cluster's shards, in batches. Each entry and block goes to the shard that owns
-//! it in the new cluster. All writes are idempotent.
+//! Writes the contents of a backup to a cluster's shards, in batches. Each entry and block (the listed numbers in a
+//! range of 10,000) goes to the shard that owns it in the new cluster. All writes are idempotent.
 
 use std::collections::BTreeMap;
 
@@ -50,14 +50,14 @@ pub struct ShardLoader<'a> {
 impl ShardLoader<'_> {
     /// Restores all entries of `table` from `file`.
     pub async fn load_table(&self, table: Table, file: &BackupFile, names: &NameMap) -> Result<(), Error> {
-        self.progress.step("restoring", &file.name);
+        self.progress.start_step("restoring", &file.name);
         let mut source = self.store.read(self.manifest, file).await?;
         let mut lines = RecordSplitter::new(Format::JsonLines);
         let mut pending: Vec<(Record, usize)> = Vec::new();
         let mut entries = 0;
         while let Some(chunk) = source.next_chunk().await? {
             lines.push(&chunk);
-            self.progress.advance(0, chunk.len() as u64);
+            self.progress.add_entries_and_bytes(0, chunk.len() as u64);
             while let Some((line_no, line)) = lines
                 .next_record()
                 .map_err(|error| Error::corrupt(&file.name, format!("line {} is not terminated", error.line)))?
@@ -79,7 +79,7 @@ impl ShardLoader<'_> {
 
     /// Applies the change log and returns the number of changes.
     pub async fn replay_changes(&self, replay: &Replay, names: &NameMap) -> Result<u64, Error> {
-        self.progress.step("restoring", "the change log");
+        self.progress.start_step("restoring", "the change log");
         let (mut segments, mut count) = (std::pin::pin!(replay.records()), 0);
         // Deduplicate: an entry may change in several segments, but must appear only once in a command.
         let mut pending: BTreeMap<_, Record> = BTreeMap::new();
@@ -115,12 +115,12 @@ impl ShardLoader<'_> {
         mut source: FileSource,
     ) -> Result<Vec<SealSummary>, Error> {
         let name = source.name().to_owned();
-        self.progress.step("restoring", &name);
+        self.progress.start_step("restoring", &name);
         let mut decoder = BlockDecoder::default();
         let (mut pending, mut bytes) = (Vec::new(), 0);
         while let Some(chunk) = source.next_chunk().await? {
             decoder.push(&chunk);
-            self.progress.advance(0, chunk.len() as u64);
+            self.progress.add_entries_and_bytes(0, chunk.len() as u64);
             while let Some((id, block)) =
                 decoder.next_block().map_err(|error| Error::corrupt(&name, error.to_string()))?
             {
@@ -134,7 +134,7 @@ impl ShardLoader<'_> {
         }
         decoder.finish().map_err(|error| Error::corrupt(&name, error.to_string()))?;
         self.write_blocks(registry, version, pending).await?;
-        self.progress.step("sealing", &name);
+        self.progress.start_step("sealing", &name);
         futures::stream::iter((0..self.shards).map(ShardId))
             .map(|shard| self.seal(shard, registry, version))
             .buffered(MAX_CONCURRENT_WRITES)
@@ -155,7 +155,7 @@ impl ShardLoader<'_> {
         let sized = records.into_iter().map(|(record, bytes)| (shard_of(&record), bytes + ITEM_OVERHEAD_BYTES, record));
         let commands = batch_by_shard(sized, MAX_BATCH).into_iter();
         self.write(commands.map(|(shard, records)| (shard, ShardCommand::Restore { records })).collect()).await?;
-        self.progress.advance(count, 0);
+        self.progress.add_entries_and_bytes(count, 0);
         Ok(())
     }
 
@@ -174,7 +174,7 @@ impl ShardLoader<'_> {
         };
         let command = |(shard, edits)| (shard, ShardCommand::Amend { registry, version, ancestry: Vec::new(), edits });
         self.write(batch_by_shard(blocks.into_iter().map(edit), usize::MAX).into_iter().map(command).collect()).await?;
-        self.progress.advance(count, 0);
+        self.progress.add_entries_and_bytes(count, 0);
         Ok(())
     }
 
@@ -183,8 +183,8 @@ impl ShardLoader<'_> {
             match self.cluster.write(shard, &command, Instant::now() + SHARD_TIMEOUT).await? {
                 ShardReply::Restored { .. } | ShardReply::Amended(_) => Ok(()),
                 // An earlier attempt already sealed this version. Its checksum is compared with the backup at the end.
-                ShardReply::Refused(ShardRejection::Sealed) => Ok(()),
-                ShardReply::Refused(reason) => Err(Error::Rejected { shard, reason }),
+                ShardReply::Rejected(ShardRejection::Sealed) => Ok(()),
+                ShardReply::Rejected(reason) => Err(Error::Rejected { shard, reason }),
                 _ => Err(Error::Unexpected),
             }
         });
@@ -195,7 +195,7 @@ impl ShardLoader<'_> {
         let command = ShardCommand::Seal { registry, version, ancestry: Vec::new() };
         match self.cluster.write(shard, &command, Instant::now() + SHARD_TIMEOUT).await? {
             ShardReply::Sealed(seal) => Ok(seal),
-            ShardReply::Refused(reason) => Err(Error::Rejected { shard, reason }),
+            ShardReply::Rejected(reason) => Err(Error::Rejected { shard, reason }),
             _ => Err(Error::Unexpected),
         }
     }

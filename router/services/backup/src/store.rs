@@ -1,7 +1,7 @@
-//! Access to a backup location (a directory or an S3 bucket) through OpenDAL.
+//! Access to a backup location (a directory or an S3 bucket) through OpenDAL. API requests call the location `place`.
 //!
-//! Each backup is a subdirectory. A file is written under a temporary name and appears atomically. Data is hashed as it
-//! is read or written.
+//! Each backup is a subdirectory. A file appears only once it is complete; in a directory, it is written under a
+//! temporary name. Data is hashed as it is read or written.
 
 mod directory;
 mod sink;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use dnc_core::failure::InvalidField;
 use dnc_keyring::Keyring;
-use dnc_remote::{Location, NOT_ALLOWED, RateLimit, SyncOptions, bucket, object_storage_cause as cause};
+use dnc_remote::{LOCATION_NOT_ALLOWED, Location, RateLimit, SyncOptions, object_storage_cause as cause, open_bucket};
 use futures::{StreamExt, TryStreamExt};
 use opendal::layers::TimeoutLayer;
 use opendal::options::ListOptions;
@@ -66,10 +66,10 @@ impl BackupStore {
         let invalid = |error: &str| Error::Invalid(InvalidField::new("place", error));
         let location = Location::parse(url).map_err(|error| invalid(&error.to_string()))?;
         if !options.allows(&location) {
-            return Err(invalid(NOT_ALLOWED));
+            return Err(invalid(LOCATION_NOT_ALLOWED));
         }
         let (operator, dir) = match location.scheme() {
-            "s3" => (bucket(&location, credentials, options, &RateLimit::new(u16::MAX))?, None),
+            "s3" => (open_bucket(&location, credentials, options, &RateLimit::new(u16::MAX))?, None),
             "file" => {
                 let path = location
                     .url()
@@ -106,13 +106,13 @@ impl BackupStore {
 
     /// The name of the key that encrypts new files. Empty if encryption is off.
     pub fn encryption_key_name(&self) -> String {
-        self.keys.first().map_or_else(String::new, |key| key.to_string())
+        self.keys.newest_key_name().map_or_else(String::new, |key| key.to_string())
     }
 
     /// Fails if the backup is encrypted with a key that is not loaded.
     pub fn check_key(&self, manifest: &Manifest) -> Result<(), Error> {
         let key = &manifest.encrypted_with;
-        if key.is_empty() || self.keys.has(key) { Ok(()) } else { Err(Error::MissingKey(key.clone())) }
+        if key.is_empty() || self.keys.has_key(key) { Ok(()) } else { Err(Error::MissingKey(key.clone())) }
     }
 
     /// Lists the names of all backups, newest first.
@@ -195,7 +195,7 @@ impl BackupStore {
         self.sync_dir(directory).await
     }
 
-    /// Deletes a file.
+    /// Deletes a file. Succeeds if it does not exist.
     pub async fn delete(&self, directory: &str, file: &str) -> Result<(), Error> {
         self.operator.delete(&format!("{directory}/{file}")).await.map_err(|error| store_error("delete", file, &error))
     }

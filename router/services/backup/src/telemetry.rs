@@ -3,17 +3,17 @@
 use metrics::{counter, gauge};
 
 /// Counts a finished create, verify or restore operation by outcome.
-pub fn backup_operation(op: &'static str, succeeded: bool) {
+pub fn record_operation(op: &'static str, succeeded: bool) {
     let outcome = if succeeded { "done" } else { "failed" };
     counter!("dnc_backups_total", "op" => op, "outcome" => outcome).increment(1);
 }
 
 /// Sets when the next scheduled backup is due, in Unix milliseconds. A time in the past means that it is overdue.
-pub fn backup_due(ms: u64) {
+pub fn set_backup_due(ms: u64) {
     gauge!("dnc_backup_due_timestamp_seconds").set(ms as f64 / 1_000.0);
 }
 
-/// The age of the oldest change that the backup location may lack; `None` while no change log is expected.
-pub fn backup_lag(ms: Option<u64>) {
+/// Sets the age of the oldest change that the backup location may lack. `None` while no change log is expected.
+pub fn set_backup_lag(ms: Option<u64>) {
     gauge!("dnc_backup_lag_seconds").set(ms.map_or(f64::NAN, |ms| ms as f64 / 1_000.0));
 }

@@ -11,7 +11,8 @@ use super::manifest::{MANIFEST_FILE, Manifest, ManifestError, is_backup_name};
 use super::progress::Progress;
 use super::store::BackupStore;
 
-/// Lists all backups in a location, newest first, and the recovery point of each change log.
+/// Lists all backups in a location, newest first, and the recovery point of each change log. The state `damaged` means
+/// that the manifest is corrupt or unsupported.
 pub async fn list(store: &BackupStore) -> Result<v1::BackupList, Error> {
     let mut backups = Vec::new();
     for name in store.backup_names().await? {
@@ -25,7 +26,7 @@ pub async fn list(store: &BackupStore) -> Result<v1::BackupList, Error> {
             // Listings omit the per-file details.
             Ok(manifest) => v1::Backup { files: Vec::new(), ..manifest.to_proto() },
             Err(Error::Incomplete(_)) => without_manifest("incomplete", String::new()),
-            Err(error @ (Error::Corrupt { .. } | Error::Format(_) | Error::TooNew { .. })) => {
+            Err(error @ (Error::Corrupt { .. } | Error::UnsupportedFormat(_) | Error::TooNew { .. })) => {
                 without_manifest("damaged", error.to_string())
             }
             Err(error) => return Err(error),
@@ -56,7 +57,7 @@ pub async fn scan_backups(store: &BackupStore) -> Result<(Vec<Manifest>, Vec<Str
         match read_manifest(store, &name).await {
             Ok(manifest) => complete.push(manifest),
             Err(Error::Incomplete(_)) => incomplete.push(name),
-            Err(Error::NotFound(_) | Error::Corrupt { .. } | Error::Format(_) | Error::TooNew { .. }) => {}
+            Err(Error::NotFound(_) | Error::Corrupt { .. } | Error::UnsupportedFormat(_) | Error::TooNew { .. }) => {}
             Err(error) => return Err(error),
         }
     }
@@ -71,8 +72,8 @@ pub async fn read_manifest(store: &BackupStore, name: &str) -> Result<Manifest, 
     }
     match store.read_plaintext(name, MANIFEST_FILE).await? {
         Some(bytes) => Manifest::decode(name, &bytes).map_err(|error| match error {
-            ManifestError::Format(format) => Error::Format(format),
-            ManifestError::TooNew { software, level } => Error::TooNew { software, level },
+            ManifestError::UnsupportedFormat(format) => Error::UnsupportedFormat(format),
+            ManifestError::TooNew { dnc_version, level } => Error::TooNew { dnc_version, level },
             ManifestError::Corrupt(error) => Error::corrupt(MANIFEST_FILE, error),
         }),
         None if store.has_backup(name).await? => Err(Error::Incomplete(name.into())),
@@ -84,10 +85,10 @@ pub async fn read_manifest(store: &BackupStore, name: &str) -> Result<Manifest, 
 pub async fn run(store: &BackupStore, manifest: &Manifest, progress: &Progress) -> Result<(), Error> {
     progress.start_phase(manifest.total_bytes());
     for file in &manifest.files {
-        progress.step("verifying", &file.name);
+        progress.start_step("verifying", &file.name);
         let mut source = store.read_raw(&manifest.name, file).await?;
         while let Some(chunk) = source.next_chunk().await? {
-            progress.advance(0, chunk.len() as u64);
+            progress.add_entries_and_bytes(0, chunk.len() as u64);
         }
     }
     Ok(())

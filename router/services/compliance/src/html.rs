@@ -19,7 +19,7 @@ pub struct Table {
 
 /// The box at the top of a page.
 pub struct Summary {
-    /// The CSS class: `bad`, `doubt` or empty.
+    /// The CSS class: `bad` (a violation), `doubt` (a warning or an undetermined result) or empty.
     pub class: &'static str,
     pub lines: Vec<String>,
 }

@@ -2,7 +2,7 @@
 //! ([`report`]), and the evidence for one number ([`evidence`]).
 //!
 //! This crate stores nothing outside the audit log. `report/findings.rs` defines what counts as a violation. Start at
-//! [`Compliance`].
+//! [`ComplianceService`].
 
 mod api;
 mod calls;
@@ -27,13 +27,13 @@ pub use self::report::page as report_page;
 
 /// Records calls, and reports on them.
 #[derive(Clone)]
-pub struct Compliance {
+pub struct ComplianceService {
     cluster: SharedCluster,
     audit: Audit,
     spool_dir: Arc<Path>,
 }
 
-impl Compliance {
+impl ComplianceService {
     /// Reports sort their records in temporary files in `spool_dir`.
     pub fn new(cluster: SharedCluster, audit: Audit, spool_dir: &Path) -> Self {
         Self { cluster, audit, spool_dir: spool_dir.into() }

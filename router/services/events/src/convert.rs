@@ -1,4 +1,8 @@
 //! Builds events from shard feed entries, list syncs and checks. Does no I/O.
+//!
+//! A *feed* is a shard's numbered sequence of events. A *provider* is a list registry, which is `held` if its new list
+//! failed a safety check. In a gap event, `of` names the kind of events that were lost. In a violation, `stopped` is
+//! whether the call was denied.
 
 use std::sync::Arc;
 
@@ -7,7 +11,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Violation};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::registry::{ExpiryNotice, Outcome, Registry, RegistryKind, SyncRecord};
+use dnc_core::registry::{ExpiryNotice, Registry, RegistryKind, SyncOutcome, SyncRecord};
 use dnc_core::suppression::Origin;
 use dnc_core::verdict::{Evaluation, Verdict};
 use dnc_optouts::suppress::{self, format_scope};
@@ -56,13 +60,13 @@ fn opt_out_details(change: &OptOutChange, at_ms: u64, catalog: &Catalog) -> Even
         "expires_at": change.expires_ms.map(format_rfc3339),
     });
     let (kind, severity) = match (change.state, change.origin) {
-        (OptOutState::Added, Origin::Consumer) => (EventKind::Suppressed, Severity::High),
-        (OptOutState::Added, Origin::Company) => (EventKind::Suppressed, Severity::Medium),
+        (OptOutState::Added, Origin::Consumer) => (EventKind::OptOutAdded, Severity::High),
+        (OptOutState::Added, Origin::Company) => (EventKind::OptOutAdded, Severity::Medium),
         (OptOutState::NeedsReview, _) => (EventKind::ReviewNeeded, Severity::High),
         (state, _) => {
             data["still_suppressed"] = change.others_remain.into();
             data["expired"] = (state == OptOutState::Expired).into();
-            (EventKind::Released, Severity::Medium)
+            (EventKind::OptOutRemoved, Severity::Medium)
         }
     };
     EventDetails { kind, tenant: Some(change.tenant), severity, providers: Vec::new(), at_ms, data }
@@ -80,7 +84,7 @@ pub fn resync_event(entry: &v1::Suppression, tenant: TenantId, resync: RequestId
     let severity = if entry.origin == Origin::Consumer.as_str() { Severity::High } else { Severity::Medium };
     let at_ms = suppress::parse_time("added_at", &entry.added_at).ok()?;
     let details = EventDetails {
-        kind: EventKind::Suppressed,
+        kind: EventKind::OptOutAdded,
         tenant: Some(tenant),
         severity,
         providers: Vec::new(),
@@ -136,14 +140,14 @@ pub fn sync_events(registry: &Registry, record: &SyncRecord, previous: Option<&S
         Event { details: Arc::new(details), number: None, key: record.sync ^ u128::from(registry.id.0) }
     };
     let status = |record: &SyncRecord| match record.outcome {
-        Outcome::Done | Outcome::Skipped => "ok",
-        Outcome::Failed => "failing",
-        Outcome::Held => "held",
+        SyncOutcome::Done | SyncOutcome::Skipped => "ok",
+        SyncOutcome::Failed => "failing",
+        SyncOutcome::Held => "held",
     };
-    let synced = (record.outcome == Outcome::Done).then(|| {
+    let synced = (record.outcome == SyncOutcome::Done).then(|| {
         let SyncRecord { version, trigger, added, removed, unchanged, .. } = record;
         let data = json!({ "version": version, "trigger": trigger.as_str(), "added": added, "removed": removed, "unchanged": unchanged });
-        event(EventKind::Synced, Severity::Low, data)
+        event(EventKind::ListSynced, Severity::Low, data)
     });
     let (current, previous) = (status(record), previous.map_or("ok", status));
     let severity = if current == "ok" { Severity::Low } else { Severity::High };

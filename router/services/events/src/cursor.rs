@@ -18,7 +18,8 @@ const FORMAT_VERSION: u64 = 1;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EventPosition {
     pub generation: u64,
-    /// The number of events before this position. In the feed of list syncs, twice the catalog revision.
+    /// The number of events before this position. In the feed of list syncs, twice the catalog revision, because a sync
+    /// produces up to 2 events.
     pub after: u64,
 }
 
@@ -52,7 +53,7 @@ pub fn decode(text: &str, catalog: &Catalog) -> Result<Vec<EventPosition>, Error
         numbers.push(decode_varint(&mut rest).map_err(|_| invalid())?);
     }
     match numbers.as_chunks() {
-        ([[FORMAT_VERSION, cursor_tag], _, ..], []) if *cursor_tag != cluster_tag(catalog) => Err(Error::OtherCluster),
+        ([[FORMAT_VERSION, cursor_tag], _, ..], []) if *cursor_tag != cluster_tag(catalog) => Err(Error::ForeignCursor),
         ([[FORMAT_VERSION, _], positions @ ..], []) if positions.len() == Feed::all(catalog).count() => {
             Ok(positions.iter().map(|&[generation, after]| EventPosition { generation, after }).collect())
         }

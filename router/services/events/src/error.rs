@@ -20,7 +20,7 @@ pub enum Error {
         "this cursor is from another cluster, or from before a restore; subscribe without it, then export the \
          opt-outs again"
     )]
-    OtherCluster,
+    ForeignCursor,
     /// The router's or the tenant's subscriber limit is reached.
     #[error("this router has reached its subscriber limit, in total or for this tenant; use another router")]
     TooManySubscribers,
@@ -32,7 +32,7 @@ pub enum Error {
     NotReady,
     /// The signature is invalid, or the webhook does not exist. An unauthenticated client must not learn which.
     #[error("no inbound webhook has this name, or the request is not signed with its secret")]
-    NotSigned,
+    InvalidSignature,
     /// A Basic auth challenge. The provider Bandwidth sends its password only after this response.
     #[error("no inbound webhook has this name, or the request is not signed with its secret")]
     NeedsPassword,
@@ -65,11 +65,11 @@ impl Failure for Error {
         match self {
             Error::Invalid(_) => FailureKind::Invalid,
             Error::PermissionDenied => FailureKind::Forbidden,
-            Error::OtherCluster | Error::Secret(_) => FailureKind::Precondition,
+            Error::ForeignCursor | Error::Secret(_) => FailureKind::Precondition,
             Error::TooManySubscribers | Error::Busy => FailureKind::Exhausted,
             Error::NotReady | Error::NotForwarded(_) | Error::SecretUnavailable => FailureKind::Unavailable,
             Error::ReviewNotFound => FailureKind::NotFound,
-            Error::NotSigned | Error::NeedsPassword => FailureKind::Unauthenticated,
+            Error::InvalidSignature | Error::NeedsPassword => FailureKind::Unauthenticated,
             Error::Change(error) => error.kind(),
             Error::OptOut(error) => error.kind(),
         }
@@ -91,11 +91,11 @@ impl Diagnose for Error {
         match self {
             Self::Invalid(error) => error.reason(),
             Self::PermissionDenied => reason!("permission_denied"),
-            Self::OtherCluster => reason!("cursor_of_other_cluster"),
+            Self::ForeignCursor => reason!("cursor_of_other_cluster"),
             Self::TooManySubscribers => reason!("too_many_subscribers"),
             Self::Busy => reason!("rate_limited"),
             Self::NotReady => reason!("not_ready"),
-            Self::NotSigned | Self::NeedsPassword => reason!("invalid_signature"),
+            Self::InvalidSignature | Self::NeedsPassword => reason!("invalid_signature"),
             Self::NotForwarded(..) => reason!("forwarding_failed"),
             Self::ReviewNotFound => reason!("review_not_found"),
             Self::Secret(..) | Self::SecretUnavailable => reason!("secret_unavailable"),

@@ -11,21 +11,22 @@ use serde::Serialize;
 use serde_json::Value;
 use xxhash_rust::xxh3::Xxh3;
 
-/// The type of an event.
+/// The type of an event. `OptOutRemoved` includes expiry. A violation is an attempt to call a number that is not CLEAR,
+/// a provider is the source of a list, and a review concerns an SMS reply that may be an opt-out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventKind {
-    Suppressed,
-    Released,
+    OptOutAdded,
+    OptOutRemoved,
     Check,
-    Synced,
+    ListSynced,
     Violation,
     ProviderStatus,
     ListExpiring,
     ReviewNeeded,
     /// Some events were lost. Sent regardless of the subscriber's filter.
     Gap,
-    /// A control event of the stream itself, with its CloudEvents type.
-    Stream(&'static str),
+    /// A control event of the stream itself, or a webhook test, with its CloudEvents type.
+    Control(&'static str),
 }
 
 /// The importance of an event, which subscribers can filter by.
@@ -56,7 +57,8 @@ pub struct EventDetails {
 pub struct Event {
     pub details: Arc<EventDetails>,
     pub number: Option<PhoneNumber>,
-    /// Identifies the opt-out, sync or violation. The event ID is derived from it.
+    /// Identifies the opt-out, sync or violation, and is random for events that are not stored. The event ID is derived
+    /// from it.
     pub key: u128,
 }
 
@@ -101,10 +103,10 @@ struct Data<'a> {
 impl EventKind {
     /// The types that a filter can request.
     pub const ALL: [EventKind; 8] = [
-        EventKind::Suppressed,
-        EventKind::Released,
+        EventKind::OptOutAdded,
+        EventKind::OptOutRemoved,
         EventKind::Check,
-        EventKind::Synced,
+        EventKind::ListSynced,
         EventKind::Violation,
         EventKind::ProviderStatus,
         EventKind::ListExpiring,
@@ -113,16 +115,16 @@ impl EventKind {
 
     pub fn as_str(self) -> &'static str {
         match self {
-            EventKind::Suppressed => "dnc.number.suppressed",
-            EventKind::Released => "dnc.number.released",
+            EventKind::OptOutAdded => "dnc.number.suppressed",
+            EventKind::OptOutRemoved => "dnc.number.released",
             EventKind::Check => "dnc.check.performed",
-            EventKind::Synced => "dnc.list.synced",
+            EventKind::ListSynced => "dnc.list.synced",
             EventKind::Violation => "dnc.compliance.violation",
             EventKind::ProviderStatus => "dnc.provider.status",
             EventKind::ListExpiring => "dnc.list.expiring",
             EventKind::ReviewNeeded => "dnc.review.needed",
             EventKind::Gap => "dnc.stream.gap",
-            EventKind::Stream(name) => name,
+            EventKind::Control(name) => name,
         }
     }
 
@@ -165,14 +167,14 @@ impl Event {
 // === impl Message ===
 
 impl Message {
-    /// The event ID, which is the same on every router and on every redelivery.
+    /// The event ID. For a stored event, it is the same on every router and on every redelivery.
     pub fn id(&self) -> String {
         let mut hash = Xxh3::new();
         hash.update(&self.event.key.to_be_bytes());
         hash.update(&self.event.number.map_or(0, PhoneNumber::to_u64).to_be_bytes());
         hash.update(self.kind().as_bytes());
-        // Give resync events new IDs. A receiver that lost an opt-out may still remember its event ID and drop it as a
-        // duplicate.
+        // Give the events of a resync (which resends all opt-outs) new IDs. A receiver that lost an opt-out may still
+        // remember its event ID and drop it as a duplicate.
         if let Some(resync) = self.event.details.data["resync"].as_str() {
             hash.update(resync.as_bytes());
         }
@@ -199,7 +201,8 @@ impl Message {
         let Event { details, number, key } = &self.event;
         let number = number.map(PhoneNumber::text);
         let subject = number.as_ref().map(|text| text.as_str());
-        let is_opt_out = matches!(details.kind, EventKind::Suppressed | EventKind::Released | EventKind::ReviewNeeded);
+        let is_opt_out =
+            matches!(details.kind, EventKind::OptOutAdded | EventKind::OptOutRemoved | EventKind::ReviewNeeded);
         let event = CloudEvent {
             specversion: "1.0",
             id: self.id(),

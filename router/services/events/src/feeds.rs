@@ -31,7 +31,7 @@ pub enum Feed {
 /// The events that follow a position in a feed.
 #[derive(Debug, Default)]
 pub struct EventPage {
-    /// A gap event, if events are missing before this page.
+    /// A gap event, if events are missing before this page. Its `of` field names the feed.
     pub gap: Option<Event>,
     /// The requested position, unless there is a gap.
     pub start: EventPosition,
@@ -59,14 +59,16 @@ impl Feed {
     /// Whether `filter` selects any event type of this feed.
     pub fn is_wanted(self, filter: &Filter) -> bool {
         match self {
-            Feed::Syncs => [EventKind::Synced, EventKind::ProviderStatus, EventKind::ListExpiring]
+            Feed::Syncs => [EventKind::ListSynced, EventKind::ProviderStatus, EventKind::ListExpiring]
                 .into_iter()
                 .any(|kind| filter.wants(kind)),
             Feed::Shard(_, Topic::Changes) => false,
             Feed::Shard(_, Topic::Violations) => filter.wants(EventKind::Violation),
-            Feed::Shard(_, Topic::OptOuts) => [EventKind::Suppressed, EventKind::Released, EventKind::ReviewNeeded]
-                .into_iter()
-                .any(|kind| filter.wants(kind)),
+            Feed::Shard(_, Topic::OptOuts) => {
+                [EventKind::OptOutAdded, EventKind::OptOutRemoved, EventKind::ReviewNeeded]
+                    .into_iter()
+                    .any(|kind| filter.wants(kind))
+            }
         }
     }
 
@@ -87,7 +89,8 @@ impl Feed {
             return Some(read_syncs(&cluster.snapshot().catalog, after, tenant));
         };
         let generation = self.generation(&cluster.snapshot().catalog);
-        // A recovered shard may have diverged at any point, so its feed is read again from the start.
+        // A shard that was recovered without a quorum (a new generation) may have diverged at any point, so its feed is
+        // read again from the start.
         let after = match position {
             Some(position) if position.generation > generation => return None,
             Some(position) if position.generation < generation => Some(0),
@@ -103,13 +106,13 @@ impl Feed {
         if self.generation(&snapshot.catalog) != generation {
             return None;
         }
-        let FeedPage { begin: start, end, entries, .. } = response;
+        let FeedPage { start, end, entries, .. } = response;
         let start = EventPosition { generation, after: after.map_or(end, |after| after.max(start).min(end)) };
         let (mut events, mut single_opt_outs) = (Vec::new(), Vec::new());
         for (last, entry) in entries {
             let entry_events = convert::entry_events(entry, &snapshot.catalog);
             if let [added, rest @ ..] = &entry_events[..]
-                && added.details.kind == EventKind::Suppressed
+                && added.details.kind == EventKind::OptOutAdded
                 && rest.iter().all(|event| event.details.kind == EventKind::ReviewNeeded)
             {
                 single_opt_outs.push((last, added.clone()));
@@ -164,8 +167,10 @@ fn read_syncs(catalog: &Catalog, after: Option<u64>, tenant: Option<TenantId>) -
         EventPosition { generation: 0, after: after.max(2 * catalog.revision) },
     );
     let mut page = EventPage { start, end, ..EventPage::default() };
-    for registry in
-        catalog.registries.values().filter(|it| it.owner.zip(tenant).is_none_or(|(owner, tenant)| owner == tenant))
+    for registry in catalog
+        .registries
+        .values()
+        .filter(|registry| registry.owner.zip(tenant).is_none_or(|(owner, tenant)| owner == tenant))
     {
         let (history, revisions) = (&registry.sync.history, &registry.sync.revisions);
         if let Some(notice) = registry.sync.expiry.filter(|notice| 2 * notice.revision > after) {
@@ -180,10 +185,10 @@ fn read_syncs(catalog: &Catalog, after: Option<u64>, tenant: Option<TenantId>) -
         {
             let events =
                 convert::sync_events(registry, &history[index], index.checked_sub(1).map(|before| &history[before]));
-            page.events.extend((2 * revision - 1..).zip(events).filter(|(index, _)| *index > after));
+            page.events.extend((2 * revision - 1..).zip(events).filter(|(position, _)| *position > after));
         }
     }
-    page.events.sort_by_key(|(index, _)| *index);
+    page.events.sort_by_key(|(position, _)| *position);
     page
 }
 

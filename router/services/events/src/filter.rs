@@ -104,20 +104,21 @@ impl Filter {
         self.kinds.contains(&kind)
     }
 
-    /// Whether `event` passes the filter. Gap events always do.
+    /// Whether `event` passes the filter. Gap events always do. `providers` selects list registries by name or type; it
+    /// does not exclude events without a registry, nor do patterns exclude events without a number.
     pub fn matches(&self, event: &Event) -> bool {
-        let about = &event.details;
+        let details = &event.details;
         let matches_provider = |(name, kind): &(String, RegistryKind)| {
             self.providers
                 .iter()
                 .any(|given| given == name || given.strip_suffix("_dnc").unwrap_or(given) == kind.as_str())
         };
-        about.kind == EventKind::Gap
-            || self.wants(about.kind)
-                && (self.severities.is_empty() || self.severities.contains(&about.severity))
+        details.kind == EventKind::Gap
+            || self.wants(details.kind)
+                && (self.severities.is_empty() || self.severities.contains(&details.severity))
                 && (self.providers.is_empty()
-                    || about.providers.is_empty()
-                    || about.providers.iter().any(matches_provider))
+                    || details.providers.is_empty()
+                    || details.providers.iter().any(matches_provider))
                 && event.number.is_none_or(|number| self.matches_number(number.text().as_str()))
     }
 

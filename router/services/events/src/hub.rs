@@ -1,8 +1,10 @@
-//! Follows each event feed once for all subscribers of a router, and tracks each subscriber's positions.
+//! Follows each event feed (a numbered sequence of stored events) once for all subscribers of a router, and tracks each
+//! subscriber's positions.
 //!
-//! Subscribers have no queues. A subscriber is implicitly at the head (the latest position) of every feed. Only when a
-//! feed has new events that may match its filter does it get a position of its own, from which it catches up. Events
-//! for other subscribers therefore cost it nothing, and a slow subscriber holds only one batch in memory.
+//! Events are not queued per subscriber, except for a few opt-outs that may overtake its backlog. A subscriber is
+//! implicitly at the head (the latest position) of every feed. Only when a feed has new events that may match its
+//! filter does it get a position of its own, from which it catches up. Events for other tenants therefore do not wake
+//! an idle subscriber, and a slow one holds only one batch in memory.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +13,7 @@ use std::time::Duration;
 
 use dnc_cluster::{SharedCluster, can_serve};
 use dnc_core::catalog::CatalogRejection;
-use dnc_core::feed::LEVEL;
+use dnc_core::feed::EVENTS_LEVEL;
 use dnc_core::ids::TenantId;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -143,8 +145,8 @@ impl Hub {
         if !can_serve(&snapshot.catalog) {
             return Err(Error::NotReady);
         }
-        if snapshot.catalog.level < LEVEL {
-            return Err(CatalogRejection::LevelTooLow { now: snapshot.catalog.level, needed: LEVEL }.into());
+        if snapshot.catalog.level < EVENTS_LEVEL {
+            return Err(CatalogRejection::LevelTooLow { current: snapshot.catalog.level, needed: EVENTS_LEVEL }.into());
         }
         self.feeds.get_or_init(|| {
             let feeds: Vec<Feed> = Feed::all(&snapshot.catalog).collect();
@@ -329,7 +331,7 @@ impl FeedReader {
     }
 
     /// Replaces the filter. Reading continues from `positions` if given, and otherwise from the current positions.
-    pub fn set(&mut self, filter: Arc<Filter>, positions: Option<Vec<EventPosition>>) {
+    pub fn set_filter(&mut self, filter: Arc<Filter>, positions: Option<Vec<EventPosition>>) {
         self.pending_read = JoinSet::new();
         let State { subscribers, priority, .. } = &mut *self.hub.state.lock();
         let subscriber = subscribers.get_mut(&self.id).expect("a subscriber is registered while its reader exists");

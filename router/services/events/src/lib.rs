@@ -82,12 +82,14 @@ impl Events {
         }
     }
 
-    /// The queue that publishes the compliance violations seen at the call gate.
+    /// The queue that publishes compliance violations: attempts to call a number that is not CLEAR, as seen by the gate
+    /// (the endpoint that allows or denies calls).
     pub fn violations(&self) -> &ViolationQueue {
         &self.violations
     }
 
-    /// Opens a subscription to a tenant's events. It receives none until [`Subscription::set`] gives it a filter.
+    /// Opens a subscription to a tenant's events, within the tenant's fair share of the subscriber limit. It receives
+    /// none until [`Subscription::set_filter`] gives it a filter.
     pub fn subscribe(&self, tenant: TenantId, principal: &Principal) -> Result<Subscription, Error> {
         let limit = self.options.max_subscribers as usize;
         let usage =
@@ -108,11 +110,11 @@ impl Events {
 
     /// Returns this router's feed health and subscriber count, and the client's rate limit.
     pub fn info(&self, principal: &Principal) -> v1::EventsInfo {
-        let (feeds, silent_feeds) = self.hub.health();
+        let (feeds, unresponsive_feeds) = self.hub.health();
         v1::EventsInfo {
-            healthy: silent_feeds == 0,
+            healthy: unresponsive_feeds == 0,
             feeds,
-            silent_feeds,
+            silent_feeds: unresponsive_feeds,
             subscribers: self.options.max_subscribers - self.slots.available_permits() as u32,
             max_subscribers: self.options.max_subscribers,
             events_per_minute: self.events_per_minute(principal),

@@ -10,7 +10,7 @@ use std::time::Duration;
 use dnc_cluster::SharedCluster;
 use dnc_core::ids::ShardId;
 use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -31,7 +31,7 @@ const MAX_SENT_AHEAD: usize = 4_096;
 
 /// A recent opt-out that was added individually, not in a batch, and so may be sent ahead of a backlog.
 pub struct PriorityOptOut {
-    /// The index of its feed.
+    /// The index of the feed (a shard's numbered sequence of events) that contains the opt-out.
     pub feed: usize,
     pub shard: ShardId,
     /// The feed position after the opt-out.
@@ -72,7 +72,8 @@ impl PriorityOptOut {
 }
 
 impl PriorityLane {
-    /// Collects a finished lookup and starts the next one. Never waits, so the backlog continues meanwhile.
+    /// Collects a finished lookup and starts the next one. Never waits, so the backlog continues meanwhile. Shards
+    /// support these lookups from feature level 5.
     pub fn update(&mut self, reader: &FeedReader, cluster: &SharedCluster, filter: &Filter) {
         if let Some(Ok(opt_out)) = self.lookup.try_join_next() {
             let history = opt_out.history.get().into_iter().flatten().filter(|(_, event)| filter.matches(event));
@@ -83,7 +84,7 @@ impl PriorityLane {
         if !self.lookup.is_empty() || !self.pending.is_empty() {
             return;
         }
-        if let Some(opt_out) = reader.take_priority().filter(|_| cluster.snapshot().catalog.level >= TENANT_ISOLATION) {
+        if let Some(opt_out) = reader.take_priority().filter(|_| cluster.snapshot().catalog.level >= LEVEL_5) {
             let cluster = cluster.clone();
             self.lookup.spawn(async move {
                 // If the lookup fails, the event is delivered with the backlog.

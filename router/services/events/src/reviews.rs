@@ -1,5 +1,5 @@
-//! Ambiguous text replies that a person must review. Each is stored as an opt-out with the origin `company`, which
-//! blocks calls but revokes no exemption.
+//! Ambiguous SMS replies that a person must review. Each is stored as a suppression with the origin `company`, which
+//! blocks calls but, unlike a consumer's opt-out, revokes no exemption.
 
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::TenantId;

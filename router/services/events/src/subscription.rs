@@ -1,7 +1,8 @@
 //! Selects and rate-limits the events for one subscriber.
 //!
-//! Durable events come first and are never dropped. Check events are sent only as far as the rate limit allows. An idle
-//! stream gets bookmarks, which are events that carry only the current cursor.
+//! Durable events, which the cluster retains in numbered *feeds*, come first. The rate limit delays them but never
+//! drops them. Check events are sent only as far as the rate limit allows. An idle stream gets bookmarks, which are
+//! events that carry only the current cursor.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -56,9 +57,9 @@ pub struct Subscription {
     checks: Option<CheckListener>,
     /// Rate limiter state: the time when the events sent so far would finish at the steady rate.
     busy_until: Instant,
-    bookmark_at: Instant,
-    checks_at: Instant,
-    gap_at: Instant,
+    next_bookmark_at: Instant,
+    next_check_poll_at: Instant,
+    next_gap_report_at: Instant,
 }
 
 /// The unsent events of a filtered feed page.
@@ -89,7 +90,7 @@ impl Subscription {
         let snapshot = cluster.snapshot();
         let tenant = snapshot.catalog.tenants.get(&config.tenant).ok_or(Error::NotReady)?;
         let (reader, now) = (events.hub.register(config.tenant)?, Instant::now());
-        telemetry::subscribers(f64::from(u8::from(config.slot.is_some())));
+        telemetry::adjust_subscribers(f64::from(u8::from(config.slot.is_some())));
         Ok(Subscription {
             source: format!("/dnc/tenants/{}", tenant.name).into(),
             config,
@@ -101,17 +102,17 @@ impl Subscription {
             priority: PriorityLane::default(),
             checks: None,
             busy_until: now,
-            bookmark_at: now + BOOKMARK_INTERVAL,
-            checks_at: now,
-            gap_at: now,
+            next_bookmark_at: now + BOOKMARK_INTERVAL,
+            next_check_poll_at: now,
+            next_gap_report_at: now,
         })
     }
 
     /// Sets the filter, and resumes after the request's cursor or, without one, from the current position.
     ///
     /// Returns a confirmation to send to the subscriber. Every matching write acknowledged after that confirmation will
-    /// be delivered. On error, the subscription is unchanged.
-    pub async fn set(&mut self, request: &v1::SubscribeRequest) -> Result<Message, Error> {
+    /// be delivered, or reported as a gap. On error, the subscription is unchanged.
+    pub async fn set_filter(&mut self, request: &v1::SubscribeRequest) -> Result<Message, Error> {
         let filter = Filter::parse(&request.filter.clone().unwrap_or_default(), self.config.may_see_calls)?;
         let positions = match request.cursor.as_str() {
             "" if self.reader.cursor().is_empty() => self.reader.wait_for_heads().await.map(|()| None)?,
@@ -123,7 +124,7 @@ impl Subscription {
     }
 
     /// Clears the filter, which stops all events. Returns a confirmation to send to the subscriber.
-    pub fn unset(&mut self) -> Message {
+    pub fn clear_filter(&mut self) -> Message {
         self.apply_filter(Filter::default(), None);
         self.control_message("dnc.stream.unsubscribed", json!({}))
     }
@@ -133,7 +134,7 @@ impl Subscription {
         self.checks = filter.wants(EventKind::Check).then(listen);
         (self.filter, self.batch) = (Arc::new(filter), None);
         self.priority = PriorityLane::default();
-        self.reader.set(Arc::clone(&self.filter), positions);
+        self.reader.set_filter(Arc::clone(&self.filter), positions);
     }
 
     /// An upper bound on the number of durable events that are waiting to be sent.
@@ -148,7 +149,7 @@ impl Subscription {
 
     /// Builds a message about the stream itself. `data` must be a JSON object.
     pub fn control_message(&self, kind: &'static str, data: Value) -> Message {
-        self.message(Event::now(EventKind::Stream(kind), Severity::Low, data))
+        self.message(Event::now(EventKind::Control(kind), Severity::Low, data))
     }
 
     /// Builds the final message. Its retry delay is random, so that clients that are disconnected together do not
@@ -173,26 +174,26 @@ impl Subscription {
             let now = Instant::now();
             if let Some(event) = self.next_durable(now).or_else(|| self.next_check(now)) {
                 telemetry::event_sent(event.details.kind.as_str());
-                self.bookmark_at = now + BOOKMARK_INTERVAL;
+                self.next_bookmark_at = now + BOOKMARK_INTERVAL;
                 return self.message(event);
             }
-            if now >= self.bookmark_at {
-                self.bookmark_at = now + BOOKMARK_INTERVAL;
+            if now >= self.next_bookmark_at {
+                self.next_bookmark_at = now + BOOKMARK_INTERVAL;
                 return self.control_message("dnc.stream.bookmark", json!({}));
             }
             let send_at = self.batch.is_some().then(|| now + self.throttle_delay(now));
-            let gap = self.checks.as_ref().filter(|checks| checks.missed > 0).map(|_| self.gap_at);
-            let until = [send_at, gap].into_iter().flatten().fold(self.bookmark_at, Instant::min);
-            let (listener, checks_at) = (&mut self.checks, self.checks_at);
+            let gap = self.checks.as_ref().filter(|checks| checks.missed > 0).map(|_| self.next_gap_report_at);
+            let until = [send_at, gap].into_iter().flatten().fold(self.next_bookmark_at, Instant::min);
+            let (listener, next_check_poll_at) = (&mut self.checks, self.next_check_poll_at);
             let more_checks = async {
                 let Some(listener) = listener else { return pending().await };
-                sleep_until(checks_at).await;
+                sleep_until(next_check_poll_at).await;
                 listener.changed().await;
             };
             tokio::select! {
                 biased;
                 page = self.reader.next_page(), if send_at.is_none() => self.batch = Some(page.into()),
-                () = more_checks => self.checks_at = Instant::now() + CHECK_POLL_INTERVAL,
+                () = more_checks => self.next_check_poll_at = Instant::now() + CHECK_POLL_INTERVAL,
                 () = sleep_until(until) => {}
             }
         }
@@ -228,8 +229,8 @@ impl Subscription {
     fn next_check(&mut self, now: Instant) -> Option<Event> {
         let may_send = self.busy_until < now + BURST_WINDOW / 2;
         let listener = self.checks.as_mut()?;
-        if listener.missed > 0 && now >= self.gap_at {
-            self.gap_at = now + GAP_REPORT_INTERVAL;
+        if listener.missed > 0 && now >= self.next_gap_report_at {
+            self.next_gap_report_at = now + GAP_REPORT_INTERVAL;
             let data = json!({ "of": "checks", "cause": "dropped", "count": std::mem::take(&mut listener.missed) });
             return Some(Event::now(EventKind::Gap, Severity::Low, data));
         }
@@ -265,7 +266,7 @@ impl Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        telemetry::subscribers(-f64::from(u8::from(self.config.slot.is_some())));
+        telemetry::adjust_subscribers(-f64::from(u8::from(self.config.slot.is_some())));
     }
 }
 

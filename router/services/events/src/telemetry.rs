@@ -3,7 +3,7 @@
 use metrics::{counter, gauge};
 
 /// Adjusts the gauge of connected subscribers.
-pub fn subscribers(delta: f64) {
+pub fn adjust_subscribers(delta: f64) {
     gauge!("dnc_event_subscribers").increment(delta);
 }
 
@@ -23,7 +23,7 @@ pub fn delivery_attempt(outcome: &'static str) {
 }
 
 /// Sets the number of outbound webhooks in `state`: `failing`, `paused` or `missed_events`.
-pub fn webhooks(state: &'static str, count: usize) {
+pub fn set_webhook_count(state: &'static str, count: usize) {
     gauge!("dnc_webhooks", "state" => state).set(count as f64);
 }
 
@@ -36,7 +36,7 @@ pub fn webhook_backlog(events: u64, age_s: u64, parked: u64) {
 }
 
 /// Counts the outcome of an inbound webhook request, or of one text message in it.
-pub fn inbound(outcome: &'static str) {
+pub fn record_inbound(outcome: &'static str) {
     counter!("dnc_inbound_messages_total", "outcome" => outcome).increment(1);
 }
 

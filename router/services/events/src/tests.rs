@@ -1,12 +1,15 @@
-//! Subscription tests, using an in-memory cluster and a paused clock.
+//! Subscription tests, using an in-memory cluster at the latest feature level and a paused clock.
+//!
+//! The cluster has 16 shards, so a cursor has positions in 18 event feeds: one per shard, plus violations and list
+//! syncs. The default rate limit is 100 events per minute, with a burst of 200.
 
 use std::time::Duration;
 
-use dnc_cluster::testing::{FakeCluster, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
 use dnc_core::catalog::Change;
 use dnc_core::feed::{FeedEntry, OptOutChange, OptOutState};
 use dnc_core::ids::{RegistryId, RequestId, ShardId};
-use dnc_core::registry::{Outcome, SyncRecord, Trigger};
+use dnc_core::registry::{SyncOutcome, SyncRecord, SyncTrigger};
 use dnc_core::suppression::{Origin, Scope};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use serde_json::{Value, json};
@@ -45,7 +48,7 @@ fn request(filter: Value, cursor: &str) -> v1::SubscribeRequest {
 
 async fn subscribe(events: &Events, role: Role, filter: Value, cursor: &str) -> Subscription {
     let mut subscription = events.subscribe(DEFAULT_TENANT_ID, &principal_with(role)).expect("a free subscriber slot");
-    subscription.set(&request(filter, cursor)).await.expect("a filter and a cursor");
+    subscription.set_filter(&request(filter, cursor)).await.expect("a filter and a cursor");
     subscription
 }
 
@@ -66,7 +69,7 @@ fn field_values<'a>(events: &'a [Value], field: &str) -> Vec<&'a str> {
 
 #[tokio::test(start_paused = true)]
 async fn subscriber_receives_new_matching_events_of_its_tenant() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..1);
     let filter =
         json!({ "phone_patterns": [r"^\+1201.*", r"^\+1\d+7$"], "providers": ["federal_dnc"], "severities": ["high"] });
@@ -86,7 +89,7 @@ async fn subscriber_receives_new_matching_events_of_its_tenant() {
     });
     assert_eq!(received[0], expected);
 
-    subscription.set(&request(json!({ "phone_patterns": [r"^\+1303"] }), "")).await.expect("a filter");
+    subscription.set_filter(&request(json!({ "phone_patterns": [r"^\+1303"] }), "")).await.expect("a filter");
     publish(&fake, DEFAULT_TENANT_ID, 201, 3..4);
     publish(&fake, DEFAULT_TENANT_ID, 303, 0..1);
     assert_eq!(field_values(&drain(&mut subscription).await.0, "/subject"), ["+13035550000"]);
@@ -94,7 +97,7 @@ async fn subscriber_receives_new_matching_events_of_its_tenant() {
 
 #[tokio::test(start_paused = true)]
 async fn cursor_resumes_on_another_router_with_the_same_ids() {
-    let (fake, options) = (FakeCluster::upgraded(), EventOptions::default());
+    let (fake, options) = (FakeCluster::at_latest_level(), EventOptions::default());
     let mut first = subscribe(&events(&fake, &options), Role::Admin, json!({}), "").await;
     // More events than a router buffers for one feed.
     for (area, lines) in [(201, 0..3_000), (202, 0..3), (201, 3_000..5_000), (203, 0..100)] {
@@ -116,7 +119,7 @@ async fn cursor_resumes_on_another_router_with_the_same_ids() {
 
 #[tokio::test(start_paused = true)]
 async fn expired_events_report_a_gap_and_foreign_cursor_is_rejected() {
-    let (fake, options) = (FakeCluster::upgraded(), EventOptions::default());
+    let (fake, options) = (FakeCluster::at_latest_level(), EventOptions::default());
     let (_, cursor) = drain(&mut subscribe(&events(&fake, &options), Role::Admin, json!({}), "").await).await;
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..5);
     fake.trim_feed(ShardId(201 % 16));
@@ -128,15 +131,15 @@ async fn expired_events_report_a_gap_and_foreign_cursor_is_rejected() {
         (vec!["expired", "-"], vec!["-", "+12015550005"])
     );
     let foreign = cursor::encode(7, [cursor::EventPosition::default(); 18]);
-    assert!(matches!(later.set(&request(json!({}), &foreign)).await, Err(Error::OtherCluster)));
-    for bad in [&cursor[..cursor.len() - 4], "?", "AQ"] {
-        assert!(matches!(later.set(&request(json!({}), bad)).await, Err(Error::Invalid(_))), "{bad}");
+    assert!(matches!(later.set_filter(&request(json!({}), &foreign)).await, Err(Error::ForeignCursor)));
+    for invalid in [&cursor[..cursor.len() - 4], "?", "AQ"] {
+        assert!(matches!(later.set_filter(&request(json!({}), invalid)).await, Err(Error::Invalid(_))), "{invalid}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn rate_limit_delays_durable_events_without_loss() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     let mut dialer = subscribe(&events(&fake, &EventOptions::default()), Role::Telephony, json!({}), "").await;
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..300);
     let started = Instant::now();
@@ -148,41 +151,42 @@ async fn rate_limit_delays_durable_events_without_loss() {
 
 #[tokio::test(start_paused = true)]
 async fn check_events_need_permission_and_drops_are_counted() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     let events = events(&fake, &EventOptions { max_subscribers: 2, ..EventOptions::default() });
     let filter = || json!({ "event_types": ["dnc.check.performed"], "providers": ["federal"] });
     let mut dialer = subscribe(&events, Role::Telephony, json!({}), "").await;
     assert!(
-        matches!(dialer.set(&request(filter(), "")).await, Err(Error::PermissionDenied))
+        matches!(dialer.set_filter(&request(filter(), "")).await, Err(Error::PermissionDenied))
             && !events.check_taps.has_listeners()
     );
-    let mut officer = subscribe(&events, Role::Compliance, filter(), "").await;
+    let mut compliance_client = subscribe(&events, Role::Compliance, filter(), "").await;
     assert!(matches!(
         events.subscribe(DEFAULT_TENANT_ID, &principal_with(Role::Admin)),
         Err(Error::TooManySubscribers)
     ));
-    let evaluations = [listed("federal"), clear("federal")];
+    let evaluations = [listed_evaluation("federal"), clear_evaluation("federal")];
     let checks = (0..2_500).map(|index| (number("2015550100"), &evaluations[index % 2], "c-1"));
     events.check_taps.publish(DEFAULT_TENANT_ID, 2_500, checks, 0, &fake.snapshot().catalog);
-    let (received, _) = drain(&mut officer).await;
+    let (received, _) = drain(&mut compliance_client).await;
     assert_eq!((received.len(), &field_values(&received, "/data/verdict")[..2]), (1_001, &["LISTED", "CLEAR"][..]));
     assert_eq!(received[1_000]["data"], json!({ "of": "checks", "cause": "dropped", "count": 1_500 }));
-    drop(officer);
+    drop(compliance_client);
     assert!(!events.check_taps.has_listeners() && events.info(&principal_with(Role::Admin)).subscribers == 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn check_events_do_not_starve_opt_outs() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     let events = events(&fake, &EventOptions::default());
     let filter = json!({ "event_types": ["dnc.check.performed", "dnc.number.suppressed"] });
-    let (mut officer, evaluation) = (subscribe(&events, Role::Compliance, filter, "").await, clear("federal"));
+    let (mut compliance_client, evaluation) =
+        (subscribe(&events, Role::Compliance, filter, "").await, clear_evaluation("federal"));
     let checks = (0..100).map(|_| (number("2015550100"), &evaluation, ""));
     events.check_taps.publish(DEFAULT_TENANT_ID, 100, checks, 0, &fake.snapshot().catalog);
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..1);
     let mut kinds = Vec::new();
     for _ in 0..10 {
-        kinds.push(officer.next().await.kind());
+        kinds.push(compliance_client.next().await.kind());
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     assert!(kinds.contains(&"dnc.number.suppressed"), "{kinds:?}");
@@ -190,7 +194,7 @@ async fn check_events_do_not_starve_opt_outs() {
 
 #[tokio::test(start_paused = true)]
 async fn one_tenant_cannot_take_all_subscriber_slots() {
-    let (fake, principal) = (FakeCluster::upgraded(), principal_with(Role::Telephony));
+    let (fake, principal) = (FakeCluster::at_latest_level(), principal_with(Role::Telephony));
     let (events, other) =
         (events(&fake, &EventOptions { max_subscribers: 5, ..EventOptions::default() }), fake.create_tenant("other"));
     let admitted: Vec<_> = (0..5).filter_map(|_| events.subscribe(DEFAULT_TENANT_ID, &principal).ok()).collect();
@@ -199,12 +203,17 @@ async fn one_tenant_cannot_take_all_subscriber_slots() {
 
 #[tokio::test(start_paused = true)]
 async fn syncs_emit_list_and_provider_status_events() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     let mut subscription = subscribe(&events(&fake, &EventOptions::default()), Role::Admin, json!({}), "").await;
     let registry = fake.snapshot().catalog.registry_named("federal").expect("a registry").id;
-    for (sync, outcome) in (1..).zip([Outcome::Done, Outcome::Skipped, Outcome::Failed, Outcome::Failed, Outcome::Done])
-    {
-        let (trigger, version, message) = (Trigger::Schedule, None, "a URL with a secret".into());
+    for (sync, outcome) in (1..).zip([
+        SyncOutcome::Done,
+        SyncOutcome::Skipped,
+        SyncOutcome::Failed,
+        SyncOutcome::Failed,
+        SyncOutcome::Done,
+    ]) {
+        let (trigger, version, message) = (SyncTrigger::Schedule, None, "a URL with a secret".into());
         let record = SyncRecord {
             sync,
             trigger,
@@ -231,9 +240,9 @@ async fn syncs_emit_list_and_provider_status_events() {
 
 #[tokio::test(start_paused = true)]
 async fn expiring_list_emits_one_daily_event_across_routers() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     let mut catalog = fake.snapshot().catalog.clone();
-    dnc_cluster::testing::activate(&mut catalog);
+    dnc_cluster::testing::activate_empty_federal_list(&mut catalog);
     let federal = catalog.registries.values_mut().next().expect("a registry");
     federal.settings.max_age_days = 7;
     fake.set_catalog(catalog);
@@ -255,7 +264,7 @@ async fn expiring_list_emits_one_daily_event_across_routers() {
 
 #[tokio::test(start_paused = true)]
 async fn new_opt_out_overtakes_backlog_in_per_number_order_without_loss() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     let events = events(&fake, &EventOptions::default());
     let mut subscription = subscribe(&events, Role::Telephony, json!({}), "").await;
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..500);
@@ -290,7 +299,7 @@ async fn new_opt_out_overtakes_backlog_in_per_number_order_without_loss() {
 
 #[tokio::test(start_paused = true)]
 async fn position_at_finds_first_event_since_a_time() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..5);
     let feed = feeds::Feed::Shard(ShardId(201 % 16), dnc_core::feed::Topic::OptOuts);
     for (since_ms, after) in [(0, 0), (1_000, 0), (1_001, 5)] {
@@ -301,15 +310,15 @@ async fn position_at_finds_first_event_since_a_time() {
 #[test]
 fn invalid_filter_is_rejected_without_echoing_it() {
     let many = vec!["a"; 17];
-    for bad in [
+    for invalid in [
         json!({ "event_types": ["dnc.number.added"] }),
         json!({ "severities": ["loud"] }),
         json!({ "providers": many }),
         json!({ "phone_patterns": ["+12015550100("] }),
         json!({ "phone_patterns": ["(.{99}){999}"] }),
     ] {
-        let error = filter::Filter::parse(&serde_json::from_value(bad.clone()).expect("a filter"), true)
+        let error = filter::Filter::parse(&serde_json::from_value(invalid.clone()).expect("a filter"), true)
             .expect_err("the filter is invalid");
-        assert!(matches!(error, Error::Invalid(_)) && !error.to_string().contains("555"), "{bad}: {error}");
+        assert!(matches!(error, Error::Invalid(_)) && !error.to_string().contains("555"), "{invalid}: {error}");
     }
 }

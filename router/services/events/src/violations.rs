@@ -1,5 +1,8 @@
-//! Queues the compliance violations seen at this router's call gate, and writes them to their event feed in the
-//! background. The gate never waits.
+//! Queues the compliance violations seen at this router's gate, and writes them to their event feed in the background,
+//! so that the gate never waits.
+//!
+//! The *gate* is the endpoint that allows or denies a call. A *violation* is an attempt to call a number that is not
+//! CLEAR, whether or not the gate denied it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -7,15 +10,16 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
-use dnc_cluster::shares::{Account, Permit, Shares};
+use dnc_cluster::shares::{Account, FairSemaphore, Permit};
 use dnc_core::command::{MAX_BATCH, ShardCommand};
-use dnc_core::feed::{FeedEntry, FeedItem, LEVEL, VIOLATIONS_SHARD, Violation};
+use dnc_core::feed::{EVENTS_LEVEL, FeedEntry, FeedItem, VIOLATIONS_SHARD, Violation};
 use dnc_core::ids::TenantId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-/// Violations beyond this are dropped, and their count is published as a gap event.
+/// The queue's capacity, which [`FairSemaphore`] divides fairly: one of several tenants gets less than half. Violations
+/// beyond a tenant's share are dropped, and their count is published as a gap event.
 const MAX_QUEUED: usize = 20_000;
 /// The time limit for a write. Violations that arrive during it or the following `BATCH_DELAY` form the next batch.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,7 +30,7 @@ const BATCH_DELAY: Duration = Duration::from_millis(10);
 pub struct ViolationQueue {
     cluster: SharedCluster,
     queue: Arc<Mutex<QueueState>>,
-    capacity: Arc<Shares>,
+    capacity: Arc<FairSemaphore>,
     wake: Arc<Notify>,
 }
 
@@ -41,13 +45,18 @@ struct QueueState {
 impl ViolationQueue {
     /// Creates an empty queue. [`Self::run`] drains it.
     pub fn new(cluster: SharedCluster) -> ViolationQueue {
-        ViolationQueue { cluster, queue: Arc::default(), capacity: Shares::new(MAX_QUEUED), wake: Arc::default() }
+        ViolationQueue {
+            cluster,
+            queue: Arc::default(),
+            capacity: FairSemaphore::new(MAX_QUEUED),
+            wake: Arc::default(),
+        }
     }
 
     /// Queues a violation. Does nothing if the cluster's feature level has no event feeds.
     pub fn push(&self, violation: Violation) {
         let snapshot = self.cluster.snapshot();
-        if snapshot.catalog.level < LEVEL {
+        if snapshot.catalog.level < EVENTS_LEVEL {
             return;
         }
         let mut queue = self.queue.lock();

@@ -1,8 +1,8 @@
 //! The lists service: turns uploaded and downloaded Do-Not-Call list files into the versions that checks read.
 //!
 //! A registry is a named list with its settings, and a version is its immutable content after one import. [`import`]
-//! parses, stages, seals and activates versions, [`sync`] downloads files on a [`schedule`], and [`registries`] manages
-//! the registries.
+//! parses files, writes them to the shards and activates the new version, [`sync`] downloads files on a [`schedule`],
+//! and [`registries`] manages the registries.
 
 mod api;
 pub mod import;

@@ -1,6 +1,6 @@
 //! Metrics of list imports and syncs.
 
-use dnc_core::registry::Outcome;
+use dnc_core::registry::SyncOutcome;
 use metrics::{counter, gauge};
 
 /// Counts a finished import and the numbers that it parsed.
@@ -27,7 +27,7 @@ pub fn set_list_age(registry: &str, days: f64, expires_in_days: f64) {
 
 /// Starts the metrics that alerts use at zero, so that their first increase is visible.
 pub fn initialize() {
-    for outcome in [Outcome::Done, Outcome::Skipped, Outcome::Failed, Outcome::Held] {
+    for outcome in [SyncOutcome::Done, SyncOutcome::Skipped, SyncOutcome::Failed, SyncOutcome::Held] {
         counter!("dnc_syncs_total", "outcome" => outcome.as_str()).absolute(0);
     }
     counter!("dnc_source_rate_limited_total").absolute(0);

@@ -2,7 +2,7 @@
 //!
 //! A plan is validated before anything changes. Next, the node's mode is set, so that no other plan assigns replicas to
 //! it. Then the plan is proposed to the meta group (the Raft group that stores the catalog), which executes it. If the
-//! meta group rejects the plan, the node's previous mode is restored.
+//! meta group rejects the plan, the router tries to restore the node's previous mode.
 
 use dnc_clock::now_ms;
 use dnc_cluster::can_serve;
@@ -20,7 +20,7 @@ use super::forecast::NodeChanges;
 use super::snapshot::{ClusterSnapshot, ReplicaHealth};
 use super::{ClusterAdmin, Error, NodeReports, feasible_forecast, overview, progress};
 
-/// The parameters common to all requests that start a plan.
+/// The parameters common to all requests that start a plan. `throttle` is in bytes per second for each sender.
 struct PlanParams {
     id: RequestId,
     reason: String,
@@ -31,7 +31,7 @@ struct PlanParams {
 
 impl ClusterAdmin {
     /// Starts a plan that rebalances the replicas across the nodes.
-    pub async fn apply(&self, request: v1::ApplyPlanRequest) -> Result<v1::PlanStarted, Error> {
+    pub async fn rebalance(&self, request: v1::ApplyPlanRequest) -> Result<v1::PlanStarted, Error> {
         let params = PlanParams::new("spread replicas", request.throttle, &request.request_id)?;
         self.start_plan(params, |_| Ok(NodeChanges::default())).await
     }
@@ -81,7 +81,7 @@ impl ClusterAdmin {
     /// Stops a plan from starting any more moves. An empty plan ID means the running plan.
     pub async fn cancel(&self, request: v1::CancelPlanRequest) -> Result<v1::PlanProgress, Error> {
         let id = match request.plan_id.as_str() {
-            "" => self.cluster.snapshot().catalog.moves.plan.as_ref().map(|plan| plan.id).ok_or(Error::NoPlan)?,
+            "" => self.cluster.snapshot().catalog.rebalance.plan.as_ref().map(|plan| plan.id).ok_or(Error::NoPlan)?,
             text => parse_id(text, "plan_id")?,
         };
         commit::propose(&self.cluster, &Change::CancelPlan { id }, commit::deadline()).await?;
@@ -97,10 +97,15 @@ impl ClusterAdmin {
     ) -> Result<v1::PlanStarted, Error> {
         let deadline = commit::deadline();
         let PlanParams { id, reason, throttle } = params;
-        let has_plan = |moves: &dnc_core::catalog::RebalanceState| {
-            moves.plan.iter().map(|plan| plan.id).chain(moves.past.iter().map(|past| past.id)).any(|other| other == id)
+        let has_plan = |rebalance: &dnc_core::catalog::RebalanceState| {
+            rebalance
+                .plan
+                .iter()
+                .map(|plan| plan.id)
+                .chain(rebalance.finished_plans.iter().map(|finished| finished.id))
+                .any(|other| other == id)
         };
-        if has_plan(&self.cluster.snapshot().catalog.moves) {
+        if has_plan(&self.cluster.snapshot().catalog.rebalance) {
             return Ok(plan_progress(id, &self.poll_nodes().await));
         }
         let reports = self.poll_nodes().await;
@@ -110,8 +115,8 @@ impl ClusterAdmin {
         }
         let snapshot = reports.snapshot();
         let desired = desired(&snapshot)?;
-        if catalog.moves.plan.is_some() {
-            return Err(ChangeError::Rejected(CatalogRejection::PlanUnderWay).into());
+        if catalog.rebalance.plan.is_some() {
+            return Err(ChangeError::Rejected(CatalogRejection::PlanInProgress).into());
         }
         let moves = feasible_forecast(&snapshot, &desired)?.moves;
         for (node, mode) in &desired.modes {
@@ -120,25 +125,25 @@ impl ClusterAdmin {
         if moves.is_empty() {
             return Ok(v1::PlanStarted { plan: None, revision: self.cluster.snapshot().catalog.revision });
         }
-        let (count, purpose) = (moves.len(), PlanInfo { reason, throttle, made_ms: now_ms() });
-        let adopted = commit::propose(&self.cluster, &Change::AdoptPlan { id, purpose, moves }, deadline).await;
-        let Err(reason) = adopted else {
+        let (count, info) = (moves.len(), PlanInfo { reason, throttle, created_ms: now_ms() });
+        let adopted = commit::propose(&self.cluster, &Change::AdoptPlan { id, info, moves }, deadline).await;
+        let Err(cause) = adopted else {
             info!(plan = %id, moves = count, "plan adopted");
             return Ok(plan_progress(id, &NodeReports { metadata: self.cluster.snapshot(), nodes: reports.nodes }));
         };
         let Some((node, mode)) = desired.modes.first().copied() else {
-            return Err(reason.into());
+            return Err(cause.into());
         };
         // Roll back only after a definite rejection. A plan that may have been adopted still needs the new mode.
-        if matches!(reason, ChangeError::Rejected(_)) {
+        if matches!(cause, ChangeError::Rejected(_)) {
             match self.set_mode(node, catalog.node_mode(node), deadline).await {
-                Ok(()) => return Err(reason.into()),
+                Ok(()) => return Err(cause.into()),
                 Err(error) => {
                     warn!(node, %error, "failed to restore the node's previous state after the plan was rejected")
                 }
             }
         }
-        Err(Error::PlanNotStarted { node, mode, cause: reason })
+        Err(Error::PlanNotStarted { node, mode, cause })
     }
 
     async fn set_mode(&self, node: NodeId, mode: NodeMode, deadline: Instant) -> Result<(), Error> {
@@ -147,13 +152,14 @@ impl ClusterAdmin {
     }
 }
 
-/// Returns the progress of a running or past plan. The `plan` field is `None` if the ID is unknown.
+/// Returns the progress of a running or finished plan. The `plan` field is `None` if the ID is unknown.
 fn plan_progress(id: RequestId, reports: &NodeReports) -> v1::PlanStarted {
     let (snapshot, catalog) = (reports.snapshot(), &reports.metadata.catalog);
-    let running = catalog.moves.plan.iter().filter(|plan| plan.id == id);
+    let running = catalog.rebalance.plan.iter().filter(|plan| plan.id == id);
     let mut running = running.map(|plan| progress::for_running_plan(plan, &snapshot, now_ms()));
-    let past = || catalog.moves.past.iter().find(|past| past.id == id).map(progress::for_past_plan);
-    v1::PlanStarted { plan: running.next().or_else(past), revision: catalog.revision }
+    let finished =
+        || catalog.rebalance.finished_plans.iter().find(|finished| finished.id == id).map(progress::for_finished_plan);
+    v1::PlanStarted { plan: running.next().or_else(finished), revision: catalog.revision }
 }
 
 /// Returns `node` if it exists in the catalog.
@@ -167,7 +173,7 @@ pub fn replacement_changes(snapshot: &ClusterSnapshot, old: NodeId, new: NodeId)
     require_node(snapshot, old)?;
     let has_all_replicas = snapshot
         .replicas_on(old)
-        .all(|(_, state)| !matches!(state, ReplicaHealth::Missing | ReplicaHealth::Unreachable));
+        .all(|(_, state)| !matches!(state, ReplicaHealth::NotRunning | ReplicaHealth::Unreachable));
     if snapshot.report(old).is_ok() && has_all_replicas && !snapshot.is_idle(old) {
         return reject(format!("node {old} is reachable and has its data: drain it instead, or stop it first"));
     }

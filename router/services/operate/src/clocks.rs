@@ -12,8 +12,8 @@ use jiff::civil::Date;
 use super::health::{Problem, Severity};
 use super::{ClusterAdmin, Error};
 
-/// Returns a problem for each process whose clock is skewed. The offsets of other routers come from the meta voters and
-/// can be up to a minute old.
+/// Returns a problem for each process whose clock is skewed. The offsets of other routers (`clock_off_ms`) come from
+/// the meta voters, the metadata servers, and can be up to a minute old.
 pub fn problems(comparison: Option<&ClockComparison>, voters: Option<&VotersResponse>) -> Vec<Problem> {
     let Some(comparison) = comparison else { return Vec::new() };
     let mut clocks = vec![("this router".to_owned(), comparison.router)];
@@ -51,7 +51,7 @@ pub fn unconfirmed_jump(catalog: &Catalog, now_ms: u64) -> Option<Problem> {
 }
 
 impl ClusterAdmin {
-    /// Accepts the cluster's time after a jump, if it agrees with the operator's date.
+    /// Accepts the cluster's time after a jump, if it is within 1 day of the operator's date.
     pub async fn confirm_clock(&self, request: v1::ConfirmClockRequest) -> Result<v1::ConfirmedClock, Error> {
         let date: Date =
             request.date.parse().map_err(|_| InvalidField::new("date", "must be a date in YYYY-MM-DD format"))?;
@@ -91,8 +91,8 @@ mod tests {
 
     use super::*;
 
-    const NOW: u64 = 1_797_768_000_000;
-    const DAY: u64 = 86_400_000;
+    const NOW_MS: u64 = 1_797_768_000_000;
+    const DAY_MS: u64 = 86_400_000;
 
     fn skew_messages(own_ms: u64, nodes: [Option<u64>; 3], voters: Option<&VotersResponse>) -> Vec<String> {
         let problems = problems(compare(own_ms, &dnc_cluster::node_clocks(&nodes_with_clocks(nodes))).as_ref(), voters);
@@ -104,27 +104,27 @@ mod tests {
 
     #[test]
     fn each_skewed_clock_is_reported_once_with_its_offset() {
-        let in_sync = [Some(NOW), Some(NOW + 900), Some(NOW)];
+        let in_sync = [Some(NOW_MS), Some(NOW_MS + 900), Some(NOW_MS)];
         let voter = |voter, now_ms| VoterSeen { voter, now_ms, ..VoterSeen::default() };
         let router =
             |address: &str, clock_off_ms| Router { address: address.into(), clock_off_ms, ..Router::default() };
         let behind = -864_000_000;
         let voters = VotersResponse {
-            voters: vec![voter(1, NOW), voter(2, NOW + 40_000), voter(3, 0)],
+            voters: vec![voter(1, NOW_MS), voter(2, NOW_MS + 40_000), voter(3, 0)],
             routers: vec![router("a:1", 0), router("b:1", behind - 40)],
             ..VotersResponse::default()
         };
-        assert!(skew_messages(NOW, in_sync, None).is_empty());
+        assert!(skew_messages(NOW_MS, in_sync, None).is_empty());
         assert_eq!(
-            skew_messages(NOW, in_sync, Some(&voters)),
+            skew_messages(NOW_MS, in_sync, Some(&voters)),
             ["the clock of meta voter 2 is 40 seconds ahead", "the clock of the router at b:1 is 10 days behind"]
         );
         assert_eq!(
-            skew_messages(NOW - 10 * DAY, in_sync, Some(&voters)),
+            skew_messages(NOW_MS - 10 * DAY_MS, in_sync, Some(&voters)),
             ["the clock of this router is 10 days behind", "the clock of meta voter 2 is 40 seconds ahead"]
         );
         assert_eq!(
-            skew_messages(NOW, [Some(NOW), None, Some(NOW - DAY / 2)], None),
+            skew_messages(NOW_MS, [Some(NOW_MS), None, Some(NOW_MS - DAY_MS / 2)], None),
             ["the clock of node 3 is 12 hours behind"]
         );
     }

@@ -1,4 +1,7 @@
 //! Explains the state of a shard or node in prose, with advice for the operator. Does no I/O.
+//!
+//! In a replica's report, `has_view` means that the active lists are in memory, and `placed` is the catalog revision
+//! that assigned the replica to its node.
 
 use std::collections::BTreeSet;
 
@@ -15,16 +18,16 @@ use super::snapshot::{ClusterSnapshot, ReplicaHealth, ShardStatus};
 pub fn shard(snapshot: &ClusterSnapshot, id: ShardId) -> Option<v1::Explanation> {
     let shard = snapshot.shard(id)?;
     let replicas_up = format!("{} of {} replicas are up", shard.voting_count(), shard.replicas.len());
-    let plan = snapshot.catalog.moves.plan.as_ref();
-    let step = plan.and_then(|plan| plan.current(id));
+    let plan = snapshot.catalog.rebalance.plan.as_ref();
+    let replica_move = plan.and_then(|plan| plan.current_move(id));
     let state = match (shard.leader, shard.failures_tolerated()) {
         (_, None) => format!("it has no quorum: {replicas_up}; its numbers are UNKNOWN, and opt-outs for them fail"),
         (None, _) => format!("it has no leader: {replicas_up}; opt-outs for its numbers are delayed"),
-        (Some(leader), _) => match step {
+        (Some(leader), _) => match replica_move {
             None => format!("it is led by node {leader}; {replicas_up}"),
-            Some(step) => format!(
+            Some(replica_move) => format!(
                 "it is led by node {leader}; {replicas_up}; its replica on node {} is moving to node {}",
-                step.from, step.to
+                replica_move.from, replica_move.to
             ),
         },
     };
@@ -43,8 +46,8 @@ pub fn shard(snapshot: &ClusterSnapshot, id: ShardId) -> Option<v1::Explanation>
         details.push(format!("{} of its replicas still have to be rebuilt after the recovery", shard.vacant.len()));
     }
     let mut advice = Vec::new();
-    if let (Some(step), Some(plan)) = (step, plan) {
-        let (description, hint) = describe_move(snapshot, shard, step, plan.since, plan.cancelled);
+    if let (Some(replica_move), Some(plan)) = (replica_move, plan) {
+        let (description, hint) = describe_move(snapshot, shard, replica_move, plan.adopted_revision, plan.cancelled);
         details.push(description);
         advice.extend(hint.map(str::to_owned));
     }
@@ -77,11 +80,16 @@ pub fn node(snapshot: &ClusterSnapshot, id: NodeId) -> Option<v1::Explanation> {
         or_none(&record.addresses.raft),
         or_none(&record.zone)
     )];
-    if let Some(plan) = &snapshot.catalog.moves.plan {
+    if let Some(plan) = &snapshot.catalog.rebalance.plan {
         let shards = |predicate: &dyn Fn(&Move) -> bool| -> Vec<ShardId> {
-            plan.remaining.iter().filter(|step| predicate(step)).map(|step| step.shard).collect()
+            plan.remaining
+                .iter()
+                .filter(|replica_move| predicate(replica_move))
+                .map(|replica_move| replica_move.shard)
+                .collect()
         };
-        let (outgoing, incoming) = (shards(&|step| step.from == id), shards(&|step| step.to == id));
+        let (outgoing, incoming) =
+            (shards(&|replica_move| replica_move.from == id), shards(&|replica_move| replica_move.to == id));
         if !outgoing.is_empty() {
             details.push(format!("{} replicas still to move off it: {}", outgoing.len(), format_shards(&outgoing)));
         }
@@ -108,7 +116,7 @@ fn describe_replica(snapshot: &ClusterSnapshot, shard: &ShardStatus, (node, stat
         ReplicaHealth::Follower if shard.leader.is_some() => format!("node {node} is a follower"),
         ReplicaHealth::Follower => format!("node {node} is reachable but has no leader"),
         ReplicaHealth::Loading => format!("node {node} is voting, but is still loading the active lists"),
-        ReplicaHealth::Missing => format!("node {node} is reachable but is not running the replica"),
+        ReplicaHealth::NotRunning => format!("node {node} is reachable but is not running the replica"),
         ReplicaHealth::Unreachable => {
             format!("node {node} is unreachable: {}", snapshot.report(node).err().unwrap_or("no response"))
         }
@@ -119,11 +127,11 @@ fn describe_replica(snapshot: &ClusterSnapshot, shard: &ShardStatus, (node, stat
 fn describe_move(
     snapshot: &ClusterSnapshot,
     shard: &ShardStatus,
-    step: &Move,
+    replica_move: &Move,
     plan_revision: u64,
     cancelled: bool,
 ) -> (String, Option<&'static str>) {
-    let (to, from) = (step.to, step.from);
+    let (to, from) = (replica_move.to, replica_move.from);
     let group = shard.leader.and_then(|leader| snapshot.replica(shard.id, leader)).and_then(group_state);
     let target = snapshot.replica(shard.id, to);
     let target = MoveTarget {
@@ -131,7 +139,7 @@ fn describe_move(
         has_view: target.is_some_and(|replica| replica.has_view),
     };
     let replicas: Vec<NodeId> = shard.replicas.iter().map(|(node, _)| *node).collect();
-    match step::next_step(step, &replicas, group.as_ref(), target, cancelled) {
+    match step::next_step(replica_move, &replicas, group.as_ref(), target, cancelled) {
         MoveStep::Wait(MoveBlocker::Leader) => {
             ("the move is waiting for a leader to report the shard's membership".into(), None)
         }
@@ -205,10 +213,10 @@ mod tests {
     /// Returns a catalog in which shard 0 is moving from node 3 to node 4.
     fn catalog_with_move() -> Catalog {
         let mut catalog = four_node_catalog();
-        let step = Move { shard: ShardId(0), to: 4, from: 3 };
-        let purpose = PlanInfo { reason: "drain node 3".into(), throttle: 0, made_ms: 0 };
+        let replica_move = Move { shard: ShardId(0), to: 4, from: 3 };
+        let info = PlanInfo { reason: "drain node 3".into(), throttle: 0, created_ms: 0 };
         apply_change(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Draining });
-        apply_change(&mut catalog, Change::AdoptPlan { id: RequestId(7), purpose, moves: vec![step] });
+        apply_change(&mut catalog, Change::AdoptPlan { id: RequestId(7), info, moves: vec![replica_move] });
         catalog
     }
 
@@ -229,7 +237,8 @@ mod tests {
     #[test]
     fn shard_shows_advice_for_each_unreachable_node() {
         let catalog = four_node_catalog();
-        let explanation = explain_first_shard(&catalog, &FakeReports::healthy(&catalog).with_down(3).with_down(2));
+        let explanation =
+            explain_first_shard(&catalog, &FakeReports::healthy(&catalog).with_node_down(3).with_node_down(2));
         assert!(explanation.state.contains("no quorum: 1 of 3"), "{}", explanation.state);
         assert_eq!(explanation.details[2], "node 3 is unreachable: no answer in time");
         assert!(explanation.advice[0].starts_with("node 2: restart it at n2:1"), "{:?}", explanation.advice);
@@ -240,18 +249,26 @@ mod tests {
     fn each_stage_of_a_move_is_described() {
         let catalog = catalog_with_move();
         let move_detail = |reports: &FakeReports| explain_first_shard(&catalog, reports).details[3].clone();
-        let plan_revision = catalog.moves.plan.as_ref().expect("a plan").since;
+        let plan_revision = catalog.rebalance.plan.as_ref().expect("a plan").adopted_revision;
         assert!(move_detail(&FakeReports::healthy(&catalog)).contains("for node 4 to start"));
-        assert!(move_detail(&FakeReports::healthy(&catalog).with_down(4)).contains("node 4, which is unreachable"));
+        assert!(
+            move_detail(&FakeReports::healthy(&catalog).with_node_down(4)).contains("node 4, which is unreachable")
+        );
         let mut reports = FakeReports::healthy(&catalog).with_learner(4, 0, &[1, 2, 3], plan_revision);
         assert!(move_detail(&reports).contains("node 4 will receive the log"));
-        reports.replica(1, 0).group.as_mut().expect("the group's state").learners = vec![4];
+        reports.replica_mut(1, 0).group.as_mut().expect("the group's state").learners = vec![4];
         assert!(move_detail(&reports).contains("it is 100 log entries behind"));
         let at = Some(wire::LogPosition { term: 1, index: 99 });
-        reports.replica(1, 0).group.as_mut().expect("the group's state").matched.push(wire::Matched { node: 4, at });
-        reports.replica(4, 0).has_view = false;
+        reports
+            .replica_mut(1, 0)
+            .group
+            .as_mut()
+            .expect("the group's state")
+            .matched
+            .push(wire::Matched { node: 4, at });
+        reports.replica_mut(4, 0).has_view = false;
         assert!(move_detail(&reports).contains("into memory"));
-        reports.replica(4, 0).has_view = true;
+        reports.replica_mut(4, 0).has_view = true;
         assert!(move_detail(&reports).contains("node 4 will replace node 3 as a voter"));
     }
 
@@ -269,7 +286,7 @@ mod tests {
         assert_eq!(explanation.details[1], "1 replicas still to move off it: shard 0");
         assert_eq!(node(&snapshot, 4).expect("an explanation").details[1], "1 replicas still to move to it: shard 0");
         assert_eq!(node(&snapshot, 9), None);
-        let reports = FakeReports::healthy(&catalog).with_down(2);
+        let reports = FakeReports::healthy(&catalog).with_node_down(2);
         let explanation = node(&ClusterSnapshot::new(&catalog, &reports.nodes), 2).expect("an explanation");
         assert!(explanation.advice[0].contains("dnc cluster replace 2"), "{:?}", explanation.advice);
     }

@@ -1,4 +1,6 @@
 //! Test fixtures for this crate: small catalogs, and simulated node reports.
+//!
+//! In a report, `ailment` is a disk problem, and `has_view` means that the active lists are in memory.
 
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NodeAddresses, ShardMap};
 use dnc_core::ids::NodeId;
@@ -43,7 +45,7 @@ pub fn four_node_catalog() -> Catalog {
 /// Applies a catalog change, and panics if it is rejected.
 pub fn apply_change(catalog: &mut Catalog, change: Change) {
     let decision = catalog.apply(change);
-    assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
+    assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
 }
 
 // === impl FakeReports ===
@@ -63,14 +65,14 @@ impl FakeReports {
     }
 
     /// Makes a node time out.
-    pub fn with_down(mut self, node: NodeId) -> Self {
-        self.node(node).result = Err("no answer in time".into());
+    pub fn with_node_down(mut self, node: NodeId) -> Self {
+        self.node_mut(node).result = Err("no answer in time".into());
         self
     }
 
     /// Makes a node report that its replica of `shard` is not running.
     pub fn without_replica(mut self, node: NodeId, shard: u32) -> Self {
-        let response = self.node(node).result.as_mut().expect("the node should be reachable");
+        let response = self.node_mut(node).result.as_mut().expect("the node should be reachable");
         response.replicas.retain(|replica| replica.shard != shard);
         response.failed.push(shard);
         self
@@ -78,25 +80,26 @@ impl FakeReports {
 
     /// Makes a node report a disk problem.
     pub fn with_disk_error(mut self, node: NodeId, error: &str) -> Self {
-        self.node(node).result.as_mut().expect("the node should be reachable").ailment = error.into();
+        self.node_mut(node).result.as_mut().expect("the node should be reachable").ailment = error.into();
         self
     }
 
     /// Returns a node's report on its replica of `shard`, for editing.
-    pub fn replica(&mut self, node: NodeId, shard: u32) -> &mut wire::Replica {
-        let response = self.node(node).result.as_mut().expect("the node should be reachable");
+    pub fn replica_mut(&mut self, node: NodeId, shard: u32) -> &mut wire::Replica {
+        let response = self.node_mut(node).result.as_mut().expect("the node should be reachable");
         response.replicas.iter_mut().find(|replica| replica.shard == shard).expect("the report should exist")
     }
 
-    /// Adds a Raft learner of `shard` to a node. `placed` is the catalog revision that assigned the replica to it.
-    pub fn with_learner(mut self, node: NodeId, shard: u32, voters: &[NodeId], placed: u64) -> Self {
+    /// Adds a Raft learner of `shard` to a node. `placed_revision` is the catalog revision that assigned the replica to
+    /// it.
+    pub fn with_learner(mut self, node: NodeId, shard: u32, voters: &[NodeId], placed_revision: u64) -> Self {
         let mut learner = replica(shard, node, voters[0], voters);
-        learner.placed = placed;
-        self.node(node).result.as_mut().expect("the node should be reachable").replicas.push(learner);
+        learner.placed = placed_revision;
+        self.node_mut(node).result.as_mut().expect("the node should be reachable").replicas.push(learner);
         self
     }
 
-    fn node(&mut self, node: NodeId) -> &mut NodeReplicas {
+    fn node_mut(&mut self, node: NodeId) -> &mut NodeReplicas {
         self.nodes.iter_mut().find(|report| report.node == node).expect("the report should exist")
     }
 }

@@ -18,7 +18,7 @@ const ASSUMED_RATE: u64 = 50_000_000;
 /// The assumed fixed cost of a move: catching up on the log, loading lists and 2 membership changes.
 const MOVE_OVERHEAD_MS: u64 = 1_000;
 
-/// Requested changes to nodes that are not in the catalog yet.
+/// Requested node changes that have not been committed to the catalog yet.
 #[derive(Clone, Debug, Default)]
 pub struct NodeChanges {
     /// The new mode of each node that changes.
@@ -48,14 +48,14 @@ pub fn plan_moves(snapshot: &ClusterSnapshot, desired: &NodeChanges) -> Result<F
                 Some(if *mode == NodeMode::Lost { Ineligibility::Lost } else { Ineligibility::Draining });
         }
     }
-    let running_plan = catalog.moves.plan.as_ref().filter(|plan| !plan.cancelled);
+    let running_plan = catalog.rebalance.plan.as_ref().filter(|plan| !plan.cancelled);
     let before = plan::apply_moves(&catalog.replica_slots(), running_plan.map_or(&[], |plan| &plan.remaining));
     let moves = match desired.replacement {
         None => plan::plan(&before, &plan_nodes)?,
         Some((old, new)) => {
             let mut moves = replacement_moves(&before, old, new);
             let rest = plan::plan(&plan::apply_moves(&before, &moves), &plan_nodes)?;
-            moves.extend(rest.into_iter().filter(|step| step.from == old));
+            moves.extend(rest.into_iter().filter(|replica_move| replica_move.from == old));
             moves
         }
     };
@@ -74,13 +74,14 @@ fn replacement_moves(replicas: &[Vec<NodeId>], old: NodeId, new: NodeId) -> Vec<
 pub fn expected_ms(bytes: u64, moves: usize, throttle: u64, senders: u64) -> u64 {
     let rate = if throttle > 0 { throttle.saturating_mul(senders.max(1)) } else { ASSUMED_RATE };
     let transfer_ms = u128::from(bytes) * 1_000 / u128::from(rate);
-    let moves = u64::try_from(moves).unwrap_or(u64::MAX).saturating_mul(MOVE_OVERHEAD_MS);
-    u64::try_from(transfer_ms).unwrap_or(u64::MAX).saturating_add(moves)
+    let overhead_ms = u64::try_from(moves).unwrap_or(u64::MAX).saturating_mul(MOVE_OVERHEAD_MS);
+    u64::try_from(transfer_ms).unwrap_or(u64::MAX).saturating_add(overhead_ms)
 }
 
 /// Returns how many nodes send data concurrently for `moves`. The sender of a move is its shard's leader.
-pub fn senders<'a>(snapshot: &ClusterSnapshot, moves: impl Iterator<Item = &'a Move>) -> u64 {
-    let leaders: BTreeSet<NodeId> = moves.filter_map(|step| snapshot.shard(step.shard)?.leader).collect();
+pub fn sender_count<'a>(snapshot: &ClusterSnapshot, moves: impl Iterator<Item = &'a Move>) -> u64 {
+    let leaders: BTreeSet<NodeId> =
+        moves.filter_map(|replica_move| snapshot.shard(replica_move.shard)?.leader).collect();
     leaders.len().min(MAX_CONCURRENT_MOVES) as u64
 }
 
@@ -89,17 +90,18 @@ pub fn senders<'a>(snapshot: &ClusterSnapshot, moves: impl Iterator<Item = &'a M
 impl Forecast {
     /// Returns the first shard that must move but has no quorum to commit the membership change.
     pub fn shard_without_quorum<'a>(&self, snapshot: &'a ClusterSnapshot) -> Option<&'a ShardStatus> {
-        let moved = self.moves.iter().filter_map(|step| snapshot.shard(step.shard));
+        let moved = self.moves.iter().filter_map(|replica_move| snapshot.shard(replica_move.shard));
         moved.into_iter().find(|shard| shard.failures_tolerated().is_none())
     }
 
     /// Builds the API preview of the moves and their effects.
     pub fn preview(&self, snapshot: &ClusterSnapshot, throttle: u64) -> v1::PlanPreview {
-        let moves: Vec<v1::ReplicaMove> = self.moves.iter().map(|step| move_to_proto(snapshot, step)).collect();
+        let moves: Vec<v1::ReplicaMove> =
+            self.moves.iter().map(|replica_move| move_to_proto(snapshot, replica_move)).collect();
         let after = plan::apply_moves(&self.before, &self.moves);
         let (spread, spread_after) =
             (plan::spread(&self.before, &self.plan_nodes), plan::spread(&after, &self.plan_nodes));
-        let bytes = moves.iter().map(|step| step.bytes).sum();
+        let bytes = moves.iter().map(|replica_move| replica_move.bytes).sum();
         let replicas_on = |spread: &plan::Spread, node| to_u32(spread.replicas.get(&node).copied().unwrap_or(0));
         let effect = |plan_node: &PlanNode| v1::NodeEffect {
             node: plan_node.node,
@@ -108,7 +110,7 @@ impl Forecast {
         };
         v1::PlanPreview {
             bytes,
-            expected_seconds: expected_ms(bytes, moves.len(), throttle, senders(snapshot, self.moves.iter()))
+            expected_seconds: expected_ms(bytes, moves.len(), throttle, sender_count(snapshot, self.moves.iter()))
                 .div_ceil(1_000),
             bytes_per_second: if throttle > 0 { throttle } else { ASSUMED_RATE },
             rate_is_assumed: throttle == 0,
@@ -132,9 +134,9 @@ impl Forecast {
 }
 
 /// Converts a move to its API form, with the estimated bytes to transfer.
-pub fn move_to_proto(snapshot: &ClusterSnapshot, step: &Move) -> v1::ReplicaMove {
-    let bytes = snapshot.shard(step.shard).map_or(0, |shard| shard.bytes);
-    v1::ReplicaMove { shard: step.shard.0, from: step.from, to: step.to, bytes }
+pub fn move_to_proto(snapshot: &ClusterSnapshot, replica_move: &Move) -> v1::ReplicaMove {
+    let bytes = snapshot.shard(replica_move.shard).map_or(0, |shard| shard.bytes);
+    v1::ReplicaMove { shard: replica_move.shard.0, from: replica_move.from, to: replica_move.to, bytes }
 }
 
 #[cfg(test)]
@@ -149,14 +151,14 @@ mod tests {
     #[test]
     fn preview_reports_moves_duration_and_fault_tolerance() {
         let catalog = four_node_catalog();
-        let mut reports = FakeReports::healthy(&catalog).with_down(3);
-        (0..2).for_each(|shard| reports.replica(1, shard).resident_bytes = 10_000_000);
+        let mut reports = FakeReports::healthy(&catalog).with_node_down(3);
+        (0..2).for_each(|shard| reports.replica_mut(1, shard).resident_bytes = 10_000_000);
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
         let preview = plan_moves(&snapshot, &mode_change(3, NodeMode::Lost))
             .expect("a feasible plan")
             .preview(&snapshot, 1_000_000);
-        let step = |shard| v1::ReplicaMove { shard, from: 3, to: 4, bytes: 10_000_000 };
-        assert_eq!(preview.moves, [step(0), step(1)]);
+        let replica_move = |shard| v1::ReplicaMove { shard, from: 3, to: 4, bytes: 10_000_000 };
+        assert_eq!(preview.moves, [replica_move(0), replica_move(1)]);
         assert_eq!((preview.bytes, preview.expected_seconds, preview.rate_is_assumed), (20_000_000, 22, false));
         assert_eq!((preview.failures_tolerated_before, preview.failures_tolerated_after), (0, 1));
         assert_eq!((preview.fewest_zones_before, preview.fewest_zones_after), (3, 3));
@@ -174,13 +176,13 @@ mod tests {
         let preview = plan_moves(&snapshot, &NodeChanges::default()).expect("a feasible plan").preview(&snapshot, 0);
         assert!(preview.rate_is_assumed && preview.bytes_per_second == ASSUMED_RATE);
         // The empty node receives its share of the replicas.
-        assert!(preview.moves.iter().all(|step| step.to == 4) && !preview.moves.is_empty());
+        assert!(preview.moves.iter().all(|replica_move| replica_move.to == 4) && !preview.moves.is_empty());
     }
 
     #[test]
     fn plan_fails_without_a_target_node() {
         let catalog = four_node_catalog();
-        let reports = FakeReports::healthy(&catalog).with_down(4);
+        let reports = FakeReports::healthy(&catalog).with_node_down(4);
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
         let error =
             plan_moves(&snapshot, &mode_change(3, NodeMode::Draining)).err().expect("no node is eligible").to_string();
@@ -194,17 +196,20 @@ mod tests {
     fn replacement_moves_only_lost_replicas_and_falls_back_to_other_nodes() {
         let mut catalog = four_node_catalog();
         catalog.shard_map.replicas = vec![vec![1, 2, 3], vec![2, 3, 4]];
-        let reports = FakeReports::healthy(&catalog).with_down(3);
+        let reports = FakeReports::healthy(&catalog).with_node_down(3);
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
         let desired = NodeChanges { replacement: Some((3, 4)), ..mode_change(3, NodeMode::Lost) };
-        let step = |shard, to| Move { shard: ShardId(shard), to, from: 3 };
-        assert_eq!(plan_moves(&snapshot, &desired).expect("a feasible plan").moves, [step(0, 4), step(1, 1)]);
+        let replica_move = |shard, to| Move { shard: ShardId(shard), to, from: 3 };
+        assert_eq!(
+            plan_moves(&snapshot, &desired).expect("a feasible plan").moves,
+            [replica_move(0, 4), replica_move(1, 1)]
+        );
     }
 
     #[test]
     fn shard_without_quorum_cannot_move() {
         let catalog = four_node_catalog();
-        let reports = FakeReports::healthy(&catalog).with_down(3).without_replica(2, 1);
+        let reports = FakeReports::healthy(&catalog).with_node_down(3).without_replica(2, 1);
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
         let forecast = plan_moves(&snapshot, &mode_change(3, NodeMode::Lost)).expect("every replica has a target");
         assert_eq!(forecast.shard_without_quorum(&snapshot).map(|shard| shard.id), Some(ShardId(1)));

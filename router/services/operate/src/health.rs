@@ -207,7 +207,7 @@ pub fn node_problems(snapshot: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
         problems.push(problem(Severity::Degraded, diagnostic, DISK_ADVICE.into()));
     }
     problems.extend(repair_problem(snapshot, id));
-    let missing = shards_in_state(ReplicaHealth::Missing);
+    let missing = shards_in_state(ReplicaHealth::NotRunning);
     if !missing.is_empty() {
         let diagnostic = reason!("replicas_not_running", node = id)
             .message(format!("node {id} is not running its replicas of {}", format_shards(&missing)));
@@ -230,7 +230,7 @@ pub fn node_problems(snapshot: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
 
 /// Reports the repair state of a node that found corrupt data or was abandoned in a recovery.
 fn repair_problem(snapshot: &ClusterSnapshot, id: NodeId) -> Option<Problem> {
-    let (diagnostic, advice) = match snapshot.catalog.moves.repairs.get(&id)? {
+    let (diagnostic, advice) = match snapshot.catalog.rebalance.repairs.get(&id)? {
         RepairState::Granted if snapshot.catalog.recoveries.is_declared_lost(id) => (
             reason!("node_lost", node = id)
                 .message(format!("node {id} was abandoned when its shards were recovered without it")),
@@ -253,7 +253,7 @@ fn repair_problem(snapshot: &ClusterSnapshot, id: NodeId) -> Option<Problem> {
                  replicas on another node: dnc cluster replace {id}"
             ),
         ),
-        RepairState::Succeeded(successor) => (
+        RepairState::ReplacedBy(successor) => (
             reason!("repair_in_progress", node = id)
                 .message(format!("node {id} discarded its corrupt data and rejoined as node {successor}")),
             format!("wait for its replicas to be rebuilt there; if no plan is running, run: dnc cluster replace {id}"),
@@ -277,7 +277,7 @@ fn node_unreachable(snapshot: &ClusterSnapshot, node: &Node, replicas: usize, er
             "its replicas are being rebuilt on other nodes; follow the progress: dnc cluster history".into()
         }
         NodeMode::Lost => format!("dnc cluster decommission {id}"),
-        _ if !node.is_reachable() => {
+        _ if !node.has_addresses() => {
             format!(
                 "it lost its data directory, and a new node now has its address; replace it: dnc cluster replace {id}"
             )
@@ -294,9 +294,9 @@ fn node_unreachable(snapshot: &ClusterSnapshot, node: &Node, replicas: usize, er
 /// Reports a node that an operator has not finished adding, draining or replacing.
 fn mode_problem(snapshot: &ClusterSnapshot, id: NodeId, replicas: usize) -> Option<Problem> {
     let mode = snapshot.catalog.node_mode(id);
-    let plan = snapshot.catalog.moves.plan.as_ref();
+    let plan = snapshot.catalog.rebalance.plan.as_ref();
     let has_outgoing_moves =
-        plan.is_some_and(|plan| !plan.cancelled && plan.remaining.iter().any(|step| step.from == id));
+        plan.is_some_and(|plan| !plan.cancelled && plan.remaining.iter().any(|replica_move| replica_move.from == id));
     let notice =
         |diagnostic: Diagnostic, advice: String| Some(Problem { severity: Severity::Notice, diagnostic, advice });
     match mode {
@@ -342,7 +342,7 @@ impl Severity {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::catalog::{Catalog, Change, NextIds, RestoreRecord};
+    use dnc_core::catalog::{Catalog, Change, LastIds, RestoreRecord};
     use dnc_core::ids::RequestId;
 
     use super::super::fixture::{FakeReports, apply_change, four_node_catalog};
@@ -373,7 +373,7 @@ mod tests {
     #[test]
     fn one_node_down_degrades_and_two_lose_quorum() {
         let catalog = four_node_catalog();
-        let (healthy, tolerated, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_down(3));
+        let (healthy, tolerated, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3));
         assert!(!healthy && tolerated == 0);
         assert_problem(
             &problems,
@@ -381,7 +381,8 @@ mod tests {
             "node 3 is unreachable (no answer in time); it has 2 replicas",
             "replace 3",
         );
-        let (_, tolerated, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_down(3).with_down(2));
+        let (_, tolerated, problems) =
+            diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3).with_node_down(2));
         assert_eq!(tolerated, 0);
         assert_problem(&problems, Severity::Down, "no quorum for shards 0, 1", "bring back the nodes");
         assert_eq!(problems[0].severity, Severity::Down);
@@ -391,7 +392,7 @@ mod tests {
     fn missing_and_loading_replicas_are_reported() {
         let catalog = four_node_catalog();
         let mut reports = FakeReports::healthy(&catalog).without_replica(3, 1);
-        reports.replica(2, 0).has_view = false;
+        reports.replica_mut(2, 0).has_view = false;
         let (healthy, tolerated, problems) = diagnose(&catalog, &reports);
         assert!(!healthy && tolerated == 0);
         assert_problem(&problems, Severity::Degraded, "node 3 is not running its replicas of shard 1", "check its log");
@@ -402,7 +403,7 @@ mod tests {
     fn leaderless_shard_is_reported_as_down() {
         let catalog = four_node_catalog();
         let mut reports = FakeReports::healthy(&catalog);
-        (1..=3).for_each(|node| reports.replica(node, 1).leader = 0);
+        (1..=3).for_each(|node| reports.replica_mut(node, 1).leader = 0);
         let (healthy, _, problems) = diagnose(&catalog, &reports);
         assert!(!healthy);
         assert_problem(&problems, Severity::Down, "no leader for shard 1", "2 seconds");
@@ -416,7 +417,7 @@ mod tests {
         assert!(healthy);
         assert_problem(&problems, Severity::Notice, "node 4 is drained", "decommission 4");
         apply_change(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Lost });
-        let (healthy, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_down(3));
+        let (healthy, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3));
         assert!(!healthy);
         assert_problem(&problems, Severity::Degraded, "to move off, but no plan is running", "recommission 3");
     }
@@ -438,15 +439,15 @@ mod tests {
     #[test]
     fn corrupt_node_is_reported_at_each_repair_stage() {
         let mut catalog = four_node_catalog();
-        apply_change(&mut catalog, Change::ReportDamage { incarnation: 3 });
+        apply_change(&mut catalog, Change::ReportCorruption { incarnation: 3 });
         let (healthy, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog));
         assert!(!healthy);
         assert_problem(&problems, Severity::Degraded, "node 3 found corrupt data and is waiting", "quorum of intact");
         apply_change(&mut catalog, Change::GrantRepair { node: 3 });
-        let (_, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_down(3));
+        let (_, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3));
         assert_problem(&problems, Severity::Degraded, "node 3 found corrupt data and is discarding it", "replace 3");
-        apply_change(&mut catalog, Change::RecordSuccessor { damaged: 3, incarnation: 4 });
-        let (_, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_down(3));
+        apply_change(&mut catalog, Change::RecordSuccessor { old_incarnation: 3, incarnation: 4 });
+        let (_, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3));
         assert_problem(&problems, Severity::Degraded, "rejoined as node 4", "rebuilt there");
     }
 
@@ -466,7 +467,7 @@ mod tests {
             backup: RequestId(5),
             cluster: 9,
             revision: 50,
-            next: NextIds::default(),
+            last_ids: LastIds::default(),
             at_ms: 7,
             unconfirmed,
             details: None,

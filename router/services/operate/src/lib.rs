@@ -1,7 +1,7 @@
 //! Cluster administration: status, diagnosis and rebalance plans (lists of replica moves between nodes).
 //!
-//! Every report is a pure function of one [`snapshot`], which combines the catalog (the cluster metadata) with the
-//! state that each node reports.
+//! Reports on nodes and shards are computed from one [`snapshot`], which combines the catalog (the cluster metadata)
+//! with the state that each node reports.
 //!
 //! - [`health`] lists the problems of nodes and shards, and [`explain`] describes a single shard or node.
 //! - [`forecast`] computes a plan's moves and their cost, and [`progress`] tracks a running plan.
@@ -88,7 +88,7 @@ pub enum Error {
     NoPlan,
     /// No node can accept one of the replicas that must move.
     #[error("this plan is not possible: {0}; nothing was changed")]
-    Impossible(#[from] NoTargetError),
+    NoTarget(#[from] NoTargetError),
     /// A shard that must move has no quorum, so it cannot change its Raft membership.
     #[error(
         "this plan is not possible: {shard} has no quorum ({up} of {all} replicas are up), so its replicas \
@@ -129,7 +129,7 @@ impl Failure for Error {
             Error::Invalid(_) => FailureKind::Invalid,
             Error::NotReady => FailureKind::Unavailable,
             Error::UnknownNode(_) | Error::UnknownShard(_) | Error::NoPlan => FailureKind::NotFound,
-            Error::Impossible(_) | Error::NoQuorum(_) | Error::Precondition(_) => FailureKind::Precondition,
+            Error::NoTarget(_) | Error::NoQuorum(_) | Error::Precondition(_) => FailureKind::Precondition,
             Error::Change(error) | Error::PlanNotStarted { cause: error, .. } => error.kind(),
         }
     }
@@ -161,7 +161,7 @@ impl ClusterAdmin {
         let members = upgrade::members(&reports.metadata.catalog, &voters, &reports.nodes);
         let mut extra_problems = voters::problems(&voters);
         extra_problems.extend(clocks::problems(
-            clock::process().compare(&dnc_cluster::node_clocks(&reports.nodes)).as_ref(),
+            clock::process_clock().compare(&dnc_cluster::node_clocks(&reports.nodes)).as_ref(),
             voters.as_ref().ok(),
         ));
         extra_problems.extend(clocks::unconfirmed_jump(&reports.metadata.catalog, now_ms()));
@@ -198,7 +198,8 @@ impl ClusterAdmin {
         }
     }
 
-    /// Updates the zone metrics periodically until `stop` is canceled.
+    /// Updates the zone metrics periodically until `stop` is canceled. They do not depend on the router's readiness, so
+    /// it is passed as `true`.
     pub async fn update_zone_metrics(self, stop: CancellationToken) {
         let update_loop = async {
             loop {
@@ -219,7 +220,8 @@ impl ClusterAdmin {
         overview::shards(&self.poll_nodes().await.snapshot())
     }
 
-    /// Computes the moves needed if the requested nodes are drained or replaced. Changes nothing.
+    /// Computes the moves needed if the `leaving` nodes are drained and the `lost` node is replaced. A node ID of 0
+    /// means none. Changes nothing.
     pub async fn preview(&self, request: v1::PreviewPlanRequest) -> Result<v1::PlanPreview, Error> {
         let reports = self.poll_ready_cluster().await?;
         let snapshot = reports.snapshot();
@@ -240,16 +242,17 @@ impl ClusterAdmin {
     /// Returns the running plan, past plans and past shard recoveries, newest first.
     pub async fn history(&self) -> v1::PlanHistory {
         let reports = self.poll_nodes().await;
-        let (snapshot, moves) = (reports.snapshot(), &reports.metadata.catalog.moves);
-        let running = moves.plan.iter().map(|plan| progress::for_running_plan(plan, &snapshot, now_ms()));
+        let (snapshot, rebalance) = (reports.snapshot(), &reports.metadata.catalog.rebalance);
+        let running = rebalance.plan.iter().map(|plan| progress::for_running_plan(plan, &snapshot, now_ms()));
         let recoveries = reports.metadata.catalog.recoveries.past.iter().rev().map(recover::to_proto).collect();
         v1::PlanHistory {
-            plans: running.chain(moves.past.iter().rev().map(progress::for_past_plan)).collect(),
+            plans: running.chain(rebalance.finished_plans.iter().rev().map(progress::for_finished_plan)).collect(),
             recoveries,
         }
     }
 
-    /// Explains the state of a shard, a node or a phone number's shard, with advice for the operator.
+    /// Explains the state of the request's subject (`what`): a shard, a node or a phone number's shard. Includes advice
+    /// for the operator.
     pub async fn explain(&self, request: v1::ExplainRequest) -> Result<v1::Explanation, Error> {
         let reports = self.poll_ready_cluster().await?;
         let snapshot = reports.snapshot();
@@ -298,7 +301,7 @@ impl Diagnose for Error {
             Self::UnknownNode(node) => reason!("node_not_found", node),
             Self::UnknownShard(shard) => reason!("shard_not_found", shard),
             Self::NoPlan => reason!("plan_not_found"),
-            Self::Impossible(..) => reason!("plan_impossible"),
+            Self::NoTarget(..) => reason!("plan_impossible"),
             Self::NoQuorum(..) => reason!("no_quorum"),
             Self::Precondition(..) => reason!("operation_not_possible"),
             Self::Change(error) => error.reason(),

@@ -1,4 +1,7 @@
 //! Converts a cluster snapshot to the API's status, node and shard messages. Does no I/O.
+//!
+//! In the API, `shards_led` counts the shards that have a leader, a problem's `what` is its message, a plan's `left`
+//! counts its remaining moves, and a replica is "away" if its node is unreachable.
 
 use dnc_core::catalog::{Node, NodeMode};
 use dnc_proto::v1;
@@ -23,7 +26,7 @@ pub fn status(snapshot: &ClusterSnapshot, extra_problems: Vec<Problem>, now_ms: 
         shards_under_replicated: count_shards(ShardStatus::is_under_replicated),
         shards_without_majority: count_shards(|shard| shard.failures_tolerated().is_none()),
         nodes: nodes(snapshot).nodes,
-        plan: snapshot.catalog.moves.plan.as_ref().map(|plan| progress::for_running_plan(plan, snapshot, now_ms)),
+        plan: snapshot.catalog.rebalance.plan.as_ref().map(|plan| progress::for_running_plan(plan, snapshot, now_ms)),
         revision: snapshot.catalog.revision,
         ..v1::ClusterStatus::default()
     }
@@ -31,22 +34,23 @@ pub fn status(snapshot: &ClusterSnapshot, extra_problems: Vec<Problem>, now_ms: 
 
 /// Builds the API message that lists all nodes.
 pub fn nodes(snapshot: &ClusterSnapshot) -> v1::ClusterNodes {
-    let nodes = snapshot.catalog.nodes.values().map(|entry| node_to_proto(snapshot, entry)).collect();
+    let nodes = snapshot.catalog.nodes.values().map(|node| node_to_proto(snapshot, node)).collect();
     v1::ClusterNodes { nodes, revision: snapshot.catalog.revision }
 }
 
 /// Builds the API message that lists all shards.
 pub fn shards(snapshot: &ClusterSnapshot) -> v1::ClusterShards {
-    let shards = snapshot.shards.iter().map(|entry| shard_to_proto(snapshot, entry)).collect();
+    let shards = snapshot.shards.iter().map(|shard| shard_to_proto(snapshot, shard)).collect();
     v1::ClusterShards { shards, revision: snapshot.catalog.revision }
 }
 
-/// Builds the API message for one node.
+/// Builds the API message for one node. `answers` means that it is reachable, `failed` counts the replicas that it
+/// should run but does not, and `idle` means that it has no replicas and no pending moves.
 pub fn node_to_proto(snapshot: &ClusterSnapshot, node: &Node) -> v1::ClusterNode {
     let id = node.id;
     let report = snapshot.report(id);
     let incoming = snapshot.shards.iter().filter(|shard| shard.incoming == Some(id)).count();
-    let missing = snapshot.replicas_on(id).filter(|(_, state)| *state == ReplicaHealth::Missing).count();
+    let not_running = snapshot.replicas_on(id).filter(|(_, state)| *state == ReplicaHealth::NotRunning).count();
     v1::ClusterNode {
         node: id,
         address: node.addresses.service.clone(),
@@ -58,7 +62,7 @@ pub fn node_to_proto(snapshot: &ClusterSnapshot, node: &Node) -> v1::ClusterNode
         replicas: to_u32(snapshot.replicas_on(id).count()),
         leaders: to_u32(snapshot.shards.iter().filter(|shard| shard.leader == Some(id)).count()),
         incoming: to_u32(incoming),
-        failed: to_u32(missing),
+        failed: to_u32(not_running),
         bytes: snapshot.replicas_on(id).map(|(shard, _)| shard.bytes).sum(),
         idle: snapshot.is_idle(id),
     }
@@ -83,7 +87,7 @@ fn shard_to_proto(snapshot: &ClusterSnapshot, shard: &ShardStatus) -> v1::Cluste
     let incoming = shard.incoming.map(|node| (node, "incoming"));
     let vacant = shard.vacant.iter().map(|slot| (*slot, "vacant"));
     let replica = |(node, state): (u64, &str)| v1::ClusterReplica { node, state: state.into() };
-    let step = snapshot.catalog.moves.plan.as_ref().and_then(|plan| plan.current(shard.id));
+    let replica_move = snapshot.catalog.rebalance.plan.as_ref().and_then(|plan| plan.current_move(shard.id));
     v1::ClusterShard {
         shard: shard.id.0,
         leader: shard.leader,
@@ -92,7 +96,7 @@ fn shard_to_proto(snapshot: &ClusterSnapshot, shard: &ShardStatus) -> v1::Cluste
         suppressions: shard.suppressions,
         numbers: shard.numbers,
         failures_tolerated: shard.failures_tolerated().map(to_u32),
-        r#move: step.map(|step| forecast::move_to_proto(snapshot, step)),
+        r#move: replica_move.map(|replica_move| forecast::move_to_proto(snapshot, replica_move)),
     }
 }
 
@@ -117,11 +121,11 @@ mod tests {
     #[test]
     fn status_counts_leaders_under_replicated_shards_and_moves() {
         let mut catalog = four_node_catalog();
-        let step = Move { shard: ShardId(1), to: 4, from: 3 };
-        let purpose = PlanInfo { reason: "drain node 3".into(), throttle: 0, made_ms: 0 };
+        let replica_move = Move { shard: ShardId(1), to: 4, from: 3 };
+        let info = PlanInfo { reason: "drain node 3".into(), throttle: 0, created_ms: 0 };
         apply_change(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Draining });
-        apply_change(&mut catalog, Change::AdoptPlan { id: RequestId(7), purpose, moves: vec![step] });
-        let reports = FakeReports::healthy(&catalog).with_down(2);
+        apply_change(&mut catalog, Change::AdoptPlan { id: RequestId(7), info, moves: vec![replica_move] });
+        let reports = FakeReports::healthy(&catalog).with_node_down(2);
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
         let status = status(&snapshot, Vec::new(), 1_000);
         assert!(!status.healthy);
@@ -136,7 +140,7 @@ mod tests {
         let shards = shards(&snapshot).shards;
         let states: Vec<&str> = shards[1].replicas.iter().map(|replica| replica.state.as_str()).collect();
         assert_eq!(states, ["leader", "away", "follower", "incoming"]);
-        assert_eq!(shards[1].r#move.map(|step| (step.from, step.to)), Some((3, 4)));
+        assert_eq!(shards[1].r#move.map(|replica_move| (replica_move.from, replica_move.to)), Some((3, 4)));
         assert_eq!((shards[0].r#move, shards[0].failures_tolerated), (None, Some(0)));
     }
 }

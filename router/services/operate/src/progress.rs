@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 
 use dnc_clock as clock;
-use dnc_core::catalog::{Move, PastPlan, Plan};
+use dnc_core::catalog::{FinishedPlan, Move, Plan};
 use dnc_proto::v1;
 
-use super::forecast::{expected_ms, senders};
+use super::forecast::{expected_ms, sender_count};
 use super::overview::to_u32;
 use super::snapshot::ClusterSnapshot;
 
@@ -36,30 +36,33 @@ pub fn estimate_remaining(done_ms: u64, remaining_ms: u64, elapsed_ms: u64) -> T
     TimeEstimate { ms: u64::try_from(ms).unwrap_or(u64::MAX), assumed: false }
 }
 
-/// Returns the progress of a running plan.
+/// Returns the progress of a running plan. In the API, `why` is its reason, `made_at` its creation time and `left` the
+/// count of remaining moves. The state "carried out" means running.
 pub fn for_running_plan(plan: &Plan, snapshot: &ClusterSnapshot, now_ms: u64) -> v1::PlanProgress {
-    let throttle = plan.purpose.throttle;
-    let bytes_of = |step: &Move| snapshot.shard(step.shard).map_or(0, |shard| shard.bytes);
+    let throttle = plan.info.throttle;
+    let bytes_of = |replica_move: &Move| snapshot.shard(replica_move.shard).map_or(0, |shard| shard.bytes);
     let mut seen_shards = BTreeSet::new();
-    let in_progress = plan.remaining.iter().filter(|step| seen_shards.insert(step.shard));
-    let transferred: u64 = in_progress.map(|step| snapshot.transferred_bytes(step.shard, step.to)).sum();
+    let in_progress = plan.remaining.iter().filter(|replica_move| seen_shards.insert(replica_move.shard));
+    let transferred: u64 =
+        in_progress.map(|replica_move| snapshot.transferred_bytes(replica_move.shard, replica_move.to)).sum();
     let bytes_left = plan.remaining.iter().map(bytes_of).sum::<u64>().saturating_sub(transferred);
     let shards = snapshot.shards.len().max(1);
-    let senders = senders(snapshot, plan.remaining.iter());
+    let senders = sender_count(snapshot, plan.remaining.iter());
     let all_shards_ms = expected_ms(snapshot.shards.iter().map(|shard| shard.bytes).sum(), shards, throttle, senders);
     let mean_ms = all_shards_ms / u64::try_from(shards).unwrap_or(u64::MAX);
-    let elapsed_ms = now_ms.saturating_sub(plan.purpose.made_ms);
+    let elapsed_ms = now_ms.saturating_sub(plan.info.created_ms);
     let done_ms =
         u64::from(plan.done).saturating_mul(mean_ms).saturating_add(expected_ms(transferred, 0, throttle, senders));
     let estimate =
         estimate_remaining(done_ms, expected_ms(bytes_left, plan.remaining.len(), throttle, senders), elapsed_ms);
     // There is no estimate for a canceled plan, which only finishes or rolls back its moves in progress, or while a
     // target node is down, because it could return at any time.
-    let has_estimate = !plan.cancelled && plan.remaining.iter().all(|step| snapshot.report(step.to).is_ok());
+    let has_estimate =
+        !plan.cancelled && plan.remaining.iter().all(|replica_move| snapshot.report(replica_move.to).is_ok());
     v1::PlanProgress {
         plan_id: plan.id.to_string(),
-        why: plan.purpose.reason.clone(),
-        made_at: clock::format_rfc3339(plan.purpose.made_ms),
+        why: plan.info.reason.clone(),
+        made_at: clock::format_rfc3339(plan.info.created_ms),
         throttle,
         moves: to_u32(plan.total()),
         done: plan.done,
@@ -74,14 +77,14 @@ pub fn for_running_plan(plan: &Plan, snapshot: &ClusterSnapshot, now_ms: u64) ->
     }
 }
 
-/// Returns the final progress of a completed or canceled plan.
-pub fn for_past_plan(plan: &PastPlan) -> v1::PlanProgress {
+/// Returns the final progress of a completed or canceled plan. `dropped` counts the moves that were canceled.
+pub fn for_finished_plan(plan: &FinishedPlan) -> v1::PlanProgress {
     let cancelled = plan.dropped > 0;
     v1::PlanProgress {
         plan_id: plan.id.to_string(),
-        why: plan.purpose.reason.clone(),
-        made_at: clock::format_rfc3339(plan.purpose.made_ms),
-        throttle: plan.purpose.throttle,
+        why: plan.info.reason.clone(),
+        made_at: clock::format_rfc3339(plan.info.created_ms),
+        throttle: plan.info.throttle,
         moves: plan.done + plan.dropped,
         done: plan.done,
         dropped: plan.dropped,
@@ -121,11 +124,11 @@ mod tests {
     fn partial_transfers_count_as_progress() {
         let mut catalog = four_node_catalog();
         let moves = [0, 1].map(|shard| Move { shard: ShardId(shard), to: 4, from: 3 });
-        let purpose = PlanInfo { reason: "drain node 3".into(), throttle: 1_000_000, made_ms: 1_000 };
-        apply_change(&mut catalog, Change::AdoptPlan { id: RequestId(7), purpose, moves: moves.to_vec() });
+        let info = PlanInfo { reason: "drain node 3".into(), throttle: 1_000_000, created_ms: 1_000 };
+        apply_change(&mut catalog, Change::AdoptPlan { id: RequestId(7), info, moves: moves.to_vec() });
         let progress = |reports: &FakeReports| {
             for_running_plan(
-                catalog.moves.plan.as_ref().expect("a plan"),
+                catalog.rebalance.plan.as_ref().expect("a plan"),
                 &ClusterSnapshot::new(&catalog, &reports.nodes),
                 9_000,
             )
@@ -133,39 +136,43 @@ mod tests {
         let mut reports = FakeReports::healthy(&catalog);
         for shard in 0..2 {
             reports = reports.with_learner(4, shard, &[1, 2, 3], 1);
-            *reports.replica(4, shard) = wire::Replica { shard, ..wire::Replica::default() };
+            *reports.replica_mut(4, shard) = wire::Replica { shard, ..wire::Replica::default() };
         }
         for node in 1..=3 {
             for shard in 0..2 {
-                reports.replica(node, shard).resident_bytes = 4_000_000;
+                reports.replica_mut(node, shard).resident_bytes = 4_000_000;
             }
         }
         let before = progress(&reports);
         assert_eq!((before.bytes_left, before.time_is_assumed), (8_000_000, true));
         // After 8 seconds, 4 of an expected 10 seconds of work are done.
         for shard in 0..2 {
-            reports.replica(4, shard).receiving_bytes = 2_000_000;
+            reports.replica_mut(4, shard).receiving_bytes = 2_000_000;
         }
         let current = progress(&reports);
         assert_eq!((current.bytes_left, current.seconds_left, current.time_is_assumed), (4_000_000, Some(12), false));
         // The transferred bytes are capped at the shard's estimated size.
-        reports.replica(4, 0).receiving_bytes = 9_000_000;
+        reports.replica_mut(4, 0).receiving_bytes = 9_000_000;
         assert_eq!(progress(&reports).bytes_left, 2_000_000);
-        assert_eq!(progress(&reports.with_down(4)).seconds_left, None, "no estimate while the target node is down");
+        assert_eq!(
+            progress(&reports.with_node_down(4)).seconds_left,
+            None,
+            "no estimate while the target node is down"
+        );
     }
 
     #[test]
     fn progress_follows_a_plan_from_running_to_canceled() {
         let mut catalog = four_node_catalog();
         let moves = [0, 1].map(|shard| Move { shard: ShardId(shard), to: 4, from: 3 });
-        let purpose = PlanInfo { reason: "drain node 3".into(), throttle: 0, made_ms: 1_000 };
+        let info = PlanInfo { reason: "drain node 3".into(), throttle: 0, created_ms: 1_000 };
         let id = RequestId(7);
-        apply_change(&mut catalog, Change::AdoptPlan { id, purpose, moves: moves.to_vec() });
+        apply_change(&mut catalog, Change::AdoptPlan { id, info, moves: moves.to_vec() });
         apply_change(&mut catalog, Change::FinishMove { plan: id, step: moves[0], now_ms: 2_000 });
         let progress = |catalog: &dnc_core::catalog::Catalog| {
             let reports = FakeReports::healthy(catalog);
             for_running_plan(
-                catalog.moves.plan.as_ref().expect("a plan"),
+                catalog.rebalance.plan.as_ref().expect("a plan"),
                 &ClusterSnapshot::new(catalog, &reports.nodes),
                 9_000,
             )
@@ -178,8 +185,8 @@ mod tests {
         let current = progress(&catalog);
         assert_eq!((current.seconds_left, current.state.as_str()), (None, "cancelling"));
         apply_change(&mut catalog, Change::DropMove { plan: id, step: moves[1], now_ms: 12_000 });
-        let past = for_past_plan(&catalog.moves.past[0]);
-        assert_eq!((past.done, past.dropped, past.state.as_str()), (1, 1, "cancelled"));
-        assert_eq!(past.ended_at.as_deref(), Some("1970-01-01T00:00:12Z"));
+        let finished = for_finished_plan(&catalog.rebalance.finished_plans[0]);
+        assert_eq!((finished.done, finished.dropped, finished.state.as_str()), (1, 1, "cancelled"));
+        assert_eq!(finished.ended_at.as_deref(), Some("1970-01-01T00:00:12Z"));
     }
 }

@@ -25,13 +25,14 @@ pub struct ClusterSnapshot<'a> {
 /// The observed state of one shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardStatus {
-    /// The shard's ID.
+    /// Also the shard's index in [`ClusterSnapshot::shards`].
     pub id: ShardId,
     /// The leader's node, if known.
     pub leader: Option<NodeId>,
     /// The replicas that the catalog assigns to the shard, with the state of each.
     pub replicas: Vec<(NodeId, ReplicaHealth)>,
-    /// The IDs of the replica slots that have been empty since the shard was recovered without a quorum.
+    /// The replica slots that have been empty since the shard was recovered without a quorum. Each is identified by a
+    /// lost node's ID, or by a synthetic one.
     pub vacant: Vec<NodeId>,
     /// The node to which a replica is moving.
     pub incoming: Option<NodeId>,
@@ -53,7 +54,7 @@ pub enum ReplicaHealth {
     /// The replica votes, but has not loaded the active lists into memory.
     Loading,
     /// The node responds, but is not running the replica.
-    Missing,
+    NotRunning,
     /// The node does not respond.
     Unreachable,
 }
@@ -63,25 +64,27 @@ pub enum ReplicaHealth {
 impl<'a> ClusterSnapshot<'a> {
     /// Combines the catalog with the nodes' reports.
     pub fn new(catalog: &'a Catalog, nodes: &'a [NodeReplicas]) -> Self {
-        let report = nodes.iter().map(|report| (report.node, report.result.as_ref().map_err(String::as_str))).collect();
+        let reports =
+            nodes.iter().map(|report| (report.node, report.result.as_ref().map_err(String::as_str))).collect();
         let responses = nodes.iter().filter_map(|report| Some((report.node, report.result.as_ref().ok()?)));
         let replicas = responses.flat_map(|(node, response)| {
-            // Ignore replicas of another generation: a recovery has either abandoned them or not reached them yet.
+            // Ignore replicas of another generation (count of forced recoveries): a recovery has either abandoned them
+            // or not reached them yet.
             let is_current =
                 |replica: &&wire::Replica| replica.generation == catalog.generation(ShardId(replica.shard));
             let replicas = response.replicas.iter().filter(is_current);
             replicas.map(move |replica| ((ShardId(replica.shard), node), replica))
         });
-        let mut snapshot = Self { catalog, shards: Vec::new(), reports: report, replicas: replicas.collect() };
+        let mut snapshot = Self { catalog, shards: Vec::new(), reports, replicas: replicas.collect() };
         snapshot.shards = (0..catalog.shard_map.shards()).map(|shard| snapshot.shard_status(ShardId(shard))).collect();
         snapshot
     }
 
     /// Returns a node's report, or the reason that there is none.
     pub fn report(&self, node: NodeId) -> Result<&'a wire::ReplicasResponse, &'a str> {
-        let is_reachable = || self.catalog.nodes.get(&node).is_some_and(dnc_core::catalog::Node::is_reachable);
+        let has_addresses = || self.catalog.nodes.get(&node).is_some_and(dnc_core::catalog::Node::has_addresses);
         let not_polled =
-            || Err(if is_reachable() { "it has only just joined" } else { "another node has taken its address" });
+            || Err(if has_addresses() { "it has only just joined" } else { "another node has taken its address" });
         self.reports.get(&node).copied().unwrap_or_else(not_polled)
     }
 
@@ -121,8 +124,10 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns `true` if the node has no replicas and no pending moves to or from it.
     pub fn is_idle(&self, node: NodeId) -> bool {
-        let plan = self.catalog.moves.plan.as_ref();
-        let moving = plan.is_some_and(|plan| plan.remaining.iter().any(|step| step.to == node || step.from == node));
+        let plan = self.catalog.rebalance.plan.as_ref();
+        let moving = plan.is_some_and(|plan| {
+            plan.remaining.iter().any(|replica_move| replica_move.to == node || replica_move.from == node)
+        });
         !moving && self.replicas_on(node).next().is_none()
     }
 
@@ -146,7 +151,7 @@ impl<'a> ClusterSnapshot<'a> {
         ShardStatus {
             id,
             leader,
-            replicas: voters.iter().map(|node| (*node, self.state(id, *node, leader))).collect(),
+            replicas: voters.iter().map(|node| (*node, self.replica_health(id, *node, leader))).collect(),
             vacant: self.catalog.recoveries.vacant.get(&id).cloned().unwrap_or_default(),
             incoming: self.catalog.incoming(id).filter(|node| !voters.contains(node)),
             bytes: size_source.map_or(0, transfer_size),
@@ -155,11 +160,11 @@ impl<'a> ClusterSnapshot<'a> {
         }
     }
 
-    fn state(&self, shard: ShardId, node: NodeId, leader: Option<NodeId>) -> ReplicaHealth {
+    fn replica_health(&self, shard: ShardId, node: NodeId, leader: Option<NodeId>) -> ReplicaHealth {
         match (self.report(node), self.replica(shard, node)) {
             (Err(_), _) => ReplicaHealth::Unreachable,
-            (Ok(_), None) => ReplicaHealth::Missing,
-            // A node that omits `group` does not report `has_view` either.
+            (Ok(_), None) => ReplicaHealth::NotRunning,
+            // `has_view` means that the active lists are in memory. An older release reports neither it nor `group`.
             (Ok(_), Some(replica)) if replica.group.is_some() && !replica.has_view => ReplicaHealth::Loading,
             (Ok(_), Some(_)) if leader == Some(node) => ReplicaHealth::Leader,
             (Ok(_), Some(_)) => ReplicaHealth::Follower,
@@ -210,7 +215,7 @@ impl ReplicaHealth {
             Self::Leader => "leader",
             Self::Follower => "follower",
             Self::Loading => "loading",
-            Self::Missing => "missing",
+            Self::NotRunning => "missing",
             Self::Unreachable => "away",
         }
     }
@@ -224,7 +229,7 @@ mod tests {
     #[test]
     fn only_running_replicas_on_reachable_nodes_count() {
         let catalog = four_node_catalog();
-        let reports = FakeReports::healthy(&catalog).with_down(3).without_replica(2, 1);
+        let reports = FakeReports::healthy(&catalog).with_node_down(3).without_replica(2, 1);
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
         assert_eq!(
             snapshot.shards[0].replicas,
@@ -234,7 +239,7 @@ mod tests {
             (snapshot.shards[0].failures_tolerated(), snapshot.shards[0].is_under_replicated()),
             (Some(0), true)
         );
-        assert_eq!(snapshot.shards[1].replicas[1], (2, ReplicaHealth::Missing));
+        assert_eq!(snapshot.shards[1].replicas[1], (2, ReplicaHealth::NotRunning));
         assert_eq!(snapshot.shards[1].failures_tolerated(), None);
         assert_eq!(snapshot.unreachable_nodes(), [3].into());
         assert!(snapshot.is_idle(4) && !snapshot.is_idle(3));
@@ -244,7 +249,7 @@ mod tests {
     fn newest_log_wins_competing_leader_claims() {
         let catalog = four_node_catalog();
         let mut reports = FakeReports::healthy(&catalog);
-        let other = reports.replica(2, 0);
+        let other = reports.replica_mut(2, 0);
         other.leader = 2;
         other.last = Some(wire::LogPosition { term: 9, index: 1 });
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
@@ -255,8 +260,8 @@ mod tests {
     fn shard_size_comes_from_the_leader() {
         let catalog = four_node_catalog();
         let mut reports = FakeReports::healthy(&catalog);
-        (reports.replica(1, 0).resident_bytes, reports.replica(1, 0).suppressions) = (1_000, 2);
-        reports.replica(2, 0).resident_bytes = 9_999;
+        (reports.replica_mut(1, 0).resident_bytes, reports.replica_mut(1, 0).suppressions) = (1_000, 2);
+        reports.replica_mut(2, 0).resident_bytes = 9_999;
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
         assert_eq!((snapshot.shards[0].bytes, snapshot.shards[0].suppressions), (1_000 + 2 * SUPPRESSION_BYTES, 2));
     }
@@ -265,10 +270,10 @@ mod tests {
     fn replica_without_active_lists_is_loading_but_votes() {
         let catalog = four_node_catalog();
         let mut reports = FakeReports::healthy(&catalog);
-        reports.replica(2, 0).has_view = false;
+        reports.replica_mut(2, 0).has_view = false;
         // A replica that omits `group` runs an older release.
-        reports.replica(2, 1).has_view = false;
-        reports.replica(2, 1).group = None;
+        reports.replica_mut(2, 1).has_view = false;
+        reports.replica_mut(2, 1).group = None;
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
         assert_eq!(snapshot.shards[0].replicas[1], (2, ReplicaHealth::Loading));
         assert_eq!(snapshot.shards[0].failures_tolerated(), Some(1));

@@ -1,4 +1,7 @@
-//! Tests of [`ClusterAdmin`] against a fake cluster: rejected requests change nothing, and retries are idempotent.
+//! Tests of [`ClusterAdmin`] against a fake cluster of 16 shards: rejected requests change nothing, and retries are
+//! idempotent.
+//!
+//! In the API, `duty` is a node's mode, `why` is a plan's reason, and `what` is the subject to explain.
 
 use dnc_cluster::testing::{FakeCluster, ProposalLoss};
 use dnc_core::catalog::{Change, NodeAddresses};
@@ -26,7 +29,7 @@ fn cluster(nodes: u128) -> (FakeCluster, ClusterAdmin) {
 }
 
 fn take_down(fake: &FakeCluster, node: NodeId) {
-    fake.set_replicas(FakeReports::healthy(&fake.snapshot().catalog).with_down(node).nodes);
+    fake.set_replicas(FakeReports::healthy(&fake.snapshot().catalog).with_node_down(node).nodes);
 }
 
 fn drain_request(node: NodeId) -> v1::DrainNodeRequest {
@@ -39,7 +42,7 @@ fn replace_request(node: NodeId, replacement: NodeId) -> v1::ReplaceNodeRequest 
 
 /// Completes all moves of the running plan.
 fn finish_plan(fake: &FakeCluster) {
-    while let Some(plan) = fake.snapshot().catalog.moves.plan.clone() {
+    while let Some(plan) = fake.snapshot().catalog.rebalance.plan.clone() {
         fake.change(Change::FinishMove { plan: plan.id, step: plan.remaining[0], now_ms: 0 });
     }
     fake.set_replicas(FakeReports::healthy(&fake.snapshot().catalog).nodes);
@@ -75,7 +78,7 @@ async fn drain_without_target_is_rejected_with_per_node_reasons() {
     assert_eq!(error.kind(), FailureKind::Precondition);
     assert!(error.to_string().contains("node 1 already has a replica of it, node 2 already has"), "{error}");
     let request = v1::PreviewPlanRequest { leaving: vec![3], ..v1::PreviewPlanRequest::default() };
-    assert!(matches!(admin.preview(request).await, Err(Error::Impossible(_))));
+    assert!(matches!(admin.preview(request).await, Err(Error::NoTarget(_))));
     assert_eq!(admin.drain(drain_request(9)).await.expect_err("the request should fail").kind(), FailureKind::NotFound);
     assert_eq!(fake.snapshot().catalog, before);
 }
@@ -83,15 +86,15 @@ async fn drain_without_target_is_rejected_with_per_node_reasons() {
 #[tokio::test]
 async fn second_plan_is_rejected_until_the_first_finishes_canceling() {
     let (fake, admin) = cluster(4);
-    admin.apply(v1::ApplyPlanRequest::default()).await.expect("node 4 is empty");
+    admin.rebalance(v1::ApplyPlanRequest::default()).await.expect("node 4 is empty");
     let error = admin.drain(drain_request(3)).await.expect_err("another plan is running");
     assert!(error.kind() == FailureKind::Precondition && error.to_string().contains("cancel it"), "{error}");
     assert_eq!(fake.snapshot().catalog.node_mode(3), NodeMode::Serving);
     let cancelled = admin.cancel(v1::CancelPlanRequest::default()).await.expect("a plan is running");
     assert_eq!((cancelled.state.as_str(), cancelled.seconds_left), ("cancelling", None));
-    let plan = fake.snapshot().catalog.moves.plan.clone().expect("the plan is still canceling");
-    for step in plan.remaining {
-        fake.change(Change::DropMove { plan: plan.id, step, now_ms: 0 });
+    let plan = fake.snapshot().catalog.rebalance.plan.clone().expect("the plan is still canceling");
+    for replica_move in plan.remaining {
+        fake.change(Change::DropMove { plan: plan.id, step: replica_move, now_ms: 0 });
     }
     assert!(matches!(admin.cancel(v1::CancelPlanRequest::default()).await, Err(Error::NoPlan)));
     admin.drain(drain_request(3)).await.expect("no plan is running");
@@ -101,11 +104,11 @@ async fn second_plan_is_rejected_until_the_first_finishes_canceling() {
 async fn node_mode_rolls_back_on_rejection_but_not_on_unknown_outcome() {
     let (fake, admin) = cluster(4);
     // Another router's plan is adopted first.
-    let (other, step) = (RequestId(1), dnc_core::catalog::Move { shard: ShardId(0), to: 4, from: 1 });
-    let purpose = dnc_core::catalog::PlanInfo { reason: String::new(), throttle: 0, made_ms: 0 };
+    let (other, replica_move) = (RequestId(1), dnc_core::catalog::Move { shard: ShardId(0), to: 4, from: 1 });
+    let info = dnc_core::catalog::PlanInfo { reason: String::new(), throttle: 0, created_ms: 0 };
     fake.change_before(
         |change| matches!(change, Change::AdoptPlan { .. }),
-        Change::AdoptPlan { id: other, purpose, moves: vec![step] },
+        Change::AdoptPlan { id: other, info, moves: vec![replica_move] },
     );
     assert_eq!(
         admin.drain(drain_request(3)).await.expect_err("another plan came first").kind(),
@@ -138,15 +141,18 @@ async fn lost_node_is_replaced_by_the_specified_node() {
     assert_eq!(started.why, "replace node 3 by node 5");
     let catalog = &fake.snapshot().catalog;
     assert_eq!(catalog.node_mode(3), NodeMode::Lost);
-    let plan = catalog.moves.plan.as_ref().expect("a running plan");
-    assert!(plan.remaining.len() == 16 && plan.remaining.iter().all(|step| (step.from, step.to) == (3, 5)));
+    let plan = catalog.rebalance.plan.as_ref().expect("a running plan");
+    assert!(
+        plan.remaining.len() == 16
+            && plan.remaining.iter().all(|replica_move| (replica_move.from, replica_move.to) == (3, 5))
+    );
     assert!(admin.drain(v1::DrainNodeRequest { node: 3, ..Default::default() }).await.is_err());
 }
 
 #[tokio::test]
 async fn shard_without_quorum_blocks_plan_before_any_change() {
     let (fake, admin) = cluster(4);
-    fake.set_replicas(FakeReports::healthy(&fake.snapshot().catalog).with_down(3).with_down(2).nodes);
+    fake.set_replicas(FakeReports::healthy(&fake.snapshot().catalog).with_node_down(3).with_node_down(2).nodes);
     let error = admin.replace(replace_request(3, 4)).await.expect_err("no quorum");
     assert!(matches!(error, Error::NoQuorum(_)) && error.to_string().contains("1 of 3"), "{error}");
     assert_eq!(fake.snapshot().catalog.node_mode(3), NodeMode::Serving);
@@ -185,7 +191,7 @@ async fn explain_describes_shard_without_echoing_phone_number() {
 async fn invalid_ids_are_rejected_with_field_name() {
     let (_, admin) = cluster(4);
     let request = v1::ApplyPlanRequest { request_id: "7".into(), ..v1::ApplyPlanRequest::default() };
-    assert!(matches!(admin.apply(request).await, Err(Error::Invalid(error)) if error.field == "request_id"));
+    assert!(matches!(admin.rebalance(request).await, Err(Error::Invalid(error)) if error.field == "request_id"));
     let request = v1::CancelPlanRequest { plan_id: "7".into() };
     assert!(matches!(admin.cancel(request).await, Err(Error::Invalid(error)) if error.field == "plan_id"));
     let request = v1::PreviewPlanRequest { replacement: 4, ..v1::PreviewPlanRequest::default() };
@@ -197,5 +203,5 @@ async fn router_without_catalog_reports_down_and_rejects_plans() {
     let admin = ClusterAdmin::new(FakeCluster::empty().into());
     let status = admin.status(true).await;
     assert!(!status.healthy && status.problems[0].severity == "down");
-    assert!(matches!(admin.apply(v1::ApplyPlanRequest::default()).await, Err(Error::NotReady)));
+    assert!(matches!(admin.rebalance(v1::ApplyPlanRequest::default()).await, Err(Error::NotReady)));
 }

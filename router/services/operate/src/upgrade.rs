@@ -2,6 +2,9 @@
 //!
 //! The feature level is the set of features that all processes support. The meta leader (`dnc_meta`) raises it
 //! automatically; operators can only hold it back.
+//!
+//! In the generated types, `runs` is a process's release, `held_at` is the level of the hold, and `left` lists the
+//! remaining steps.
 
 use std::time::Duration;
 
@@ -19,17 +22,17 @@ use super::{ClusterAdmin, Error};
 
 impl ClusterAdmin {
     /// Returns the release of each process and the remaining upgrade steps.
-    pub async fn upgrade(&self) -> v1::ClusterUpgrade {
+    pub async fn upgrade_status(&self) -> v1::ClusterUpgrade {
         let voters = self.cluster.voters().await;
-        upgrade_status(&self.cluster.snapshot().catalog, &voters)
+        build_status(&self.cluster.snapshot().catalog, &voters)
     }
 
     /// Holds the feature level at its current value, or clears the hold.
     pub async fn hold_level(&self, request: v1::HoldLevelRequest) -> Result<v1::ClusterUpgrade, Error> {
-        let held_at = request.hold.then(|| self.cluster.snapshot().catalog.level);
-        commit::propose(&self.cluster, &Change::HoldLevel { at: held_at }, commit::deadline()).await?;
-        info!(at = ?held_at, "feature level hold changed");
-        Ok(self.upgrade().await)
+        let cap = request.hold.then(|| self.cluster.snapshot().catalog.level);
+        commit::propose(&self.cluster, &Change::HoldLevel { cap }, commit::deadline()).await?;
+        info!(at = ?cap, "feature level hold changed");
+        Ok(self.upgrade_status().await)
     }
 }
 
@@ -74,7 +77,7 @@ pub fn members(
     voters.chain(nodes).chain(routers).collect()
 }
 
-fn upgrade_status(catalog: &Catalog, voters: &Result<VotersResponse, String>) -> v1::ClusterUpgrade {
+fn build_status(catalog: &Catalog, voters: &Result<VotersResponse, String>) -> v1::ClusterUpgrade {
     let members = members(catalog, voters, &[]);
     let mut steps: Vec<String> = Vec::new();
     if let Err(error) = voters {
@@ -89,7 +92,7 @@ fn upgrade_status(catalog: &Catalog, voters: &Result<VotersResponse, String>) ->
                 .map(|member| upgrade_step(member, newest)),
         );
     }
-    let (level, held_at) = (catalog.level, catalog.level_held_at);
+    let (level, held_at) = (catalog.level, catalog.level_cap);
     // The level that the cluster could reach without a hold.
     let next = next_level(level, None, members.iter().map(|member| member.level));
     if let Some(next) = next.filter(|_| steps.is_empty()) {
@@ -163,7 +166,7 @@ mod tests {
 
     fn remaining_steps(nodes: [u32; 4], voters: [Option<u32>; 3], routers: &[u32]) -> Vec<String> {
         let (catalog, voters) = cluster(nodes, voters, routers);
-        upgrade_status(&catalog, &voters).left
+        build_status(&catalog, &voters).left
     }
 
     #[test]
@@ -182,11 +185,11 @@ mod tests {
                 .starts_with("wait a few seconds: the feature level rises to 1")
         );
         let (mut catalog, voters) = cluster([1; 4], [Some(1); 3], &[1]);
-        apply_change(&mut catalog, Change::HoldLevel { at: Some(0) });
-        assert!(upgrade_status(&catalog, &voters).left[0].contains("--finalize"));
-        apply_change(&mut catalog, Change::HoldLevel { at: None });
+        apply_change(&mut catalog, Change::HoldLevel { cap: Some(0) });
+        assert!(build_status(&catalog, &voters).left[0].contains("--finalize"));
+        apply_change(&mut catalog, Change::HoldLevel { cap: None });
         apply_change(&mut catalog, Change::RaiseLevel { to: 1 });
-        assert!(upgrade_status(&catalog, &voters).left.is_empty());
+        assert!(build_status(&catalog, &voters).left.is_empty());
     }
 
     #[test]
@@ -195,7 +198,7 @@ mod tests {
         assert_eq!(members(&catalog, &voters, &[]).len(), 7);
         apply_change(&mut catalog, Change::SetNodeMode { node: 4, mode: NodeMode::Lost });
         assert_eq!(members(&catalog, &voters, &[]).len(), 6);
-        assert!(upgrade_status(&catalog, &voters).left[0].starts_with("wait"));
+        assert!(build_status(&catalog, &voters).left[0].starts_with("wait"));
     }
 
     #[test]
@@ -209,10 +212,11 @@ mod tests {
         let fake = FakeCluster::bootstrapped();
         let admin = ClusterAdmin::new(fake.shared());
         let held = admin.hold_level(v1::HoldLevelRequest { hold: true }).await.expect("set the hold");
-        assert_eq!((held.held_at, fake.snapshot().catalog.level_held_at), (Some(0), Some(0)));
+        assert_eq!((held.held_at, fake.snapshot().catalog.level_cap), (Some(0), Some(0)));
         let cleared = admin.hold_level(v1::HoldLevelRequest { hold: false }).await.expect("clear the hold");
         assert_eq!(cleared.held_at, None);
-        let too_late = Error::from(commit::ChangeError::Rejected(dnc_core::catalog::CatalogRejection::LevelRaised(1)));
+        let too_late =
+            Error::from(commit::ChangeError::Rejected(dnc_core::catalog::CatalogRejection::LevelAlreadyRaised(1)));
         assert_eq!(too_late.kind(), FailureKind::Precondition);
     }
 }

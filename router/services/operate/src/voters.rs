@@ -1,6 +1,8 @@
 //! Diagnoses, adds, removes and replaces meta voters, the members of the Raft group that stores the catalog.
 //!
-//! The meta leader (`dnc_meta`) decides whether a membership change is allowed.
+//! The meta leader (`dnc_meta`) decides whether a membership change is allowed. `VoterSeen` is a voter's reported
+//! status: `Votes` (a voting member), `Learns` (a learner), `Silent` (unreachable), `Lost` (lost its data), `New`
+//! (waiting to be added) or `Outside` (configured, but not a member).
 
 use dnc_cluster::commit;
 use dnc_diagnostic::{Diagnostic, reason};
@@ -80,7 +82,8 @@ fn even_count_note(voters: u32) -> Vec<Diagnostic> {
     ]
 }
 
-/// Returns the problems of the meta voters. None is an outage, because checks and opt-outs work without any voter.
+/// Returns the problems of the meta voters. They never count as an outage, because checks continue without any voter,
+/// as do opt-outs.
 pub fn problems(response: &Result<VotersResponse, String>) -> Vec<Problem> {
     let no_quorum = quorum_problem(response);
     let Ok(response) = response else { return no_quorum.into_iter().collect() };

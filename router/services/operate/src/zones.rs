@@ -40,32 +40,32 @@ impl<'a> Members<'a> {
     }
 
     /// Returns the zones that have so large a share of the members that losing one loses the quorum. Empty if even the
-    /// best spread over `zones` zones could not avoid that.
-    fn crowded_zones(&self, zones: usize) -> BTreeSet<&'a str> {
-        let is_avoidable = self.0.len() - self.0.len().div_ceil(zones) > self.0.len() / 2;
+    /// best spread over `zone_count` zones could not avoid that.
+    fn crowded_zones(&self, zone_count: usize) -> BTreeSet<&'a str> {
+        let is_avoidable = self.0.len() - self.0.len().div_ceil(zone_count) > self.0.len() / 2;
         if is_avoidable { self.critical_zones(|_| true) } else { BTreeSet::new() }
     }
 }
 
 impl<'a> Zones<'a> {
     /// Returns `None` if the cluster has fewer than 2 zones, or no shards.
-    pub fn new(cluster: &ClusterSnapshot<'a>, voters: Option<&'a VotersResponse>) -> Option<Self> {
-        let catalog = cluster.catalog;
+    pub fn new(snapshot: &ClusterSnapshot<'a>, voters: Option<&'a VotersResponse>) -> Option<Self> {
+        let catalog = snapshot.catalog;
         let in_service = catalog
             .nodes
             .values()
-            .filter(|member| member.is_reachable() && catalog.node_mode(member.id) == NodeMode::Serving);
+            .filter(|member| member.has_addresses() && catalog.node_mode(member.id) == NodeMode::Serving);
         let names: BTreeSet<&str> = in_service.clone().map(|node| node.zone.as_str()).collect();
         let unzoned = in_service.filter(|node| node.zone.is_empty()).map(|node| node.id).collect();
         let zone = |node: &NodeId| catalog.nodes.get(node).map(|node| node.zone.as_str());
-        let shards = cluster.shards.iter().map(|shard| {
+        let shards = snapshot.shards.iter().map(|shard| {
             (shard.id, Members(shard.replicas.iter().map(|(node, state)| (zone(node), state.is_voting())).collect()))
         });
         let voters = voters.map(|voters| {
             let members = voters.members().map(|member| (member.zone.as_str(), member.state() == VoterState::Votes));
             Members(members.map(|(zone, is_up)| (Some(zone).filter(|zone| !zone.is_empty()), is_up)).collect())
         });
-        (names.len() > 1 && !cluster.shards.is_empty()).then(|| Self {
+        (names.len() > 1 && !snapshot.shards.is_empty()).then(|| Self {
             names,
             shards: shards.collect(),
             voters,
@@ -180,15 +180,18 @@ mod tests {
     #[test]
     fn while_a_zone_is_down_the_others_are_critical() {
         let catalog = catalog_in_zones(["a", "b", "c", "a"]);
-        let result = assess(&catalog, &FakeReports::healthy(&catalog).with_down(3), ["a", "b", "c"]);
+        let result = assess(&catalog, &FakeReports::healthy(&catalog).with_node_down(3), ["a", "b", "c"]);
         assert_eq!(result, Some((vec!["a".into(), "b".into()], true, 0)));
     }
 
     #[test]
     fn all_zones_are_critical_when_shards_are_down() {
         let catalog = catalog_in_zones(["a", "b", "c", "a"]);
-        let result =
-            assess(&catalog, &FakeReports::healthy(&catalog).with_down(1).with_down(2).with_down(3), ["a", "b", "c"]);
+        let result = assess(
+            &catalog,
+            &FakeReports::healthy(&catalog).with_node_down(1).with_node_down(2).with_node_down(3),
+            ["a", "b", "c"],
+        );
         assert_eq!(result, Some((vec!["a".into(), "b".into(), "c".into()], true, 0)));
     }
 

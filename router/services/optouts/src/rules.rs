@@ -1,8 +1,8 @@
 //! Adds, lists and removes rules: patterns that block every matching number.
 //!
-//! A change is acknowledged only once no router can evaluate a check without it (see `dnc_cluster::commit`). A tenant
-//! sees its own rules and the global ones, never another tenant's, and can remove only its own. Only the default tenant
-//! can add or remove global rules.
+//! A change is acknowledged only once every shard has applied a *barrier* for it, after which no router can evaluate a
+//! check without it (see `dnc_cluster::commit`). A tenant sees its own rules and the global ones, never another
+//! tenant's, and can remove only its own. Only the default tenant can add or remove global rules.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ pub enum Error {
     DefaultTenantRequired,
     /// The new rule was not committed, or not confirmed by every shard.
     #[error("{cause} (request_id {request_id})")]
-    NotAdded {
+    AddFailed {
         /// The error from the catalog change.
         #[source]
         cause: ChangeError,
@@ -65,7 +65,7 @@ impl Failure for Error {
             Error::Invalid(_) => FailureKind::Invalid,
             Error::NotFound => FailureKind::NotFound,
             Error::DefaultTenantRequired => FailureKind::Precondition,
-            Error::NotAdded { cause: error, .. } | Error::Change(error) => error.kind(),
+            Error::AddFailed { cause: error, .. } | Error::Change(error) => error.kind(),
         }
     }
 
@@ -133,8 +133,10 @@ impl Rules {
             author: request.author,
             created_ms: now_ms(),
         };
-        let snapshot =
-            self.insert(&mut rule, deadline).await.map_err(|error| Error::NotAdded { cause: error, request_id: id })?;
+        let snapshot = self
+            .insert(&mut rule, deadline)
+            .await
+            .map_err(|error| Error::AddFailed { cause: error, request_id: id })?;
         let id = rule.id;
         info!(rule = %id, %tenant, kind = rule.pattern.kind(), global = request.global, "rule added");
         // If this is a retry, return the rule that the first attempt stored.
@@ -209,7 +211,7 @@ impl Diagnose for Error {
             Self::Invalid(error) => error.reason(),
             Self::NotFound => reason!("rule_not_found"),
             Self::DefaultTenantRequired => reason!("default_tenant_required"),
-            Self::NotAdded { cause: error, .. } => error.reason(),
+            Self::AddFailed { cause: error, .. } => error.reason(),
             Self::Change(error) => error.reason(),
         }
     }
@@ -327,11 +329,11 @@ mod tests {
     #[tokio::test]
     async fn unconfirmed_rule_returns_request_id_for_retry() {
         let (fake, acme) = two_tenant_cluster();
-        fake.lose_barriers();
+        fake.fail_barriers();
         let rules = Rules::new(fake.shared());
         let error = rules.add(acme, request("area_code", "201")).await.expect_err("the barrier should fail");
         assert_eq!(error.kind(), FailureKind::Unavailable);
-        let Error::NotAdded { request_id: id, .. } = error else { panic!("{error}") };
+        let Error::AddFailed { request_id: id, .. } = error else { panic!("{error}") };
         assert_eq!(patterns(&rules, acme), ["201"]);
         fake.restore_barriers();
         let again = AddRuleRequest { request_id: id.to_string(), ..request("area_code", "201") };

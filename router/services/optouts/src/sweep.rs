@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn after_a_clock_jump_nothing_is_due_until_a_week_after_it_is_confirmed() {
-        let (fake, now_ms, later_ms) = (FakeCluster::upgraded(), 1_800_000_000_000, 2_000_000_000_000);
+        let (fake, now_ms, later_ms) = (FakeCluster::at_latest_level(), 1_800_000_000_000, 2_000_000_000_000);
         let nodes = [1, 2, 3].map(|node| report(node, later_ms, now_ms + 1));
         fake.change(Change::ObserveClock { now_ms, confirm: false });
         assert_eq!(due_shards(&fake.snapshot().catalog, &nodes), []);

@@ -10,7 +10,8 @@ use super::{Error, Period, ReportScope, Reports, mean_ms, ratio};
 // === impl Reports ===
 
 impl Reports {
-    /// Returns the check counts of a period and the current list ages, without the audit section.
+    /// Returns the check counts of a period and the current list ages, without the audit section. In the API,
+    /// `violations_found` counts LISTED checks, and `live` counts active opt-outs.
     pub async fn compliance(&self, scope: ReportScope, period: Period) -> Result<v1::ComplianceReport, Error> {
         let deadline = self.deadline();
         let days = self.counts(scope, period, deadline).await?;

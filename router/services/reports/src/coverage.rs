@@ -1,4 +1,4 @@
-//! The age and the coverage of a tenant's lists, by state. Pure.
+//! Computes the age and the coverage of a tenant's lists, by state or province.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 use dnc_core::area::Area;
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::TenantId;
-use dnc_core::place::Jurisdiction;
-use dnc_core::registry::{Coverage, Registry, RegistryKind, Source};
+use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::registry::{Coverage, Registry, RegistryKind, SourceFile};
 use dnc_core::view::{ListAvailability, RegistryCoverage};
 use dnc_proto::v1;
 use jiff::Span;
@@ -30,7 +30,7 @@ pub fn coverage(catalog: &Catalog, tenant: TenantId, today: Date) -> v1::TenantC
         .filter(|registry| !registry.kind.is_internal() && !registry.retired)
         .map(|registry| {
             let is_subscribed =
-                |area| registry.owner.is_some() || terms.is_some_and(|it| it.is_subscribed(registry.id, area));
+                |area| registry.owner.is_some() || terms.is_some_and(|terms| terms.is_subscribed(registry.id, area));
             list_coverage(registry, is_subscribed, today)
         });
     v1::TenantCoverage { lists: lists.collect() }
@@ -40,7 +40,7 @@ fn list_coverage(registry: &Registry, is_subscribed: impl Fn(Area) -> bool, toda
     let (registry_coverage, content) =
         (RegistryCoverage::from_registry(registry), registry.active_version().map(|(_, content)| content));
     let max_age = i64::from(registry.settings.max_age_days);
-    let days_left = |source: &Source| registry.kind.can_expire().then(|| max_age - source.age_days(today));
+    let days_left = |source: &SourceFile| registry.kind.can_expire().then(|| max_age - source.age_days(today));
     let covers_everywhere = content.is_some_and(|content| matches!(content.coverage, Coverage::Everywhere(_)));
     let mut regions: BTreeMap<Option<Jurisdiction>, v1::RegionCoverage> = BTreeMap::new();
     let mut sources = Vec::new();

@@ -168,9 +168,9 @@ impl Reports {
         let shards = (0..self.cluster.snapshot().catalog.shard_map.shards()).map(ShardId).collect();
         let in_scope = |tenant| scope == ReportScope::All || scope == ReportScope::Tenant(tenant);
         let mut total = 0;
-        let mut responses = self.query_shards(shards, &ShardQuery::Live, deadline);
+        let mut responses = self.query_shards(shards, &ShardQuery::ActiveCounts, deadline);
         while let Some((shard, response)) = responses.try_next().await? {
-            let QueryResponse::Live(registries) = response else {
+            let QueryResponse::ActiveCounts(registries) = response else {
                 return Err(Error::UnexpectedResponse(shard));
             };
             total +=

@@ -17,9 +17,9 @@ pub fn visible_registries<'a>(catalog: &'a Catalog, scope: ReportScope) -> impl 
         (ReportScope::Tenant(id), Some(owner)) => id == owner,
         (ReportScope::Tenant(_), None) => tenant.is_some_and(|tenant| match &tenant.terms.subscriptions {
             Subscriptions::Everything => true,
-            Subscriptions::These(subscribed) => subscribed.get(&registry.id).is_some_and(|areas| match areas {
+            Subscriptions::Only(subscribed) => subscribed.get(&registry.id).is_some_and(|areas| match areas {
                 AreaSet::All => true,
-                AreaSet::These(areas) => !areas.is_empty(),
+                AreaSet::Only(areas) => !areas.is_empty(),
             }),
         }),
     })

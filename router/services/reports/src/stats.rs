@@ -12,7 +12,7 @@ use super::{Error, Period, ReportScope, Reports, mean_ms, ratio};
 // === impl Reports ===
 
 impl Reports {
-    /// Returns the current list sizes, opt-out counts and filter statistics, and today's check counts.
+    /// Returns the current list sizes, active (`live`) opt-outs and Bloom filter statistics, and today's check counts.
     pub async fn stats(&self, scope: ReportScope) -> Result<v1::Stats, Error> {
         let deadline = self.deadline();
         let counts = self.counts(scope, Period::day(today()), deadline).await?.remove(&today()).unwrap_or_default();

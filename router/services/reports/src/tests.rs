@@ -9,7 +9,9 @@ use dnc_cluster::{NodeReplicas, NodeWarmResult};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
 use dnc_core::counts::Counts;
 use dnc_core::ids::{RegistryId, TenantId};
-use dnc_core::registry::{Claim, Content, Coverage, LoadReport, Outcome, RegistryKind, Source, SyncRecord, Trigger};
+use dnc_core::registry::{
+    Claim, ContentSummary, Coverage, ImportReport, RegistryKind, SourceFile, SyncOutcome, SyncRecord, SyncTrigger,
+};
 use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
 use dnc_proto::internal::{Replica, ReplicasResponse, Warmed};
 use jiff::civil::{Date, date};
@@ -42,19 +44,19 @@ fn sample_counts() -> Counts {
 
 /// Loads a list of this registry, with this date, and makes it active.
 fn load_list(fake: &FakeCluster, registry: RegistryId, list_date: Date, numbers: u64) {
-    let started = fake.change(Change::BeginVersion { registry, load: numbers.into(), now_ms: 0 });
+    let started = fake.change(Change::BeginVersion { registry, import_id: numbers.into(), now_ms: 0 });
     let Decision::Version { id: version, parent: from, .. } = started else {
         panic!("the version was not started: {started:?}");
     };
-    let source = Source { list_date, file: "x.txt".into(), sha256: [0; 32], numbers, changed: None };
-    let content = Content {
+    let source = SourceFile { list_date, file: "x.txt".into(), sha256: [0; 32], numbers, last_change: None };
+    let content = ContentSummary {
         coverage: Coverage::Areas(BTreeMap::from([("201".parse().expect("an area"), source)])),
         numbers,
         by_area: BTreeMap::new(),
         checksum: 0,
         additions: Default::default(),
         unconfirmed: BTreeSet::new(),
-        report: LoadReport::default(),
+        report: ImportReport::default(),
     };
     fake.change(Change::SealVersion { registry, version, content });
     let active = fake.change(Change::Activate { registry, version, from, now_ms: 0 });
@@ -64,10 +66,10 @@ fn load_list(fake: &FakeCluster, registry: RegistryId, list_date: Date, numbers:
 fn record_sync(fake: &FakeCluster, registry: RegistryId, sync: u128, started_ms: u64) {
     let record = SyncRecord {
         sync,
-        trigger: Trigger::Schedule,
+        trigger: SyncTrigger::Schedule,
         started_ms,
         completed_ms: started_ms + 5,
-        outcome: Outcome::Done,
+        outcome: SyncOutcome::Done,
         version: None,
         added: 3,
         removed: 2,
@@ -146,7 +148,7 @@ async fn only_default_tenant_can_request_all_tenants() {
 async fn tenant_sees_only_its_own_and_subscribed_lists() {
     let fake = FakeCluster::bootstrapped();
     let federal = fake.snapshot().catalog.registry_named("federal").expect("the registry exists").id;
-    let acme = create_tenant(&fake, "acme", Subscriptions::These(BTreeMap::from([(federal, AreaSet::All)])));
+    let acme = create_tenant(&fake, "acme", Subscriptions::Only(BTreeMap::from([(federal, AreaSet::All)])));
     let state = created_registry(&fake.change(Change::CreateRegistry(NewRegistry::named("tx", RegistryKind::State))));
     let own = NewRegistry { owner: Some(acme), ..NewRegistry::named("acme-sues", RegistryKind::Litigation) };
     let own = created_registry(&fake.change(Change::CreateRegistry(own)));
@@ -183,7 +185,7 @@ async fn reports_include_list_ages_and_sizes() {
     let old = today().checked_sub(jiff::Span::new().days(40)).expect("a day");
     load_list(&fake, federal, old, 1_234);
     record_sync(&fake, federal, 1, now_ms());
-    let claim = Claim { sync: 2, router: "r".into(), since_ms: now_ms(), until_ms: now_ms() + 60_000 };
+    let claim = Claim { sync: 2, router: "r".into(), started_ms: now_ms(), expires_ms: now_ms() + 60_000 };
     fake.change(Change::ClaimSync { registry: federal, claim });
     fake.add_opt_out_count(RegistryId(2), DEFAULT_TENANT_ID, 5);
     let reports = reports(&fake);
@@ -270,12 +272,12 @@ fn consecutive_days_map_to_consecutive_shards() {
 fn coverage_is_by_state_and_limited_to_the_tenants_subscription() {
     let fake = FakeCluster::bootstrapped();
     let federal = fake.snapshot().catalog.registry_named("federal").expect("the registry exists").id;
-    let areas = AreaSet::These(BTreeSet::from(["212".parse().expect("an area")]));
-    let acme = create_tenant(&fake, "acme", Subscriptions::These(BTreeMap::from([(federal, areas)])));
+    let areas = AreaSet::Only(BTreeSet::from(["212".parse().expect("an area")]));
+    let acme = create_tenant(&fake, "acme", Subscriptions::Only(BTreeMap::from([(federal, areas)])));
     load_list(&fake, federal, date(2026, 3, 1), 5);
     let list = |tenant, today| coverage(&fake.snapshot().catalog, tenant, today).lists.remove(0);
     let new_jersey = |list: &dnc_proto::v1::ListCoverage| {
-        list.regions.iter().find(|it| it.region == "US-NJ").cloned().expect("New Jersey")
+        list.regions.iter().find(|region| region.region == "US-NJ").cloned().expect("New Jersey")
     };
 
     let last_day = list(DEFAULT_TENANT_ID, date(2026, 4, 1));
@@ -295,11 +297,16 @@ fn coverage_is_by_state_and_limited_to_the_tenants_subscription() {
 
 #[tokio::test]
 async fn activity_is_counted_by_hour_only_after_upgrade() {
-    for (fake, expected) in [(FakeCluster::upgraded(), vec![[5, 3, 2, 7]]), (FakeCluster::bootstrapped(), vec![])] {
+    for (fake, expected) in
+        [(FakeCluster::at_latest_level(), vec![[5, 3, 2, 7]]), (FakeCluster::bootstrapped(), vec![])]
+    {
         let reports = reports(&fake);
         reports.counters.add(DEFAULT_TENANT_ID, &sample_counts());
         reports.counters.add(TenantId(9), &sample_counts());
         let hours = reports.activity(DEFAULT_TENANT_ID).await.expect("activity").hours;
-        assert_eq!(hours.iter().map(|it| [it.clear, it.listed, it.unknown, it.opt_outs]).collect::<Vec<_>>(), expected);
+        assert_eq!(
+            hours.iter().map(|hour| [hour.clear, hour.listed, hour.unknown, hour.opt_outs]).collect::<Vec<_>>(),
+            expected
+        );
     }
 }

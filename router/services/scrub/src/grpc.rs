@@ -1,4 +1,5 @@
-//! The `Scrub` RPC.
+//! The `Scrub` RPC, which checks an uploaded file of sales leads against the DNC lists and streams back the result
+//! files.
 
 use std::time::Duration;
 
@@ -48,14 +49,14 @@ impl ScrubApi {
         let (events, receiver) = mpsc::channel(CHANNEL_CAPACITY);
         let task = async move { respond(upload, &events).await };
         // The stream ends with the task's outcome, so it never ends with OK after only a part of the results.
-        let outcome = tokio_util::task::AbortOnDropHandle::new(tokio::spawn(task.in_current_span()));
-        let outcome = futures::stream::once(outcome).filter_map(async |outcome| match outcome {
-            Ok(outcome) => outcome.err().map(|error| Err(Status::from(error))),
+        let handle = tokio_util::task::AbortOnDropHandle::new(tokio::spawn(task.in_current_span()));
+        let final_status = futures::stream::once(handle).filter_map(async |joined| match joined {
+            Ok(result) => result.err().map(|error| Err(Status::from(error))),
             Err(_) => {
                 Some(Err(status_with_reason(Status::internal("the scrub failed unexpectedly"), reason!("internal"))))
             }
         });
-        Ok(ReceiverStream::new(receiver).chain(outcome).boxed())
+        Ok(ReceiverStream::new(receiver).chain(final_status).boxed())
     }
 }
 

@@ -10,7 +10,7 @@ use dnc_api::Call;
 use dnc_api::rest::{Params, Problem, TenantHeader, parameter_problem};
 use dnc_api::upload::UploadError;
 use dnc_proto::v1;
-use dnc_scrub::{Preview, Results};
+use dnc_scrub::{Preview, ScrubResults};
 use futures::StreamExt;
 use serde::Deserialize;
 use tokio_util::io::ReaderStream;
@@ -120,7 +120,7 @@ pub async fn scrub(
     if dry_run {
         return Ok(Json(upload.preview().await.map_err(parameter_problem)?).into_response());
     }
-    let ScrubOutput { output, slot } = upload.scrub(|_| {}, Results::zip).await.map_err(parameter_problem)?;
+    let ScrubOutput { output, slot } = upload.scrub(|_| {}, ScrubResults::zip).await.map_err(parameter_problem)?;
     let length = output.metadata().map_err(|error| Problem::from_failure(&UploadError::Spool(error)))?.len();
     let chunks = ReaderStream::with_capacity(tokio::fs::File::from_std(output), CHUNK_BYTES).inspect(move |_| {
         let _slot = &slot;

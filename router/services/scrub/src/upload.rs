@@ -1,4 +1,5 @@
-//! Scrubs of uploaded lead files, for REST and gRPC. The upload and the results are temporary files in the spool directory.
+//! Scrubs an uploaded file of sales leads (checks its numbers against the DNC lists), for REST and gRPC. The upload and
+//! the results are temporary files in the spool directory.
 
 use std::fs::File;
 use std::io;
@@ -10,7 +11,7 @@ use dnc_cluster::shares::Permit;
 use dnc_core::failure::{Failure, InvalidField};
 use dnc_pipeline::{CallDetails, RequestContext};
 use dnc_proto::v1;
-use dnc_scrub::{CheckError, Checker, Mode, Preview, Results, Scrub};
+use dnc_scrub::{CheckError, Checker, Preview, Scrub, ScrubMode, ScrubResults};
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream};
 use prost::bytes::Bytes;
@@ -73,7 +74,7 @@ impl Upload {
     pub async fn scrub<T: Send + 'static>(
         self,
         mut progress: impl FnMut(u64) + Send + 'static,
-        pack: fn(Results, &std::path::Path) -> io::Result<T>,
+        pack: fn(ScrubResults, &std::path::Path) -> io::Result<T>,
     ) -> Result<ScrubOutput<T>> {
         let Self { router, scrub, context, file, slot } = self;
         let (cancel, directory) = (router.stop.child_token(), router.settings.spool_dir.clone());
@@ -91,8 +92,8 @@ impl Upload {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> std::result::Result<T, dnc_scrub::Error> + Send + 'static,
 ) -> Result<T> {
-    let outcome = tokio::task::spawn_blocking(work).await;
-    outcome
+    let joined = tokio::task::spawn_blocking(work).await;
+    joined
         .unwrap_or_else(|_| Err(io::Error::other("the scrub failed unexpectedly").into()))
         .map_err(|error| dnc_api::Error::new(&error))
 }
@@ -107,9 +108,9 @@ fn parse_header(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<
                 InvalidField::new("blank_blocked", "cannot be combined with annotate").with_code("conflicting_fields")
             );
         }
-        (true, false) => Mode::BlankBlocked,
-        (false, true) => Mode::Annotate,
-        (false, false) => Mode::Split,
+        (true, false) => ScrubMode::BlankBlocked,
+        (false, true) => ScrubMode::Annotate,
+        (false, false) => ScrubMode::Split,
     };
     let (file_name, read_options) = upload::name_and_options(file_name, header.default_country, max_bytes)?;
     let read_options =
@@ -131,7 +132,7 @@ fn parse_header(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<
 impl Checker for PipelineChecker {
     fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, std::result::Result<v1::PackedCheckResponse, CheckError>> {
         async move {
-            match self.0.check_scrubbed(&numbers).await {
+            match self.0.check_scrub_batch(&numbers).await {
                 Ok(result) => Ok(dnc_pipeline::packed_response(&self.0, numbers.len(), &result)),
                 Err(error) => {
                     Err(CheckError { kind: error.kind(), message: error.to_string(), retry_after: error.retry_after() })

@@ -155,7 +155,7 @@ impl ApiKeys {
         let generated =
             self.generate_key(|id, digest| KeyRecord { id, digest, created_ms, expires_ms, ..(*old).clone() })?;
         let mut created = self
-            .store(generated, |successor| Change::RotateKey { key: old.id, ends_ms: overlap_end_ms, successor })
+            .store(generated, |successor| Change::RotateKey { key: old.id, expires_ms: overlap_end_ms, successor })
             .await?;
         if let (Some(old_expiry), None) = (old.expires_ms, expires_ms) {
             created.notes.push(reason!("key_never_expires").message(format!(
@@ -211,8 +211,8 @@ impl ApiKeys {
         (key, record): (ApiKey, KeyRecord),
         change: impl FnOnce(KeyRecord) -> Change,
     ) -> Result<IssuedKey, Error> {
-        // A new cluster reaches the feature level for API keys shortly after it becomes ready.
-        self.cluster.reaches_level(dnc_core::access::LEVEL).await;
+        // A new cluster reaches the feature level for API keys shortly after it becomes ready, so wait for it briefly.
+        self.cluster.reaches_level(dnc_core::access::API_KEYS_LEVEL).await;
         let (_, snapshot) = commit::propose(&self.cluster, &change(record.clone()), commit::deadline()).await?;
         info!(key = %record.id, role = %record.role, "API key created");
         Ok(IssuedKey { snapshot, record: Arc::new(record), key, notes: Vec::new() })
@@ -256,8 +256,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_key_is_shown_once_and_revoked_everywhere() {
-        let fake = FakeCluster::upgraded();
+    async fn secret_is_not_stored_and_revocation_reaches_all_shards() {
+        let fake = FakeCluster::at_latest_level();
         let (keys, admin) = (ApiKeys::new(fake.shared()), Principal::admin("first"));
         let created = keys
             .create(&admin, DEFAULT_TENANT_ID, create_request("telephony"))
@@ -273,7 +273,7 @@ mod tests {
 
     #[tokio::test]
     async fn tenant_admin_manages_only_its_tenants_keys() {
-        let fake = FakeCluster::upgraded();
+        let fake = FakeCluster::at_latest_level();
         fake.change(Change::CreateTenant { name: "acme".into(), terms: ListTerms::everything() });
         let acme = fake.snapshot().catalog.tenant_named("acme").expect("a tenant").id;
         let keys = ApiKeys::new(fake.shared());
@@ -305,7 +305,7 @@ mod tests {
 
     #[tokio::test]
     async fn rotated_key_stays_valid_during_overlap() {
-        let fake = FakeCluster::upgraded();
+        let fake = FakeCluster::at_latest_level();
         let (keys, admin) = (ApiKeys::new(fake.shared()), Principal::admin("first"));
         let old = keys
             .create(&admin, DEFAULT_TENANT_ID, create_request("telephony"))

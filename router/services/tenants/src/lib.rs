@@ -1,6 +1,13 @@
-//! Creates tenants and changes their settings. Policies are changed through [`Tenants::patch_policies`], and all else through [`Tenants::patch`].
+//! Creates tenants and changes their settings. Policies are changed through [`Tenants::patch_policies`], and all else
+//! through [`Tenants::patch`].
 //!
-//! Settings change verdicts, so a change is acknowledged only once it is in force on every router.
+//! Settings change verdicts, so a change is acknowledged only once every shard has confirmed it, after which no router
+//! evaluates checks with the old settings. Below feature level 5, only the patches that have an equivalent legacy
+//! change can be committed.
+//!
+//! `edition` is a tenant's resource version; 0 in a request makes the change unconditional. [`ListTerms`] are its
+//! subscriptions (`holds` in the API) and required coverage. `keep_held` adds to the current subscriptions, and `drops`
+//! removes some.
 
 mod api;
 pub mod keys;
@@ -18,7 +25,7 @@ use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
 use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms, SettingsPatch, Tenant};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
@@ -66,7 +73,7 @@ pub enum Error {
     #[error("a legal hold forbids shortening the audit retention and turning recording off; lift the hold first")]
     LegalHold,
     /// The cluster's feature level is too low.
-    #[error("this setting needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows the remaining steps")]
+    #[error("this setting needs feature level {LEVEL_5}; `dnc cluster upgrade` shows the remaining steps")]
     NotUpgraded,
     /// The change was not committed, or not confirmed by every shard.
     #[error(transparent)]
@@ -100,7 +107,7 @@ impl From<CatalogRejection> for Error {
 // === impl TenantSnapshot ===
 
 impl TenantSnapshot {
-    /// The tenant.
+    /// The tenant's record in the snapshot.
     pub fn tenant(&self) -> &Tenant {
         self.snapshot
             .catalog
@@ -119,19 +126,19 @@ impl Tenants {
     }
 
     /// Returns the current catalog snapshot, which contains all tenants.
-    pub fn list(&self) -> Arc<CatalogSnapshot> {
+    pub fn catalog_snapshot(&self) -> Arc<CatalogSnapshot> {
         self.cluster.snapshot()
     }
 
     /// Looks up a tenant by name. Waits briefly in case another router has just created it.
-    pub async fn get(&self, name: &str) -> Result<TenantSnapshot, Error> {
+    pub async fn get_by_name(&self, name: &str) -> Result<TenantSnapshot, Error> {
         let snapshot = commit::wait_briefly(&self.cluster, |catalog| catalog.tenant_named(name).is_some()).await;
         let id = snapshot.catalog.tenant_named(name).ok_or(Error::NotFound)?.id;
         Ok(TenantSnapshot { snapshot, id })
     }
 
     /// Looks up a tenant by ID.
-    pub fn find(&self, id: TenantId) -> Result<TenantSnapshot, Error> {
+    pub fn get_by_id(&self, id: TenantId) -> Result<TenantSnapshot, Error> {
         let snapshot = self.cluster.snapshot();
         snapshot.catalog.tenants.get(&id).ok_or(CatalogRejection::NotBootstrapped)?;
         Ok(TenantSnapshot { snapshot, id })
@@ -177,7 +184,7 @@ impl Tenants {
         request: v1::UpdateTenantRequest,
     ) -> Result<TenantSnapshot, Error> {
         let v1::UpdateTenantRequest { name, holds: subscriptions, requires, edition, keep_held, drops } = request;
-        let tenant = self.get(&name).await?;
+        let tenant = self.get_by_name(&name).await?;
         let patch =
             v1::TenantSettingsPatch { edition, holds: subscriptions, keep_held, drops, requires, ..Default::default() };
         self.patch(principal, tenant.id, &patch).await
@@ -221,10 +228,10 @@ impl Tenants {
             // Omitted settings keep their current values, which this router may not have seen yet.
             let (_, snapshot) = commit::propose(&self.cluster, &Change::Read, deadline).await?;
             let patch = build_patch(&snapshot.catalog, snapshot.catalog.tenants.get(&id).ok_or(Error::NotFound)?)?;
-            let change = match patch.single_change() {
-                _ if snapshot.catalog.level >= TENANT_ISOLATION => Change::PatchTenant(patch.into()),
+            let change = match patch.to_legacy_change() {
+                _ if snapshot.catalog.level >= LEVEL_5 => Change::PatchTenant(patch.into()),
                 Some(change) => change,
-                None if self.cluster.reaches_level(TENANT_ISOLATION).await => continue,
+                None if self.cluster.reaches_level(LEVEL_5).await => continue,
                 None => return Err(Error::NotUpgraded),
             };
             match commit::propose_and_confirm(&self.cluster, &change, deadline).await {

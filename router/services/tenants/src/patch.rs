@@ -1,4 +1,8 @@
 //! Validates and authorizes a request to change a tenant's settings. No I/O.
+//!
+//! A tenant's terms are its subscriptions (`holds` in the API) and its required coverage. `keep_held` adds to the
+//! current subscriptions, and `drops` removes some. `edition` is the expected resource version, or 0 for any. A change
+//! *loosens* the settings if it can turn a listed number CLEAR. An audit policy's `hold` is a legal hold.
 
 use dnc_core::access::{Access, Principal};
 use dnc_core::audit::{RecordingMode, TenantAuditPolicy};
@@ -23,8 +27,10 @@ const MAX_SOURCE_AGE_DAYS: u32 = 366;
 pub fn authorize(principal: &Principal, request: &TenantSettingsPatch) -> Result<(), Error> {
     let has_declines = !request.add_declines.is_empty() || !request.remove_declines.is_empty();
     if changes_terms(request) || has_declines || request.require_tenant.is_some() {
-        let [one, other] = Access::SUBSCRIBE.map(|access| principal.check(access));
-        one.or(other).map_err(|error| Error::Denied("subscriptions, declines or require_tenant", error))?;
+        let [first_check, second_check] = Access::SUBSCRIBE.map(|access| principal.check(access));
+        first_check
+            .or(second_check)
+            .map_err(|error| Error::Denied("subscriptions, declines or require_tenant", error))?;
     }
     if request.suspended.is_some() {
         principal.check(Access::SUSPEND).map_err(|error| Error::Denied("the suspension", error))?;
@@ -142,8 +148,9 @@ fn declinable_registry<'a>(
     catalog: &'a Catalog,
     name: &str,
 ) -> Result<&'a Registry, InvalidField> {
-    let registry =
-        catalog.registry_named(name).filter(|registry| registry.kind.needs_decision() && registry.owner.is_none());
+    let registry = catalog
+        .registry_named(name)
+        .filter(|registry| registry.kind.needs_subscription_decision() && registry.owner.is_none());
     registry.ok_or_else(|| InvalidField::new(field, format!("{name:?} is not a shared state or litigation registry")))
 }
 

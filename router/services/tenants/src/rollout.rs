@@ -49,8 +49,10 @@ impl Rollouts {
         Rollouts { cluster, reports }
     }
 
-    /// Returns the tenant's registries that can be rolled out, and its gate counts for the last `request.days` days.
-    pub async fn show(&self, tenant: TenantId, request: v1::GetRolloutRequest) -> Result<v1::Rollout, Error> {
+    /// Returns the tenant's registries that can be rolled out, and its gate counts for the last `request.days` days. In
+    /// the response, `stopped` counts denied calls, and `let_pass` counts the calls that were allowed only because of a
+    /// rollout.
+    pub async fn report(&self, tenant: TenantId, request: v1::GetRolloutRequest) -> Result<v1::Rollout, Error> {
         let days = match request.days {
             0 => DEFAULT_DAYS,
             days @ ..=MAX_DAYS => days,
@@ -67,7 +69,7 @@ impl Rollouts {
         let applies_to_tenant = |registry: &&Registry| match (registry.owner, &tenant.terms.subscriptions) {
             (Some(owner), _) => owner == tenant.id,
             (None, Subscriptions::Everything) => true,
-            (None, Subscriptions::These(subscribed)) => {
+            (None, Subscriptions::Only(subscribed)) => {
                 subscribed.contains_key(&registry.id) || tenant.rollout.contains_key(&registry.id)
             }
         };

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use dnc_core::catalog::Catalog;
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::RegistryId;
-use dnc_core::place::Regions;
+use dnc_core::jurisdiction::Regions;
 use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
 use dnc_proto::v1;
 
@@ -25,7 +25,7 @@ pub fn parse(
                 return Err(InvalidField::new("holds", "must be either everything or a list of registries, not both"));
             }
             Some(subscriptions) => {
-                Subscriptions::These(parse_registry_areas("holds", catalog, &subscriptions.registries, true)?)
+                Subscriptions::Only(parse_registry_areas("holds", catalog, &subscriptions.registries, true)?)
             }
         },
         requires: match requires {
@@ -40,28 +40,28 @@ pub fn parse(
 
 /// The subscriptions without retired registries, which serve no checks and cannot be subscribed to again.
 fn without_retired(subscriptions: &Subscriptions, catalog: &Catalog) -> Subscriptions {
-    let Subscriptions::These(registries) = subscriptions else {
+    let Subscriptions::Only(registries) = subscriptions else {
         return subscriptions.clone();
     };
     let is_active = |id: &RegistryId| catalog.registries.get(id).is_some_and(|registry| !registry.retired);
-    Subscriptions::These(
+    Subscriptions::Only(
         registries.iter().filter(|(id, _)| is_active(id)).map(|(id, areas)| (*id, areas.clone())).collect(),
     )
 }
 
 /// Returns the union of two sets of subscriptions.
-pub fn merge(one: Subscriptions, other: Subscriptions) -> Subscriptions {
-    let (Subscriptions::These(mut registries), Subscriptions::These(others)) = (one, other) else {
+pub fn merge(current: Subscriptions, additions: Subscriptions) -> Subscriptions {
+    let (Subscriptions::Only(mut registries), Subscriptions::Only(added_registries)) = (current, additions) else {
         return Subscriptions::Everything;
     };
-    for (id, added) in others {
+    for (id, added) in added_registries {
         match (registries.get_mut(&id), added) {
-            (Some(AreaSet::These(areas)), AreaSet::These(added)) => areas.extend(added),
+            (Some(AreaSet::Only(areas)), AreaSet::Only(added)) => areas.extend(added),
             (Some(AreaSet::All), _) => {}
             (_, added) => _ = registries.insert(id, added),
         }
     }
-    Subscriptions::These(registries)
+    Subscriptions::Only(registries)
 }
 
 /// Removes the named registries from `subscriptions`.
@@ -75,7 +75,7 @@ pub fn unsubscribe(subscriptions: &mut Subscriptions, catalog: &Catalog, names: 
                     "the tenant is subscribed to all registries; set the registries that it should keep instead";
                 return Err(InvalidField::new("drops", reason));
             }
-            Subscriptions::These(registries) => _ = registries.remove(&registry.id),
+            Subscriptions::Only(registries) => _ = registries.remove(&registry.id),
         }
     }
     Ok(())
@@ -106,7 +106,7 @@ fn parse_registry_areas(
                 if jurisdiction_means_all && regions.whole_jurisdiction {
                     AreaSet::All
                 } else {
-                    AreaSet::These(regions.areas)
+                    AreaSet::Only(regions.areas)
                 }
             }
         };

@@ -1,4 +1,7 @@
-//! Creating tenants and changing their settings.
+//! Tests of creating tenants and changing their settings.
+//!
+//! `holds` is the API's name for subscriptions, `keep_held` adds to them, and `edition` is a resource version. A
+//! barrier is the write that makes every shard confirm a catalog revision.
 
 use std::collections::BTreeMap;
 
@@ -46,9 +49,9 @@ async fn create_is_idempotent_and_sets_subscriptions() {
         created.tenant()
     );
     let change = UpdateTenantRequest { name: "acme".into(), holds: subscribe_to(Vec::new()), ..Default::default() };
-    tenants.update(&admin(), change).await.expect("changed");
+    tenants.update(&admin(), change).await.expect("the update should succeed");
     let revert = UpdateTenantRequest { name: "acme".into(), holds: request.holds.clone(), ..Default::default() };
-    tenants.update(&admin(), revert).await.expect("changed back");
+    tenants.update(&admin(), revert).await.expect("the revert should succeed");
     let again = tenants.create(&admin(), request).await.expect("create should be idempotent");
     assert_eq!(fake.barriers().len(), 3, "creating an already updated tenant should send a barrier");
     assert_eq!(fake.barriers().last(), Some(&again.snapshot.catalog.revision));
@@ -95,7 +98,7 @@ async fn update_changes_given_fields_and_rejects_stale_edition() {
         holds: everything,
         ..UpdateTenantRequest::default()
     };
-    let changed = tenants.update(&admin(), request.clone()).await.expect("changed");
+    let changed = tenants.update(&admin(), request.clone()).await.expect("the update should succeed");
     assert_eq!(
         changed.tenant().terms,
         ListTerms { subscriptions: Subscriptions::Everything, requires: created.terms.requires }
@@ -110,8 +113,9 @@ async fn update_changes_given_fields_and_rejects_stale_edition() {
         tenants.update(&admin(), stale.clone()).await.expect_err("the edition is stale").kind(),
         FailureKind::Aborted
     );
-    let unconditional = tenants.update(&admin(), UpdateTenantRequest { edition: 0, ..stale }).await.expect("changed");
-    assert_eq!(unconditional.tenant().terms.subscriptions, Subscriptions::These(BTreeMap::new()));
+    let unconditional =
+        tenants.update(&admin(), UpdateTenantRequest { edition: 0, ..stale }).await.expect("the update should succeed");
+    assert_eq!(unconditional.tenant().terms.subscriptions, Subscriptions::Only(BTreeMap::new()));
 }
 
 #[tokio::test]
@@ -126,9 +130,9 @@ async fn retired_subscription_does_not_block_update() {
     fake.change(Change::RetireRegistry { registry: tx });
     let requires = requires(vec![registry_areas("federal", &["201"])]);
     let request = UpdateTenantRequest { name: "acme".into(), requires, ..UpdateTenantRequest::default() };
-    let changed = tenants.update(&admin(), request).await.expect("changed");
+    let changed = tenants.update(&admin(), request).await.expect("the update should succeed");
     assert!(
-        matches!(&changed.tenant().terms.subscriptions, Subscriptions::These(subscribed) if subscribed.len() == 1 && !subscribed.contains_key(&tx))
+        matches!(&changed.tenant().terms.subscriptions, Subscriptions::Only(subscribed) if subscribed.len() == 1 && !subscribed.contains_key(&tx))
     );
 }
 
@@ -150,16 +154,18 @@ async fn update_merges_drops_or_replaces_subscriptions() {
         drops: drops.iter().map(|name| name.to_string()).collect(),
         ..UpdateTenantRequest::default()
     };
-    let subscribed = async |request| tenants.update(&admin(), request).await.expect("changed").tenant().terms.clone();
+    let subscribed = async |request| {
+        tenants.update(&admin(), request).await.expect("the update should succeed").tenant().terms.clone()
+    };
     let more = subscribe_to(vec![registry_areas("federal", &["202"]), registry_areas("tx", &["512"])]);
     let terms = subscribed(update(more, true, &[])).await;
     for (registry, area) in [(federal, "201"), (federal, "202"), (tx, "512")] {
         assert!(terms.is_subscribed(registry, area.parse().expect("an area")), "{registry} {area}");
     }
     let terms = subscribed(update(None, false, &["tx"])).await;
-    assert!(matches!(&terms.subscriptions, Subscriptions::These(subscribed) if subscribed.keys().eq([&federal])));
+    assert!(matches!(&terms.subscriptions, Subscriptions::Only(subscribed) if subscribed.keys().eq([&federal])));
     let terms = subscribed(update(subscribe_to(vec![registry_areas("tx", &["512"])]), false, &[])).await;
-    assert!(matches!(&terms.subscriptions, Subscriptions::These(subscribed) if subscribed.keys().eq([&tx])));
+    assert!(matches!(&terms.subscriptions, Subscriptions::Only(subscribed) if subscribed.keys().eq([&tx])));
     let everything = Some(v1::Holds { everything: true, registries: Vec::new() });
     assert_eq!(subscribed(update(everything, true, &[])).await.subscriptions, Subscriptions::Everything);
     let error = tenants
@@ -192,12 +198,12 @@ async fn invalid_subscriptions_and_requirements_are_rejected() {
     );
     let error = tenants.create(&admin(), create_request("A b", None)).await.expect_err("the name is invalid");
     assert!(error.to_string().contains("name: a name may contain only"), "{error}");
-    assert_eq!(tenants.get("acme").await.expect_err("no tenant was created").kind(), FailureKind::NotFound);
+    assert_eq!(tenants.get_by_name("acme").await.expect_err("no tenant was created").kind(), FailureKind::NotFound);
 }
 
 #[tokio::test]
 async fn a_legal_hold_rejects_shorter_retention_and_turning_recording_off() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     fake.change(dnc_core::catalog::Change::OpenAudit { key: "key".into() });
     let tenants = Tenants::new(fake.into());
     let set = async |audit| {

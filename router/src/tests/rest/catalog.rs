@@ -1,4 +1,8 @@
 //! Registries, tenants and rules over REST.
+//!
+//! In the JSON, `edition` is a resource version, `holds` is a tenant's list subscriptions, `guard` limits how much a
+//! new list may shrink or grow, and `reading` has the file parsing options. The error `overtaken` means a concurrent
+//! change.
 
 use super::*;
 
@@ -32,7 +36,7 @@ fn as_tenant(tenant: &str, mut request: Request<Body>) -> Request<Body> {
 async fn registry_json_shape() {
     let fake = FakeCluster::bootstrapped();
     let payload = json!({"name": "tx", "type": "state", "jurisdiction": "TX"});
-    let mut created = expect(&fake, post(REGISTRIES, &payload), StatusCode::CREATED).await;
+    let mut created = expect_json(&fake, post(REGISTRIES, &payload), StatusCode::CREATED).await;
     let uncovered = created["uncovered"].take();
     assert!(uncovered.as_array().expect("a list").contains(&json!("214")), "{uncovered}");
     created["uncovered"] = json!("all of Texas");
@@ -97,16 +101,16 @@ async fn registry_json_shape() {
 async fn registries_are_listed_and_fetched_by_name_or_id() {
     let fake = FakeCluster::bootstrapped();
     let payload = json!({"name": "tx", "type": "state"});
-    let created = expect(&fake, post(REGISTRIES, &payload), StatusCode::CREATED).await;
-    let listed = expect(&fake, get(REGISTRIES), StatusCode::OK).await;
+    let created = expect_json(&fake, post(REGISTRIES, &payload), StatusCode::CREATED).await;
+    let listed = expect_json(&fake, get(REGISTRIES), StatusCode::OK).await;
     let names: Vec<_> =
         listed["registries"].as_array().expect("a list").iter().map(|registry| registry["name"].clone()).collect();
     assert_eq!(json!(names), json!(["federal", "internal", "tx"]));
     assert!(listed["revision"].is_u64());
     for name_or_id in ["tx", "3"] {
         let path = format!("{REGISTRIES}/{name_or_id}");
-        assert_eq!(expect(&fake, get(&path), StatusCode::OK).await, created);
-        let versions = expect(&fake, get(&format!("{path}/versions")), StatusCode::OK).await;
+        assert_eq!(expect_json(&fake, get(&path), StatusCode::OK).await, created);
+        let versions = expect_json(&fake, get(&format!("{path}/versions")), StatusCode::OK).await;
         assert_eq!(versions, json!({"registry": "tx", "versions": []}));
     }
     let other = json!({"name": "tx", "type": "partner"});
@@ -137,23 +141,23 @@ async fn invalid_registry_error_points_at_the_field() {
 async fn a_registry_is_patched_put_and_retired() {
     let fake = FakeCluster::bootstrapped();
     let payload = json!({"name": "tx", "type": "state", "jurisdiction": "TX", "url": "https://a.example/tx"});
-    let created = expect(&fake, post(REGISTRIES, &payload), StatusCode::CREATED).await;
+    let created = expect_json(&fake, post(REGISTRIES, &payload), StatusCode::CREATED).await;
     assert_eq!(created["schedule"], json!({"cron": "0 3 * * *", "time_zone": "America/Chicago"}));
     let path = format!("{REGISTRIES}/tx");
     let change = json!({"edition": created["edition"], "guard": {"shrink_percent": null}, "enabled": false});
-    let patched = expect(&fake, patch(&path, &change), StatusCode::OK).await;
+    let patched = expect_json(&fake, patch(&path, &change), StatusCode::OK).await;
     assert_eq!(patched["guard"], json!({"shrink_percent": null, "growth_percent": 100}));
     assert_eq!((&patched["state"], &patched["edition"]), (&json!("inactive"), &json!(2)));
     assert_eq!(patched["url"], created["url"]);
     let stale_patch = json!({"edition": created["edition"], "max_age_days": 7});
     let problem = expect_problem(&fake, patch(&path, &stale_patch), StatusCode::CONFLICT).await;
     assert_eq!(problem["type"], "urn:dnc:problem:overtaken");
-    let replaced = expect(&fake, put(&path, &json!({"max_age_days": 7})), StatusCode::OK).await;
+    let replaced = expect_json(&fake, put(&path, &json!({"max_age_days": 7})), StatusCode::OK).await;
     assert_eq!((&replaced["max_age_days"], &replaced["url"]), (&json!(7), &Value::Null));
     assert_eq!((&replaced["enabled"], &replaced["schedule"]), (&json!(true), &Value::Null));
     let problem = expect_problem(&fake, patch(&path, &json!({"type": "federal"})), StatusCode::BAD_REQUEST).await;
     assert_eq!(problem["errors"][0]["pointer"], "#/type");
-    let retired = expect(&fake, delete(&path), StatusCode::OK).await;
+    let retired = expect_json(&fake, delete(&path), StatusCode::OK).await;
     assert_eq!(retired["state"], "retired");
     expect_problem(&fake, patch(&path, &json!({"max_age_days": 7})), StatusCode::CONFLICT).await;
 }
@@ -166,7 +170,7 @@ async fn tenant_is_created_fetched_and_updated() {
         "holds": {"federal": ["201", "+65"]},
         "requires": {"registries": {"federal": "all"}},
     });
-    let created = expect(&fake, post(TENANTS, &payload), StatusCode::CREATED).await;
+    let created = expect_json(&fake, post(TENANTS, &payload), StatusCode::CREATED).await;
     let expected = json!({
         "id": 2,
         "name": "acme",
@@ -176,12 +180,12 @@ async fn tenant_is_created_fetched_and_updated() {
     });
     assert_eq!(created, expected);
     let path = format!("{TENANTS}/acme");
-    assert_eq!(expect(&fake, get(&path), StatusCode::OK).await, created);
+    assert_eq!(expect_json(&fake, get(&path), StatusCode::OK).await, created);
     let change = json!({"edition": 1, "holds": "everything"});
-    let changed = expect(&fake, patch(&path, &change), StatusCode::OK).await;
+    let changed = expect_json(&fake, patch(&path, &change), StatusCode::OK).await;
     assert_eq!((&changed["holds"], &changed["edition"]), (&json!("everything"), &json!(2)));
     assert_eq!(changed["requires"], created["requires"]);
-    let listed = expect(&fake, get(TENANTS), StatusCode::OK).await;
+    let listed = expect_json(&fake, get(TENANTS), StatusCode::OK).await;
     assert_eq!(listed["tenants"][0]["name"], "default");
     assert_eq!(listed["tenants"][1], changed);
     expect_problem(&fake, delete(&format!("{REGISTRIES}/federal")), StatusCode::CONFLICT).await;
@@ -207,7 +211,7 @@ async fn invalid_tenant_is_rejected() {
 #[tokio::test(start_paused = true)]
 async fn only_its_tenant_can_list_and_remove_a_rule() {
     let fake = FakeCluster::bootstrapped();
-    expect(&fake, post(TENANTS, &json!({"name": "acme"})), StatusCode::CREATED).await;
+    expect_json(&fake, post(TENANTS, &json!({"name": "acme"})), StatusCode::CREATED).await;
     let id = Uuid::now_v7();
     let payload = json!({
         "type": "prefix",
@@ -216,8 +220,8 @@ async fn only_its_tenant_can_list_and_remove_a_rule() {
         "author": "me",
         "request_id": id.to_string(),
     });
-    let mut added = expect(&fake, as_tenant("acme", post(RULES, &payload)), StatusCode::CREATED).await;
-    let again = expect(&fake, as_tenant("acme", post(RULES, &payload)), StatusCode::CREATED).await;
+    let mut added = expect_json(&fake, as_tenant("acme", post(RULES, &payload)), StatusCode::CREATED).await;
+    let again = expect_json(&fake, as_tenant("acme", post(RULES, &payload)), StatusCode::CREATED).await;
     assert_eq!(added, again);
     assert!(added["created_at"].take().is_string());
     assert_eq!(
@@ -235,14 +239,14 @@ async fn only_its_tenant_can_list_and_remove_a_rule() {
         })
     );
     let path = format!("{RULES}/{id}");
-    let listed = expect(&fake, as_tenant("acme", get(RULES)), StatusCode::OK).await;
+    let listed = expect_json(&fake, as_tenant("acme", get(RULES)), StatusCode::OK).await;
     assert_eq!(listed["rules"].as_array().map(Vec::len), Some(1));
-    let others = expect(&fake, get(&format!("{RULES}?type=prefix")), StatusCode::OK).await;
+    let others = expect_json(&fake, get(&format!("{RULES}?type=prefix")), StatusCode::OK).await;
     assert_eq!(others["rules"], json!([]));
     expect_problem(&fake, get(&path), StatusCode::NOT_FOUND).await;
     expect_problem(&fake, delete(&path), StatusCode::NOT_FOUND).await;
     expect_problem(&fake, as_tenant("nobody", get(RULES)), StatusCode::NOT_FOUND).await;
-    let removed = expect(&fake, as_tenant("acme", delete(&path)), StatusCode::OK).await;
+    let removed = expect_json(&fake, as_tenant("acme", delete(&path)), StatusCode::OK).await;
     assert_eq!(removed["id"], id.simple().to_string());
     expect_problem(&fake, as_tenant("acme", delete(&path)), StatusCode::NOT_FOUND).await;
 }
@@ -260,7 +264,7 @@ async fn invalid_or_unconfirmed_rule_returns_a_problem() {
     }
     expect_problem(&fake, get(&format!("{RULES}?type=area")), StatusCode::BAD_REQUEST).await;
     expect_problem(&fake, delete(&format!("{RULES}/7")), StatusCode::BAD_REQUEST).await;
-    fake.lose_barriers();
+    fake.fail_barriers();
     let payload = json!({"type": "area_code", "pattern": "201"});
     let problem = expect_problem(&fake, post(RULES, &payload), StatusCode::SERVICE_UNAVAILABLE).await;
     let detail = problem["detail"].as_str().expect("text");

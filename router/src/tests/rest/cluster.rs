@@ -1,4 +1,7 @@
 //! Cluster operations over REST: status, rebalancing plans and shard recovery.
+//!
+//! In the JSON, `duty` is a node's mode, `answers` is whether it responds, `gone` lists the lost nodes, `why` is a
+//! reason, and `place` is a backup location. The `why` endpoint explains the state of a shard or a node.
 
 use dnc_cluster::NodeReplicas;
 use dnc_cluster::testing::SHARDS;
@@ -32,7 +35,7 @@ fn cluster_path(path: &str) -> String {
 
 #[tokio::test]
 async fn status_json_shape() {
-    let status = expect(&four_node_cluster(), get(&cluster_path("status")), StatusCode::OK).await;
+    let status = expect_json(&four_node_cluster(), get(&cluster_path("status")), StatusCode::OK).await;
     assert_eq!((&status["healthy"], &status["failures_tolerated"]), (&json!(true), &json!(1)));
     assert_eq!((&status["shards"], &status["shards_led"], &status["plan"]), (&json!(16), &json!(16), &json!(null)));
     assert_eq!(status["problems"][0]["severity"], "notice");
@@ -52,9 +55,9 @@ async fn status_json_shape() {
         "idle": true,
     });
     assert_eq!(status["nodes"][3], node);
-    let nodes = expect(&four_node_cluster(), get(&cluster_path("nodes")), StatusCode::OK).await;
+    let nodes = expect_json(&four_node_cluster(), get(&cluster_path("nodes")), StatusCode::OK).await;
     assert_eq!(nodes["nodes"][3], node);
-    let shards = expect(&four_node_cluster(), get(&cluster_path("shards")), StatusCode::OK).await;
+    let shards = expect_json(&four_node_cluster(), get(&cluster_path("shards")), StatusCode::OK).await;
     assert_eq!(shards["shards"][0]["replicas"][0], json!({"node": 1, "state": "leader"}));
 }
 
@@ -62,21 +65,21 @@ async fn status_json_shape() {
 async fn drain_can_be_canceled_and_the_node_recommissioned() {
     let fake = four_node_cluster();
     let payload = json!({"leaving": [3], "throttle": 1_000_000});
-    let plan = expect(&fake, post(&cluster_path("plan"), &payload), StatusCode::OK).await;
+    let plan = expect_json(&fake, post(&cluster_path("plan"), &payload), StatusCode::OK).await;
     assert!(plan["moves"].as_array().is_some_and(|moves| moves.len() >= 16), "{plan}");
     assert_eq!(plan["bytes_per_second"], 1_000_000);
     let started =
-        expect(&fake, post(&cluster_path("nodes/3/drain"), &json!({"throttle": 2_000_000})), StatusCode::ACCEPTED)
+        expect_json(&fake, post(&cluster_path("nodes/3/drain"), &json!({"throttle": 2_000_000})), StatusCode::ACCEPTED)
             .await;
     assert_eq!((&started["plan"]["why"], &started["plan"]["throttle"]), (&json!("drain node 3"), &json!(2_000_000)));
-    let history = expect(&fake, get(&cluster_path("history")), StatusCode::OK).await;
+    let history = expect_json(&fake, get(&cluster_path("history")), StatusCode::OK).await;
     assert_eq!(history["plans"][0]["plan_id"], started["plan"]["plan_id"]);
     let busy = expect_problem(&fake, post(&cluster_path("apply"), &json!({})), StatusCode::CONFLICT).await;
     assert_eq!(busy["code"], "not-possible");
     expect_problem(&fake, post(&cluster_path("nodes/3/decommission"), &json!({})), StatusCode::CONFLICT).await;
-    let cancelled = expect(&fake, delete(&cluster_path("plan")), StatusCode::OK).await;
+    let cancelled = expect_json(&fake, delete(&cluster_path("plan")), StatusCode::OK).await;
     assert_eq!(cancelled["state"], "cancelling");
-    let node = expect(&fake, post(&cluster_path("nodes/3/recommission"), &json!({})), StatusCode::OK).await;
+    let node = expect_json(&fake, post(&cluster_path("nodes/3/recommission"), &json!({})), StatusCode::OK).await;
     assert_eq!(node["duty"], "serving");
 }
 
@@ -92,12 +95,12 @@ async fn infeasible_plan_reports_a_reason_per_node() {
 #[tokio::test]
 async fn why_endpoint_takes_one_subject_and_never_echoes_a_number() {
     let fake = four_node_cluster();
-    let explanation = expect(&fake, get(&cluster_path("why?phone_number=2015550100")), StatusCode::OK).await;
+    let explanation = expect_json(&fake, get(&cluster_path("why?phone_number=2015550100")), StatusCode::OK).await;
     assert!(
         explanation["state"].as_str().expect("text").starts_with("it is led by node 1")
             && !explanation.to_string().contains("555")
     );
-    assert_eq!(expect(&fake, get(&cluster_path("why?node=2")), StatusCode::OK).await["subject"], "node 2");
+    assert_eq!(expect_json(&fake, get(&cluster_path("why?node=2")), StatusCode::OK).await["subject"], "node 2");
     expect_problem(&fake, get(&cluster_path("why?shard=16")), StatusCode::NOT_FOUND).await;
     expect_problem(&fake, get(&cluster_path("why?shard=1&node=1")), StatusCode::BAD_REQUEST).await;
     let problem = expect_problem(&fake, get(&cluster_path("why?phone_number=20155501")), StatusCode::BAD_REQUEST).await;
@@ -121,12 +124,12 @@ async fn bad_request_errors_point_at_the_field() {
 #[tokio::test(start_paused = true)]
 async fn recovery_must_list_all_shards_without_quorum_and_all_lost_nodes() {
     let fake = four_node_cluster();
-    let healthy = expect(&fake, get(&cluster_path("recovery")), StatusCode::OK).await;
+    let healthy = expect_json(&fake, get(&cluster_path("recovery")), StatusCode::OK).await;
     assert_eq!((&healthy["shards"], &healthy["confirm"]), (&json!([]), &json!("")));
     let recover_all = json!({"shards": (0..SHARDS).collect::<Vec<_>>(), "gone": [2, 3], "why": "two machines burnt"});
     expect_problem(&fake, post(&cluster_path("recovery"), &recover_all), StatusCode::CONFLICT).await;
     fake.set_replicas((1..=4).map(|node| status_after_outage(node, &[1, 4])).collect());
-    let preview = expect(&fake, get(&cluster_path("recovery")), StatusCode::OK).await;
+    let preview = expect_json(&fake, get(&cluster_path("recovery")), StatusCode::OK).await;
     assert_eq!((&preview["confirm"], &preview["gone"][1]["node"]), (&json!("shard-0..15,node-2,node-3"), &json!(3)));
     let replica = json!({"node": 1, "state": "survivor", "term": 2, "index": 7, "applied": 0});
     assert_eq!(preview["shards"][3]["replicas"][0], replica);
@@ -136,9 +139,9 @@ async fn recovery_must_list_all_shards_without_quorum_and_all_lost_nodes() {
         let problem = expect_problem(&fake, post(&cluster_path("recovery"), &partial), StatusCode::BAD_REQUEST).await;
         assert_eq!(problem["errors"][0]["pointer"], format!("#/{field}"));
     }
-    let recovery = expect(&fake, post(&cluster_path("recovery"), &recover_all), StatusCode::OK).await;
+    let recovery = expect_json(&fake, post(&cluster_path("recovery"), &recover_all), StatusCode::OK).await;
     assert_eq!((&recovery["gone"], &recovery["shards"][5]["survivor"]), (&json!([2, 3]), &json!(1)));
-    let history = expect(&fake, get(&cluster_path("history")), StatusCode::OK).await;
+    let history = expect_json(&fake, get(&cluster_path("history")), StatusCode::OK).await;
     assert_eq!(history["recoveries"][0], recovery);
 }
 

@@ -5,12 +5,12 @@ use axum::body::to_bytes;
 use axum::http::{Method, Request, StatusCode};
 use dnc_cluster::testing::FakeCluster;
 
-use super::{body, expect, get, send};
+use super::{body, expect_json, get, send};
 
 #[tokio::test]
 async fn document_and_page_are_served_without_external_resources() {
     let fake = FakeCluster::bootstrapped();
-    let document = expect(&fake, get("/api/v1/openapi.json"), StatusCode::OK).await;
+    let document = expect_json(&fake, get("/api/v1/openapi.json"), StatusCode::OK).await;
     assert_eq!(document["paths"]["/api/v1/dnc/check/{phone}"]["get"]["operationId"], "check_by_path");
     let page = send(&fake, get("/api/v1/docs")).await;
     assert_eq!(page.status(), StatusCode::OK);
@@ -22,7 +22,7 @@ async fn document_and_page_are_served_without_external_resources() {
 
 #[tokio::test]
 async fn the_openapi_reference_is_current() {
-    let mut document = expect(&FakeCluster::bootstrapped(), get("/api/v1/openapi.json"), StatusCode::OK).await;
+    let mut document = expect_json(&FakeCluster::bootstrapped(), get("/api/v1/openapi.json"), StatusCode::OK).await;
     document["components"]["schemas"]["BulkCheck"]["properties"]["phone_numbers"]["maxItems"] =
         crate::Options::default().max_bulk_rest.into();
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/openapi.json")]
@@ -32,7 +32,7 @@ async fn the_openapi_reference_is_current() {
 #[tokio::test(start_paused = true)]
 async fn every_operation_of_the_document_is_served() {
     let fake = FakeCluster::bootstrapped();
-    let document = expect(&fake, get("/api/v1/openapi.json"), StatusCode::OK).await;
+    let document = expect_json(&fake, get("/api/v1/openapi.json"), StatusCode::OK).await;
     for (path, item) in document["paths"].as_object().expect("paths") {
         let concrete_path = path.replace("{phone}", "2015550100").replace(['{', '}'], "");
         for method in item.as_object().expect("operations").keys() {

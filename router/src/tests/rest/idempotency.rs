@@ -6,30 +6,30 @@ use dnc_cluster::testing::FakeCluster;
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{delete, expect, expect_problem, post};
+use super::{delete, expect_json, expect_problem, post};
 
 #[tokio::test]
 async fn retry_with_the_same_key_is_applied_once() {
     let fake = FakeCluster::bootstrapped();
     let payload = json!({"phone_number": "2015550100", "reason": "asked", "added_by": "agent"});
-    let keyed = |tenant: &str, key: &str| {
+    let with_key = |tenant: &str, key: &str| {
         let mut request = post("/api/v1/dnc/internal", &payload);
         request.headers_mut().insert("idempotency-key", key.parse().expect("a header"));
         request.headers_mut().insert("x-dnc-tenant", tenant.parse().expect("a header"));
         request
     };
-    let first = expect(&fake, keyed("default", "k-1"), StatusCode::CREATED).await;
-    let retried = expect(&fake, keyed("default", "k-1"), StatusCode::CREATED).await;
-    let other = expect(&fake, keyed("default", "k-2"), StatusCode::CREATED).await;
+    let first = expect_json(&fake, with_key("default", "k-1"), StatusCode::CREATED).await;
+    let retried = expect_json(&fake, with_key("default", "k-1"), StatusCode::CREATED).await;
+    let other = expect_json(&fake, with_key("default", "k-2"), StatusCode::CREATED).await;
     assert_eq!(first["suppression_id"], retried["suppression_id"]);
     assert_ne!(first["suppression_id"], other["suppression_id"]);
-    expect_problem(&fake, keyed("nobody", "k-1"), StatusCode::NOT_FOUND).await;
+    expect_problem(&fake, with_key("nobody", "k-1"), StatusCode::NOT_FOUND).await;
 }
 
 #[tokio::test]
 async fn key_is_bound_to_one_body_unless_the_request_is_rejected() {
     let fake = FakeCluster::bootstrapped();
-    let keyed = |mut request: Request<Body>| {
+    let with_key = |mut request: Request<Body>| {
         request.headers_mut().insert("idempotency-key", "k".parse().expect("a header"));
         request
     };
@@ -52,17 +52,17 @@ async fn key_is_bound_to_one_body_unless_the_request_is_rejected() {
         let path = format!("/api/v1/dnc/{path}");
         let status = StatusCode::from_u16(status).expect("a status");
         // A rejected request releases its key.
-        expect_problem(&fake, keyed(post(&path, &json!({"phone_number": "911"}))), StatusCode::BAD_REQUEST).await;
-        let response = expect(&fake, keyed(post(&path, &first)), status).await;
+        expect_problem(&fake, with_key(post(&path, &json!({"phone_number": "911"}))), StatusCode::BAD_REQUEST).await;
+        let response = expect_json(&fake, with_key(post(&path, &first)), status).await;
         for other in &others {
-            let problem = expect_problem(&fake, keyed(post(&path, other)), StatusCode::UNPROCESSABLE_ENTITY).await;
+            let problem = expect_problem(&fake, with_key(post(&path, other)), StatusCode::UNPROCESSABLE_ENTITY).await;
             assert_eq!(problem["code"], "key-taken", "{path}");
         }
-        assert_eq!(expect(&fake, keyed(post(&path, &first)), status).await, response, "{path}");
+        assert_eq!(expect_json(&fake, with_key(post(&path, &first)), status).await, response, "{path}");
     }
     // Query parameters are bound to the key, like the body.
-    let removal = |reason: &str| keyed(delete(&format!("/api/v1/dnc/internal/2015550100?reason={reason}")));
-    expect(&fake, removal("mistake"), StatusCode::OK).await;
+    let removal = |reason: &str| with_key(delete(&format!("/api/v1/dnc/internal/2015550100?reason={reason}")));
+    expect_json(&fake, removal("mistake"), StatusCode::OK).await;
     expect_problem(&fake, removal("asked"), StatusCode::UNPROCESSABLE_ENTITY).await;
 }
 

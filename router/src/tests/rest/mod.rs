@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode};
-use dnc_cluster::testing::{FakeCluster, WriteMode, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, WriteMode, clear_evaluation, listed_evaluation, number};
 use dnc_proto::TENANT_KEY;
 use dnc_server::rest::App;
 use serde_json::{Value, json};
@@ -26,8 +26,8 @@ use crate::testing::{Oneshot, services};
 
 fn app(fake: &FakeCluster) -> App {
     let options = Options { max_bulk_rest: 5, max_body_bytes: 2_000, ..Options::default() };
-    let state = services(fake, options, None);
-    state.rest(Arc::new(|| "dnc_up 1\n".into()))
+    let router = services(fake, options, None);
+    router.rest(Arc::new(|| "dnc_up 1\n".into()))
 }
 
 async fn send(fake: &FakeCluster, request: Request<Body>) -> Response<Body> {
@@ -56,7 +56,7 @@ fn post_text(path: &str, media_type: &str, content: impl Into<Body>) -> Request<
 }
 
 /// Sends a request that must succeed with this status.
-async fn expect(fake: &FakeCluster, request: Request<Body>, status: StatusCode) -> Value {
+async fn expect_json(fake: &FakeCluster, request: Request<Body>, status: StatusCode) -> Value {
     let response = send(fake, request).await;
     assert_eq!(response.status(), status);
     assert_eq!(response.headers()["content-type"], "application/json");
@@ -79,9 +79,9 @@ async fn expect_problem(fake: &FakeCluster, request: Request<Body>, status: Stat
 
 /// Validates `checked_at`, which differs between runs, and replaces it with a placeholder.
 fn normalize(mut response: Value) -> Value {
-    let at = response["checked_at"].take();
-    let at: jiff::Timestamp = at.as_str().expect("text").parse().expect("RFC 3339");
-    assert!(at.as_second() > 0);
+    let checked_at = response["checked_at"].take();
+    let checked_at: jiff::Timestamp = checked_at.as_str().expect("text").parse().expect("RFC 3339");
+    assert!(checked_at.as_second() > 0);
     response["checked_at"] = json!("now");
     response
 }
@@ -89,7 +89,7 @@ fn normalize(mut response: Value) -> Value {
 #[tokio::test]
 async fn listed_number_json_shape() {
     let fake = FakeCluster::bootstrapped();
-    fake.set_evaluation(number("2015550100"), listed("federal"));
+    fake.set_evaluation(number("2015550100"), listed_evaluation("federal"));
     let revision = dnc_cluster::Cluster::snapshot(&fake).view.revision;
     let expected = json!({
         "phone_number": "+12015550100",
@@ -111,20 +111,22 @@ async fn listed_number_json_shape() {
         "checked_at": "now",
         "call_id": "call-7",
     });
-    // The hours depend on the time of day, and the version on the rules.
+    // Calling hours depend on the time of day, and policy results on the version of the rules, so check only their
+    // stable fields. `places` lists jurisdictions.
     let normalize = |mut body: Value| {
-        let [hours, consent] = ["hours", "consent"].map(|name| body.as_object_mut().and_then(|it| it.remove(name)));
+        let [hours, consent] =
+            ["hours", "consent"].map(|name| body.as_object_mut().and_then(|fields| fields.remove(name)));
         let (hours, consent) = (hours.expect("hours"), consent.expect("consent"));
         assert_eq!([&hours["places"], &hours["time_zones"]], [&json!(["US-NJ"]), &json!(["America/New_York"])]);
         assert_eq!([&hours["mode"], &consent["required"], &consent["recorded"]], ["report", "written", "none"]);
         normalize(body)
     };
     let payload = json!({"phone_number": "(201) 555-0100", "call_id": "call-7", "checked_by": "me"});
-    let by_body = expect(&fake, post("/api/v1/dnc/check", &payload), StatusCode::OK).await;
+    let by_body = expect_json(&fake, post("/api/v1/dnc/check", &payload), StatusCode::OK).await;
     assert_eq!(normalize(by_body), expected);
     for phone in ["2015550100", "+12015550100", "%2B12015550100"] {
         let path = format!("/api/v1/dnc/check/{phone}?call_id=call-7&checked_by=me");
-        let by_path = expect(&fake, get(&path), StatusCode::OK).await;
+        let by_path = expect_json(&fake, get(&path), StatusCode::OK).await;
         assert_eq!(normalize(by_path), expected, "{phone}");
     }
 }
@@ -132,15 +134,15 @@ async fn listed_number_json_shape() {
 #[tokio::test]
 async fn may_call_is_true_for_clear_and_false_for_unknown() {
     let fake = FakeCluster::bootstrapped();
-    fake.set_evaluation(number("2015550101"), clear("federal"));
-    let clear = expect(&fake, get("/api/v1/dnc/check/2015550101"), StatusCode::OK).await;
+    fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
+    let clear = expect_json(&fake, get("/api/v1/dnc/check/2015550101"), StatusCode::OK).await;
     assert_eq!(clear["verdict"], "CLEAR");
     assert_eq!(clear["may_call"], true);
     assert_eq!(clear["on_dnc_list"], false);
     assert_eq!(clear["sources"], json!([]));
     assert_eq!(clear["evidence"][0]["listed"], false);
     assert!(clear.get("call_id").is_none() && clear.get("error").is_none());
-    let unknown = expect(&fake, get("/api/v1/dnc/check/2015550102"), StatusCode::OK).await;
+    let unknown = expect_json(&fake, get("/api/v1/dnc/check/2015550102"), StatusCode::OK).await;
     assert_eq!(unknown["verdict"], "UNKNOWN");
     assert_eq!(unknown["unknown_cause"], "unavailable");
     assert_eq!(unknown["may_call"], false);
@@ -151,13 +153,13 @@ async fn may_call_is_true_for_clear_and_false_for_unknown() {
 #[tokio::test]
 async fn bulk_check_returns_ordered_results_and_totals() {
     let fake = FakeCluster::bootstrapped();
-    fake.set_evaluation(number("2015550100"), listed("federal"));
-    fake.set_evaluation(number("2015550101"), clear("federal"));
+    fake.set_evaluation(number("2015550100"), listed_evaluation("federal"));
+    fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
     let payload = json!({
         "phone_numbers": ["2015550101", "x1", "2015550100", "2015550100"],
         "call_id": "c",
     });
-    let response = expect(&fake, post("/api/v1/dnc/check/bulk", &payload), StatusCode::OK).await;
+    let response = expect_json(&fake, post("/api/v1/dnc/check/bulk", &payload), StatusCode::OK).await;
     let results = response["results"].as_array().expect("a list");
     let verdicts: Vec<_> = results.iter().map(|r| r["verdict"].clone()).collect();
     assert_eq!(json!(verdicts), json!(["CLEAR", null, "LISTED", "LISTED"]));
@@ -166,11 +168,11 @@ async fn bulk_check_returns_ordered_results_and_totals() {
     assert_eq!(results[1]["may_call"], false);
     assert_eq!(results[1]["on_dnc_list"], true);
     assert_eq!(results[1]["reasons"], json!(["invalid_number"]));
-    let mut rest = normalize(response);
-    rest["results"].take();
-    let revision = rest["revision"].clone();
+    let mut envelope = normalize(response);
+    envelope["results"].take();
+    let revision = envelope["revision"].clone();
     assert_eq!(
-        rest,
+        envelope,
         json!({
             "results": null,
             "total_checked": 4,
@@ -263,13 +265,13 @@ async fn an_opt_out_is_added_and_removed() {
             "registry": "internal",
             "request_id": request_id,
         });
-        let added = expect(&fake, post(path, &payload), StatusCode::CREATED).await;
+        let added = expect_json(&fake, post(path, &payload), StatusCode::CREATED).await;
         assert_eq!(added["phone_number"], "+12015550100");
         assert_eq!(added["registry"], "internal");
         assert_eq!(added["suppression_id"].as_str().map(str::len), Some(32));
     }
     let path = "/api/v1/dnc/internal/2015550100?reason=mistake&removed_by=agent";
-    let removed = expect(&fake, delete(path), StatusCode::OK).await;
+    let removed = expect_json(&fake, delete(path), StatusCode::OK).await;
     assert_eq!(removed, json!({"removed": 2, "phone_number": "+12015550100", "registry": "internal"}));
     let problem = expect_problem(&fake, delete(path), StatusCode::NOT_FOUND).await;
     assert_eq!(problem["type"], "urn:dnc:problem:not-found");
@@ -332,7 +334,8 @@ async fn serves_metrics_liveness_and_readiness() {
 async fn compliance_report_returns_and_validates_its_period() {
     let fake = FakeCluster::bootstrapped();
     let path = "/api/v1/dnc/reports/compliance";
-    let report = expect(&fake, get(&format!("{path}?start_date=2026-11-01&end_date=2026-11-21")), StatusCode::OK).await;
+    let report =
+        expect_json(&fake, get(&format!("{path}?start_date=2026-11-01&end_date=2026-11-21")), StatusCode::OK).await;
     assert_eq!(report["period"], json!({"start_date": "2026-11-01", "end_date": "2026-11-21", "days": 21}));
     assert_eq!((&report["total_checks"], &report["hit_rate"]), (&json!(0), &Value::Null));
     assert_eq!(report["listed_by_reason"], json!({}));
@@ -357,14 +360,14 @@ async fn compliance_report_returns_and_validates_its_period() {
 #[tokio::test]
 async fn serves_stats_bloom_stats_and_cache_warming() {
     let fake = FakeCluster::bootstrapped();
-    let stats = expect(&fake, get("/api/v1/dnc/stats?all_tenants=true"), StatusCode::OK).await;
+    let stats = expect_json(&fake, get("/api/v1/dnc/stats?all_tenants=true"), StatusCode::OK).await;
     assert_eq!((&stats["total_numbers"], &stats["checks_today"]), (&json!(0), &json!(0)));
     assert_eq!(stats["lists"][0]["state"], "active");
     expect_problem(&fake, get("/api/v1/dnc/stats?all=1"), StatusCode::BAD_REQUEST).await;
-    let filters = expect(&fake, get("/internal/dnc/bloom/stats"), StatusCode::OK).await;
+    let filters = expect_json(&fake, get("/internal/dnc/bloom/stats"), StatusCode::OK).await;
     assert_eq!((&filters["nodes"], &filters["total"]["hits"]), (&json!([]), &json!(0)));
     let path = "/internal/dnc/cache/warm";
-    let warmed = expect(&fake, post(path, &json!({"shards": [0, 15]})), StatusCode::OK).await;
+    let warmed = expect_json(&fake, post(path, &json!({"shards": [0, 15]})), StatusCode::OK).await;
     assert_eq!((&warmed["bytes"], &warmed["failed_nodes"]), (&json!(0), &json!(0)));
     let problem = expect_problem(&fake, post(path, &json!({"shards": [16]})), StatusCode::BAD_REQUEST).await;
     assert_eq!(problem["errors"][0]["pointer"], "#/shards");
@@ -374,8 +377,8 @@ async fn serves_stats_bloom_stats_and_cache_warming() {
 async fn overloaded_router_returns_retry_after_and_serves_probes() {
     let fake = FakeCluster::bootstrapped();
     let options = Options { max_in_flight: 1, ..Options::default() };
-    let state = services(&fake, options, None);
-    let app = state.rest(Arc::new(|| "dnc_up 1\n".into()));
+    let router = services(&fake, options, None);
+    let app = router.rest(Arc::new(|| "dnc_up 1\n".into()));
     let first = app.clone().oneshot(get("/api/v1/dnc/registries")).await;
     assert_eq!(first.status(), StatusCode::OK);
     let rejected = app.clone().oneshot(get("/api/v1/dnc/registries")).await;
@@ -394,10 +397,10 @@ async fn overloaded_router_returns_retry_after_and_serves_probes() {
 async fn noisy_tenant_leaves_capacity_for_another() {
     let fake = FakeCluster::bootstrapped();
     let created = post("/api/v1/dnc/tenants", &json!({ "name": "noisy" }));
-    expect(&fake, created, StatusCode::CREATED).await;
+    expect_json(&fake, created, StatusCode::CREATED).await;
     let options = Options { max_in_flight: 4, ..Options::default() };
-    let state = services(&fake, options, None);
-    let app = state.rest(Arc::new(String::new));
+    let router = services(&fake, options, None);
+    let app = router.rest(Arc::new(String::new));
     let get_settings = async |tenant: Option<&'static str>| {
         let mut request = get("/api/v1/dnc/settings");
         tenant.map(|name| request.headers_mut().insert(TENANT_KEY, HeaderValue::from_static(name)));
@@ -430,7 +433,7 @@ async fn rule_returns_examples_and_must_match_some_number() {
     let fake = FakeCluster::bootstrapped();
     let path = "/api/v1/dnc/suppression/rules";
     let rule = |kind: &str, pattern: &str| post(path, &json!({"type": kind, "pattern": pattern}));
-    let added = expect(&fake, rule("regex", "^\\+1212555"), StatusCode::CREATED).await;
+    let added = expect_json(&fake, rule("regex", "^\\+1212555"), StatusCode::CREATED).await;
     assert_eq!(added["examples"], json!(["+12125550100", "+12125550101"]));
     for (kind, pattern) in [("regex", "^212555"), ("regex", "212-555-[0-9]{4}"), ("prefix", "212011")] {
         let problem = expect_problem(&fake, rule(kind, pattern), StatusCode::BAD_REQUEST).await;

@@ -4,19 +4,19 @@ use std::io::{Cursor, read_to_string};
 
 use axum::body::to_bytes;
 use axum::http::StatusCode;
-use dnc_cluster::testing::{FakeCluster, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
 use serde_json::{Value, json};
 
-use super::{expect, expect_problem, post_text, send};
+use super::{expect_json, expect_problem, post_text, send};
 
 const LEADS: &str = "Name,Phone\nAnn,201-555-0100\nBo,201-555-0101\n";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn upload_over_the_body_and_bulk_limits_returns_a_zip_of_results() {
     let fake = FakeCluster::bootstrapped();
-    fake.set_evaluation(number("2015550101"), listed("federal"));
+    fake.set_evaluation(number("2015550101"), listed_evaluation("federal"));
     for unlisted in ["2015550100", "2015550102"] {
-        fake.set_evaluation(number(unlisted), clear("federal"));
+        fake.set_evaluation(number(unlisted), clear_evaluation("federal"));
     }
     let leads = LEADS.to_owned() + &"Cy,201-555-0102\n".repeat(500);
     let response = send(&fake, post_text("/api/v1/dnc/scrub?file_name=leads.csv", "text/csv", leads.clone())).await;
@@ -33,7 +33,7 @@ async fn upload_over_the_body_and_bulk_limits_returns_a_zip_of_results() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_shows_the_columns() {
     let request = post_text("/api/v1/dnc/scrub?dry_run=true", "text/csv", LEADS);
-    let preview = expect(&FakeCluster::bootstrapped(), request, StatusCode::OK).await;
+    let preview = expect_json(&FakeCluster::bootstrapped(), request, StatusCode::OK).await;
     let table = &preview["tables"][0];
     assert_eq!(
         (&table["phone_columns"], &table["rows"], &table["sample"][0][0]),

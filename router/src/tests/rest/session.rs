@@ -2,28 +2,28 @@
 
 use dnc_core::catalog::Change;
 use dnc_core::tenant::ListTerms;
-use dnc_pipeline::Mode;
+use dnc_pipeline::AuthMode;
 use dnc_pipeline::jwt::testing::{self, Signer};
 use dnc_pipeline::jwt::{JwtOptions, PublicKeys, TokenVerifier};
 
 use super::*;
 
-struct Router {
+struct TestRouter {
     app: App,
     signer: Signer,
 }
 
-impl Router {
+impl TestRouter {
     fn new() -> Self {
-        let (fake, signer, keys) = (FakeCluster::upgraded(), Signer::new("login"), PublicKeys::empty());
+        let (fake, signer, keys) = (FakeCluster::at_latest_level(), Signer::with_key_id("login"), PublicKeys::empty());
         for name in ["east", "west"] {
             fake.change(Change::CreateTenant { name: name.into(), terms: ListTerms::everything() });
         }
         keys.replace(&testing::jwks(&[&signer])).expect("a key set");
         let tokens = TokenVerifier::new(JwtOptions { client_id: "console".into(), ..testing::options() }, keys);
-        let options = Options { authentication: Mode::Required, ..Options::default() };
-        let state = services(&fake, options, Some(tokens));
-        Self { app: state.rest(Arc::new(String::new)), signer }
+        let options = Options { authentication: AuthMode::Required, ..Options::default() };
+        let router_services = services(&fake, options, Some(tokens));
+        Self { app: router_services.rest(Arc::new(String::new)), signer }
     }
 
     /// Sends a request with a token that has these claims, besides the usual ones.
@@ -43,14 +43,14 @@ impl Router {
 #[tokio::test]
 async fn without_authentication_there_is_no_user_and_no_provider() {
     let fake = FakeCluster::bootstrapped();
-    let session = expect(&fake, get("/api/v1/session"), StatusCode::OK).await;
+    let session = expect_json(&fake, get("/api/v1/session"), StatusCode::OK).await;
     assert_eq!(session, json!({"authentication_required": false, "single_sign_on": false}));
     expect_problem(&fake, get("/api/v1/session/provider"), StatusCode::NOT_FOUND).await;
 }
 
 #[tokio::test]
 async fn any_role_can_read_its_name_permissions_and_tenants() {
-    let router = Router::new();
+    let router = TestRouter::new();
     let claims = json!({"azp": "console", "email": "ada@example.com", "dnc_role": "telephony", "dnc_tenant": ["west", "east", "staff"]});
     let user = json!({
         "name": "ada@example.com", "name_is_enforced": true, "roles": ["telephony"],
@@ -66,7 +66,7 @@ async fn any_role_can_read_its_name_permissions_and_tenants() {
 
 #[tokio::test]
 async fn a_signed_in_user_cannot_choose_the_recorded_name_but_a_service_can() {
-    let router = Router::new();
+    let router = TestRouter::new();
     for (client, recorded) in [("console", "ada@example.com"), ("dialer", "agent-7")] {
         let claims = json!({"azp": client, "email": "ada@example.com", "dnc_role": "compliance"});
         let rule = json!({"type": "area_code", "pattern": if client == "console" { "201" } else { "202" }, "author": "agent-7"});

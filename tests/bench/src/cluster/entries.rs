@@ -209,7 +209,7 @@ fn opt_out(number: PhoneNumber) -> v1::AddSuppressionRequest {
     }
 }
 
-/// Builds an exemption based on a purchase in the last 500 days.
+/// Builds an exemption whose basis (`ground` in the API) is a purchase in the last 500 days.
 fn exemption(number: PhoneNumber) -> v1::GrantExemptionRequest {
     let days = jiff::Span::new().days(1 + (number.to_u64() % 500) as i64);
     v1::GrantExemptionRequest {

@@ -60,7 +60,7 @@ struct GrpcConnection {
     next_stream_id: u32,
     in_flight: Vec<Call>,
     /// Response bytes received since the last `WINDOW_UPDATE`.
-    received: usize,
+    received_bytes: usize,
 }
 
 struct Call {
@@ -104,7 +104,7 @@ impl Rpc {
             return Ok(SlimCheckResponse::decode(response)?.verdict());
         }
         let GateResult { passes, check } = GateResult::decode(response)?;
-        ensure!(passes, "the gate stopped a call to a number that is not listed");
+        ensure!(passes, "the gate denied a call to a number that is not listed");
         Ok(check.unwrap_or_default().verdict())
     }
 }
@@ -114,9 +114,9 @@ impl Rpc {
 impl GrpcConnection {
     async fn open(router: SocketAddr, credentials: &Credentials, rpc: Rpc) -> Result<Self> {
         let mut io = BufferedConnection::new(dial(&router.to_string(), credentials.ca.as_ref(), Protocol::Grpc).await?);
-        io.out.extend_from_slice(frame::PREFACE);
-        FrameHeader::new(kind::SETTINGS, 0, 0, 0).write(&mut io.out);
-        write_window_update(&mut io.out, 2 * WINDOW_INCREMENT);
+        io.write_buffer.extend_from_slice(frame::PREFACE);
+        FrameHeader::new(kind::SETTINGS, 0, 0, 0).write(&mut io.write_buffer);
+        write_window_update(&mut io.write_buffer, 2 * WINDOW_INCREMENT);
         let fields = [
             (":method", "POST"),
             (":scheme", "http"),
@@ -136,7 +136,7 @@ impl GrpcConnection {
             decoder: hpack::Decoder::default(),
             next_stream_id: 1,
             in_flight: Vec::new(),
-            received: 0,
+            received_bytes: 0,
         })
     }
 
@@ -151,17 +151,17 @@ impl GrpcConnection {
             }
             self.io.flush().await?;
             self.io.read_more().await?;
-            while let Some(head) =
-                FrameHeader::read(self.io.peek()).filter(|head| HEADER_LEN + head.length <= self.io.peek().len())
+            while let Some(header) =
+                FrameHeader::read(self.io.peek()).filter(|header| HEADER_LEN + header.length <= self.io.peek().len())
             {
-                self.handle_frame(head, &mut tally)?;
-                self.io.consume(HEADER_LEN + head.length);
+                self.handle_frame(header, &mut tally)?;
+                self.io.consume(HEADER_LEN + header.length);
             }
         }
     }
 
     fn start_call(&mut self, query: Query) {
-        let (stream, request, out) = (self.next_stream_id, query.request(), &mut self.io.out);
+        let (stream, request, out) = (self.next_stream_id, query.request(), &mut self.io.write_buffer);
         self.next_stream_id += 2;
         frame::write_headers(out, stream, false, &self.header_block);
         FrameHeader::new(kind::DATA, flag::END_STREAM, stream, framing::PREFIX_LEN + request.encoded_len()).write(out);
@@ -170,18 +170,21 @@ impl GrpcConnection {
     }
 
     /// Handles one fully buffered frame. A message or header block that spans several frames is an error.
-    fn handle_frame(&mut self, head: FrameHeader, tally: &mut Tally) -> Result<()> {
-        let payload = &self.io.peek()[HEADER_LEN..][..head.length];
-        let call = || {
-            self.in_flight.iter().position(|call| call.stream == head.stream).context("a response on an unknown stream")
+    fn handle_frame(&mut self, header: FrameHeader, tally: &mut Tally) -> Result<()> {
+        let payload = &self.io.peek()[HEADER_LEN..][..header.length];
+        let find_call = || {
+            self.in_flight
+                .iter()
+                .position(|find_call| find_call.stream == header.stream)
+                .context("a response on an unknown stream")
         };
-        match head.kind {
+        match header.kind {
             kind::DATA => {
-                let index = call()?;
+                let index = find_call()?;
                 self.in_flight[index].verdict = Some(self.rpc.verdict(framing::first_message(payload, MAX_PAYLOAD)?)?);
-                self.received += head.length;
-                if self.received >= WINDOW_INCREMENT {
-                    write_window_update(&mut self.io.out, std::mem::take(&mut self.received));
+                self.received_bytes += header.length;
+                if self.received_bytes >= WINDOW_INCREMENT {
+                    write_window_update(&mut self.io.write_buffer, std::mem::take(&mut self.received_bytes));
                 }
             }
             kind::HEADERS => {
@@ -189,16 +192,16 @@ impl GrpcConnection {
                 let decoded =
                     self.decoder.decode(payload, |name, value| status_ok |= name == b"grpc-status" && value == b"0");
                 ensure!(decoded.is_ok(), "cannot decode the response headers");
-                if head.ends_stream() {
-                    let Call { query, started, verdict, .. } = self.in_flight.swap_remove(call()?);
+                if header.ends_stream() {
+                    let Call { query, started, verdict, .. } = self.in_flight.swap_remove(find_call()?);
                     let verdict = verdict.filter(|_| status_ok).context("the router rejected a call")?;
                     tally.record_verdicts(started, &[query], [verdict].into_iter())?;
                 }
             }
-            kind::SETTINGS | kind::PING if !head.has(flag::ACK) => {
-                let echo = if head.kind == kind::PING { payload.to_vec() } else { Vec::new() };
-                FrameHeader::new(head.kind, flag::ACK, 0, echo.len()).write(&mut self.io.out);
-                self.io.out.extend(echo);
+            kind::SETTINGS | kind::PING if !header.has(flag::ACK) => {
+                let echo = if header.kind == kind::PING { payload.to_vec() } else { Vec::new() };
+                FrameHeader::new(header.kind, flag::ACK, 0, echo.len()).write(&mut self.io.write_buffer);
+                self.io.write_buffer.extend(echo);
             }
             kind::SETTINGS | kind::PING | kind::WINDOW_UPDATE => {}
             other => bail!("the router sent a frame of type {other}"),

@@ -31,7 +31,7 @@ use crate::wrk::{self, Endpoint};
 
 /// The replication factor, if the cluster has enough nodes.
 const REPLICAS: usize = 3;
-/// gRPC connections per router, except in the stream and idle modes.
+/// gRPC connections per router, except in the stream and sequential modes.
 const CONNECTIONS: usize = 4;
 /// Each stream has its own connection. This keeps about 4,000 numbers in flight, comparable to 50 Redis clients with a
 /// pipeline depth of 100.
@@ -40,7 +40,7 @@ const STREAMS: usize = 16;
 const BATCHES_IN_FLIGHT: usize = 2;
 /// Far longer than any latency worth reporting.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Seconds between archiver rounds: short, so that archiving competes with the load.
+/// Seconds between runs of the audit log archiver: short, so that archiving competes with the load.
 const ARCHIVE_INTERVAL_S: u32 = 1;
 
 /// The API and concurrency that the load generator uses for checks.
@@ -53,11 +53,11 @@ pub enum CheckMode {
     /// `Check`, with this many calls in flight per connection.
     Unary(usize),
     /// Single calls by a minimal HTTP/2 client, this many in flight on each connection.
-    Frames(Rpc, usize),
+    RawHttp2(Rpc, usize),
     /// `Check`, one call at a time.
-    Idle,
+    Sequential,
     /// REST bulk checks, with this many numbers per request.
-    Json(usize),
+    RestBulk(usize),
     /// Single REST requests by `wrk`, to the first router.
     Wrk(Endpoint),
 }
@@ -82,8 +82,8 @@ struct BenchEnv<'p> {
 // === impl ClusterEnv for BenchEnv ===
 
 impl ClusterEnv for BenchEnv<'_> {
-    fn place(&mut self, process: ProcessRef, data: &Path) -> Result<Placement> {
-        let mut placement = self.inner.place(process, data)?;
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = self.inner.place(process, data_dir)?;
         if process.role == Role::Meta {
             placement.options.env_vars.push(("DNC_INITIAL_NODES".into(), self.nodes.to_string()));
             placement.options.env_vars.push(("DNC_REPLICATION".into(), self.nodes.min(REPLICAS).to_string()));
@@ -143,24 +143,25 @@ impl BenchCluster {
     async fn start_dev(binary: Option<&Path>) -> Result<Self> {
         let mut bench =
             Self::start_additional_in(ClusterSize { meta: 0, nodes: 0, routers: 0 }, &mut Loopback, binary).await?;
-        let (data, role) = (bench.cluster.dir().join("dev"), Role::Router);
-        let Placement { grpc, http, options, .. } = Loopback.place(ProcessRef { role, index: 0 }, &data)?;
+        let (data_dir, role) = (bench.cluster.dir().join("dev"), Role::Router);
+        let Placement { grpc, http, options, .. } = Loopback.place(ProcessRef { role, index: 0 }, &data_dir)?;
         let arguments = vec![
             "dev".into(),
-            format!("--data-dir={}", data.display()),
+            format!("--data-dir={}", data_dir.display()),
             format!("--grpc-listen={grpc}"),
             format!("--http-listen={http}"),
         ];
-        let (binary, log, log_filter) = (bench.cluster.binary().into(), data.with_extension("log"), LOG_FILTER.into());
-        let launch =
-            ProcessSpec { role, index: 0, binary, arguments, grpc, http, data_dir: data, log, log_filter, options };
-        bench.cluster.routers.push(Process::start(launch)?);
+        let (binary, log, log_filter) =
+            (bench.cluster.binary().into(), data_dir.with_extension("log"), LOG_FILTER.into());
+        let spec = ProcessSpec { role, index: 0, binary, arguments, grpc, http, data_dir, log, log_filter, options };
+        bench.cluster.routers.push(Process::start(spec)?);
         bench.cluster.wait_ready(READY_TIMEOUT).await?;
         bench.cluster.wait_healthy().await?;
         Ok(bench)
     }
 
-    /// Starts a cluster of any size in the given environment, while another cluster runs.
+    /// Starts a cluster of any size in the given environment. It does not take the machine-wide test lock, so it can
+    /// run alongside another cluster.
     pub async fn start_additional_in(
         size: ClusterSize,
         env: &mut dyn ClusterEnv,
@@ -184,7 +185,7 @@ impl BenchCluster {
     }
 
     /// Returns the total resident memory of all processes, in bytes.
-    pub fn memory(&self) -> Result<u64> {
+    pub fn resident_bytes(&self) -> Result<u64> {
         let processes = self.cluster.meta.iter().chain(&self.cluster.nodes).chain(&self.cluster.routers);
         processes.map(|process| Ok(process.memory()?.0)).sum()
     }
@@ -196,12 +197,12 @@ impl BenchCluster {
             CheckMode::Packed(size) => (CONNECTIONS, BATCHES_IN_FLIGHT, CheckMethod::Packed(size)),
             CheckMode::Stream(in_flight) => (STREAMS, 1, CheckMethod::Stream(in_flight)),
             CheckMode::Unary(concurrency) => (CONNECTIONS, concurrency, CheckMethod::Unary),
-            CheckMode::Frames(rpc, concurrency) => {
+            CheckMode::RawHttp2(rpc, concurrency) => {
                 let routers: Vec<_> = self.cluster.routers.iter().map(|router| router.grpc).collect();
                 return frames::measure(&routers, &self.dialer, rpc, concurrency, pool, window).await;
             }
-            CheckMode::Idle => (1, 1, CheckMethod::Unary),
-            CheckMode::Json(size) => return rest::measure(&routers, &self.dialer, size, pool, window).await,
+            CheckMode::Sequential => (1, 1, CheckMethod::Unary),
+            CheckMode::RestBulk(size) => return rest::measure(&routers, &self.dialer, size, pool, window).await,
             CheckMode::Wrk(endpoint) => {
                 let transport = if self.dialer.ca.is_some() { Transport::Tls } else { Transport::Plaintext };
                 return wrk::run(routers[0], transport, endpoint, self.dialer.key.as_deref(), pool, window);

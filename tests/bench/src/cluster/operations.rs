@@ -29,9 +29,11 @@ pub struct ResourceUsage {
     /// The largest resident memory of a process.
     pub memory: u64,
     /// The total resident memory of all processes.
-    pub memory_of_all: u64,
+    #[serde(rename = "memory_of_all")]
+    pub total_memory: u64,
     /// The largest peak resident memory of a process.
-    pub peak: u64,
+    #[serde(rename = "peak")]
+    pub peak_memory: u64,
     /// The size of the largest data directory.
     pub disk: u64,
 }
@@ -100,8 +102,8 @@ impl BenchCluster {
         });
         let merge = |a: ResourceUsage, b: ResourceUsage| ResourceUsage {
             memory: a.memory.max(b.memory),
-            memory_of_all: a.memory_of_all + b.memory_of_all,
-            peak: a.peak.max(b.peak),
+            total_memory: a.total_memory + b.total_memory,
+            peak_memory: a.peak_memory.max(b.peak_memory),
             disk: a.disk.max(b.disk),
         };
         let nodes = nodes.collect::<Result<Vec<_>>>()?.into_iter().fold(ResourceUsage::default(), merge);
@@ -175,11 +177,11 @@ pub(super) fn client(router: String, credentials: &Credentials) -> Result<Client
 }
 
 fn process_usage(process: &Process) -> Result<ResourceUsage> {
-    let (memory, peak) = process.memory()?;
-    Ok(ResourceUsage { memory, memory_of_all: memory, peak, disk: 0 })
+    let (memory, peak_memory) = process.memory()?;
+    Ok(ResourceUsage { memory, total_memory: memory, peak_memory, disk: 0 })
 }
 
-/// Returns the bytes allocated on disk for a directory tree.
+/// Returns the bytes allocated on disk for a directory tree. `stat` counts them in 512-byte blocks.
 fn disk_usage(dir: &Path) -> Result<u64> {
     use std::os::unix::fs::MetadataExt;
     let mut bytes = 0;

@@ -40,7 +40,8 @@ pub struct DataPoint {
     /// Measured after the import.
     router: ResourceUsage,
     /// The largest resident memory of a node before the import, in bytes.
-    node_empty: u64,
+    #[serde(rename = "node_empty")]
+    empty_node_bytes: u64,
     /// The fraction of a core that all routers, and all nodes, use while idle.
     router_idle: f64,
     nodes_idle: f64,
@@ -50,7 +51,8 @@ pub struct DataPoint {
 /// The CPU time per checked number in one workload.
 #[derive(Clone, Debug, serde::Serialize)]
 pub struct CheckCost {
-    work: &'static str,
+    #[serde(rename = "work")]
+    workload: &'static str,
     /// Microseconds summed over all routers, and over all nodes, excluding their idle usage.
     router_us: f64,
     nodes_us: f64,
@@ -82,35 +84,46 @@ async fn measure_point(numbers: u64, nodes: usize, window: Duration) -> Result<D
     let file = dir.path().join("list.txt");
     lists::write_full(&list, &file)?;
     let mut cluster = BenchCluster::start(nodes).await.context("start the cluster")?;
-    let node_empty = cluster.resource_usage()?.0.memory;
+    let empty_node_bytes = cluster.resource_usage()?.0.memory;
     let import_s = cluster.import_full_list(&file).await?.as_secs_f64();
     dir.close()?;
     let (after_import, router) = cluster.resource_usage()?;
     // After the restart, no background work from the import remains.
     let restart_s = cluster.restart().await?.as_secs_f64();
-    let node = ResourceUsage { peak: after_import.peak, disk: after_import.disk, ..cluster.resource_usage()?.0 };
+    let node =
+        ResourceUsage { peak_memory: after_import.peak_memory, disk: after_import.disk, ..cluster.resource_usage()?.0 };
     let before = cluster.cpu_time()?;
     // This sleep is the measurement window for idle CPU usage.
     tokio::time::sleep(window).await;
     let idle = cluster.cpu_time()? - before;
     let mut pool = QueryPool::new(&list, SEED);
     let mut checks = Vec::new();
-    for (work, mode) in WORKLOADS {
+    for (workload, mode) in WORKLOADS {
         let (before, started) = (cluster.cpu_time()?, Instant::now());
-        let rate = cluster.measure(mode, &mut pool, window).await.with_context(|| format!("measure {work}"))?;
+        let rate = cluster.measure(mode, &mut pool, window).await.with_context(|| format!("measure {workload}"))?;
         let (cpu, elapsed) = (cluster.cpu_time()? - before, started.elapsed());
         let us_per_number = |cpu: Duration, idle: Duration| {
             let idle_secs = idle.as_secs_f64() * elapsed.as_secs_f64() / window.as_secs_f64();
             (cpu.as_secs_f64() - idle_secs) * 1e6 / rate.total_numbers as f64
         };
         let (router_us, nodes_us) = (us_per_number(cpu.routers, idle.routers), us_per_number(cpu.nodes, idle.nodes));
-        checks.push(CheckCost { work, router_us, nodes_us });
+        checks.push(CheckCost { workload, router_us, nodes_us });
     }
     let core_share = |idle: Duration| idle.as_secs_f64() / window.as_secs_f64();
     let (router_idle, nodes_idle) = (core_share(idle.routers), core_share(idle.nodes));
     cluster.finish()?;
-    let point =
-        DataPoint { numbers, nodes, import_s, restart_s, node, router, node_empty, router_idle, nodes_idle, checks };
+    let point = DataPoint {
+        numbers,
+        nodes,
+        import_s,
+        restart_s,
+        node,
+        router,
+        empty_node_bytes,
+        router_idle,
+        nodes_idle,
+        checks,
+    };
     crate::report::log(format_args!("{point:?}"));
     Ok(point)
 }

@@ -32,7 +32,7 @@ pub fn svg(by_numbers: &[DataPoint], by_nodes: &[DataPoint]) -> String {
 /// Returns one line per workload, showing the combined CPU time of routers and nodes.
 fn cost_lines(points: &[DataPoint], x_value: fn(&DataPoint) -> f64, workloads: &[&'static str]) -> Vec<Line> {
     let coordinates = |workload: &str, point: &DataPoint| {
-        let cost = point.checks.iter().find(|cost| cost.work == workload)?;
+        let cost = point.checks.iter().find(|cost| cost.workload == workload)?;
         Some((x_value(point), cost.router_us + cost.nodes_us))
     };
     workloads
@@ -51,7 +51,7 @@ mod tests {
     use crate::growth::CheckCost;
 
     fn point(numbers: u64, nodes: usize) -> DataPoint {
-        let cost = |work| CheckCost { work, router_us: 0.2, nodes_us: 0.1 };
+        let cost = |workload| CheckCost { workload, router_us: 0.2, nodes_us: 0.1 };
         let node = ResourceUsage { memory: numbers, ..ResourceUsage::default() };
         DataPoint {
             numbers,
@@ -60,7 +60,7 @@ mod tests {
             restart_s: 1.0,
             node,
             router: node,
-            node_empty: 0,
+            empty_node_bytes: 0,
             router_idle: 0.0,
             nodes_idle: 0.0,
             checks: ["packed", "stream", "unary"].map(cost).into(),

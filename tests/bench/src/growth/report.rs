@@ -14,23 +14,24 @@ const REPLICAS: usize = 3;
 
 #[derive(Serialize)]
 struct GrowthReport<'a> {
-    circumstances: String,
+    #[serde(rename = "circumstances")]
+    run_description: String,
     by_numbers: &'a [DataPoint],
     by_nodes: &'a [DataPoint],
 }
 
 /// Prints the tables and writes the requested files.
 pub fn write(args: &GrowthArgs, by_numbers: &[DataPoint], by_nodes: &[DataPoint]) -> Result<()> {
-    let circumstances = describe_run();
+    let run_description = describe_run();
     let section = format!(
-        "{circumstances}\n\nBy list size, on {FIXED_NODE_COUNT} nodes that each store all numbers:\n\n{}\nBy node count, with {} numbers:\n\n{}",
+        "{run_description}\n\nBy list size, on {FIXED_NODE_COUNT} nodes that each store all numbers:\n\n{}\nBy node count, with {} numbers:\n\n{}",
         table(by_numbers, |point| thousands(point.numbers as f64), "numbers"),
         thousands(FIXED_LIST_SIZE as f64),
         table(by_nodes, |point| point.nodes.to_string(), "nodes"),
     );
     print(&section);
     if let Some(path) = &args.json {
-        let report = GrowthReport { circumstances, by_numbers, by_nodes };
+        let report = GrowthReport { run_description, by_numbers, by_nodes };
         let text = serde_json::to_string_pretty(&report)? + "\n";
         std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;
     }
@@ -45,7 +46,7 @@ pub fn write(args: &GrowthArgs, by_numbers: &[DataPoint], by_nodes: &[DataPoint]
 
 fn table(points: &[DataPoint], row_label: impl Fn(&DataPoint) -> String, heading: &str) -> String {
     let workloads: Vec<&str> =
-        points.first().map_or_else(Vec::new, |point| point.checks.iter().map(|cost| cost.work).collect());
+        points.first().map_or_else(Vec::new, |point| point.checks.iter().map(|cost| cost.workload).collect());
     let costs: String = workloads.iter().map(|workload| format!(" {workload}: router, nodes |")).collect();
     let mut text = format!(
         "| {heading} | import | million/s | restart | node memory | bytes per number | node peak | node disk | router peak | idle CPU: router, nodes |{costs}\n"
@@ -63,9 +64,9 @@ fn table(points: &[DataPoint], row_label: impl Fn(&DataPoint) -> String, heading
             point.restart_s,
             point.node.memory / 1_000_000,
             point.bytes_per_number(),
-            point.node.peak / 1_000_000,
+            point.node.peak_memory / 1_000_000,
             point.node.disk / 1_000_000,
-            point.router.peak / 1_000_000,
+            point.router.peak_memory / 1_000_000,
             point.router_idle * 100.0,
             point.nodes_idle * 100.0,
         ));
@@ -79,6 +80,6 @@ impl DataPoint {
     /// The nodes' resident memory per stored copy of a number, excluding the memory of empty nodes.
     fn bytes_per_number(&self) -> f64 {
         let stored = self.numbers as f64 * self.nodes.min(REPLICAS) as f64;
-        self.node.memory_of_all.saturating_sub(self.node_empty * self.nodes as u64) as f64 / stored
+        self.node.total_memory.saturating_sub(self.empty_node_bytes * self.nodes as u64) as f64 / stored
     }
 }

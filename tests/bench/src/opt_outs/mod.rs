@@ -57,7 +57,7 @@ pub struct DataPoint {
     add_idle: Latency,
     #[serde(rename = "beside")]
     add_during_bulk: Latency,
-    /// The throughput of that bulk add.
+    /// The throughput of the bulk add that ran while single adds were timed.
     #[serde(rename = "bulk_beside_per_second")]
     background_bulk_per_second: f64,
     /// The median latency of a search for one page of 1,000 entries.
@@ -162,7 +162,7 @@ async fn measure_point(
     let hit_us = measure_checks(cluster, numbers.hit_queries(kind)).await?;
     let idle_period = tokio::time::sleep(WINDOW).map(|()| Ok(WINDOW));
     let (check_idle, _) = sample_during(idle_period, CHECK_PAUSE, &mut check).await?;
-    let node_peak = cluster.resource_usage()?.0.peak;
+    let node_peak = cluster.resource_usage()?.0.peak_memory;
     let restart_s = cluster.restart().await?.as_secs_f64();
     let (node, _) = cluster.resource_usage()?;
     Ok(DataPoint {

@@ -13,10 +13,10 @@ use serde::Serialize;
 use self::summary::Measurement;
 pub use self::summary::Samples;
 use crate::args::Args;
-use crate::plan::Cell;
+use crate::plan::TableCell;
 use crate::setup::Setup;
 
-/// The section of documents between `<!-- bench-compare -->` and `<!-- /bench-compare -->`.
+/// The name of the Markdown section that the table replaces.
 const SECTION: &str = "bench-compare";
 
 /// The results of a comparison, and its conditions.
@@ -44,7 +44,7 @@ pub fn log(message: impl Display) {
 /// Prints the table and writes the requested files.
 pub fn write(
     args: &Args,
-    cells: &[Cell],
+    cells: &[TableCell],
     samples: &Samples,
     memory: &[(String, u64)],
     versions: &[String],

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use serde::Serialize;
 
 use crate::measure::{Rate, median};
-use crate::plan::{Cell, Load};
+use crate::plan::{Load, TableCell};
 
 /// The result of each load in each round.
 pub type Samples = HashMap<Load, Vec<Rate>>;
@@ -46,10 +46,15 @@ pub struct Medians {
 
 impl Measurement {
     /// Summarizes the rounds of a cell.
-    pub fn for_cell(cell: &Cell, samples: &Samples) -> Self {
-        let own = &samples[&cell.load];
+    pub fn for_cell(cell: &TableCell, samples: &Samples) -> Self {
+        let measured = &samples[&cell.load];
         let compare = |(name, load): &(String, Load)| {
-            let ratios = || own.iter().zip(&samples[load]).map(|(own, other)| own.per_second / other.per_second);
+            let ratios = || {
+                measured
+                    .iter()
+                    .zip(&samples[load])
+                    .map(|(measured, reference)| measured.per_second / reference.per_second)
+            };
             Comparison {
                 with: name.clone(),
                 medians: Medians::from_rates(&samples[load]),
@@ -62,7 +67,7 @@ impl Measurement {
             workload: cell.workload.name,
             title: cell.workload.title,
             setup: cell.setup.name,
-            medians: Medians::from_rates(own),
+            medians: Medians::from_rates(measured),
             comparisons: cell.references.iter().map(compare).collect(),
         }
     }

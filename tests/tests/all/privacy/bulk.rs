@@ -1,5 +1,7 @@
-//! Sends the multi-number requests of the leak test: bulk requests, streams, files, lists and rules. Each mixes
-//! well-formed and malformed numbers.
+//! Sends bulk requests, streams, files, lists and rules for the test that phone numbers do not leak into logs or
+//! errors. Each mixes well-formed and malformed *canaries*, the numbers that the test later searches for.
+//!
+//! In the API, `ground` is an exemption's legal basis.
 
 use anyhow::Result;
 use dnc_core::number::PhoneNumber;
@@ -16,7 +18,7 @@ use tokio_stream::StreamExt;
 use tonic::transport::Channel;
 
 use super::canaries::{Canaries, malformed, well_formed};
-use super::requests::{Outcomes, Rejection, RouterAddrs, grpc_request};
+use super::requests::{Outcomes, Rejection, RouterAddrs, request_with_id};
 use super::sampled;
 
 /// Imports valid lists with some of the canary numbers, and then lists that cannot be parsed.
@@ -32,7 +34,7 @@ pub async fn import_lists(addrs: &RouterAddrs, canaries: &Canaries) -> Result<Ou
         })
         .collect();
     outcomes.record("Import", first, router.import(forced_import_header("federal"), &files).await);
-    let texts = |render: fn(PhoneNumber, usize) -> String| -> String {
+    let csv_rows = |render: fn(PhoneNumber, usize) -> String| -> String {
         canaries
             .numbers
             .iter()
@@ -41,8 +43,9 @@ pub async fn import_lists(addrs: &RouterAddrs, canaries: &Canaries) -> Result<Ou
             .collect()
     };
     let name = format!("{}.csv", well_formed(first, 2));
-    let broken = Upload::new(&name, format!("phone,{first}\n{}{}", texts(well_formed), texts(malformed)));
-    let headerless = Upload::new(&name, texts(malformed));
+    let partly_malformed =
+        Upload::new(&name, format!("phone,{first}\n{}{}", csv_rows(well_formed), csv_rows(malformed)));
+    let headerless = Upload::new(&name, csv_rows(malformed));
     let header = v1::ImportHeader { covers_everywhere: true, ..forced_import_header("federal") };
     for header in [
         v1::ImportHeader { rejects: true, ..header.clone() },
@@ -50,7 +53,7 @@ pub async fn import_lists(addrs: &RouterAddrs, canaries: &Canaries) -> Result<Ou
         v1::ImportHeader { csv_column: first.to_string(), ..header.clone() },
         v1::ImportHeader { list_date: first.to_string(), ..header },
     ] {
-        for file in [&broken, &headerless] {
+        for file in [&partly_malformed, &headerless] {
             outcomes.record("Import", first, router.import(header.clone(), std::slice::from_ref(file)).await);
         }
     }
@@ -59,15 +62,17 @@ pub async fn import_lists(addrs: &RouterAddrs, canaries: &Canaries) -> Result<Ou
         numbers::today()
     );
     for render in [malformed, well_formed] {
-        let (body, raw) = (format!("phone,x\n{}", texts(render)), [("content-type", "application/octet-stream")]);
-        outcomes.send_rest("POST import", first, (addrs.rest, &path), &raw, body).await?;
+        let (body, headers) =
+            (format!("phone,x\n{}", csv_rows(render)), [("content-type", "application/octet-stream")]);
+        outcomes.send_rest("POST import", first, (addrs.rest, &path), &headers, body).await?;
     }
     Ok(outcomes)
 }
 
 const MAX_REST_BULK_SIZE: usize = 1_000;
 
-/// Sends all canary numbers to the bulk endpoints, and a sample of them to the remaining endpoints.
+/// Sends all canary numbers to the bulk endpoints, and every 101st input to the remaining endpoints. The odd step
+/// alternates between well-formed and malformed inputs.
 pub async fn send_all(addrs: &RouterAddrs, canaries: &Canaries) -> Result<Outcomes> {
     let mut outcomes = Outcomes::default();
     let channel = RouterClient::connect(addrs.grpc).await?.channel();
@@ -114,7 +119,7 @@ async fn send_checks(outcomes: &mut Outcomes, channel: &Channel, texts: &[(Phone
         ..v1::BulkCheckRequest::default()
     };
     if let Some(response) =
-        outcomes.record("BulkCheck", *first, client.bulk_check(grpc_request(bulk, first_text)).await)
+        outcomes.record("BulkCheck", *first, client.bulk_check(request_with_id(bulk, first_text)).await)
     {
         let results = response.into_inner().results.into_iter();
         record_item_errors(
@@ -128,7 +133,7 @@ async fn send_checks(outcomes: &mut Outcomes, channel: &Channel, texts: &[(Phone
     let packed =
         v1::PackedCheckRequest { numbers: digits, call_id: first_text.clone(), ..v1::PackedCheckRequest::default() };
     if let Some(response) =
-        outcomes.record("PackedCheck", *first, client.packed_check(grpc_request(packed, first_text)).await)
+        outcomes.record("PackedCheck", *first, client.packed_check(request_with_id(packed, first_text)).await)
     {
         for error in response.into_inner().errors {
             let (number, text) = (texts[error.at as usize / 2].0, error.error.unwrap_or_default().message);
@@ -139,7 +144,7 @@ async fn send_checks(outcomes: &mut Outcomes, channel: &Channel, texts: &[(Phone
         .iter()
         .map(|(_, text)| v1::CheckRequest { phone_number: text.clone(), call_id: text.clone(), ..Default::default() })
         .collect();
-    let stream = client.check_stream(grpc_request(tokio_stream::iter(requests), first_text)).await;
+    let stream = client.check_stream(request_with_id(tokio_stream::iter(requests), first_text)).await;
     if let Some(responses) = outcomes.record("CheckStream", *first, stream) {
         let responses: Vec<_> = responses.into_inner().filter_map(Result::ok).collect().await;
         let errors = responses.into_iter().map(|item| item.error.map_or_else(String::new, |error| error.message));
@@ -160,7 +165,7 @@ async fn send_opt_outs(outcomes: &mut Outcomes, channel: &Channel, texts: &[(Pho
     for partial in [false, true] {
         let items = texts.iter().map(to_item).collect();
         let bulk = v1::BulkAddSuppressionsRequest { items, partial, ..Default::default() };
-        let added = client.bulk_add_suppressions(grpc_request(bulk, first_text)).await;
+        let added = client.bulk_add_suppressions(request_with_id(bulk, first_text)).await;
         if let Some(response) = outcomes.record("BulkAddSuppressions", *first, added) {
             let errors = response.into_inner().results.into_iter().map(|item| item.error);
             self::record_item_errors(outcomes, "BulkAddSuppressions", texts, errors);
@@ -171,11 +176,15 @@ async fn send_opt_outs(outcomes: &mut Outcomes, channel: &Channel, texts: &[(Pho
         cursor: first_text.clone(),
         ..Default::default()
     };
-    outcomes.record("SearchSuppressions", *first, client.search_suppressions(grpc_request(search, first_text)).await);
+    outcomes.record(
+        "SearchSuppressions",
+        *first,
+        client.search_suppressions(request_with_id(search, first_text)).await,
+    );
     for partial in [false, true] {
         let (phone_numbers, reason) = (numbers.clone(), first_text.clone());
         let bulk = v1::BulkRemoveSuppressionsRequest { phone_numbers, reason, partial, ..Default::default() };
-        let removed = client.bulk_remove_suppressions(grpc_request(bulk, first_text)).await;
+        let removed = client.bulk_remove_suppressions(request_with_id(bulk, first_text)).await;
         if let Some(response) = outcomes.record("BulkRemoveSuppressions", *first, removed) {
             let errors = response.into_inner().results.into_iter().map(|item| item.error);
             record_item_errors(outcomes, "BulkRemoveSuppressions", texts, errors);
@@ -202,7 +211,7 @@ async fn send_exemptions(outcomes: &mut Outcomes, channel: &Channel, texts: &[(P
             source: first_text.clone(),
             ..v1::BulkGrantExemptionsRequest::default()
         };
-        let granted = client.bulk_grant_exemptions(grpc_request(bulk, first_text)).await;
+        let granted = client.bulk_grant_exemptions(request_with_id(bulk, first_text)).await;
         let Some(response) = outcomes.record("BulkGrantExemptions", *first, granted) else { continue };
         let results = response.into_inner().results;
         let to_revoke = batch.iter().zip(&results).map(|((_, text), granted)| v1::NamedExemption {
@@ -216,7 +225,7 @@ async fn send_exemptions(outcomes: &mut Outcomes, channel: &Channel, texts: &[(P
         outcomes.record(
             "BulkRevokeExemptions",
             *first,
-            client.bulk_revoke_exemptions(grpc_request(bulk, first_text)).await,
+            client.bulk_revoke_exemptions(request_with_id(bulk, first_text)).await,
         );
     }
 }
@@ -234,7 +243,7 @@ async fn send_files(outcomes: &mut Outcomes, channel: &Channel, texts: &[(PhoneN
         let header = v1::ImportSuppressionsHeader { format: "csv".into(), registry: "internal".into() };
         let parts = [Part::Header(header), Part::Chunk(format!("{columns}{text}").into_bytes())];
         let parts = parts.map(|part| v1::ImportSuppressionsRequest { part: Some(part) });
-        let imported = client.import_suppressions(grpc_request(tokio_stream::iter(parts), first_text)).await;
+        let imported = client.import_suppressions(request_with_id(tokio_stream::iter(parts), first_text)).await;
         if let Some(response) = outcomes.record("ImportSuppressions", *first, imported) {
             for rejected in response.into_inner().refused_lines {
                 outcomes.errors.push(Rejection {
@@ -246,7 +255,11 @@ async fn send_files(outcomes: &mut Outcomes, channel: &Channel, texts: &[(PhoneN
         }
     }
     let export = v1::ExportSuppressionsRequest { format: "jsonl".into(), registry: String::new() };
-    outcomes.record("ExportSuppressions", *first, client.export_suppressions(grpc_request(export, first_text)).await);
+    outcomes.record(
+        "ExportSuppressions",
+        *first,
+        client.export_suppressions(request_with_id(export, first_text)).await,
+    );
 }
 
 async fn send_rules(outcomes: &mut Outcomes, channel: &Channel, texts: &[(PhoneNumber, String)]) {
@@ -259,7 +272,7 @@ async fn send_rules(outcomes: &mut Outcomes, channel: &Channel, texts: &[(PhoneN
         {
             let (r#type, pattern) = (kind.into(), pattern.to_owned());
             let rule = v1::AddRuleRequest { r#type, pattern, description: text.clone(), ..Default::default() };
-            let Some(added) = outcomes.record("AddRule", *number, client.add_rule(grpc_request(rule, text)).await)
+            let Some(added) = outcomes.record("AddRule", *number, client.add_rule(request_with_id(rule, text)).await)
             else {
                 continue;
             };
@@ -267,7 +280,7 @@ async fn send_rules(outcomes: &mut Outcomes, channel: &Channel, texts: &[(PhoneN
             outcomes.record(
                 "RemoveRule",
                 *number,
-                client.remove_rule(grpc_request(v1::RemoveRuleRequest { id }, text)).await,
+                client.remove_rule(request_with_id(v1::RemoveRuleRequest { id }, text)).await,
             );
         }
     }

@@ -1,4 +1,5 @@
-//! Canary phone numbers for the leak test, and a scanner that finds them in any output and any format.
+//! Canary phone numbers, which must not leak into logs or errors, and a scanner that finds them with or without
+//! separators.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -1,5 +1,5 @@
-//! Tests that phone numbers do not leak. Sends 1,000 canary numbers, well-formed and malformed, to every endpoint while
-//! a node crashes. None may appear in logs, metrics, traces, file names, or errors about other numbers.
+//! Tests that phone numbers do not leak. Sends 1,000 canary numbers, well-formed and malformed, to the gRPC and REST
+//! APIs while a node crashes. None may appear in logs, metrics, traces, file names, or errors about other numbers.
 
 mod bulk;
 mod canaries;
@@ -110,7 +110,7 @@ async fn numbers_appear_only_in_responses_about_them() -> Result<()> {
     }
     ensure!(has_debug_logs, "nothing is logged at debug");
     let traced = traces.received();
-    ensure!(traced.windows(15).any(|name| name == b"add_suppression"), "there are no traces of calls");
+    ensure!(traced.windows(15).any(|name| name == b"add_suppression"), "no request traces were exported");
     assert_no_leak(&canaries, "a trace", &traced)?;
     cluster.passed()
 }

@@ -1,5 +1,5 @@
-//! Sends the single-number requests of the leak test, with well-formed and malformed numbers, and records their
-//! outcomes.
+//! Sends well-formed and malformed single-number requests and records their outcomes, for the test that phone numbers
+//! do not leak into logs or errors. In the API, `ground` is an exemption's legal basis.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -89,7 +89,7 @@ impl Outcomes {
 }
 
 /// Builds a gRPC request that also has the number `text` as its request ID, if that is a valid header value.
-pub fn grpc_request<T>(message: T, text: &str) -> Request<T> {
+pub fn request_with_id<T>(message: T, text: &str) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(REQUEST_TIMEOUT);
     if let Ok(id) = text.parse() {
@@ -122,10 +122,10 @@ async fn send_checks(outcomes: &mut Outcomes, channel: &Channel, number: PhoneNu
         correlation_id: text.into(),
         ..v1::CheckRequest::default()
     };
-    outcomes.record("Check", number, client.check(grpc_request(request.clone(), text)).await);
+    outcomes.record("Check", number, client.check(request_with_id(request.clone(), text)).await);
     // This request is so large that it is rejected before it is decoded.
     let oversized = v1::CheckRequest { campaign: format!("{text}{}", " ".repeat(20_000)), ..request };
-    outcomes.record("Check", number, client.check(grpc_request(oversized, text)).await);
+    outcomes.record("Check", number, client.check(request_with_id(oversized, text)).await);
 }
 
 async fn send_opt_outs(outcomes: &mut Outcomes, channel: &Channel, number: PhoneNumber, text: &str) {
@@ -140,17 +140,17 @@ async fn send_opt_outs(outcomes: &mut Outcomes, channel: &Channel, number: Phone
         metadata: [(text.to_owned(), text.to_owned())].into(),
         ..v1::AddSuppressionRequest::default()
     };
-    outcomes.record("AddSuppression", number, client.add_suppression(grpc_request(addition.clone(), text)).await);
+    outcomes.record("AddSuppression", number, client.add_suppression(request_with_id(addition.clone(), text)).await);
     for registry in ["federal", "nowhere"] {
         let misdirected = v1::AddSuppressionRequest { registry: registry.into(), ..addition.clone() };
-        outcomes.record("AddSuppression", number, client.add_suppression(grpc_request(misdirected, text)).await);
+        outcomes.record("AddSuppression", number, client.add_suppression(request_with_id(misdirected, text)).await);
     }
     let verification = v1::VerifySuppressionRequest { phone_number: text.into(), ..Default::default() };
-    outcomes.record("VerifySuppression", number, client.verify_suppression(grpc_request(verification, text)).await);
+    outcomes.record("VerifySuppression", number, client.verify_suppression(request_with_id(verification, text)).await);
     let by_number = v1::SearchSuppressionsRequest { number: text.into(), ..Default::default() };
     let by_author = v1::SearchSuppressionsRequest { added_by: text.into(), ..Default::default() };
     for search in [by_number, by_author] {
-        outcomes.record("SearchSuppressions", number, client.search_suppressions(grpc_request(search, text)).await);
+        outcomes.record("SearchSuppressions", number, client.search_suppressions(request_with_id(search, text)).await);
     }
     let removal = v1::RemoveSuppressionRequest {
         phone_number: text.into(),
@@ -158,9 +158,9 @@ async fn send_opt_outs(outcomes: &mut Outcomes, channel: &Channel, number: Phone
         removed_by: text.into(),
         ..v1::RemoveSuppressionRequest::default()
     };
-    outcomes.record("RemoveSuppression", number, client.remove_suppression(grpc_request(removal, text)).await);
+    outcomes.record("RemoveSuppression", number, client.remove_suppression(request_with_id(removal, text)).await);
     let erasure = v1::EraseNumberRequest { phone_number: text.into(), dry_run: false };
-    outcomes.record("EraseNumber", number, client.erase_number(grpc_request(erasure, text)).await);
+    outcomes.record("EraseNumber", number, client.erase_number(request_with_id(erasure, text)).await);
 }
 
 async fn send_exemptions(outcomes: &mut Outcomes, channel: &Channel, number: PhoneNumber, text: &str) {
@@ -175,22 +175,22 @@ async fn send_exemptions(outcomes: &mut Outcomes, channel: &Channel, number: Pho
         force: true,
         ..v1::GrantExemptionRequest::default()
     };
-    // This grant is rejected, either because the consumer has opted out or because `since` is not a date.
-    let unforced = v1::GrantExemptionRequest { force: false, since: text.into(), ..grant.clone() };
-    for grant in [grant, unforced] {
-        outcomes.record("GrantExemption", number, client.grant_exemption(grpc_request(grant, text)).await);
+    // This grant is rejected, because `since` is not a date.
+    let invalid_grant = v1::GrantExemptionRequest { force: false, since: text.into(), ..grant.clone() };
+    for grant in [grant, invalid_grant] {
+        outcomes.record("GrantExemption", number, client.grant_exemption(request_with_id(grant, text)).await);
     }
     let request = v1::ListExemptionsRequest { phone_number: text.into() };
-    outcomes.record("ListExemptions", number, client.list_exemptions(grpc_request(request, text)).await);
+    outcomes.record("ListExemptions", number, client.list_exemptions(request_with_id(request, text)).await);
     let search = v1::SearchExemptionsRequest { number: text.into(), ..Default::default() };
-    outcomes.record("SearchExemptions", number, client.search_exemptions(grpc_request(search, text)).await);
+    outcomes.record("SearchExemptions", number, client.search_exemptions(request_with_id(search, text)).await);
     let revocation = v1::RevokeExemptionRequest {
         phone_number: text.into(),
         reason: format!("{text} took it back"),
         revoked_by: text.into(),
         ..v1::RevokeExemptionRequest::default()
     };
-    outcomes.record("RevokeExemption", number, client.revoke_exemption(grpc_request(revocation, text)).await);
+    outcomes.record("RevokeExemption", number, client.revoke_exemption(request_with_id(revocation, text)).await);
 }
 
 async fn send_rest_requests(
@@ -200,25 +200,27 @@ async fn send_rest_requests(
     text: &str,
 ) -> Result<()> {
     let escaped = url_encode(text);
-    let id = [("x-request-id", text)];
-    let id = if text.bytes().all(|byte| byte.is_ascii_graphic()) { &id[..] } else { &[] };
+    let id_header = [("x-request-id", text)];
+    let id_header = if text.bytes().all(|byte| byte.is_ascii_graphic()) { &id_header[..] } else { &[] };
     let by_path = format!("/api/v1/dnc/check/{escaped}?call_id={escaped}&checked_by={escaped}");
-    outcomes.send_rest("GET check", number, (router, &by_path), id, String::new()).await?;
+    outcomes.send_rest("GET check", number, (router, &by_path), id_header, String::new()).await?;
     let request = json!({ "phone_number": text }).to_string();
-    outcomes.send_rest("POST check", number, (router, "/api/v1/dnc/check"), id, request.clone()).await?;
+    outcomes.send_rest("POST check", number, (router, "/api/v1/dnc/check"), id_header, request.clone()).await?;
     // A truncated body, and then an unknown parameter, path and tenant.
     let truncated = request[..request.len() - 1].to_owned();
-    outcomes.send_rest("POST check", number, (router, "/api/v1/dnc/check"), id, truncated).await?;
+    outcomes.send_rest("POST check", number, (router, "/api/v1/dnc/check"), id_header, truncated).await?;
     let unknown = format!("/api/v1/dnc/check/{escaped}?{escaped}={escaped}");
-    outcomes.send_rest("GET check", number, (router, &unknown), id, String::new()).await?;
-    outcomes.send_rest("GET check", number, (router, &format!("/api/v1/dnc/{escaped}")), id, String::new()).await?;
+    outcomes.send_rest("GET check", number, (router, &unknown), id_header, String::new()).await?;
+    outcomes
+        .send_rest("GET check", number, (router, &format!("/api/v1/dnc/{escaped}")), id_header, String::new())
+        .await?;
     let tenant = [("x-dnc-tenant", &number.to_string()[1..])];
     outcomes.send_rest("POST check", number, (router, "/api/v1/dnc/check"), &tenant, request).await?;
 
     let opt_out = json!({ "phone_number": text, "reason": text, "added_by": text }).to_string();
-    outcomes.send_rest("POST suppression", number, (router, "/api/v1/dnc/suppression"), id, opt_out).await?;
+    outcomes.send_rest("POST suppression", number, (router, "/api/v1/dnc/suppression"), id_header, opt_out).await?;
     let entries = format!("/api/v1/dnc/suppression?number={escaped}");
-    outcomes.send_rest("GET suppression", number, (router, &entries), id, String::new()).await?;
+    outcomes.send_rest("GET suppression", number, (router, &entries), id_header, String::new()).await?;
     let entry = format!("/api/v1/dnc/suppression/{escaped}?reason={escaped}&removed_by={escaped}");
-    outcomes.send_rest("DELETE suppression", number, (router, &entry), id, String::new()).await
+    outcomes.send_rest("DELETE suppression", number, (router, &entry), id_header, String::new()).await
 }

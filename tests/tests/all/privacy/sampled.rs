@@ -1,4 +1,8 @@
-//! Requests that the leak test sends for only a sample of its numbers.
+//! Part of the test that phone numbers do not leak into logs or errors: requests that it sends for only a sample of its
+//! numbers.
+//!
+//! `Explain` and `cluster/why` describe the state of a number's shard. `dnc/internal` is the company's internal DNC
+//! list (its opt-outs), and `ground` is an exemption's legal basis.
 
 use anyhow::Result;
 use dnc_core::number::PhoneNumber;
@@ -11,9 +15,10 @@ use serde_json::{Value, json};
 use tonic::transport::Channel;
 
 use super::canaries::url_encode;
-use super::requests::{Outcomes, RouterAddrs, grpc_request};
+use super::requests::{Outcomes, RouterAddrs, request_with_id};
 
-/// Sends each of these requests for `number`, formatted as `text`.
+/// Sends the sampled gRPC and REST requests for `number`, formatted as `text`. The gRPC requests also use `text` as
+/// their request ID.
 pub async fn send_all(
     outcomes: &mut Outcomes,
     addrs: &RouterAddrs,
@@ -25,10 +30,14 @@ pub async fn send_all(
     outcomes.record(
         "Explain",
         number,
-        ClusterServiceClient::new(channel.clone()).explain(grpc_request(explain, text)).await,
+        ClusterServiceClient::new(channel.clone()).explain(request_with_id(explain, text)).await,
     );
     let lookup = v1::LookupRequest { registry: "federal".into(), phone_number: text.into() };
-    outcomes.record("Lookup", number, SyncServiceClient::new(channel.clone()).lookup(grpc_request(lookup, text)).await);
+    outcomes.record(
+        "Lookup",
+        number,
+        SyncServiceClient::new(channel.clone()).lookup(request_with_id(lookup, text)).await,
+    );
 
     for (endpoint, body) in rest_calls(number, text) {
         let (_, route) = endpoint.split_once(' ').expect("a method and a route");
@@ -50,7 +59,7 @@ fn rest_calls(number: PhoneNumber, text: &str) -> Vec<(&'static str, Value)> {
     // The number opted out today, so only a forced grant succeeds.
     let mut forced = grant.clone();
     forced["force"] = true.into();
-    let unknown = json!({ "phone_number": text, "exemption_id": "0198c0de-0000-7000-8000-000000000001" });
+    let unknown_exemption = json!({ "phone_number": text, "exemption_id": "0198c0de-0000-7000-8000-000000000001" });
     let opt_out = json!({ "phone_number": text, "reason": text, "added_by": text });
     let rule = |pattern: &str| json!({ "type": "prefix", "pattern": pattern, "description": text });
     vec![
@@ -60,7 +69,7 @@ fn rest_calls(number: PhoneNumber, text: &str) -> Vec<(&'static str, Value)> {
         ("GET dnc/exemptions/{phone}", Value::Null),
         ("GET dnc/exemptions?number={phone}", Value::Null),
         ("DELETE dnc/exemptions/{phone}?reason={phone}&revoked_by={phone}", Value::Null),
-        ("POST dnc/exemptions/bulk-revoke", json!({ "items": [unknown], "reason": text })),
+        ("POST dnc/exemptions/bulk-revoke", json!({ "items": [unknown_exemption], "reason": text })),
         ("POST dnc/suppression/bulk", json!({ "items": [opt_out] })),
         ("POST dnc/suppression/bulk-remove", json!({ "phone_numbers": [text], "reason": text })),
         ("POST dnc/internal", opt_out),

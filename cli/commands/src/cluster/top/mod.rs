@@ -16,7 +16,7 @@ use ratatui::crossterm::event::{self, KeyCode, KeyModifiers};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::args::{ClientArgs, Output};
+use crate::args::{ClientArgs, OutputFormat};
 use crate::{connect, shutdown, user_error};
 
 /// If a refresh takes longer, the data on the screen is marked as out of date.
@@ -32,7 +32,7 @@ pub struct TopArgs {
     /// Refresh interval, in seconds.
     #[arg(long = "interval", visible_alias = "every", value_name = "SECONDS", default_value_t = 2)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=3_600))]
-    every: u64,
+    interval_s: u64,
     #[command(flatten)]
     client_args: ClientArgs,
 }
@@ -43,7 +43,7 @@ struct Dashboard {
     status: ClusterStatus,
     shards: Vec<ClusterShard>,
     /// Recent samples of today's check count, oldest first.
-    checks: VecDeque<(Instant, u64)>,
+    check_counts: VecDeque<(Instant, u64)>,
     /// The error of the last refresh. If set, the other fields are stale.
     failure: Option<String>,
 }
@@ -51,7 +51,7 @@ struct Dashboard {
 /// Shows the cluster until q, Esc, Ctrl-C or a signal.
 pub fn run(args: TopArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let is_interactive = io::stdout().is_terminal() && args.client_args.output == Output::Text;
+        let is_interactive = io::stdout().is_terminal() && args.client_args.output == OutputFormat::Text;
         ensure!(
             is_interactive,
             "`dnc top` needs a terminal and text output; in scripts, use `dnc cluster status -o json`"
@@ -60,7 +60,7 @@ pub fn run(args: TopArgs) -> crate::CommandFuture {
         let (dashboard, receiver) = watch::channel(Dashboard::default());
         refresh(&client, &dashboard).await.context("failed to get the cluster status")?;
         let poller = tokio::spawn(async move {
-            let mut ticker = interval(Duration::from_secs(args.every));
+            let mut ticker = interval(Duration::from_secs(args.interval_s));
             ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 ticker.tick().await;
@@ -101,7 +101,7 @@ fn event_loop(
     while !is_stopped() {
         terminal.draw(|frame| view::draw(frame, &dashboard.borrow(), first_shard))?;
         let Some(key) =
-            event::poll(REDRAW_INTERVAL)?.then(event::read).transpose()?.and_then(|it| it.as_key_press_event())
+            event::poll(REDRAW_INTERVAL)?.then(event::read).transpose()?.and_then(|input| input.as_key_press_event())
         else {
             continue;
         };
@@ -121,16 +121,16 @@ fn event_loop(
 impl Dashboard {
     fn record_count(&mut self, now: Instant, today: Option<u64>) {
         // The count resets at midnight, so drop samples that exceed the new one.
-        self.checks.retain(|(_, before)| today.is_some_and(|today| *before <= today));
-        while self.checks.get(1).is_some_and(|(sampled_at, _)| now - *sampled_at >= RATE_WINDOW) {
-            self.checks.pop_front();
+        self.check_counts.retain(|(_, before)| today.is_some_and(|today| *before <= today));
+        while self.check_counts.get(1).is_some_and(|(sampled_at, _)| now - *sampled_at >= RATE_WINDOW) {
+            self.check_counts.pop_front();
         }
-        self.checks.extend(today.map(|today| (now, today)));
+        self.check_counts.extend(today.map(|today| (now, today)));
     }
 
     /// Returns checks per second, or `None` until there are 2 samples.
     fn rate(&self) -> Option<u64> {
-        let ((start, before), (now, today)) = (self.checks.front()?, self.checks.back()?);
+        let ((start, before), (now, today)) = (self.check_counts.front()?, self.check_counts.back()?);
         ((today - before) * 1_000).checked_div(u64::try_from((*now - *start).as_millis()).ok()?)
     }
 }

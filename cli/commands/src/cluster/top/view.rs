@@ -33,7 +33,7 @@ fn summary(dashboard: &Dashboard) -> Vec<Line<'static>> {
         None => headline.red().bold(),
     })];
     lines.extend(show::summary_lines(status).map(Line::from));
-    if let Some((_, today)) = dashboard.checks.back() {
+    if let Some((_, today)) = dashboard.check_counts.back() {
         let rate = dashboard.rate().map_or_else(String::new, |rate| format!(", about {} per second", thousands(rate)));
         lines.push(format!("{} checks today{rate}", thousands(*today)).into());
     }

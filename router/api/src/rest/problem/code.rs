@@ -1,4 +1,6 @@
 //! The REST error codes, each with its serialized name, HTTP status and title.
+//!
+//! The variant names are released API values, so they cannot change. [`Code::title`] has the standard term for each.
 
 use axum::http::StatusCode;
 use serde::Serialize;

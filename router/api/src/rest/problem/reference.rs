@@ -35,9 +35,9 @@ const KINDS: [FailureKind; 10] = [
 
 #[derive(Debug, thiserror::Error)]
 #[error("sample")]
-struct Sample(FailureKind);
+struct SampleFailure(FailureKind);
 
-impl Failure for Sample {
+impl Failure for SampleFailure {
     fn kind(&self) -> FailureKind {
         self.0
     }
@@ -52,15 +52,15 @@ fn the_error_reference_is_current() {
         assert_eq!(*name, Value::from(code.as_str()));
         let (before, _) = source.split_once(&format!("\n    {code:?},\n")).expect("a variant");
         let (_, meaning) = before.rsplit_once("/// ").expect("a doc comment");
-        let sample = KINDS.into_iter().map(Sample).find(|sample| Problem::from_failure(sample).code == code);
+        let sample = KINDS.into_iter().map(SampleFailure).find(|sample| Problem::from_failure(sample).code == code);
         let grpc = sample.map(|sample| format!("`{:?}`", crate::grpc::status(&sample).code()));
         let (name, status, grpc) = (code.as_str(), code.status().as_u16(), grpc.unwrap_or_default());
-        writeln!(page, "| `{name}` | {status} | {grpc} | {meaning} |").expect("a string");
+        writeln!(page, "| `{name}` | {status} | {grpc} | {meaning} |").expect("writing to a String cannot fail");
     }
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/errors.md")].assert_eq(&page);
 }
 
-impl Diagnose for Sample {
+impl Diagnose for SampleFailure {
     fn reason(&self) -> Reason {
         reason!("sample")
     }

@@ -13,19 +13,19 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::count_rejection;
-use crate::Peer;
+use crate::PeerState;
 
 /// The open connections of all listeners.
 pub struct Connections {
     limit: usize,
-    needs_keys: bool,
+    requires_auth: bool,
     open: Mutex<OpenConnections>,
 }
 
 #[derive(Default)]
 struct OpenConnections {
     last_id: u64,
-    by_age: BTreeMap<u64, (Arc<Peer>, CancellationToken)>,
+    by_age: BTreeMap<u64, (Arc<PeerState>, CancellationToken)>,
 }
 
 /// An open connection's slot. Dropping it frees the slot.
@@ -33,29 +33,29 @@ pub struct ConnectionSlot {
     connections: Arc<Connections>,
     id: u64,
     /// The connection's client.
-    pub peer: Arc<Peer>,
+    pub peer: Arc<PeerState>,
     /// Canceled when the connection must be closed to make room.
     pub evicted: CancellationToken,
 }
 
 impl Connections {
-    pub fn new(limit: usize, needs_keys: bool) -> Arc<Self> {
-        Arc::new(Self { limit, needs_keys, open: Mutex::default() })
+    pub fn new(limit: usize, requires_auth: bool) -> Arc<Self> {
+        Arc::new(Self { limit, requires_auth, open: Mutex::default() })
     }
 
-    pub fn is_anonymous(&self, peer: &Peer) -> bool {
-        self.needs_keys && peer.owner().is_none()
+    pub fn is_anonymous(&self, peer: &PeerState) -> bool {
+        self.requires_auth && peer.owner().is_none()
     }
 
     pub fn admit(self: &Arc<Self>, address: Option<SocketAddr>, catalog: &Catalog) -> Option<ConnectionSlot> {
         let mut open = self.open.lock();
         if open.by_age.len() >= self.limit {
             count_rejection("connection");
-            let victim = self.needs_keys.then(|| open.pick_victim(catalog.tenants.len() > 1))??;
+            let victim = self.requires_auth.then(|| open.pick_victim(catalog.tenants.len() > 1))??;
             open.by_age.remove(&victim)?.1.cancel();
         }
         open.last_id += 1;
-        let (id, peer, evicted) = (open.last_id, Arc::new(Peer::new(address)), CancellationToken::new());
+        let (id, peer, evicted) = (open.last_id, Arc::new(PeerState::new(address)), CancellationToken::new());
         open.by_age.insert(id, (Arc::clone(&peer), evicted.clone()));
         Some(ConnectionSlot { connections: Arc::clone(self), id, peer, evicted })
     }

@@ -1,7 +1,8 @@
 //! Admission control. Work beyond a limit is rejected early, so that admitted work finishes in time.
 //!
-//! The limits apply to all APIs together, and each tenant has a share of each. A client without a key has a small budget of its own.
-//! Probes are never rejected: a busy router is not a dead one.
+//! The limits apply to all APIs together. Each request is charged to an [`Account`] (a tenant, the cluster, or an
+//! anonymous client's IP address), which may use only a share of each limit. Anonymous clients have a small, separate
+//! pool. Health probes are never rejected, so that a busy router is not mistaken for a dead one.
 
 mod connections;
 mod queues;
@@ -10,7 +11,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_cluster::shares::{Account, Permit, Shares, Shortfall};
+use dnc_cluster::shares::{Account, FairSemaphore, Permit, Shortfall};
 use dnc_core::catalog::Catalog;
 use dnc_core::failure::{Failure, FailureKind};
 use dnc_core::ids::TenantId;
@@ -22,7 +23,7 @@ pub use self::connections::{ConnectionSlot, Connections};
 pub use self::queues::TenantQueues;
 use crate::Limits;
 
-/// The limits on concurrent requests and bytes of memory, for all clients that belong to no tenant.
+/// The limits on concurrent requests and bytes of memory, for all anonymous clients together.
 const MAX_ANONYMOUS_REQUESTS: usize = 128;
 const MAX_ANONYMOUS_MEMORY: usize = 32 << 20;
 
@@ -35,8 +36,8 @@ pub struct Admission {
 }
 
 struct Pools {
-    identified: Arc<Shares>,
-    anonymous: Arc<Shares>,
+    identified: Arc<FairSemaphore>,
+    anonymous: Arc<FairSemaphore>,
 }
 
 /// A limit was reached. The `Duration` is the suggested retry delay.
@@ -48,7 +49,7 @@ pub enum Overloaded {
     /// The tenant's share of the router's limit.
     #[error("this tenant has used its share of the router's limit on {0}; retry shortly")]
     Tenant(&'static str, Duration),
-    /// The limit for clients without a tenant.
+    /// The limit for anonymous clients.
     #[error("too many requests without an API key or a valid tenant are in progress; retry shortly")]
     Anonymous(Duration),
 }
@@ -66,8 +67,10 @@ impl Failure for Overloaded {
 
 impl Admission {
     pub fn new(limits: &Limits) -> Self {
-        let pools =
-            |identified, anonymous| Pools { identified: Shares::new(identified), anonymous: Shares::new(anonymous) };
+        let pools = |identified, anonymous| Pools {
+            identified: FairSemaphore::new(identified),
+            anonymous: FairSemaphore::new(anonymous),
+        };
         Self {
             requests: pools(limits.max_in_flight, MAX_ANONYMOUS_REQUESTS),
             memory: pools(limits.max_request_memory, MAX_ANONYMOUS_MEMORY),
@@ -96,7 +99,7 @@ impl Admission {
         bytes: usize,
         catalog: &Catalog,
     ) -> Result<(), Overloaded> {
-        let claimed = match reservation {
+        let reserved = match reservation {
             Some(permit) => permit.grow_to(bytes),
             None => self
                 .memory
@@ -104,7 +107,7 @@ impl Admission {
                 .try_acquire(account, bytes, catalog)
                 .map(|permit| *reservation = Some(permit)),
         };
-        claimed
+        reserved
             .map_err(|shortfall| reject(account, shortfall, "request memory (max_request_memory_bytes)", ["memory"; 2]))
     }
 
@@ -116,21 +119,21 @@ impl Admission {
 }
 
 impl Pools {
-    fn for_account(&self, account: Account) -> &Arc<Shares> {
-        if matches!(account, Account::Address(_)) { &self.anonymous } else { &self.identified }
+    fn for_account(&self, account: Account) -> &Arc<FairSemaphore> {
+        if matches!(account, Account::Anonymous(_)) { &self.anonymous } else { &self.identified }
     }
 }
 
 fn reject(
     account: Account,
     shortfall: Shortfall,
-    limit: &'static str,
+    limit_name: &'static str,
     [router_label, tenant_label]: [&'static str; 2],
 ) -> Overloaded {
     let (label, error) = match (account, shortfall.shortage) {
-        (Account::Address(_), _) => ("anonymous", Overloaded::Anonymous(shortfall.retry_after)),
-        (_, Shortage::Limit) => (router_label, Overloaded::Router(limit, shortfall.retry_after)),
-        (_, Shortage::Share) => (tenant_label, Overloaded::Tenant(limit, shortfall.retry_after)),
+        (Account::Anonymous(_), _) => ("anonymous", Overloaded::Anonymous(shortfall.retry_after)),
+        (_, Shortage::Limit) => (router_label, Overloaded::Router(limit_name, shortfall.retry_after)),
+        (_, Shortage::Share) => (tenant_label, Overloaded::Tenant(limit_name, shortfall.retry_after)),
     };
     count_rejection(label);
     error

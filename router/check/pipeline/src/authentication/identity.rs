@@ -4,8 +4,8 @@ use dnc_clock::now_ms;
 use dnc_core::access::Principal;
 use dnc_meta_client::CatalogSnapshot;
 
-use super::jwt::{SignIn, TokenVerifier};
-use super::{AuthError, Authentication, Mode};
+use super::jwt::{OidcClient, TokenVerifier};
+use super::{AuthError, AuthMode, Authentication};
 use crate::{Pipeline, telemetry};
 
 /// The owner of a valid key or token.
@@ -23,16 +23,16 @@ impl Pipeline {
     /// Validates a key or a token, whatever its permissions.
     pub fn identify(&self, credential: &[u8]) -> Result<Identity, AuthError> {
         let authentication = &self.0.authentication;
-        let is_enforced = authentication.mode == Mode::Required;
+        let is_enforced = authentication.mode == AuthMode::Required;
         authentication
             .identify(credential)
             .inspect_err(|error| telemetry::count_unauthorized(error.metric_label(), is_enforced))
     }
 
-    /// Sign-in through the identity provider, if it is configured and clients are authenticated.
-    pub fn sign_in(&self) -> Option<SignIn<'_>> {
+    /// Returns the OpenID Connect client, if sign-in is configured and authentication is not off.
+    pub fn oidc_client(&self) -> Option<OidcClient<'_>> {
         let Authentication { mode, tokens, .. } = &self.0.authentication;
-        tokens.as_ref().filter(|_| *mode != Mode::Off)?.sign_in()
+        tokens.as_ref().filter(|_| *mode != AuthMode::Off)?.oidc_client()
     }
 }
 

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 /// Matches every tenant that has no limit of its own.
 const WILDCARD: &str = "*";
 
-/// The numbers per second that all keys and tokens of a tenant may check in total: `acme=5000`, or `*=1000`.
+/// The phone numbers per second that all keys and tokens of a tenant may check on one router: `acme=5000`, or `*=1000`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct TenantLimit {

@@ -1,16 +1,17 @@
-//! Authentication and authorization: every request of every API is validated against its API key or JWT here.
+//! Authentication and authorization of requests by API key or JWT, for all APIs.
 //!
-//! [`Authentication::authenticate`] runs when a request arrives, and [`Session::recheck`] before its response leaves. By then the router
-//! knows every catalog revision that a shard knows, so a key whose revocation was acknowledged gets no result, even if the router is cut
-//! off from the meta group. Roles are defined in `dnc_core::access`.
+//! [`Authentication::authenticate`] runs when a request arrives, and [`Session::recheck`] before its response is sent.
+//! By then the router has the newest catalog (cluster metadata) that the responding shards know. So a key whose
+//! revocation was acknowledged gets no check result, even if the router is cut off from the metadata servers. Roles are
+//! defined in `dnc_core::access`.
 
 mod identity;
 pub mod jwt;
 mod limits;
-mod notices;
 mod peer;
 mod permission;
 mod session;
+mod warnings;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,21 +30,21 @@ use serde::{Deserialize, Serialize};
 use self::jwt::{TokenError, TokenVerifier};
 pub use self::limits::TenantLimit;
 use self::limits::{KeyRates, RateLimiters};
-use self::notices::AuthWarnings;
-pub use self::peer::Peer;
+pub use self::peer::PeerState;
 pub use self::permission::required_access;
 pub use self::session::Session;
 use self::session::{SessionData, TenantChoice, Validity};
+use self::warnings::AuthWarnings;
 use crate::{AuthSettings, RequestHead, telemetry};
 
 /// Whether clients must authenticate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Mode {
+pub enum AuthMode {
     /// No key is needed. Any client that can reach this router has full access.
     #[default]
     Off,
-    /// Requests that would be rejected are counted and logged, but still served.
+    /// A dry run: requests that would be rejected are counted and logged, but still served.
     Observed,
     /// Requests need a valid API key or token.
     Required,
@@ -51,7 +52,7 @@ pub enum Mode {
 
 /// Identifies clients by their keys and tokens.
 pub struct Authentication {
-    mode: Mode,
+    mode: AuthMode,
     /// An admin key that is valid without the catalog.
     admin_key: Option<ApiKey>,
     /// `None` if JWTs are not accepted.
@@ -69,7 +70,7 @@ pub enum AuthError {
     NoKey,
     /// The credential is not a well-formed API key.
     #[error(transparent)]
-    BadKey(#[from] ParseApiKeyError),
+    MalformedKey(#[from] ParseApiKeyError),
     /// The key is not in the catalog.
     #[error("unknown API key")]
     UnknownKey,
@@ -84,7 +85,7 @@ pub enum AuthError {
     ExpiredInFlight,
     /// The credential is a JWT that failed validation.
     #[error(transparent)]
-    BadToken(#[from] TokenError),
+    InvalidToken(#[from] TokenError),
     /// This router has not loaded the catalog yet.
     #[error("this router has not loaded the API keys yet; retry shortly")]
     NotReady,
@@ -106,7 +107,7 @@ pub enum AuthError {
 }
 
 /// The credential in an `authorization` header.
-pub fn bearer(value: &[u8]) -> &[u8] {
+pub fn bearer_credential(value: &[u8]) -> &[u8] {
     const SCHEME: &[u8] = b"bearer ";
     match value.split_at_checked(SCHEME.len()) {
         Some((scheme, key)) if scheme.eq_ignore_ascii_case(SCHEME) => key.trim_ascii(),
@@ -136,7 +137,7 @@ impl Authentication {
     pub fn authenticate(&self, head: &RequestHead<'_>) -> Result<Option<Session>, AuthError> {
         let &RequestHead { endpoint, peer, credential, tenant, .. } = head;
         let needed = match endpoint.map(|endpoint| (required_access(endpoint), endpoint.weight)) {
-            _ if self.mode == Mode::Off => return Ok(None),
+            _ if self.mode == AuthMode::Off => return Ok(None),
             Some((None, _)) => return Ok(None),
             Some((Some(access), weight)) => Ok((access, weight)),
             None => Err(AuthError::UndeclaredEndpoint),
@@ -151,7 +152,7 @@ impl Authentication {
         match result {
             Ok(session) => Ok(Some(session)),
             Err(error) => {
-                let is_enforced = self.mode == Mode::Required;
+                let is_enforced = self.mode == AuthMode::Required;
                 telemetry::count_unauthorized(error.metric_label(), is_enforced);
                 if is_enforced {
                     return Err(error);
@@ -166,46 +167,51 @@ impl Authentication {
     pub fn principal(&self, session: Option<&Session>) -> Result<Principal, AuthError> {
         match session {
             Some(session) => Ok(session.data.principal.clone()),
-            None if self.mode == Mode::Required => Err(AuthError::NoKey),
+            None if self.mode == AuthMode::Required => Err(AuthError::NoKey),
             None => Ok(Principal::admin("anybody")),
         }
     }
 
     /// Returns the session for a credential. Reuses the connection's previous session, unless the keys have changed
     /// since.
-    fn session_for(&self, peer: &Peer, key: Option<&[u8]>, tenant: Option<&[u8]>) -> Result<Session, AuthError> {
-        let key = key.ok_or(AuthError::NoKey)?;
+    fn session_for(
+        &self,
+        peer: &PeerState,
+        credential: Option<&[u8]>,
+        tenant: Option<&[u8]>,
+    ) -> Result<Session, AuthError> {
+        let credential = credential.ok_or(AuthError::NoKey)?;
         let snapshot = self.cluster.snapshot();
         let mut last = peer.last_session.lock();
-        if let Some((last_key, session)) = &*last
+        if let Some((last_credential, session)) = &*last
             && session.data.keys_revision == snapshot.catalog.keys.revision
-            && constant_time_eq(last_key, key)
+            && constant_time_eq(last_credential, credential)
             && session.check_expiry().is_ok()
             && session
                 .data
                 .validity
-                .choice
+                .tenant_choice
                 .as_ref()
                 .is_none_or(|choice| *choice == TenantChoice::new(&snapshot, tenant))
         {
             return Ok(session.clone());
         }
-        let session = self.verify_credential(&snapshot, key, tenant)?;
+        let session = self.verify_credential(&snapshot, credential, tenant)?;
         peer.owner.get_or_init(|| session.data.principal.tenant.map_or(Account::Cluster, Account::Tenant));
-        *last = Some((key.into(), session.clone()));
+        *last = Some((credential.into(), session.clone()));
         Ok(session)
     }
 
     fn verify_credential(
         &self,
         snapshot: &CatalogSnapshot,
-        key: &[u8],
+        credential: &[u8],
         tenant: Option<&[u8]>,
     ) -> Result<Session, AuthError> {
-        if let Some(tokens) = self.tokens.as_ref().filter(|_| TokenVerifier::looks_like_jwt(key)) {
-            return self.verify_token(snapshot, tokens, key, tenant);
+        if let Some(tokens) = self.tokens.as_ref().filter(|_| TokenVerifier::looks_like_jwt(credential)) {
+            return self.verify_token(snapshot, tokens, credential, tenant);
         }
-        let key: ApiKey = std::str::from_utf8(key).map_err(|_| ParseApiKeyError::Format)?.parse()?;
+        let key: ApiKey = std::str::from_utf8(credential).map_err(|_| ParseApiKeyError::Format)?.parse()?;
         if self
             .admin_key
             .as_ref()
@@ -233,7 +239,8 @@ impl Authentication {
         let tenant = token.tenants.choose(&snapshot.catalog, requested_tenant)?;
         let name = masked_account(&token.subject, log_key(&snapshot.catalog)).into_owned();
         let choice = token.tenants.depends_on_request().then(|| TenantChoice::new(snapshot, requested_tenant));
-        let validity = Validity { expires_ms: Some(token.expires_ms), signed_by: Some(token.signed_by), choice };
+        let validity =
+            Validity { expires_ms: Some(token.expires_ms), signed_by: Some(token.signed_by), tenant_choice: choice };
         Ok(self.new_session(
             snapshot,
             Principal { key: None, name, tenant, role: token.role, other_roles: token.other_roles },
@@ -262,7 +269,7 @@ impl Authentication {
             keys_revision: snapshot.catalog.keys.revision,
             validity,
             key_rates,
-            is_enforced: self.mode == Mode::Required,
+            is_enforced: self.mode == AuthMode::Required,
             cluster: self.cluster.clone(),
         };
         Session { data: Arc::new(data) }
@@ -281,10 +288,10 @@ impl AuthError {
     fn metric_label(self) -> &'static str {
         match self {
             AuthError::NoKey => "no_key",
-            AuthError::BadKey(_) => "bad_key",
+            AuthError::MalformedKey(_) => "bad_key",
             AuthError::UnknownKey => "unknown_key",
             AuthError::Expired | AuthError::ExpiredInFlight => "ended_key",
-            AuthError::BadToken(_) => "bad_token",
+            AuthError::InvalidToken(_) => "bad_token",
             AuthError::NotReady => "not_ready",
             AuthError::UndeclaredEndpoint | AuthError::Denied(_) | AuthError::NotClusterWide => "permission",
             AuthError::OtherTenant => "tenant",
@@ -296,20 +303,20 @@ impl AuthError {
 impl Failure for AuthError {
     fn kind(&self) -> FailureKind {
         match self {
-            AuthError::NoKey | AuthError::BadKey(_) | AuthError::UnknownKey | AuthError::Expired => {
+            AuthError::NoKey | AuthError::MalformedKey(_) | AuthError::UnknownKey | AuthError::Expired => {
                 FailureKind::Unauthenticated
             }
-            AuthError::BadToken(
+            AuthError::InvalidToken(
                 TokenError::NoRole
                 | TokenError::ConflictingScope
                 | TokenError::UnknownTenant
                 | TokenError::NoTenant
                 | TokenError::SeveralTenants,
             ) => FailureKind::Forbidden,
-            AuthError::BadToken(TokenError::NotReady) | AuthError::NotReady | AuthError::ExpiredInFlight => {
+            AuthError::InvalidToken(TokenError::NotReady) | AuthError::NotReady | AuthError::ExpiredInFlight => {
                 FailureKind::Unavailable
             }
-            AuthError::BadToken(_) => FailureKind::Unauthenticated,
+            AuthError::InvalidToken(_) => FailureKind::Unauthenticated,
             AuthError::UndeclaredEndpoint
             | AuthError::Denied(_)
             | AuthError::OtherTenant
@@ -327,10 +334,10 @@ impl Diagnose for AuthError {
     fn reason(&self) -> Reason {
         match self {
             Self::NoKey => reason!("key_required"),
-            Self::BadKey(..) | Self::UnknownKey => reason!("invalid_key"),
+            Self::MalformedKey(..) | Self::UnknownKey => reason!("invalid_key"),
             Self::Expired => reason!("key_expired"),
             Self::ExpiredInFlight => reason!("key_expired_in_flight"),
-            Self::BadToken(..) => reason!("invalid_token"),
+            Self::InvalidToken(..) => reason!("invalid_token"),
             Self::NotReady => reason!("not_ready"),
             Self::UndeclaredEndpoint | Self::Denied(..) => reason!("permission_denied"),
             Self::OtherTenant => reason!("other_tenant"),

@@ -1,4 +1,4 @@
-//! The client at the other end of a connection.
+//! Per-connection state about the client at the other end.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -13,26 +13,26 @@ use crate::Overloaded;
 use crate::admission::count_rejection;
 
 /// The most gRPC health watches that a connection may have open before it authenticates.
-const MAX_WATCHES: usize = 16;
+const MAX_HEALTH_WATCHES: usize = 16;
 
-/// A connection's client.
-pub struct Peer {
+/// The address and authentication state of one connection's client.
+pub struct PeerState {
     address: Option<SocketAddr>,
     /// The last credential and its session, so that the next request with it needs no lookup.
     pub(super) last_session: Mutex<Option<(Box<[u8]>, Session)>>,
     /// The owner of the first valid credential.
     pub(super) owner: OnceLock<Account>,
-    watches: Arc<Semaphore>,
+    health_watches: Arc<Semaphore>,
 }
 
-impl Peer {
+impl PeerState {
     /// Creates the state for a new connection from `address`.
     pub fn new(address: Option<SocketAddr>) -> Self {
         Self {
             address,
             last_session: Mutex::default(),
             owner: OnceLock::new(),
-            watches: Arc::new(Semaphore::new(MAX_WATCHES)),
+            health_watches: Arc::new(Semaphore::new(MAX_HEALTH_WATCHES)),
         }
     }
 
@@ -44,13 +44,13 @@ impl Peer {
         self.owner.get().copied()
     }
 
-    pub(crate) fn reserve_watch(&self) -> Result<OwnedSemaphorePermit, Overloaded> {
-        let permit = Arc::clone(&self.watches).try_acquire_owned();
+    pub(crate) fn reserve_health_watch(&self) -> Result<OwnedSemaphorePermit, Overloaded> {
+        let permit = Arc::clone(&self.health_watches).try_acquire_owned();
         permit.inspect_err(|_| count_rejection("anonymous")).map_err(|_| Overloaded::Anonymous(Duration::from_secs(1)))
     }
 }
 
-impl Default for Peer {
+impl Default for PeerState {
     fn default() -> Self {
         Self::new(None)
     }

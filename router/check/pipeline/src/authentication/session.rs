@@ -54,7 +54,7 @@ pub(super) struct Validity {
     /// A token's signing key, which is dropped when it is removed from the JWKS.
     pub signed_by: Option<Weak<PublicKey>>,
     /// For a token that does not have exactly one tenant: the session is reused only while this stays the same.
-    pub choice: Option<TenantChoice>,
+    pub tenant_choice: Option<TenantChoice>,
 }
 
 /// The inputs that select a token's tenant.
@@ -90,7 +90,7 @@ impl Session {
 
     pub(super) fn check_tenant(&self, requested: Option<&[u8]>) -> Result<(), AuthError> {
         match (&self.data.tenant, requested) {
-            (Some(own), Some(requested)) if own.as_bytes() != requested => Err(AuthError::OtherTenant),
+            (Some(key_tenant), Some(requested)) if key_tenant.as_bytes() != requested => Err(AuthError::OtherTenant),
             (None, _) if self.data.principal.tenant.is_some() => Err(AuthError::NotReady),
             _ => Ok(()),
         }
@@ -114,8 +114,8 @@ impl Session {
         Ok(())
     }
 
-    /// Charges checked numbers to the rate limits. Returns the delay before the next ones are allowed, for callers that
-    /// can wait.
+    /// Charges checked phone numbers to the rate limits for checks (`is_check` is true). Returns the delay before the
+    /// next ones are allowed, for callers that can wait.
     pub(crate) fn charge_numbers(&self, numbers: usize) -> Duration {
         if !self.data.is_enforced {
             return Duration::ZERO;
@@ -133,8 +133,8 @@ impl Session {
         key_rate.into_iter().chain(self.data.tenant_rate.as_deref().filter(|_| is_check))
     }
 
-    /// Fails if the credential has expired or is revoked in this router's current catalog. After a shard lookup, that
-    /// catalog has every revocation that was acknowledged before the lookup.
+    /// If authentication is required, fails if the credential has expired or is revoked in this router's current
+    /// catalog. After a shard lookup, that catalog has every revocation that was acknowledged before the lookup.
     pub fn recheck(&self) -> Result<(), AuthError> {
         if !self.data.is_enforced {
             return Ok(());
@@ -146,15 +146,15 @@ impl Session {
         if snapshot.catalog.keys.revision == self.data.keys_revision {
             return self.check_expiry();
         }
-        let is_live = snapshot.catalog.keys.all.get(&key).is_some_and(|record| record.is_active(now_ms()));
-        if is_live { Ok(()) } else { Err(AuthError::Expired) }
+        let is_active = snapshot.catalog.keys.all.get(&key).is_some_and(|record| record.is_active(now_ms()));
+        if is_active { Ok(()) } else { Err(AuthError::Expired) }
     }
 
     /// Like [`Session::recheck`], for requests that make changes or do no shard lookup. First runs a dummy check, so
     /// that shards can report a newer catalog. If none responds, the cached catalog is used.
     pub(crate) async fn refresh_and_recheck(&self) -> Result<(), AuthError> {
         if self.data.principal.key.is_some() && self.data.is_enforced {
-            // The numbers are in different blocks, so they probably reach several shards.
+            // Numbers are sharded in blocks of 10,000, so these probably reach several shards.
             let numbers = (0..4).map(|block| PhoneNumber::from_u64(12_015_550_100 + block * 10_000).expect("a number"));
             let numbers: Vec<PhoneNumber> = numbers.collect();
             let deadline = tokio::time::Instant::now() + REFRESH_TIMEOUT;

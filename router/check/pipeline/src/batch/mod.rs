@@ -1,9 +1,10 @@
 //! Batching of concurrent checks.
 //!
-//! A round trip to a node costs far more than one more number in it. So a check joins a queue, and one task looks up everything that
-//! arrived in the same turn of the runtime. No timer is involved: on an idle router a check is a batch of one.
+//! A round trip to a node costs far more than one more phone number in it. So a check joins a queue, and one task
+//! yields to the scheduler once and then looks up everything that is queued. No timer is involved: on an idle router a
+//! check is a batch of one.
 //!
-//! The queues are bounded by admission, because each entry holds its request's [`Ticket`](crate::Ticket).
+//! The queues are bounded by admission control, because each entry holds its request's [`Ticket`](crate::Ticket).
 
 pub(crate) mod packed;
 pub(crate) mod single;
@@ -14,7 +15,8 @@ use parking_lot::Mutex;
 
 use crate::{RequestContext, Stages};
 
-/// A check is compared with this many of the newest batches, which bounds the work when every check has another campaign.
+/// A check is compared with this many of the newest batches, which bounds the work when every check has a different
+/// campaign.
 const MAX_OPEN_BATCHES: usize = 16;
 
 /// The checks that wait for the next lookup.

@@ -22,9 +22,9 @@ pub(super) struct PackedCheck {
     reply: oneshot::Sender<Result<LookupResult, Overloaded>>,
 }
 
-/// Whether a check of this many numbers can be batched. The result has no policy details.
-pub(crate) fn can_batch(context: &RequestContext, numbers: usize) -> bool {
-    BATCHED_SIZES.contains(&numbers) && !context.with_hours && !is_traced()
+/// Whether a check of `count` numbers can be batched. Batched results omit policy details, such as calling hours.
+pub(crate) fn can_batch(context: &RequestContext, count: usize) -> bool {
+    BATCHED_SIZES.contains(&count) && !context.with_hours && !is_traced()
 }
 
 /// Checks numbers, together with the packed checks that arrive at the same time.
@@ -42,16 +42,16 @@ impl PendingCheck for PackedCheck {
 
     /// A batch has one audit record, so the IDs must be equal too.
     fn can_join(&self, batch: &[Self]) -> bool {
-        let (own, first) = (&self.context, &batch[0].context);
-        can_share_lookup(own, first)
-            && (own.audit_ids(), own.options.address) == (first.audit_ids(), first.options.address)
+        let (candidate, first) = (&self.context, &batch[0].context);
+        can_share_lookup(candidate, first)
+            && (candidate.audit_ids(), candidate.options.address) == (first.audit_ids(), first.options.address)
             && batch.iter().chain([self]).map(|check| check.numbers.len()).sum::<usize>() <= MAX_NUMBERS
     }
 
     async fn run(batch: Vec<Self>) {
         let numbers: Vec<&[PhoneNumber]> = batch.iter().map(|check| &*check.numbers).collect();
         let (numbers, context) = (numbers.concat(), &batch[0].context);
-        let lookup = Lookup { requests: batch.len() as u64, ..context.lookup(CheckKind::Packed, &numbers) };
+        let lookup = Lookup { requests: batch.len() as u64, ..context.new_lookup(CheckKind::Packed, &numbers) };
         let result = context.evaluate_queued(lookup, PACKED_RESULT_BYTES).await;
         let mut start = 0;
         for PackedCheck { context, numbers, reply } in batch {

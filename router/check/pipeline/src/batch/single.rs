@@ -15,7 +15,7 @@ use crate::{CheckKind, RequestContext};
 
 /// The time limit of each lookup attempt for a batch. When it expires, the checks that have a result complete, and the
 /// rest are retried.
-const ATTEMPT_TIMEOUTS: RetryPolicy = RetryPolicy::exact(Duration::from_millis(50), Duration::MAX);
+const ATTEMPT_TIMEOUTS: RetryPolicy = RetryPolicy::without_jitter(Duration::from_millis(50), Duration::MAX);
 
 pub(super) struct SingleCheck {
     context: RequestContext,
@@ -28,7 +28,7 @@ pub(crate) async fn check(context: &RequestContext, number: PhoneNumber) -> Numb
     if is_traced() {
         // Each check needs its own span, in its client's trace.
         let numbers = [number];
-        return Box::pin(evaluate(context, context.lookup(CheckKind::Single, &numbers))).await.result_at(0, number);
+        return Box::pin(evaluate(context, context.new_lookup(CheckKind::Single, &numbers))).await.result_at(0, number);
     }
     let (reply, receiver) = oneshot::channel();
     enqueue(context.stages(), SingleCheck { context: context.clone(), number, reply });
@@ -52,7 +52,8 @@ impl PendingCheck for SingleCheck {
         let mut timeouts = ATTEMPT_TIMEOUTS.backoff();
         // Nodes see the request id of the first check.
         while let Some(first) = batch.first() {
-            let retry_at = Some(Instant::now() + timeouts.next_delay()).filter(|at| batch.len() > 1 && *at < deadline);
+            let retry_at =
+                Some(Instant::now() + timeouts.next_delay()).filter(|retry_at| batch.len() > 1 && *retry_at < deadline);
             let numbers: Vec<PhoneNumber> = batch.iter().map(|check| check.number).collect();
             let ids: Vec<_> = batch.iter().map(|check| check.context.audit_ids()).collect();
             let addresses: Vec<_> = batch.iter().map(|check| check.context.options.address).collect();
@@ -70,8 +71,8 @@ impl PendingCheck for SingleCheck {
             };
             let results = evaluate(&first.context, lookup).await;
             let mut pending = Vec::new();
-            for (at, check) in batch.into_iter().enumerate() {
-                let result = results.result_at(at, check.number);
+            for (index, check) in batch.into_iter().enumerate() {
+                let result = results.result_at(index, check.number);
                 if Lookup::is_final(retry_at, result.verdict()) {
                     // Free the admission slot before the client gets its response.
                     drop(check.context);

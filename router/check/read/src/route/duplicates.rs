@@ -1,12 +1,12 @@
-//! Finds the distinct numbers of a check that repeats one many times. Pure.
+//! Deduplicates the phone numbers of a check that repeats one many times.
 //!
-//! A node returns a number's opt-outs and exemptions once for each occurrence. A placeholder that fills a lead file can have
-//! hundreds, from all tenants, and the response then takes too long or exceeds its size limit.
+//! A node returns a number's opt-outs and exemptions once for each occurrence. A placeholder number that fills a lead
+//! file can have hundreds, from all tenants, and the response then takes too long or exceeds its size limit.
 
 use dnc_core::number::PhoneNumber;
 use foldhash::HashMap;
 
-/// The fewest occurrences of one number that make it worth sending a check again.
+/// The fewest occurrences of one number that make it worth resending a check without duplicates.
 pub const MIN_OCCURRENCES: usize = 32;
 
 /// The numbers of a check, each once.

@@ -1,10 +1,10 @@
-//! Turns the replicas' findings into evaluations: verdicts with their reasons and evidence. Numbers with the same
-//! inputs share one evaluation.
+//! Turns the replicas' lookup results (findings) into evaluations: verdicts with their reasons and evidence. Numbers
+//! with the same inputs share one evaluation.
 //!
-//! A number with an opt-out, an exemption or a matching rule is evaluated individually. For a given tenant, view and
-//! day, the evaluation of any other number depends only on its area code and on the lists that contain it. It is
-//! computed once and kept in an [`EvaluationCache`] until the view or the day changes, so a bulk check costs one table
-//! lookup per number.
+//! A number with an opt-out, an exemption or a matching rule is evaluated individually. For a given tenant, day and
+//! view (the active lists, tenants and rules at one catalog revision), the evaluation of any other number depends only
+//! on its area code and on the lists that contain it. It is computed once and kept in an [`EvaluationCache`] until the
+//! view or the day changes, so a bulk check costs one table lookup per number.
 
 mod cache;
 
@@ -159,25 +159,26 @@ impl Evaluations {
     /// Attaches policy results, and turns CLEAR into UNKNOWN where an enforced one forbids the call. No other verdict changes.
     pub fn apply_policies(&mut self, mut policies: PolicyColumns) {
         for (evaluation, consent) in self.distinct.iter_mut().zip(&policies.consents) {
-            if evaluation.verdict() == Verdict::Clear && consent.as_ref().is_some_and(|consent| consent.blocks()) {
+            if evaluation.verdict() == Verdict::Clear && consent.as_ref().is_some_and(|consent| consent.forbids_call())
+            {
                 *evaluation = Arc::clone(evaluation.blocked_by(PolicyKind::Consent));
             }
         }
-        let blocks: Vec<bool> = policies.hours.iter().map(|hours| hours.blocks()).collect();
-        if blocks.contains(&true) {
+        let is_forbidden: Vec<bool> = policies.hours.iter().map(|hours| hours.forbids_call()).collect();
+        if is_forbidden.contains(&true) {
             // For each evaluation: its index within calling hours, and its index outside them.
             let mut remap: Vec<[u32; 2]> = (0..).take(self.distinct.len()).map(|index| [index, NO_ENTRY]).collect();
             for (index, hours) in self.indices.iter_mut().zip(&policies.hours_index) {
-                let before = *index as usize;
-                let after = &mut remap[before][usize::from(blocks[*hours as usize])];
-                if *after == NO_ENTRY && self.distinct[before].verdict() == Verdict::Clear {
-                    let unknown = Arc::clone(self.distinct[before].blocked_by(PolicyKind::Hours));
-                    policies.consents.extend(policies.consents.get(before).cloned());
-                    *after = append(&mut self.distinct, unknown);
-                } else if *after == NO_ENTRY {
-                    *after = *index;
+                let old_index = *index as usize;
+                let new_index = &mut remap[old_index][usize::from(is_forbidden[*hours as usize])];
+                if *new_index == NO_ENTRY && self.distinct[old_index].verdict() == Verdict::Clear {
+                    let unknown = Arc::clone(self.distinct[old_index].blocked_by(PolicyKind::Hours));
+                    policies.consents.extend(policies.consents.get(old_index).cloned());
+                    *new_index = append(&mut self.distinct, unknown);
+                } else if *new_index == NO_ENTRY {
+                    *new_index = *index;
                 }
-                *index = *after;
+                *index = *new_index;
             }
         }
         self.policies = policies;
@@ -250,7 +251,7 @@ impl EvaluationsBuilder {
                     if is_cacheable && *index != NO_ENTRY {
                         indices[position] = self.index_for(&entries, *index);
                     } else {
-                        let key = is_cacheable.then_some(CacheKey { tenant, lists: *lists });
+                        let key = is_cacheable.then_some(CacheKey { tenant, list_mask: *lists });
                         misses.push(CacheMiss { read_index, offset, number, position, key });
                     }
                 }

@@ -62,7 +62,7 @@ struct Reply {
     reads: Vec<usize>,
     /// Whether the reply arrived within the hedging delay.
     in_time: bool,
-    outcome: Result<wire::NodeCheckResponse, Status>,
+    result: Result<wire::NodeCheckResponse, Status>,
 }
 
 /// The RPCs to send: for each node, the indices of its shard reads.
@@ -93,7 +93,8 @@ impl NewestRevision {
 
 impl ShardClient {
     /// Queries replicas until all shard reads are done, a node reports a newer catalog than `snapshot`, or the deadline
-    /// passes. With `needs_lists`, each read also needs a response from a replica that has the view's list versions.
+    /// passes. With `needs_lists`, each read also needs a response from a replica that has the list versions that are
+    /// active in `snapshot` (its view).
     pub(super) async fn fan_out(
         &self,
         reads: &mut [ShardRead<'_>],
@@ -106,8 +107,8 @@ impl ShardClient {
         let mut attempts = vec![Attempts::default(); reads.len()];
         let mut calls = FuturesUnordered::new();
         let mut wave = self.first_wave(reads);
-        let hedge = self.inner.policy.hedge + scale(HEDGE_PER_NUMBER, reads.iter().map(ShardRead::size).sum());
-        let mut backoff = RetryPolicy::exact(hedge, MAX_WAVE_DELAY).backoff();
+        let hedge_delay = self.inner.policy.hedge + scale(HEDGE_PER_NUMBER, reads.iter().map(ShardRead::size).sum());
+        let mut backoff = RetryPolicy::without_jitter(hedge_delay, MAX_WAVE_DELAY).backoff();
         let started = Instant::now();
         let mut next_wave = started + backoff.next_delay();
         // One timer serves both the next wave and the deadline, because setting a timer costs more than checking a
@@ -135,7 +136,8 @@ impl ShardClient {
                     indices = rest;
                 }
             }
-            let outdated = newest.revision > snapshot.catalog.revision && !dnc_planted::is(Bug::EvaluateWithOldCatalog);
+            let outdated = newest.revision > snapshot.catalog.revision
+                && !dnc_planted::is_bug_enabled(Bug::EvaluateWithOldCatalog);
             let is_finished = |(read, attempts): (&ShardRead<'_>, &Attempts)| {
                 read.is_done(needs_lists) || attempts.is_quorum_unreachable(read)
             };
@@ -172,7 +174,7 @@ impl ShardClient {
                 Some(reply) = calls.next(), if !calls.is_empty() => {
                     let node = reply.node;
                     let indices = reply.reads.clone();
-                    let is_unreachable = reply.outcome.as_ref().is_err_and(never_left);
+                    let is_unreachable = reply.result.as_ref().is_err_and(never_left);
                     let failed = self.handle_reply(reply, reads, snapshot, &mut newest, request_id);
                     for index in indices {
                         let (read, attempts) = (&reads[index], &mut attempts[index]);
@@ -202,7 +204,7 @@ impl ShardClient {
     async fn call(&self, node: NodeId, reads: Vec<usize>, message: wire::NodeCheckRequest, catalog: &Catalog) -> Reply {
         let time_limit = timeout_for(message.count());
         let late_at = Instant::now() + self.inner.policy.hedge + scale(HEDGE_PER_NUMBER, message.count());
-        let outcome = async {
+        let result = async {
             let transport = self.inner.nodes.transport(catalog, node)?;
             match timeout(time_limit, transport.check(message, time_limit)).await {
                 Ok(result) => result,
@@ -210,10 +212,13 @@ impl ShardClient {
             }
         }
         .await;
-        Reply { node, reads, in_time: Instant::now() < late_at, outcome }
+        Reply { node, reads, in_time: Instant::now() < late_at, result }
     }
 
     /// Adds a reply to its shard reads. Returns the indices of those for which it has no usable result.
+    ///
+    /// A `plain` result comes from a lease-holding leader and consists only of list bitmaps. Others have the replica's
+    /// Raft status (`standing`), whose `barrier` is the minimum catalog revision for checks.
     fn handle_reply(
         &self,
         reply: Reply,
@@ -223,7 +228,7 @@ impl ShardClient {
         request_id: &str,
     ) -> Vec<usize> {
         let node = reply.node;
-        let response = match reply.outcome {
+        let response = match reply.result {
             // A different node at this address must not count: it may be a replica that was already counted.
             Ok(response) if !self.verify_responder(node, response.node) => return reply.reads,
             Ok(response) => response,
@@ -295,14 +300,14 @@ impl ShardClient {
 // === impl Attempts ===
 
 impl Attempts {
-    fn mark_sent(&mut self, host: u8) {
-        self.in_flight |= host;
-        self.recent |= host;
+    fn mark_sent(&mut self, host_bit: u8) {
+        self.in_flight |= host_bit;
+        self.recent |= host_bit;
     }
 
-    fn mark_finished(&mut self, host: u8, is_unreachable: bool) {
-        self.in_flight &= !host;
-        self.unreachable = if is_unreachable { self.unreachable | host } else { self.unreachable & !host };
+    fn mark_finished(&mut self, host_bit: u8, is_unreachable: bool) {
+        self.in_flight &= !host_bit;
+        self.unreachable = if is_unreachable { self.unreachable | host_bit } else { self.unreachable & !host_bit };
     }
 
     /// Whether no request is in flight and the reachable hosts are not a majority.

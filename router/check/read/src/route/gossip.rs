@@ -1,5 +1,6 @@
-//! Catalog gossip. Checks reveal whether the router or a node has an outdated catalog, and that side then gets the
-//! newer one from the other.
+//! Gossip of the catalog (cluster metadata). Checks reveal whether the router or a node has an outdated catalog, and
+//! that side then gets the newer one from the other. This works even without the meta group, the Raft group that stores
+//! the catalog.
 
 use std::time::Duration;
 
@@ -152,8 +153,8 @@ async fn fetch_catalog(tls: &Tls, address: &str) -> Option<(String, Catalog)> {
 
 /// Extracts the cluster ID and the nodes' service addresses from a catalog.
 fn discovery_reply(catalog: &Catalog) -> Option<DiscoveryReply> {
-    let others = catalog.nodes.values().map(|node| node.addresses.service.clone()).collect();
-    Some(DiscoveryReply { cluster: ClusterId(catalog.bootstrap.as_ref()?.cluster), peers: others })
+    let peers = catalog.nodes.values().map(|node| node.addresses.service.clone()).collect();
+    Some(DiscoveryReply { cluster: ClusterId(catalog.bootstrap.as_ref()?.cluster), peers })
 }
 
 /// Offers a received catalog to the cache. Returns whether it was valid and newer.

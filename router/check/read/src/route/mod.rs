@@ -94,7 +94,7 @@ pub struct CheckResults {
 impl ShardClient {
     /// Creates a client that uses TCP and the cluster clock.
     pub fn new(meta: MetaClient, cache: CatalogCache, policy: ReadPolicy) -> ShardClient {
-        let env = Environment { dial: nodes::tcp(meta.tls()), now: dnc_clock::synced_now };
+        let env = Environment { dial: nodes::tcp_connector(meta.tls()), now: dnc_clock::synced_now };
         ShardClient::with_environment(env, meta, cache, policy)
     }
 
@@ -134,7 +134,7 @@ impl ShardClient {
         &self.inner.nodes
     }
 
-    /// The client of the meta group.
+    /// The client of the meta group, the Raft group that stores the catalog (cluster metadata).
     pub fn meta(&self) -> &MetaClient {
         &self.inner.meta
     }
@@ -200,12 +200,15 @@ impl ShardClient {
             let mut reads = by_shard.reads(&snapshot.catalog);
             let newest = self.fan_out(&mut reads, &snapshot, true, request_id, deadline).await;
             let barrier = reads.iter().filter_map(ShardRead::barrier).max();
-            let needed = barrier.unwrap_or(0).max(newest.revision);
-            if needed <= snapshot.catalog.revision || dnc_planted::is(Bug::EvaluateWithOldCatalog) {
+            let required_revision = barrier.unwrap_or(0).max(newest.revision);
+            if required_revision <= snapshot.catalog.revision
+                || dnc_planted::is_bug_enabled(Bug::EvaluateWithOldCatalog)
+            {
                 return self.evaluate_all(numbers.len(), scope, &snapshot.view, &reads);
             }
-            // A replica knows of a newer catalog, which may list more numbers. Fetch it and retry.
-            self.catch_up(needed, newest.reported_by, deadline).await;
+            // A replica reported a newer catalog revision, directly or as its shard's barrier (the minimum revision for
+            // checks). That catalog may list more numbers, so fetch it and retry.
+            self.catch_up(required_revision, newest.reported_by, deadline).await;
             if Instant::now() >= deadline {
                 return self.evaluate_all(numbers.len(), scope, &self.snapshot().view, &[]);
             }

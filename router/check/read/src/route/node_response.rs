@@ -46,22 +46,22 @@ pub struct RegistryBitmap<'a> {
 
 impl ParsedResponse {
     /// Validates the response to a request with these counts of shards and numbers. Plain results are valid only if the
-    /// request allowed `leases`.
+    /// request allowed lease reads.
     pub fn parse(
         response: wire::NodeCheckResponse,
-        leases: bool,
-        shards: usize,
-        numbers: usize,
+        allows_lease_reads: bool,
+        shard_count: usize,
+        number_count: usize,
     ) -> Result<ParsedResponse, ReplicaError> {
-        let plain = Bits::from_bytes(response.plain, shards)
+        let plain = Bits::from_bytes(response.plain, shard_count)
             .ok_or(ReplicaError::Malformed("the `plain` bitmap does not have one bit per shard"))?;
-        if plain.ones().count() + response.answers.len() != shards {
+        if plain.ones().count() + response.answers.len() != shard_count {
             return Err(ReplicaError::Malformed("the number of results does not match the number of shards"));
         }
-        if plain.any() && !leases {
+        if plain.any() && !allows_lease_reads {
             return Err(ReplicaError::Malformed("it has `plain` results, which were not requested"));
         }
-        let lists = ListBitmaps::parse(response.listed, numbers)?;
+        let lists = ListBitmaps::parse(response.listed, number_count)?;
         Ok(ParsedResponse { plain, results: response.answers.into_iter(), lists })
     }
 }
@@ -69,10 +69,10 @@ impl ParsedResponse {
 // === impl ListBitmaps ===
 
 impl ListBitmaps {
-    /// Fails unless each bitmap has exactly `numbers` bits.
-    pub fn parse(listed: Vec<wire::Listed>, numbers: usize) -> Result<Arc<ListBitmaps>, ReplicaError> {
+    /// Fails unless each bitmap has exactly `number_count` bits.
+    pub fn parse(listed: Vec<wire::Listed>, number_count: usize) -> Result<Arc<ListBitmaps>, ReplicaError> {
         let bits = |bytes| {
-            Bits::from_bytes(bytes, numbers)
+            Bits::from_bytes(bytes, number_count)
                 .ok_or(ReplicaError::Malformed("a list bitmap does not have one bit per number"))
         };
         let lists = listed.into_iter().map(|listed| Ok((RegistryId(listed.registry), bits(listed.numbers)?)));
@@ -126,8 +126,10 @@ mod tests {
     fn requires_one_result_per_shard_and_leases_for_plain_ones() {
         assert!(ParsedResponse::parse(response(0b101, 1), true, 3, 9).is_ok());
         assert!(ParsedResponse::parse(response(0, 3), false, 3, 9).is_ok());
-        for (plain, results, leases) in [(0b101, 0, true), (0b101, 2, true), (0b1000, 2, true), (0b101, 1, false)] {
-            assert!(ParsedResponse::parse(response(plain, results), leases, 3, 9).is_err());
+        for (plain, results, allows_lease_reads) in
+            [(0b101, 0, true), (0b101, 2, true), (0b1000, 2, true), (0b101, 1, false)]
+        {
+            assert!(ParsedResponse::parse(response(plain, results), allows_lease_reads, 3, 9).is_err());
         }
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_meta_client::nodes::{NodeChannel, NodeConnector};
-pub use dnc_meta_client::nodes::{client, connect, request, tcp};
+pub use dnc_meta_client::nodes::{client, connect, request, tcp_connector};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::node_service_client::NodeServiceClient;
 use foldhash::fast::FixedState;
@@ -260,8 +260,8 @@ impl NodeSnapshot<'_> {
         replicas.iter().map(move |node| Candidate {
             node: *node,
             health: if has_failed(*node) { Health::Unresponsive } else { health(self.suspects.get(node), self.now) },
-            leader: leader.is_some_and(|leader| leader.node == *node),
-            leased: leader.is_some_and(|leader| leader.leased),
+            is_leader: leader.is_some_and(|leader| leader.node == *node),
+            leader_has_lease: leader.is_some_and(|leader| leader.leased),
         })
     }
 }
@@ -309,7 +309,7 @@ mod tests {
     #[tokio::test]
     async fn node_without_address_has_no_client() {
         let mut catalog = three_node_catalog();
-        let nodes = Nodes::new(tcp(&Tls::plaintext()));
+        let nodes = Nodes::new(tcp_connector(&Tls::plaintext()));
         assert!(nodes.client(&catalog, 1).is_ok());
         catalog.nodes.get_mut(&1).expect("joined").addresses.service.clear();
         assert!(nodes.client(&catalog, 1).is_err());
@@ -318,7 +318,7 @@ mod tests {
 
     #[test]
     fn allows_one_catalog_push_per_node() {
-        let nodes = Nodes::new(tcp(&Tls::plaintext()));
+        let nodes = Nodes::new(tcp_connector(&Tls::plaintext()));
         let guard = nodes.try_start_push(1).expect("no push is in flight");
         assert!(nodes.try_start_push(1).is_none());
         assert!(nodes.try_start_push(2).is_some());
@@ -328,7 +328,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn orders_preferred_node_first_and_unhealthy_nodes_last() {
-        let (catalog, nodes) = (three_node_catalog(), Nodes::new(tcp(&Tls::plaintext())));
+        let (catalog, nodes) = (three_node_catalog(), Nodes::new(tcp_connector(&Tls::plaintext())));
         nodes.mark_unresponsive(1);
         for _ in 0..4 {
             let order = nodes.preferred_order(&catalog, Some(3));
@@ -341,7 +341,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn replica_failure_affects_one_shard_and_expires() {
-        let nodes = Nodes::new(tcp(&Tls::plaintext()));
+        let nodes = Nodes::new(tcp_connector(&Tls::plaintext()));
         nodes.mark_replica_failed(ShardId(1), 2);
         let suspects = |shard| -> Vec<NodeId> {
             let snapshot = nodes.snapshot();

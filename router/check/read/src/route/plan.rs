@@ -23,20 +23,21 @@ pub struct ShardGroups {
 // === impl ShardGroups ===
 
 impl ShardGroups {
-    /// Groups numbers by the shard that stores their block. There are no groups if `shards` is 0.
-    pub fn new(numbers: &[PhoneNumber], shards: u32) -> ShardGroups {
-        if let ([number], 1..) = (numbers, shards) {
-            let ends = vec![(ShardId(number.block().shard(shards)), 1)];
+    /// Groups numbers by the shard that stores their block (10,000 consecutive numbers). There are no groups if
+    /// `shard_count` is 0.
+    pub fn new(numbers: &[PhoneNumber], shard_count: u32) -> ShardGroups {
+        if let ([number], 1..) = (numbers, shard_count) {
+            let ends = vec![(ShardId(number.block().shard(shard_count)), 1)];
             return ShardGroups { ends, numbers: vec![*number], positions: vec![0] };
         }
-        let Some(first) = numbers.first().filter(|_| shards > 0) else {
+        let Some(first) = numbers.first().filter(|_| shard_count > 0) else {
             return ShardGroups { ends: Vec::new(), numbers: Vec::new(), positions: Vec::new() };
         };
         // Hash and count in separate loops. A combined loop takes 3 times as long on some CPUs, which restart whenever
         // they speculatively load a count too early.
-        let shard_ids: Vec<u32> = numbers.iter().map(|number| number.block().shard(shards)).collect();
+        let shard_ids: Vec<u32> = numbers.iter().map(|number| number.block().shard(shard_count)).collect();
         // A counting sort: `offsets` first holds each shard's count, and then the offset for its next number.
-        let mut offsets = vec![0; shards as usize];
+        let mut offsets = vec![0; shard_count as usize];
         shard_ids.iter().for_each(|shard| offsets[*shard as usize] += 1);
         let mut ends = Vec::with_capacity(offsets.len().min(numbers.len()));
         let mut end = 0;
@@ -91,12 +92,12 @@ pub fn reads_that_fit(reads: &[ShardRead<'_>], indices: &[usize]) -> usize {
 pub struct Candidate {
     /// The node that hosts the replica.
     pub node: NodeId,
-    /// How it has responded recently.
+    /// How the replica has responded recently.
     pub health: Health,
-    /// Whether it is the shard's last known leader.
-    pub leader: bool,
+    /// Whether the replica is the shard's last known leader.
+    pub is_leader: bool,
     /// Whether the shard's leader held its lease in its last response.
-    pub leased: bool,
+    pub leader_has_lease: bool,
 }
 
 /// Calls `select` for each replica to query first.
@@ -108,8 +109,8 @@ pub fn first_wave(candidates: impl Iterator<Item = Candidate> + Clone, rotation:
     let best = candidates.clone().map(|candidate| candidate.health).min();
     // If all replicas are slow, they are busy or distant, and the leader is as good as any.
     let can_serve_alone = |candidate: &Candidate| {
-        candidate.leader
-            && candidate.leased
+        candidate.is_leader
+            && candidate.leader_has_lease
             && candidate.health != Health::Unresponsive
             && Some(candidate.health) == best
     };
@@ -122,7 +123,7 @@ pub fn first_wave(candidates: impl Iterator<Item = Candidate> + Clone, rotation:
         let start = rotation % order.len();
         order.rotate_left(start);
     }
-    order.sort_by_key(|candidate| (candidate.health, !candidate.leader));
+    order.sort_by_key(|candidate| (candidate.health, !candidate.is_leader));
     order.truncate(majority);
     order.into_iter().map(|candidate| candidate.node).for_each(select);
 }
@@ -141,7 +142,9 @@ mod tests {
 
     fn candidates(unresponsive: &[NodeId], leader: NodeId) -> Vec<Candidate> {
         let health = |node| if unresponsive.contains(&node) { Health::Unresponsive } else { Health::Healthy };
-        (1..=3).map(|node| Candidate { node, health: health(node), leader: node == leader, leased: false }).collect()
+        (1..=3)
+            .map(|node| Candidate { node, health: health(node), is_leader: node == leader, leader_has_lease: false })
+            .collect()
     }
 
     fn first_wave(candidates: &[Candidate], rotation: usize) -> Vec<NodeId> {
@@ -161,8 +164,11 @@ mod tests {
     fn selects_only_leased_leader_unless_others_are_healthier() {
         use Health::{Healthy, Slow, Unresponsive};
         let leased = |health: [Health; 3]| -> Vec<Candidate> {
-            let with_health =
-                |(candidate, health): (Candidate, Health)| Candidate { health, leased: candidate.leader, ..candidate };
+            let with_health = |(candidate, health): (Candidate, Health)| Candidate {
+                health,
+                leader_has_lease: candidate.is_leader,
+                ..candidate
+            };
             candidates(&[], 2).into_iter().zip(health).map(with_health).collect()
         };
         for rotation in 0..6 {
@@ -233,9 +239,10 @@ mod tests {
         let number = PhoneNumber::from_u64(12_010_000_000).expect("a number");
         let mut catalog = eight_shard_catalog();
         let remaining = (0..8).map(|shard| Move { shard: ShardId(shard), to: 4, from: 3 }).collect();
-        let purpose = PlanInfo { reason: String::new(), throttle: 0, made_ms: 0 };
+        let info = PlanInfo { reason: String::new(), throttle: 0, created_ms: 0 };
         let id = RequestId(1);
-        catalog.moves.plan = Some(Plan { id, purpose, since: 1, remaining, done: 0, dropped: 0, cancelled: false });
+        catalog.rebalance.plan =
+            Some(Plan { id, info, adopted_revision: 1, remaining, done: 0, dropped: 0, cancelled: false });
         let groups = ShardGroups::new(&[number], 8);
         let hosts = groups.reads(&catalog)[0].hosts();
         assert_eq!((hosts.assigned, hosts.iter().collect()), (&[1, 2, 3][..], vec![1, 2, 3, 4]));

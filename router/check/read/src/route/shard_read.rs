@@ -1,8 +1,8 @@
 //! Collects the responses of one shard's replicas, and combines them by the read rule. No I/O.
 //!
-//! The *authoritative* response is that of a leader that holds its lease, or the one with the newest log among a
-//! majority. Opt-outs come from that response. List versions are immutable, so list membership may come from any
-//! replica that has the view's versions.
+//! The read rule selects the *authoritative* response: that of a leader that holds its lease, or the one with the
+//! newest log among a majority. Opt-outs come from that response. List versions are immutable, so list membership may
+//! come from any replica that has the versions that are active in the check's catalog snapshot (its view).
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,8 @@ use super::node_response::{ListedSlice, RegistryBitmap};
 /// The numbers of a check that belong to one shard, and the responses so far.
 pub struct ShardRead<'a> {
     shard: ShardId,
-    /// The generation of the shard's Raft group. Responses from any other generation are rejected.
+    /// How often the shard's Raft group was re-created after losing its quorum. Responses from any other generation are
+    /// rejected.
     generation: u64,
     hosts: Hosts<'a>,
     /// Each number's position in the request.
@@ -35,7 +36,7 @@ pub struct ShardRead<'a> {
     statuses: Vec<ReplicaReadStatus>,
     responses: Vec<ReplicaResponse>,
     /// The result of the read rule for `statuses`.
-    quorum: ReadDecision,
+    decision: ReadDecision,
 }
 
 /// The nodes that can be queried for a shard.
@@ -85,8 +86,8 @@ impl<'a> ShardRead<'a> {
         numbers: &'a [PhoneNumber],
         positions: &'a [u32],
     ) -> ShardRead<'a> {
-        let (statuses, responses, quorum) = (Vec::new(), Vec::new(), ReadDecision::NeedMore);
-        ShardRead { shard, generation, hosts, positions, numbers, plain: None, statuses, responses, quorum }
+        let (statuses, responses, decision) = (Vec::new(), Vec::new(), ReadDecision::NeedMore);
+        ShardRead { shard, generation, hosts, positions, numbers, plain: None, statuses, responses, decision }
     }
 
     /// The shard that is read.
@@ -132,7 +133,7 @@ impl<'a> ShardRead<'a> {
                 self.responses.insert(index, response);
             }
         }
-        self.quorum = decide_read(&with_planted_bugs(&self.statuses));
+        self.decision = decide_read(&with_planted_bugs(&self.statuses));
         Ok(())
     }
 
@@ -151,7 +152,7 @@ impl<'a> ShardRead<'a> {
     /// membership in the responses, or from the shard map until there is one.
     pub fn has_quorum_without(&self, unreachable: u8) -> bool {
         let is_reachable = |node: &&NodeId| self.hosts.bit(**node) & unreachable == 0;
-        let newest = self.statuses.iter().max_by_key(|status| status.membership_at);
+        let newest = self.statuses.iter().max_by_key(|status| status.membership_position);
         match newest.map(|status| &status.membership).filter(|membership| !membership.is_empty()) {
             Some(membership) => {
                 membership.iter().all(|voters| voters.iter().filter(is_reachable).count() * 2 > voters.len())
@@ -163,7 +164,7 @@ impl<'a> ShardRead<'a> {
     /// The minimum catalog revision for evaluating this read, once the read rule is satisfied. A plain response never
     /// requires a newer revision than the request's.
     pub fn barrier(&self) -> Option<u64> {
-        match self.quorum {
+        match self.decision {
             ReadDecision::Sufficient { barrier, .. } => Some(barrier),
             ReadDecision::NeedMore => None,
         }
@@ -180,7 +181,7 @@ impl<'a> ShardRead<'a> {
         for (index, finding) in &authoritative.opt_outs {
             per_number.entry(*index).or_default().opt_outs.push(finding.clone());
         }
-        if dnc_planted::is(Bug::AnyExemptionOverrides) {
+        if dnc_planted::is_bug_enabled(Bug::AnyExemptionOverrides) {
             let reported = self.responses.iter().flat_map(|response| &response.exemptions);
             reported.for_each(|(index, exemption)| {
                 per_number.entry(*index).or_default().exemptions.push(exemption.clone())
@@ -199,7 +200,7 @@ impl<'a> ShardRead<'a> {
     }
 
     fn authoritative(&self) -> Option<&ReplicaResponse> {
-        match self.quorum {
+        match self.decision {
             ReadDecision::Sufficient { newest, .. } => self.responses.get(newest),
             ReadDecision::NeedMore => None,
         }
@@ -211,7 +212,7 @@ impl<'a> ShardRead<'a> {
         &self,
         compare: fn(Option<Position>, Option<Position>) -> bool,
     ) -> impl Iterator<Item = &ReplicaResponse> {
-        let authoritative = match self.quorum {
+        let authoritative = match self.decision {
             ReadDecision::Sufficient { newest, .. } => self.statuses.get(newest),
             ReadDecision::NeedMore => None,
         };
@@ -237,21 +238,29 @@ impl<'a> ShardRead<'a> {
     }
 }
 
-/// Returns the statuses unchanged, unless a chaos build has planted a bug in the read rule.
+/// Returns the statuses unchanged, except in test builds that inject ("plant") a deliberate bug for the chaos tests to
+/// find.
 fn with_planted_bugs(statuses: &[ReplicaReadStatus]) -> Cow<'_, [ReplicaReadStatus]> {
     let mut statuses = Cow::Borrowed(statuses);
-    if dnc_planted::is(Bug::AnswerFromOne) {
-        statuses.to_mut().iter_mut().for_each(|a| a.membership = Arc::new(vec![BTreeSet::from([a.node])]));
+    if dnc_planted::is_bug_enabled(Bug::ReadFromOneReplica) {
+        statuses
+            .to_mut()
+            .iter_mut()
+            .for_each(|status| status.membership = Arc::new(vec![BTreeSet::from([status.node])]));
     }
-    if dnc_planted::is(Bug::OldestLogCounts) {
-        let reversed = |at: Position| Position { term: u64::MAX - at.term, index: u64::MAX - at.index };
-        statuses.to_mut().iter_mut().for_each(|a| a.last = a.last.map(reversed));
+    if dnc_planted::is_bug_enabled(Bug::OldestLogWins) {
+        let reversed =
+            |position: Position| Position { term: u64::MAX - position.term, index: u64::MAX - position.index };
+        statuses.to_mut().iter_mut().for_each(|status| status.last = status.last.map(reversed));
     }
-    if dnc_planted::is(Bug::StaleMembership)
-        && let Some(oldest) = statuses.iter().filter(|a| a.membership_at.is_some()).min_by_key(|a| a.membership_at)
+    if dnc_planted::is_bug_enabled(Bug::StaleMembership)
+        && let Some(oldest) = statuses
+            .iter()
+            .filter(|status| status.membership_position.is_some())
+            .min_by_key(|status| status.membership_position)
     {
         let oldest = oldest.membership.clone();
-        statuses.to_mut().iter_mut().for_each(|a| a.membership = oldest.clone());
+        statuses.to_mut().iter_mut().for_each(|status| status.membership = oldest.clone());
     }
     statuses
 }
@@ -298,6 +307,9 @@ impl ReplicaResponse {
 }
 
 /// Validates and decodes a replica's response. Any defect rejects the whole response.
+///
+/// On the wire, `standing` is the replica's Raft status, `live_hits` are opt-outs, and a hit's `at` is the number's
+/// index.
 fn parse_response(
     node: NodeId,
     shard: ShardId,
@@ -320,10 +332,10 @@ fn parse_response(
     if status.generation != generation {
         return Err(ReplicaError::NoResult("it belongs to another generation of the shard's Raft group"));
     }
-    let position = |at: u32| {
-        usize::try_from(at)
+    let checked_index = |index: u32| {
+        usize::try_from(index)
             .ok()
-            .filter(|at| *at < count)
+            .filter(|index| *index < count)
             .ok_or(ReplicaError::Malformed("a hit's position is out of range"))
     };
     let listed = response.has_view.then_some(listed);
@@ -333,7 +345,7 @@ fn parse_response(
         .map(|hit| {
             let finding =
                 codec::decode(&hit.finding).map_err(|_| ReplicaError::Malformed("an entry cannot be decoded"))?;
-            Ok((position(hit.at)?, finding))
+            Ok((checked_index(hit.at)?, finding))
         })
         .collect::<Result<Vec<_>, ReplicaError>>()?;
     let exemptions = response
@@ -342,18 +354,18 @@ fn parse_response(
         .map(|hit| {
             let exemption =
                 codec::decode(&hit.exemption).map_err(|_| ReplicaError::Malformed("an exemption cannot be decoded"))?;
-            Ok((position(hit.at)?, exemption))
+            Ok((checked_index(hit.at)?, exemption))
         })
         .collect::<Result<Vec<_>, ReplicaError>>()?;
-    let at = |p: wire::LogPosition| Position { term: p.term, index: p.index };
+    let log_position = |p: wire::LogPosition| Position { term: p.term, index: p.index };
     let membership: Vec<BTreeSet<NodeId>> =
         status.membership.into_iter().map(|voters| voters.nodes.into_iter().collect()).collect();
     let status = ReplicaReadStatus {
         node,
-        last: status.last.map(at),
-        applied: status.applied.map(at),
+        last: status.last.map(log_position),
+        applied: status.applied.map(log_position),
         membership: Arc::new(membership),
-        membership_at: status.membership_at.map(at),
+        membership_position: status.membership_at.map(log_position),
         barrier: status.barrier,
         leased: status.leased,
     };

@@ -62,9 +62,9 @@ impl Decoder {
             0 => read_string(rest, &mut text)?,
             index => text.extend_from_slice(self.table.field(index)?.0),
         }
-        let name = text.len();
+        let name_len = text.len();
         read_string(rest, &mut text)?;
-        let (name, value) = text.split_at(name);
+        let (name, value) = text.split_at(name_len);
         on_field(&mut self.table, name, value);
         self.text = text;
         Ok(())

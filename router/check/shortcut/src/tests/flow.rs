@@ -15,9 +15,10 @@ const INITIAL_WINDOW: i64 = 65_535;
 /// An event on the connection.
 #[derive(Clone, Debug)]
 enum Step {
-    /// The server sends a response of this many bytes on its own stream, if its window allows.
+    /// The server sends a response of this many bytes on its own stream, if its window allows. Its header blocks are
+    /// 0x88 (`:status: 200`).
     Server(usize),
-    /// The server sends a connection-level frame.
+    /// The server sends a connection-level frame: PING, which is type 6.
     Ping,
     /// The fast path sends a response of about this many bytes.
     FastPath(usize),

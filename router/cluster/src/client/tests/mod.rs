@@ -1,4 +1,7 @@
 //! Tests the cluster client against scripted nodes: quorums, hedging, retries and deadlines.
+//!
+//! A view is the set of active list versions at one catalog revision. A barrier is a log entry that sets the minimum
+//! catalog revision for checks; tests also use it as a simple write. A wave is one round of a check's requests.
 
 mod scripted;
 
@@ -13,16 +16,18 @@ use dnc_core::verdict::{CallScope, Cause, OptOutFinding, Verdict};
 use dnc_proto::internal as wire;
 use tokio::time::{Instant, timeout};
 
-use self::scripted::{Behavior, Leadership, ScriptedCluster, ScriptedNode, activate, bootstrap_catalog};
+use self::scripted::{
+    Behavior, Leadership, ScriptedCluster, ScriptedNode, activate_empty_federal_list, bootstrap_catalog,
+};
 use super::*;
 
 /// Long enough for anything on loopback, however busy the machine is.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-async fn check(client: &ShardClient, limit: Duration) -> Verdict {
+async fn check(client: &ShardClient, time_limit: Duration) -> Verdict {
     let number = PhoneNumber::from_u64(12_015_550_100).expect("a number");
     let scope = CallScope::tenant(DEFAULT_TENANT_ID);
-    let results = client.check(&[number], &scope, "r", Instant::now() + limit).await;
+    let results = client.check(&[number], &scope, "r", Instant::now() + time_limit).await;
     results.evaluations.get(0).expect("an evaluation").verdict()
 }
 
@@ -47,7 +52,7 @@ async fn router_below_the_feature_level_returns_unknown() {
     assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     let mut newer = cluster.catalog.clone();
     newer.revision += 1;
-    newer.level = dnc_core::release::LEVEL + 1;
+    newer.level = dnc_core::release::MAX_FEATURE_LEVEL + 1;
     assert!(cluster.cache.offer(newer).is_err());
     assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Unknown(Cause::Unavailable));
 }
@@ -130,12 +135,12 @@ async fn response_from_wrong_node_does_not_acknowledge_a_write() {
         script.verifies_id = false;
         script.id = 9;
     });
-    let outcome = cluster.client.write(ShardId(0), &barrier, soon()).await;
-    assert_eq!(outcome, Err(WriteError::Unknown(ShardId(0))));
+    let result = cluster.client.write(ShardId(0), &barrier, soon()).await;
+    assert_eq!(result, Err(WriteError::OutcomeUnknown(ShardId(0))));
     // Nodes that verify the target ID reject the write, so it was definitely not applied.
     cluster.update_all(|script| script.verifies_id = true);
-    let outcome = cluster.client.write(ShardId(0), &barrier, soon()).await;
-    assert_eq!(outcome, Err(WriteError::NoLeader(ShardId(0))));
+    let result = cluster.client.write(ShardId(0), &barrier, soon()).await;
+    assert_eq!(result, Err(WriteError::NoLeader(ShardId(0))));
     assert!(cluster.client.replicas(soon()).await.iter().all(|status| status.result.is_err()));
 }
 
@@ -146,8 +151,8 @@ async fn rejected_write_fails_over_or_reports_the_reason() {
     cluster.update_all(|script| script.rejects_writes = script.id != 2);
     assert!(cluster.client.write(ShardId(0), &barrier, Instant::now() + TIMEOUT).await.is_ok());
     cluster.update_all(|script| script.rejects_writes = true);
-    let outcome = cluster.client.write(ShardId(0), &barrier, Instant::now() + Duration::from_millis(300)).await;
-    assert_eq!(outcome, Err(WriteError::NotAccepting { shard: ShardId(0), reason: "its disk is full".into() }));
+    let result = cluster.client.write(ShardId(0), &barrier, Instant::now() + Duration::from_millis(300)).await;
+    assert_eq!(result, Err(WriteError::NotAccepting { shard: ShardId(0), reason: "its disk is full".into() }));
 }
 
 /// Nodes drop the list versions of a view that is 2 activations old, so no response for that view is sufficient.
@@ -155,10 +160,10 @@ async fn rejected_write_fails_over_or_reports_the_reason() {
 async fn a_router_two_activations_behind_catches_up_from_the_node_that_is_ahead() {
     let cluster = ScriptedCluster::start().await;
     let mut newer = cluster.catalog.clone();
-    activate(&mut newer);
-    activate(&mut newer);
+    activate_empty_federal_list(&mut newer);
+    activate_empty_federal_list(&mut newer);
     cluster.update_all(|script| {
-        script.views = (newer.view_revision, newer.view_revision);
+        script.view_range = (newer.view_revision, newer.view_revision);
         script.gossips = false;
     });
     {
@@ -176,16 +181,16 @@ async fn a_router_two_activations_behind_catches_up_from_the_node_that_is_ahead(
 async fn outdated_router_catches_up_from_the_meta_group() {
     let cluster = ScriptedCluster::start().await;
     let mut newer = cluster.catalog.clone();
-    activate(&mut newer);
+    activate_empty_federal_list(&mut newer);
     cluster.update_all(|script| {
         script.barrier = newer.revision;
-        script.views = (0, newer.view_revision);
+        script.view_range = (0, newer.view_revision);
         script.gossips = false;
     });
     let (client, cache) = (cluster.client.clone(), cluster.cache.clone());
     let task = tokio::spawn(async move { check(&client, TIMEOUT).await });
     // Wait until the check has started with the older catalog.
-    while cluster.checks() == 0 {
+    while cluster.check_count() == 0 {
         tokio::task::yield_now().await;
     }
     cache.offer(newer).expect("the cluster ID matches");
@@ -206,14 +211,14 @@ async fn immediate_errors_are_retried_with_backoff_until_the_deadline() {
     for behavior in [Behavior::Fails, Behavior::NoResult(wire::NoAnswer::Starting)] {
         cluster.update_all(|script| {
             script.behavior = behavior.clone();
-            script.checks = 0;
+            script.check_count = 0;
         });
         let started = Instant::now();
         let verdict = check(&cluster.client, Duration::from_millis(500)).await;
         assert_eq!(verdict, Verdict::Unknown(Cause::Unavailable));
         assert!(started.elapsed() < TIMEOUT / 2);
         // Waves start after 0, 15, 45, 105, 205, 305 and 405 ms, each with at most 3 calls.
-        assert!(cluster.checks() <= 21, "{} calls", cluster.checks());
+        assert!(cluster.check_count() <= 21, "{} calls", cluster.check_count());
     }
 }
 
@@ -240,9 +245,9 @@ async fn write_without_a_connection_is_reported_as_not_applied() {
     let mut cluster = ScriptedCluster::start().await;
     cluster.nodes.clear();
     let barrier = ShardCommand::Barrier { revision: 1 };
-    for limit in [Duration::ZERO, Duration::from_millis(300)] {
-        let outcome = cluster.client.write(ShardId(0), &barrier, Instant::now() + limit).await;
-        assert_eq!(outcome, Err(WriteError::NoLeader(ShardId(0))));
+    for time_limit in [Duration::ZERO, Duration::from_millis(300)] {
+        let result = cluster.client.write(ShardId(0), &barrier, Instant::now() + time_limit).await;
+        assert_eq!(result, Err(WriteError::NoLeader(ShardId(0))));
     }
 }
 
@@ -254,14 +259,14 @@ async fn later_checks_skip_a_failed_replica() {
     for _ in 0..3 {
         assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
-    let checks_before = cluster.nodes[0].checks();
+    let checks_before = cluster.nodes[0].check_count();
     assert!(checks_before > 0);
     let started = Instant::now();
     for _ in 0..6 {
         assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
     // On a very slow machine, the replica's failure mark may have expired.
-    assert!(cluster.nodes[0].checks() == checks_before || started.elapsed() > Duration::from_millis(500));
+    assert!(cluster.nodes[0].check_count() == checks_before || started.elapsed() > Duration::from_millis(500));
 }
 
 #[tokio::test]
@@ -273,12 +278,12 @@ async fn slow_replica_is_preferred_to_unresponsive_one() {
     for _ in 0..3 {
         assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
-    let (checks_before, started) = (cluster.nodes[0].checks(), Instant::now());
+    let (checks_before, started) = (cluster.nodes[0].check_count(), Instant::now());
     for _ in 0..4 {
         assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
     // On a very slow machine, the node's failure mark may have expired.
-    assert!(cluster.nodes[0].checks() == checks_before || started.elapsed() > Duration::from_millis(500));
+    assert!(cluster.nodes[0].check_count() == checks_before || started.elapsed() > Duration::from_millis(500));
 }
 
 #[tokio::test]
@@ -289,7 +294,7 @@ async fn queries_only_the_leader_while_it_holds_its_lease() {
     for _ in 0..3 {
         assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     }
-    let others = || cluster.nodes[0].checks() + cluster.nodes[2].checks();
+    let others = || cluster.nodes[0].check_count() + cluster.nodes[2].check_count();
     let checks_before = others();
     cluster.nodes[1].script.lock().opt_out = Some(opt_out());
     for _ in 0..6 {
@@ -300,8 +305,8 @@ async fn queries_only_the_leader_while_it_holds_its_lease() {
     // Without its lease, the leader is only 1 of 3 replicas. The others are queried without the hedging delay.
     cluster.nodes[1].script.lock().leadership = Some(Leadership::WithoutLease);
     cluster.nodes[1].script.lock().opt_out = None;
-    for script in [0, 2] {
-        let mut script = cluster.nodes[script].script.lock();
+    for index in [0, 2] {
+        let mut script = cluster.nodes[index].script.lock();
         (script.last_index, script.opt_out) = (9, Some(opt_out()));
     }
     for _ in 0..3 {
@@ -342,7 +347,7 @@ async fn a_replica_that_lags_or_hangs_is_not_waited_for() {
 async fn outdated_node_gets_one_catalog_push_at_a_time() {
     let cluster = ScriptedCluster::start().await;
     cluster.update_all(|script| {
-        script.views = (0, 0);
+        script.view_range = (0, 0);
         script.gossips = false;
     });
     let started = Instant::now();
@@ -359,7 +364,7 @@ async fn outdated_node_gets_one_catalog_push_at_a_time() {
 async fn reconnects_after_an_address_leads_to_the_wrong_node() {
     let cluster = ScriptedCluster::start().await;
     let replacement = ScriptedNode::start(2).await;
-    replacement.script.lock().views = (0, cluster.catalog.view_revision);
+    replacement.script.lock().view_range = (0, cluster.catalog.view_revision);
     cluster.nodes[1].script.lock().id = 4;
     cluster.nodes[2].script.lock().behavior = Behavior::Hangs;
     let verdict = check(&cluster.client, Duration::from_millis(200)).await;

@@ -1,4 +1,6 @@
 //! Scripted nodes that respond, fail, hang or lag on demand. They are real servers on loopback, without storage.
+//!
+//! In the wire messages, an answer is a result, `standing` is the replica's Raft status, and `live_hits` are opt-outs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +25,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Request, Response, Status};
 
 use crate::ClusterClient;
-pub use crate::testing::activate;
+pub use crate::testing::activate_empty_federal_list;
 
 const CLUSTER_ID: u128 = 7;
 
@@ -54,9 +56,9 @@ pub struct Script {
     pub behavior: Behavior,
     /// The last index in the replica's Raft log.
     pub last_index: u64,
-    /// The oldest and newest view revisions whose list versions the node has.
-    pub views: (u64, u64),
-    /// The catalog revision of the newest barrier in the log.
+    /// The revisions of the oldest and newest views (sets of active list versions) that the node can serve.
+    pub view_range: (u64, u64),
+    /// The minimum catalog revision that the replica requires for checks.
     pub barrier: u64,
     /// An opt-out to return for the first number of each request.
     pub opt_out: Option<OptOutFinding>,
@@ -65,7 +67,7 @@ pub struct Script {
     /// If false, catalog pushes and pulls hang.
     pub gossips: bool,
     /// The number of checks received.
-    pub checks: usize,
+    pub check_count: usize,
     /// The number of catalog pushes received.
     pub offers: usize,
     /// The time that the node reports.
@@ -113,12 +115,12 @@ impl ScriptedNode {
             verifies_id: true,
             behavior: Behavior::Responds,
             last_index: 1,
-            views: (0, u64::MAX),
+            view_range: (0, u64::MAX),
             barrier: 0,
             opt_out: None,
             catalog: None,
             gossips: true,
-            checks: 0,
+            check_count: 0,
             offers: 0,
             now_ms: 0,
             rejects_writes: false,
@@ -136,8 +138,8 @@ impl ScriptedNode {
         ScriptedNode { script, address, _stop: stop.drop_guard() }
     }
 
-    pub fn checks(&self) -> usize {
-        self.script.lock().checks
+    pub fn check_count(&self) -> usize {
+        self.script.lock().check_count
     }
 }
 
@@ -155,11 +157,11 @@ impl ScriptedCluster {
         let addresses: Vec<&str> = nodes.iter().map(|node| node.address.as_str()).collect();
         let catalog = bootstrap_catalog(&addresses);
         for node in &nodes {
-            node.script.lock().views = (0, catalog.view_revision);
+            node.script.lock().view_range = (0, catalog.view_revision);
         }
         let cache = CatalogCache::new();
         cache.offer(catalog.clone()).expect("the cluster ID matches");
-        let env = Environment { dial: nodes::tcp(&Tls::plaintext()), now: || Some(dnc_clock::now()) };
+        let env = Environment { dial: nodes::tcp_connector(&Tls::plaintext()), now: || Some(dnc_clock::now()) };
         let client = ShardClient::with_environment(
             env,
             MetaClient::new(Vec::new()),
@@ -175,8 +177,8 @@ impl ScriptedCluster {
         self.nodes.iter().for_each(|node| change(&mut node.script.lock()));
     }
 
-    pub fn checks(&self) -> usize {
-        self.nodes.iter().map(ScriptedNode::checks).sum()
+    pub fn check_count(&self) -> usize {
+        self.nodes.iter().map(ScriptedNode::check_count).sum()
     }
 }
 
@@ -208,13 +210,13 @@ pub fn bootstrap_catalog(addresses: &[&str]) -> Catalog {
     apply_change(&mut catalog, Change::CreateRegistry(federal));
     let internal = dnc_core::catalog::NewRegistry::named("internal", RegistryKind::Internal);
     apply_change(&mut catalog, Change::CreateRegistry(internal));
-    activate(&mut catalog);
+    activate_empty_federal_list(&mut catalog);
     catalog
 }
 
 fn apply_change(catalog: &mut Catalog, change: Change) -> Decision {
     let decision = catalog.apply(change);
-    assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
+    assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
     decision
 }
 
@@ -254,7 +256,7 @@ impl Script {
                 leased: self.leadership == Some(Leadership::UnderLease),
                 generation: 0,
             }),
-            has_view: (self.views.0..=self.views.1).contains(&view),
+            has_view: (self.view_range.0..=self.view_range.1).contains(&view),
             live_hits: opt_out.collect(),
             ..Default::default()
         }
@@ -274,7 +276,7 @@ impl CheckHandler for Service {
     async fn handle_check(&self, request: wire::NodeCheckRequest) -> Result<wire::NodeCheckResponse, Status> {
         let script = {
             let mut script = self.0.lock();
-            script.checks += 1;
+            script.check_count += 1;
             script.clone()
         };
         match &script.behavior {
@@ -289,7 +291,7 @@ impl CheckHandler for Service {
         Ok(wire::NodeCheckResponse {
             plain: vec![0],
             answers: request.shards.iter().map(|shard| script.shard_result(*shard, request.view)).collect(),
-            view: script.views.1,
+            view: script.view_range.1,
             node: script.id,
             ..wire::NodeCheckResponse::default()
         })

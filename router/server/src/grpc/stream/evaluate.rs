@@ -72,16 +72,16 @@ pub(super) fn evaluate(
         let ids = if has_common_ids { Vec::new() } else { audit_ids_per_number(&context, &batch) };
         let addresses = batch.iter().filter(|request| request.number.is_ok()).map(|request| options(request).address);
         let addresses: Vec<_> =
-            if addresses.clone().all(|it| it.is_empty()) { Vec::new() } else { addresses.collect() };
+            if addresses.clone().all(|address| address.is_empty()) { Vec::new() } else { addresses.collect() };
         let results =
-            context.check_streamed(batch.iter().map(|request| request.number).collect(), &ids, &addresses).await?;
+            context.check_stream_batch(batch.iter().map(|request| request.number).collect(), &ids, &addresses).await?;
         let encoder = CheckResponseEncoder::new(results.revision, response::timestamp_to_proto(results.checked_at));
         let mut responses = Vec::with_capacity(batch.len() * (PREFIX_LEN + TYPICAL_RESPONSE_BYTES));
         for (request, item) in batch.iter().zip(&results.items) {
             let correlation_id = request.text(|r| &r.correlation_id);
             let error_response = |error, correlation_id: &str| {
                 let (text, correlation_id) = (request.text(|r| &r.phone_number), correlation_id.to_owned());
-                response::malformed(text, error, correlation_id, results.revision, results.checked_at)
+                response::invalid_input_response(text, error, correlation_id, results.revision, results.checked_at)
             };
             framing::write_message(&mut responses, |buffer| {
                 let error_response = match item {

@@ -39,7 +39,7 @@ use crate::serve::STREAM_WINDOW_BYTES;
 /// The maximum count of numbers in flight on one stream.
 const STREAM_WINDOW: usize = 256;
 
-/// The method's name.
+/// The part of the request path that follows the service name.
 pub const METHOD: &str = "/CheckStream";
 
 /// The headers for the compression in use and for the supported compressions.
@@ -125,7 +125,7 @@ async fn pump(
             first = requests.next(), if end.is_none() && has_capacity => {
                 let mut batch = Vec::new();
                 end = fill_batch(first, &mut requests, &mut batch, window.available_permits());
-                // A batch is evaluated for a single brand and campaign.
+                // A batch is evaluated for a single brand, campaign and call profile.
                 for batch in split_by_call_details(batch) {
                     let permits = u32::try_from(batch.len()).ok().and_then(|n| window.clone().try_acquire_many_owned(n).ok());
                     let permits = permits.expect("the batch fits the window, and only this task takes permits");

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::time::Duration;
 
-use dnc_cluster::testing::{FakeCluster, clear, listed, number};
+use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
 use dnc_pipeline::Api;
 use dnc_pipeline::testing::limits;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
@@ -36,7 +36,7 @@ async fn next_frame(body: &mut ResponseBody) -> Option<Frame<Bytes>> {
     frame.map(|frame| frame.expect("infallible"))
 }
 
-/// Returns all responses and the final gRPC status code.
+/// Returns all responses and the final gRPC status code: "0" is OK, "1" is CANCELLED and "14" is UNAVAILABLE.
 async fn read_all(mut body: ResponseBody) -> (Vec<v1::CheckResponse>, String) {
     let mut responses = Vec::new();
     loop {
@@ -61,8 +61,8 @@ async fn read_all(mut body: ResponseBody) -> (Vec<v1::CheckResponse>, String) {
 #[tokio::test]
 async fn responses_keep_request_order_and_continue_after_invalid_number() {
     let fake = FakeCluster::bootstrapped();
-    fake.set_evaluation(number("2015550100"), listed("federal"));
-    fake.set_evaluation(number("2015550101"), clear("federal"));
+    fake.set_evaluation(number("2015550100"), listed_evaluation("federal"));
+    fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
     let requests = futures::stream::iter([
         check_request("2015550101", "0"),
         check_request("nonsense", "1"),
@@ -137,19 +137,19 @@ async fn client_disconnect_cancels_checks() {
 async fn stream_echoes_request_id_and_survives_overlong_number() {
     let (address, _stop) = serve(&FakeCluster::bootstrapped()).await;
     let channel = Endpoint::from_shared(format!("http://{address}")).expect("an address").connect().await;
-    let mut client = CheckServiceClient::new(channel.expect("connects"));
+    let mut client = CheckServiceClient::new(channel.expect("the client should connect"));
     let requests = ["2015550100".to_owned(), "9".repeat(100_000), "2015550101".to_owned()];
     let requests = requests.map(|phone_number| v1::CheckRequest { phone_number, ..v1::CheckRequest::default() });
     let mut request = tonic::Request::new(futures::stream::iter(requests.clone()));
-    request.metadata_mut().insert(REQUEST_ID_KEY, "mine".parse().expect("a value"));
-    let response = client.check_stream(request).await.expect("opens");
+    request.metadata_mut().insert(REQUEST_ID_KEY, "mine".parse().expect("a valid header value"));
+    let response = client.check_stream(request).await.expect("the stream should open");
     assert_eq!(response.metadata().get(REQUEST_ID_KEY).expect("a request ID"), "mine");
     let responses: Vec<_> =
         response.into_inner().map(|response| response.expect("a response").error.is_some()).collect().await;
     assert_eq!(responses, [false, true, false]);
 
     let mut request = tonic::Request::new(futures::stream::iter(requests));
-    request.metadata_mut().insert(ENCODING, "gzip".parse().expect("a value"));
+    request.metadata_mut().insert(ENCODING, "gzip".parse().expect("a valid header value"));
     let error = client.check_stream(request).await.expect_err("compression is not supported");
     assert_eq!((error.code(), error.metadata().get(ACCEPT_ENCODING).is_some()), (Code::Unimplemented, true));
 }

@@ -6,7 +6,7 @@ use dnc_core::ids::TenantId;
 use dnc_proto::v1;
 use futures::{StreamExt, TryStreamExt};
 
-use crate::{AuditApi, Export, Reader};
+use crate::{AuditApi, Export, ReadAccess};
 
 impl AuditApi {
     pub(crate) async fn get_audit_status(
@@ -24,7 +24,7 @@ impl AuditApi {
         tenant: TenantId,
         request: v1::SearchAuditRequest,
     ) -> Result<v1::SearchAuditResponse> {
-        Ok(self.audit.search(Reader::new(tenant, &call.principal()?), request).await?)
+        Ok(self.audit.search(ReadAccess::new(tenant, &call.principal()?), request).await?)
     }
 
     pub(crate) async fn prove_record(
@@ -33,11 +33,11 @@ impl AuditApi {
         tenant: TenantId,
         request: v1::ProveRecordRequest,
     ) -> Result<v1::ProveRecordResponse> {
-        Ok(self.audit.prove(Reader::new(tenant, &call.principal()?), request).await?)
+        Ok(self.audit.prove(ReadAccess::new(tenant, &call.principal()?), request).await?)
     }
 
     pub(crate) async fn index_audit(&self, _: &Call, _: v1::IndexAuditRequest) -> Result<v1::AuditIndex> {
-        Ok(self.audit.index().await?)
+        Ok(self.audit.update_index().await?)
     }
 
     pub(crate) async fn verify_audit(&self, _: &Call, _: v1::VerifyAuditRequest) -> Result<v1::AuditVerification> {
@@ -68,8 +68,8 @@ impl AuditApi {
         tenant: TenantId,
         request: v1::ExportAuditRequest,
     ) -> Result<Responses<v1::ExportAuditResponse>> {
-        let (format, reader) = (request.format.parse()?, Reader::new(tenant, &call.principal()?));
-        Ok(export_stream(self.audit.export(reader, request.filter.unwrap_or_default(), format).await?))
+        let (format, access) = (request.format.parse()?, ReadAccess::new(tenant, &call.principal()?));
+        Ok(export_stream(self.audit.export(access, request.filter.unwrap_or_default(), format).await?))
     }
 }
 

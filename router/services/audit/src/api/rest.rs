@@ -15,7 +15,7 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::{AuditApi, Export, Format, Reader};
+use crate::{AuditApi, AuditExportFormat, Export, ReadAccess};
 
 /// Lists the witnesses that have not signed a proof.
 const MISSING_WITNESSES_HEADER: &str = "dnc-missing-witnesses";
@@ -133,17 +133,17 @@ async fn export(
 ) -> Result<Response, Problem> {
     let ExportParams { phone_number, from, until, call_id, verdict, kind, cluster, format } = params;
     let filter = v1::AuditFilter { phone_number, from, until, call_id, verdict, kind, cluster };
-    let format: Format = format.parse().map_err(|error: InvalidField| Problem::field("format", &error))?;
+    let format: AuditExportFormat = format.parse().map_err(|error: InvalidField| Problem::field("format", &error))?;
     let export = api
         .audit
-        .export(Reader::new(tenant, &call.principal().map_err(parameter_problem)?), filter, format)
+        .export(ReadAccess::new(tenant, &call.principal().map_err(parameter_problem)?), filter, format)
         .await
         .map_err(Problem::in_parameters)?;
     Ok(download(export, format))
 }
 
-/// Streams an export as an HTTP response, with its omissions in a header.
-pub fn download(Export { omissions, chunks }: Export, format: Format) -> Response {
+/// Streams an export as an HTTP response. A header lists the reasons why records may be missing.
+pub fn download(Export { omissions, chunks }: Export, format: AuditExportFormat) -> Response {
     let omissions =
         (!omissions.is_empty()).then(|| [(OMISSIONS_HEADER, dnc_diagnostic::messages(&omissions).join("; "))]);
     ([(CONTENT_TYPE, format.media_type())], omissions, HttpBody::from_stream(chunks)).into_response()

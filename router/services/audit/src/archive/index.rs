@@ -1,5 +1,5 @@
-//! Reads and writes segments, the files of the phone number index. The index is only an optimization: if a segment is
-//! missing, a search reads its blocks instead.
+//! Reads and writes segments, the files of the phone number index. A segment tells which blocks (files of audit
+//! records) may contain a number. It is only an optimization: if it is missing, a search reads those blocks instead.
 
 use std::fmt;
 
@@ -18,9 +18,9 @@ const INDEX_KEYS_DIR: &str = "_index";
 /// A segment's file name, which describes the blocks that it was built from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SegmentName {
-    /// The day of its blocks.
+    /// The UTC day of the indexed blocks.
     pub day: Date,
-    /// The log indexes of its first and last block.
+    /// The log indexes of the first and last indexed block.
     pub first: u64,
     pub last: u64,
     /// The hash prefix of the last block's log entry. It differs in a log with a different history.
@@ -65,13 +65,13 @@ pub fn checksum(file: &[u8]) -> u64 {
 
 impl Archive {
     /// The tenant's segments that have a key.
-    pub async fn segment_keys(&self, tenant: &str) -> Result<Vec<SegmentName>, Error> {
+    pub async fn segments_with_keys(&self, tenant: &str) -> Result<Vec<SegmentName>, Error> {
         let files = self.keys.storage.subdir(INDEX_KEYS_DIR).list(tenant).await?;
         Ok(files.iter().filter_map(|file| SegmentName::parse(file)).collect())
     }
 
     /// The tenant's segments that have a file.
-    pub async fn segment_files(&self, tenant: &str) -> Result<Vec<SegmentName>, Error> {
+    pub async fn segments_with_files(&self, tenant: &str) -> Result<Vec<SegmentName>, Error> {
         Ok(self
             .storage
             .subdir(INDEX_DIR)
@@ -115,6 +115,6 @@ impl Archive {
     /// segment cannot be read.
     pub async fn blocks_without(&self, tenant: &str, name: &SegmentName, number: u64) -> Option<Vec<u64>> {
         let key = SegmentKey::decode(&self.keys.read(&name.key_path(tenant)).await.ok()??)?;
-        key.blocks_without(number, self.storage.read_range(&name.path(tenant), key.page(number)).await.ok()??)
+        key.blocks_without(number, self.storage.read_range(&name.path(tenant), key.page_range(number)).await.ok()??)
     }
 }

@@ -1,8 +1,12 @@
-//! The blocks, expiries, erasures and gaps that the log records. It is kept in memory, so each entry is read once.
+//! The blocks, expiries, erasures and gaps that the audit log records. They are kept in memory, so each log entry is
+//! read once.
+//!
+//! A block is a file of records, and a partition is all blocks of one tenant, day and record kind. A gap is a range of
+//! records that are known to be missing.
 
 use std::collections::{BTreeMap, HashMap};
 
-use dnc_proof::entry::{Entry, Gap, GapCause, Partition, RecordKind, Statement};
+use dnc_proof::entry::{Entry, Gap, GapCause, LogEvent, Partition, RecordKind};
 use dnc_proof::merkle::Hash;
 use dnc_proof::tiles::WIDTH;
 use futures::{StreamExt, stream};
@@ -11,7 +15,7 @@ use jiff::civil::Date;
 use jiff::tz::Offset;
 
 use super::name::{BlockName, tag};
-use super::{Log, Omissions, Scope};
+use super::{Log, Omissions, ScanScope};
 use crate::Error;
 
 const MAX_CONCURRENT_READS: usize = 16;
@@ -72,28 +76,28 @@ impl Inventory {
     fn push(&mut self, leaf: &Hash, entry: Entry) {
         let index = self.tags.len() as u64;
         self.tags.push(tag(leaf));
-        match entry.statement {
-            Statement::Block(block) => {
+        match entry.event {
+            LogEvent::Block(block) => {
                 let Partition { tenant, day, kind } = block.partition;
                 let info = BlockInfo { index, records: u32::try_from(block.records).unwrap_or(u32::MAX), kind };
                 self.blocks.entry(tenant).or_default().entry(day).or_default().push(info);
             }
-            Statement::Expired(partition) => {
+            LogEvent::Expired(partition) => {
                 self.expired.insert(partition, index);
                 self.last_removal = index;
             }
-            Statement::Erased { block, records, .. } => {
+            LogEvent::Erased { block, records, .. } => {
                 let erased = self.erased.entry(block).or_default();
                 *erased = records.max(*erased);
                 self.last_removal = index;
             }
-            Statement::Gap(gap) => {
+            LogEvent::Gap(gap) => {
                 let until = gap.until.unwrap_or(entry.at).max(gap.from);
                 self.gaps.push((gap, until));
             }
-            Statement::Resumed { run } => self.gaps.retain(|(gap, _)| gap.cause != GapCause::Silent || gap.run != run),
-            Statement::Opened { cluster } => self.cluster = cluster,
-            Statement::Other => {}
+            LogEvent::Resumed { run } => self.gaps.retain(|(gap, _)| gap.cause != GapCause::Silent || gap.run != run),
+            LogEvent::Opened { cluster } => self.cluster = cluster,
+            LogEvent::Other => {}
         }
     }
 
@@ -117,21 +121,26 @@ impl Inventory {
         self.tags.get(index as usize).copied()
     }
 
-    /// Returns the scope's blocks for `day` among the first `size` entries, in log order.
-    pub fn blocks<'a>(&'a self, scope: &'a Scope, day: Date, size: u64) -> impl Iterator<Item = BlockInfo> + 'a {
+    /// Returns the scope's blocks for `day` among the first `log_size` entries, in log order.
+    pub fn blocks<'a>(
+        &'a self,
+        scope: &'a ScanScope,
+        day: Date,
+        log_size: u64,
+    ) -> impl Iterator<Item = BlockInfo> + 'a {
         let first = if day == *scope.days.start() { scope.from_index } else { 0 };
         let all = self.blocks.get(&scope.tenant).and_then(|days| days.get(&day)).into_iter().flatten().copied();
         all.filter(move |block| {
-            (first..size).contains(&block.index) && scope.kind.is_none_or(|kind| kind == block.kind)
+            (first..log_size).contains(&block.index) && scope.kind.is_none_or(|kind| kind == block.kind)
         })
     }
 
     /// Like [`Self::blocks`], but without expired blocks.
-    pub fn unexpired(&self, scope: &Scope, day: Date, size: u64) -> Vec<BlockInfo> {
+    pub fn unexpired(&self, scope: &ScanScope, day: Date, log_size: u64) -> Vec<BlockInfo> {
         let expiries =
             RecordKind::ALL.map(|kind| self.expired.get(&Partition { tenant: scope.tenant.clone(), day, kind }));
         let is_unexpired = |block: &BlockInfo| expiries[block.kind as usize].is_none_or(|expiry| block.index > *expiry);
-        self.blocks(scope, day, size).filter(is_unexpired).collect()
+        self.blocks(scope, day, log_size).filter(is_unexpired).collect()
     }
 
     pub fn block_name(&self, tenant: &str, day: Date, block: BlockInfo) -> BlockName {
@@ -140,18 +149,18 @@ impl Inventory {
     }
 
     /// The count of records on each day of a scope.
-    pub fn records_per_day(&self, scope: &Scope) -> Vec<(Date, u64)> {
+    pub fn records_per_day(&self, scope: &ScanScope) -> Vec<(Date, u64)> {
         let count = |day| self.blocks(scope, day, u64::MAX).map(|block| u64::from(block.records)).sum();
         self.days(scope).into_iter().map(|day| (day, count(day))).collect()
     }
 
     /// Returns the gaps, expiries and erasures that the log records for a scope.
-    pub fn omissions(&self, scope: &Scope, size: u64) -> Omissions {
+    pub fn omissions(&self, scope: &ScanScope, log_size: u64) -> Omissions {
         let mut omissions = Omissions { gaps: self.gaps(scope), ..Omissions::default() };
         for day in self.days(scope) {
             let expiries =
                 RecordKind::ALL.map(|kind| self.expired.get(&Partition { tenant: scope.tenant.clone(), day, kind }));
-            for block in self.blocks(scope, day, size) {
+            for block in self.blocks(scope, day, log_size) {
                 if expiries[block.kind as usize].is_some_and(|expiry| block.index < *expiry) {
                     omissions.expired.insert((day, block.kind));
                 } else {
@@ -163,7 +172,7 @@ impl Inventory {
     }
 
     /// The days of a scope that have blocks.
-    pub fn days(&self, scope: &Scope) -> Vec<Date> {
+    pub fn days(&self, scope: &ScanScope) -> Vec<Date> {
         let days = self.blocks.get(&scope.tenant).into_iter().flat_map(BTreeMap::keys);
         days.copied().filter(|day| scope.days.contains(day)).collect()
     }
@@ -179,7 +188,7 @@ impl Inventory {
     }
 
     /// The gaps that overlap the days of a scope.
-    fn gaps(&self, scope: &Scope) -> Vec<Gap> {
+    fn gaps(&self, scope: &ScanScope) -> Vec<Gap> {
         let day = |time| Offset::UTC.to_datetime(time).date();
         let (first, last) = (*scope.days.start(), *scope.days.end());
         let overlapping = self.gaps.iter().filter(|(gap, until)| day(gap.from) <= last && day(*until) >= first);

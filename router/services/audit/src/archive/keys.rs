@@ -1,4 +1,5 @@
-//! Stores the block keys and the log's signing key. Each is a file, encrypted with the router's keyring.
+//! Stores the audit log's signing key and the key of each block (file of records). Each key is a file, encrypted with
+//! the router's keyring.
 //!
 //! To replace a block key, a router creates its next generation and then deletes the previous one. Creation is
 //! exclusive, so only one router can succeed.
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use dnc_keyring::Keyring;
 use dnc_proof::block::BlockKey;
 use dnc_proof::merkle::{self, Hash};
-use dnc_proof::note::{Role, SigningKey};
+use dnc_proof::note::{KeyRole, SigningKey};
 use jiff::civil::Date;
 
 use super::name::{BlockName, day_dir};
@@ -68,7 +69,7 @@ impl KeyStore {
     fn parse_signing_key(&self, path: &str, stored: &[u8]) -> Result<SigningKey, Error> {
         let key = stored
             .split_first_chunk()
-            .and_then(|(seed, origin)| SigningKey::new(std::str::from_utf8(origin).ok()?, Role::Log, seed).ok());
+            .and_then(|(seed, origin)| SigningKey::new(std::str::from_utf8(origin).ok()?, KeyRole::Log, seed).ok());
         key.ok_or_else(|| self.corrupt(path, "it does not contain a valid key"))
     }
 
@@ -114,7 +115,7 @@ impl KeyStore {
 
     fn encrypt(&self, path: &str, key: &[u8]) -> Vec<u8> {
         let sealed = self.keyring.seal(&associated_data(path), key).expect("an archive has a key file");
-        let mut file = [MAGIC, &sealed.key.0, &sealed.nonce, &sealed.ciphertext].concat();
+        let mut file = [MAGIC, &sealed.key_name.0, &sealed.nonce, &sealed.ciphertext].concat();
         file.extend(merkle::sha256(&file));
         file
     }

@@ -97,7 +97,8 @@ impl Log {
         let checkpoint = Checkpoint::sign(edge.tree(), key);
         storage.write(CHECKPOINT_FILE, checkpoint.to_string().into()).await?;
         for dir in replaced {
-            // Ignore errors: obsolete partial tiles only waste space, and a bucket may forbid deletion.
+            // `dir` has the partial versions of a tile that is now full. Ignore errors: they only waste space, and a
+            // bucket may forbid deletion.
             for width in storage.list(&dir).await.unwrap_or_default() {
                 let _ = storage.delete(&format!("{dir}/{width}")).await;
             }

@@ -34,7 +34,7 @@ pub use self::log::Log;
 use self::name::{BLOCKS_DIR, BlockName, day_dir};
 pub use self::omissions::Omissions;
 pub use self::retention::Retention;
-pub use self::scan::{BlockScan, Scope};
+pub use self::scan::{BlockScan, ScanScope};
 use self::storage::ArchiveStorage;
 use crate::{AuditOptions, Error};
 
@@ -42,7 +42,7 @@ use crate::{AuditOptions, Error};
 pub const PUBLIC_KEY_FILE: &str = "public-key";
 /// The file with the ID of the cluster that appends to the log.
 pub const OWNER_FILE: &str = "cluster";
-/// The key directory, used if `audit.keys_place` is not set.
+/// The key directory, used if no separate location (`audit.keys_place`) is set.
 pub const KEYS_DIR: &str = "keys";
 
 /// A handle to the archive's files. Cheap to clone.
@@ -82,8 +82,8 @@ impl Archive {
         Ok(blocks.iter().chain(&keys).filter_map(|day| day.parse().ok()).collect())
     }
 
-    /// Lists a day's blocks with their key generations. Includes every block that has a file or a key, even if it is
-    /// not in the log.
+    /// Lists a day's blocks with the generations of their keys (each erasure creates a new one). Includes every block
+    /// that has a file or a key, even if it is not in the log.
     pub async fn blocks(&self, tenant: &str, day: Date) -> Result<BTreeMap<BlockName, Vec<u32>>, Error> {
         let mut blocks = self.keys.list_day(tenant, day).await?;
         for file in self.storage.subdir(BLOCKS_DIR).list(&day_dir(tenant, day)).await? {

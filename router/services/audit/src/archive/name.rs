@@ -1,4 +1,4 @@
-//! Block file names and record IDs.
+//! The names of blocks (encrypted files of audit records), and record IDs.
 
 use std::fmt;
 use std::str::FromStr;

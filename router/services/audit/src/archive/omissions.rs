@@ -11,9 +11,9 @@ use jiff::civil::Date;
 pub struct Omissions {
     /// The days and kinds with blocks that were deleted after their retention period.
     pub expired: BTreeSet<(Date, RecordKind)>,
-    /// Erased records in the blocks of the scope. The log does not say which numbers they had.
+    /// The number of erased records in the scanned files. The log does not say which phone numbers they had.
     pub erased_records: u64,
-    /// Recorded gaps that overlap the days of the scope.
+    /// The ranges of missing records that the log reports for the scanned days.
     pub gaps: Vec<Gap>,
     /// Whether some records are not archived yet.
     pub behind: bool,

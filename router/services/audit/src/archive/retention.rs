@@ -1,4 +1,4 @@
-//! Determines how long the audit blocks of a tenant, or of the cluster, are kept.
+//! Determines how long the audit records of a tenant, or of the cluster, are kept.
 
 use dnc_core::audit::TenantAuditPolicy;
 use dnc_core::catalog::Catalog;
@@ -40,7 +40,8 @@ impl Retention {
         self.policy.hold.is_some()
     }
 
-    /// Whether the partition is past its retention period, regardless of any legal hold.
+    /// Whether a partition (the records of one tenant, day and kind) is past its retention period, regardless of any
+    /// legal hold.
     pub fn is_expired(&self, partition: &Partition) -> bool {
         let days = match partition.kind {
             RecordKind::Checks => self.policy.keep_checks,

@@ -1,4 +1,4 @@
-//! Scans a tenant's audit blocks by day and then in log order, with read-ahead.
+//! Scans a tenant's blocks (encrypted files of audit records) by day and then in log order, with read-ahead.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -20,7 +20,7 @@ const READ_AHEAD_BLOCKS: usize = 8;
 
 /// Selects the blocks to scan.
 #[derive(Clone, Debug)]
-pub struct Scope {
+pub struct ScanScope {
     /// The tenant's name, or the name of the cluster's directory.
     pub tenant: String,
     /// The days to scan, in UTC.
@@ -39,11 +39,11 @@ pub type ScannedBlock = (BlockName, Option<Block>);
 /// A block and the result of opening it.
 type OpenResult = (BlockName, Result<Option<Block>, Error>);
 
-/// An async iterator over the log's blocks in a [`Scope`].
+/// An async iterator over the log's blocks in a [`ScanScope`].
 pub struct BlockScan {
     archiver: Arc<Archiver>,
     log: Arc<Log>,
-    scope: Scope,
+    scope: ScanScope,
     omissions: Omissions,
     /// The sorted log indexes of the blocks that, according to the phone number index, do not contain the number.
     skipped: Vec<u64>,
@@ -52,12 +52,12 @@ pub struct BlockScan {
     in_flight: FuturesOrdered<BoxFuture<'static, OpenResult>>,
 }
 
-// === impl Scope ===
+// === impl ScanScope ===
 
-impl Scope {
+impl ScanScope {
     /// Selects all of a tenant's blocks in a range of days, optionally of one kind.
-    pub fn new(tenant: &str, days: RangeInclusive<Date>, kind: Option<RecordKind>) -> Scope {
-        Scope { tenant: tenant.into(), days, kind, number: None, from_index: 0 }
+    pub fn new(tenant: &str, days: RangeInclusive<Date>, kind: Option<RecordKind>) -> ScanScope {
+        ScanScope { tenant: tenant.into(), days, kind, number: None, from_index: 0 }
     }
 }
 
@@ -65,7 +65,7 @@ impl Scope {
 
 impl BlockScan {
     /// Starts at the first block that the log has in the scope.
-    pub async fn new(archiver: &Arc<Archiver>, log: &Arc<Log>, scope: Scope) -> Result<BlockScan, Error> {
+    pub async fn new(archiver: &Arc<Archiver>, log: &Arc<Log>, scope: ScanScope) -> Result<BlockScan, Error> {
         let (days, omissions) = {
             let inventory = archiver.inventory(log).await?;
             (inventory.days(&scope).into(), inventory.omissions(&scope, log.size()))
@@ -134,7 +134,7 @@ impl BlockScan {
 
     /// Queues the blocks that the log has for a day. An expired block is still read until it is deleted.
     async fn queue_day(&mut self, day: Date) -> Result<(), Error> {
-        let (inventory, Scope { tenant, .. }) = (self.archiver.inventory(&self.log).await?, &self.scope);
+        let (inventory, ScanScope { tenant, .. }) = (self.archiver.inventory(&self.log).await?, &self.scope);
         let blocks = inventory.blocks(&self.scope, day, self.log.size());
         let blocks = blocks.filter(|block| self.skipped.binary_search(&block.index).is_err());
         let names: Vec<BlockName> = blocks.map(|block| inventory.block_name(tenant, day, block)).collect();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::failure::InvalidField;
-use dnc_remote::{Location, SyncOptions, lockable_bucket, object_storage_cause};
+use dnc_remote::{Location, SyncOptions, object_storage_cause, open_bucket_with_checksums};
 use dnc_retry::RetryPolicy;
 use opendal::options::WriteOptions;
 use opendal::{Metadata, Operator};
@@ -59,7 +59,7 @@ impl ArchiveStorage {
         match location.scheme() {
             "file" => Ok(ArchiveStorage::local(&location.url().to_file_path().map_err(|()| invalid())?)),
             "s3" => {
-                let bucket = lockable_bucket(&location, remote_options)
+                let bucket = open_bucket_with_checksums(&location, remote_options)
                     .map_err(|error| InvalidField::new(setting, error.to_string()))?;
                 Ok(ArchiveStorage { backend: Backend::Bucket(bucket), prefix: "".into() })
             }
@@ -297,7 +297,8 @@ mod tests {
         });
         let (location, options) =
             (Location::parse("s3://audit/a").expect("a URL"), SyncOptions { s3_endpoint, ..Default::default() });
-        let bucket = dnc_remote::bucket(&location, Some("id:secret"), &options, &dnc_remote::RateLimit::new(u16::MAX));
+        let bucket =
+            dnc_remote::open_bucket(&location, Some("id:secret"), &options, &dnc_remote::RateLimit::new(u16::MAX));
         ArchiveStorage { backend: Backend::Bucket(bucket.expect("a bucket")), prefix: "".into() }
     }
 

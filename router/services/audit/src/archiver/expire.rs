@@ -1,11 +1,12 @@
-//! Deletes blocks that are past their retention period, and their keys, after recording the expiry in the log.
+//! Deletes blocks (files of audit records) that are past their retention period, and their keys, after recording the
+//! expiry in the log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dnc_cluster::commit;
 use dnc_core::catalog::Change;
-use dnc_proof::entry::{Partition, RecordKind, Statement};
+use dnc_proof::entry::{LogEvent, Partition, RecordKind};
 use jiff::civil::Date;
 
 use super::Archiver;
@@ -16,7 +17,8 @@ use crate::{Error, convert};
 // === impl Archiver ===
 
 impl Archiver {
-    /// Deletes the blocks that are past their retention period at this time, unless the time is not trusted.
+    /// Deletes the blocks that are past their retention period at `now_ms`. Deletes none while the clock is not
+    /// trusted, or while this cluster is taking over another cluster's archive.
     pub async fn expire(self: &Arc<Self>, now_ms: u64) -> Result<(), Error> {
         let (archive, today) = (&self.archive, convert::utc_date(now_ms));
         self.open().await?;
@@ -24,7 +26,7 @@ impl Archiver {
         archive.keys.storage.delete_stale_temp_files().await?;
         // This cluster's legal holds and retention periods may be older than its predecessor's, or may not be restored
         // yet.
-        if !self.take_over.is_empty() || !self.cluster.snapshot().catalog.may_delete_records(now_ms) {
+        if !self.take_over_cluster.is_empty() || !self.cluster.snapshot().catalog.may_delete_records(now_ms) {
             return Ok(());
         }
         for tenant in archive.storage.list(BLOCKS_DIR).await? {
@@ -57,10 +59,10 @@ impl Archiver {
             return Ok(());
         }
         let partitions: BTreeSet<Partition> = blocks.keys().map(|name| name.partition.clone()).collect();
-        let size_before = self.log().await?.size();
-        self.append_statements(partitions.into_iter().map(Statement::Expired).collect()).await?;
+        let size_before = self.read_log().await?.size();
+        self.append_events(partitions.into_iter().map(LogEvent::Expired).collect()).await?;
         self.prune_index(tenant).await?;
-        // Skip blocks that another router is adding concurrently: their entries may come after the expiry statement.
+        // Skip blocks that another router is adding concurrently: their log entries may come after the expiry entry.
         for (name, generations) in blocks.iter().filter(|(name, _)| name.index < size_before) {
             self.archive.delete_block(name, generations).await?;
         }

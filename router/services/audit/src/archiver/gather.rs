@@ -1,5 +1,7 @@
-//! Reads the records queued in the shards' journals and in the catalog, and groups them into blocks by tenant, day and
-//! kind.
+//! Reads the unarchived audit records in the shards' journals (queues) and in the catalog, and groups them into blocks:
+//! files with the records of one tenant, day and kind.
+//!
+//! This is the first step of an archiving round. The [`LogHead`] tracks how far each source has been archived.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +13,14 @@ use dnc_core::ids::{Position, ShardId, TenantId};
 use dnc_core::journal::{EventGroup, JournalEntry};
 use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_planted::Bug;
-use dnc_proof::entry::{Partition, RecordKind, Statement};
-use dnc_proof::facts::{Context, Fact, Outcome};
+use dnc_proof::entry::{LogEvent, Partition, RecordKind};
+use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use dnc_proof::records::{Record, Records, RecordsBuilder};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::time::Instant;
 
-use super::head::{Head, SHARD_TIMEOUT};
+use super::head::{LogHead, SHARD_TIMEOUT};
 use crate::record::batch::Batch;
 use crate::{Error, convert};
 
@@ -47,13 +49,13 @@ pub struct JournalPages {
     any_failed: bool,
 }
 
-/// The blocks and statements that a round appends to the log.
+/// The blocks and other events that a round appends to the log.
 #[derive(Default)]
 pub struct RoundContents {
     /// The records of each new block.
     pub blocks: Vec<(Partition, Records)>,
     /// The log entries other than blocks.
-    pub statements: Vec<Statement>,
+    pub log_events: Vec<LogEvent>,
     /// The shards whose journals can be trimmed once the round is committed.
     pub to_trim: Vec<ShardId>,
     /// Whether more records are queued for another round.
@@ -103,23 +105,23 @@ fn estimate_size(entry: &JournalEntry) -> usize {
 /// Groups all unarchived records into blocks, and advances `head` past them. `journals` must have been read after
 /// `now_ms`. This function blocks the thread.
 pub fn gather(
-    head: &mut Head,
+    head: &mut LogHead,
     journals: JournalPages,
     catalog: &Catalog,
-    mut statements: Vec<Statement>,
+    mut log_events: Vec<LogEvent>,
     now_ms: u64,
 ) -> Result<RoundContents, Error> {
     let mut grouper = BlockGrouper { catalog, open: BTreeMap::new(), full: Vec::new() };
     let (mut has_more, mut to_trim) = (journals.has_more, Vec::new());
     for pending in
-        catalog.audit.waiting.values().skip_while(|pending| pending.revision <= head.revision).collect::<Vec<_>>()
+        catalog.audit.unarchived.values().skip_while(|pending| pending.revision <= head.revision).collect::<Vec<_>>()
     {
         if grouper.is_full() {
             has_more = true;
             break;
         }
-        let actor = pending.by.clone().unwrap_or(Actor { at_ms: now_ms, ..Actor::default() });
-        let context = Context { revision: pending.revision, ..convert::actor_context(&actor) };
+        let actor = pending.actor.clone().unwrap_or(Actor { at_ms: now_ms, ..Actor::default() });
+        let context = RecordContext { revision: pending.revision, ..convert::actor_context(&actor) };
         grouper.add_change(
             pending.tenant,
             actor.at_ms,
@@ -133,35 +135,35 @@ pub fn gather(
         // Skip archived entries, which remain if the journal was not trimmed after the last round.
         let archived = entries
             .iter()
-            .position(|(position, _)| head.taken.get(&shard) == Some(position))
+            .position(|(position, _)| head.archived_through.get(&shard) == Some(position))
             .map_or(0, |last| last + 1);
-        let archived = if dnc_planted::is(Bug::ArchiveTwice) { 0 } else { archived };
+        let archived = if dnc_planted::is_bug_enabled(Bug::ArchiveTwice) { 0 } else { archived };
         for (position, entry) in entries.into_iter().skip(archived) {
             if grouper.is_full() {
                 has_more = true;
                 break;
             }
             match entry {
-                JournalEntry::Changes { by: actor, changes } => grouper.add_changes(&actor, &changes)?,
+                JournalEntry::Changes { actor, changes } => grouper.add_changes(&actor, &changes)?,
                 JournalEntry::Batch(bytes) => {
                     let batch: Batch = codec::decode(&bytes).map_err(|_| Error::Unreadable("a batch of records"))?;
-                    if head.runs.accept(&batch, &mut statements) {
+                    if head.runs.accept(&batch, &mut log_events) {
                         grouper.add_batch(&batch)?;
                     }
                 }
             }
-            head.taken.insert(shard, position);
+            head.archived_through.insert(shard, position);
         }
     }
     let is_drained = !has_more && !journals.any_failed;
     if is_drained {
-        head.runs.detect_gaps(now_ms, &mut statements);
+        head.runs.detect_gaps(now_ms, &mut log_events);
     }
-    statements.iter().try_for_each(|statement| grouper.add_statement(statement, now_ms))?;
+    log_events.iter().try_for_each(|log_event| grouper.add_log_event(log_event, now_ms))?;
     let open = grouper.open.into_iter().map(|(partition, records)| (partition, records.finish()));
     Ok(RoundContents {
         blocks: grouper.full.into_iter().chain(open).collect(),
-        statements,
+        log_events,
         to_trim,
         has_more,
         is_drained,
@@ -217,29 +219,30 @@ impl BlockGrouper<'_> {
         Ok(())
     }
 
-    /// Also stores a log statement as a cluster-wide record on each day that it covers, so that searches find it.
-    fn add_statement(&mut self, statement: &Statement, now_ms: u64) -> Result<(), Error> {
-        let (at_ms, outcome) = match statement {
-            Statement::Opened { cluster } => (now_ms, Outcome::new("audit_opened").with("cluster", cluster)),
-            Statement::Gap(gap) => {
+    /// Also stores a log event as a cluster-wide record on each day that it covers, so that searches find it.
+    fn add_log_event(&mut self, log_event: &LogEvent, now_ms: u64) -> Result<(), Error> {
+        let (at_ms, outcome) = match log_event {
+            LogEvent::Opened { cluster } => (now_ms, RecordOutcome::new("audit_opened").with("cluster", cluster)),
+            LogEvent::Gap(gap) => {
                 let (from, until) = (convert::millis(gap.from), convert::millis(gap.until.unwrap_or(gap.from)));
-                let outcome = Outcome::new(convert::GAP).with("gap", convert::json(gap));
+                let outcome = RecordOutcome::new(convert::GAP).with("gap", convert::json(gap));
                 let mut days = (from / DAY_MS..=until / DAY_MS).rev().take(MAX_GAP_DAYS);
-                return days
-                    .try_for_each(|day| self.add_change(None, from.max(day * DAY_MS), &Context::default(), &outcome));
+                return days.try_for_each(|day| {
+                    self.add_change(None, from.max(day * DAY_MS), &RecordContext::default(), &outcome)
+                });
             }
-            Statement::Resumed { run } => (now_ms, Outcome::new(convert::ROUTER_RESUMED).with("run", run)),
+            LogEvent::Resumed { run } => (now_ms, RecordOutcome::new(convert::ROUTER_RESUMED).with("run", run)),
             _ => return Ok(()),
         };
-        self.add_change(None, at_ms, &Context::default(), &outcome)
+        self.add_change(None, at_ms, &RecordContext::default(), &outcome)
     }
 
     fn add_change(
         &mut self,
         tenant: Option<TenantId>,
         at_ms: u64,
-        context: &Context,
-        outcome: &Outcome,
+        context: &RecordContext,
+        outcome: &RecordOutcome,
     ) -> Result<(), Error> {
         let (context, outcome) = (&context.encode(), &outcome.encode());
         self.add_to_block(tenant, RecordKind::Changes, at_ms, |block| {

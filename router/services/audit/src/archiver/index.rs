@@ -1,7 +1,7 @@
-//! Maintains and queries the phone number index.
+//! Maintains and queries the audit archive's phone number index.
 //!
-//! The unexpired blocks of a tenant's day are split into chunks, and each chunk has one segment (index file). A segment
-//! is deleted as soon as one of its records is erased or expires.
+//! The unexpired blocks (files of records) of a tenant's day are split into chunks, and each chunk has one segment
+//! (index file). A segment is deleted as soon as one of its records is erased or expires.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use jiff::civil::Date;
 use tokio::time::sleep;
 
 use super::Archiver;
-use super::head::Head;
+use super::head::LogHead;
 use crate::Error;
 use crate::archive::index::{SegmentName, checksum};
-use crate::archive::{BlockInfo, BlockScan, Inventory, Log, Scope};
+use crate::archive::{BlockInfo, BlockScan, Inventory, Log, ScanScope};
 
 /// A chunk ends at this many records. Building its segment takes 8 bytes of memory for each.
 const MAX_CHUNK_RECORDS: u64 = 4 << 20;
@@ -56,11 +56,11 @@ impl Chunk {
     }
 }
 
-fn split_into_chunks(inventory: &Inventory, tenant: &str, size: u64) -> Vec<Chunk> {
-    let (scope, mut chunks) = (Scope::new(tenant, Date::MIN..=Date::MAX, None), Vec::<Chunk>::new());
+fn split_into_chunks(inventory: &Inventory, tenant: &str, log_size: u64) -> Vec<Chunk> {
+    let (scope, mut chunks) = (ScanScope::new(tenant, Date::MIN..=Date::MAX, None), Vec::<Chunk>::new());
     for day in inventory.days(&scope) {
         let mut records = 0;
-        for block in inventory.unexpired(&scope, day, size) {
+        for block in inventory.unexpired(&scope, day, log_size) {
             if chunks.last().is_none_or(|chunk| chunk.day != day || chunk.is_full) {
                 chunks.push(Chunk { day, blocks: Vec::new(), is_full: false, indexed: 0 });
                 records = 0;
@@ -76,8 +76,8 @@ fn split_into_chunks(inventory: &Inventory, tenant: &str, size: u64) -> Vec<Chun
 
 impl Archiver {
     /// Returns the sorted log indexes of the scope's blocks that definitely do not contain `number`.
-    pub async fn blocks_without(&self, log: &Log, scope: &Scope, number: u64) -> Result<Vec<u64>, Error> {
-        let mut segments = self.archive.segment_keys(&scope.tenant).await?;
+    pub async fn blocks_without(&self, log: &Log, scope: &ScanScope, number: u64) -> Result<Vec<u64>, Error> {
+        let mut segments = self.archive.segments_with_keys(&scope.tenant).await?;
         let inventory = self.inventory(log).await?;
         segments.retain(|segment| {
             scope.days.contains(&segment.day) && inventory.tag(segment.last) == Some(segment.last_tag)
@@ -96,22 +96,22 @@ impl Archiver {
         let mut indexed = HashMap::new();
         loop {
             sleep(4 * self.interval).await;
-            if Head::read(&self.cluster).await.is_ok_and(|head| head.by == self.id)
-                && let Err(error) = self.index_changes(&mut indexed).await
+            if LogHead::read(&self.cluster).await.is_ok_and(|head| head.archiver_id == self.id)
+                && let Err(error) = self.index_changed_tenants(&mut indexed).await
             {
                 tracing::warn!(why = %error, "failed to index the audit archive; searches by number read more blocks");
             }
         }
     }
 
-    /// Indexes the tenants whose blocks have changed since the state in `indexed`.
-    async fn index_changes(self: &Arc<Self>, indexed: &mut HashMap<String, (u64, Date)>) -> Result<(), Error> {
-        let (log, today, mut result) = (self.log().await?, clock::today(), Ok(()));
+    /// Indexes each tenant whose version or date differs from its last indexing, as recorded in `indexed`.
+    async fn index_changed_tenants(self: &Arc<Self>, indexed: &mut HashMap<String, (u64, Date)>) -> Result<(), Error> {
+        let (log, today, mut result) = (self.read_log().await?, clock::today(), Ok(()));
         let tenants = self.inventory(&log).await?.tenants();
-        for (tenant, state) in tenants {
-            if indexed.get(&tenant) != Some(&(state, today)) {
+        for (tenant, version) in tenants {
+            if indexed.get(&tenant) != Some(&(version, today)) {
                 match self.index_tenant(&tenant, today, &mut AuditIndex::default()).await {
-                    Ok(()) => drop(indexed.insert(tenant, (state, today))),
+                    Ok(()) => drop(indexed.insert(tenant, (version, today))),
                     failed => result = failed,
                 }
             }
@@ -124,7 +124,7 @@ impl Archiver {
         let (mut totals, mut result) = (AuditIndex::default(), Ok(()));
         let tenants = self.inventory(log).await?.tenants();
         for (tenant, _) in tenants {
-            for segment in self.archive.segment_files(&tenant).await? {
+            for segment in self.archive.segments_with_files(&tenant).await? {
                 if self.archive.is_segment_corrupt(&tenant, &segment).await? {
                     self.archive.delete_segment(&tenant, &segment).await?;
                 }
@@ -156,7 +156,7 @@ impl Archiver {
 
     async fn build_segment(self: &Arc<Self>, log: &Arc<Log>, tenant: &str, chunk: &Chunk) -> Result<(), Error> {
         let (first, last) = (chunk.blocks[0].index, chunk.blocks[chunk.blocks.len() - 1].index);
-        let scope = Scope { from_index: first, ..Scope::new(tenant, chunk.day..=chunk.day, None) };
+        let scope = ScanScope { from_index: first, ..ScanScope::new(tenant, chunk.day..=chunk.day, None) };
         let (mut scan, mut erased) = (BlockScan::new(self, log, scope).await?, 0);
         let mut builder = SegmentBuilder::new(chunk.records(), rand::random());
         for wanted in &chunk.blocks {
@@ -193,9 +193,9 @@ impl Archiver {
 
     async fn prune_and_list_chunks(&self, tenant: &str) -> Result<(Arc<Log>, Vec<Chunk>), Error> {
         // List the segments before reading the log, so that the log contains all of their blocks.
-        let keys: BTreeSet<_> = self.archive.segment_keys(tenant).await?.into_iter().collect();
-        let files: BTreeSet<_> = self.archive.segment_files(tenant).await?.into_iter().collect();
-        let log = self.log().await?;
+        let keys: BTreeSet<_> = self.archive.segments_with_keys(tenant).await?.into_iter().collect();
+        let files: BTreeSet<_> = self.archive.segments_with_files(tenant).await?.into_iter().collect();
+        let log = self.read_log().await?;
         let inventory = self.inventory(&log).await?;
         let (mut chunks, mut obsolete) = (split_into_chunks(&inventory, tenant, log.size()), &keys | &files);
         let complete: Vec<_> = keys.intersection(&files).collect();

@@ -1,8 +1,8 @@
-//! Moves queued records from the shards' journals into the archive, one [`round`] at a time. Also deletes blocks that
-//! [`expire`], and collects signatures from [`witnesses`].
+//! Moves audit records from the shards' journals (queues) into the archive's blocks (files), one [`round`] at a time.
+//! Also deletes blocks that [`expire`], and collects signatures from third-party [`witnesses`].
 //!
-//! Any router with the archive can do this at any time, because a compare-and-set of the [`head`] resolves races. To
-//! avoid duplicate work, routers leave the periodic rounds to the router that ran the last one.
+//! Any router with the archive can do this at any time, because a compare-and-swap of the log's [`head`] resolves
+//! races. To avoid duplicate work, routers leave the periodic rounds to the router that ran the last one.
 
 mod expire;
 mod gather;
@@ -22,13 +22,13 @@ use dnc_clock::{self as clock, now_ms};
 use dnc_cluster::SharedCluster;
 use dnc_diagnostic::{Diagnose, Diagnostic};
 use dnc_proof::checkpoint::Checkpoint;
-use dnc_proof::entry::Statement;
+use dnc_proof::entry::LogEvent;
 use dnc_remote::SyncOptions;
 use dnc_retry::RetryPolicy;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use self::head::Head;
+use self::head::LogHead;
 use self::priority::Priority;
 use self::round::RoundOutcome;
 use self::witnesses::Witness;
@@ -41,7 +41,7 @@ use crate::{AuditOptions, Error, telemetry};
 const MIN_ROUND_DELAY: Duration = Duration::from_secs(1);
 /// How often to look for blocks that are past their retention period.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
-/// Limits the attempts to append statements when other routers keep winning the race.
+/// Limits the attempts to append events when other routers keep winning the race.
 const MAX_APPEND_ATTEMPTS: usize = 10;
 
 /// This router's writer of the archive.
@@ -54,12 +54,12 @@ pub struct Archiver {
     /// The capacity of all journals together.
     max_queued_bytes: u64,
     priority: Priority,
-    take_over: String,
+    take_over_cluster: String,
     /// A random ID that distinguishes the heads that this router wrote from those of other routers.
     id: u64,
     /// Allows one round at a time.
     round_lock: tokio::sync::Mutex<()>,
-    problem: Mutex<Diagnostic>,
+    last_error: Mutex<Diagnostic>,
     inventory: tokio::sync::Mutex<Inventory>,
 }
 
@@ -80,17 +80,17 @@ impl Archiver {
             interval: Duration::from_secs(options.every_s),
             max_queued_bytes: options.max_waiting_bytes,
             priority: Priority::default(),
-            take_over: options.take_over.replace('-', ""),
+            take_over_cluster: options.take_over.replace('-', ""),
             id: rand::random(),
             round_lock: tokio::sync::Mutex::default(),
-            problem: Mutex::default(),
+            last_error: Mutex::default(),
             inventory: tokio::sync::Mutex::default(),
         })
     }
 
     /// The error of the last periodic round; empty if that round succeeded.
-    pub fn problem(&self) -> Diagnostic {
-        self.problem.lock().clone()
+    pub fn last_error(&self) -> Diagnostic {
+        self.last_error.lock().clone()
     }
 
     /// Locks the inventory and updates it to include at least the entries of `log`.
@@ -105,7 +105,7 @@ impl Archiver {
         if self.inventory(log).await?.has_expired(name) {
             return Ok(true);
         }
-        let newest = self.log().await?;
+        let newest = self.read_log().await?;
         Ok(self.inventory(&newest).await?.has_expired(name))
     }
 
@@ -115,16 +115,17 @@ impl Archiver {
         // timestamps or expires anything.
         telemetry::set_archived_time(now_ms());
         telemetry::count_gaps(0);
-        clock::process().wait_for_sync().await;
+        clock::process_clock().wait_for_sync().await;
         tokio::join!(self.archive_loop(), self.witness_loop(), self.expiry_loop(), self.index_loop());
     }
 
     async fn archive_loop(&self) {
-        let mut backoff = RetryPolicy::exact((MIN_ROUND_DELAY * 2).min(self.interval), self.interval).backoff();
+        let mut backoff =
+            RetryPolicy::without_jitter((MIN_ROUND_DELAY * 2).min(self.interval), self.interval).backoff();
         loop {
             let before = self.cluster.snapshot();
             let result = self.periodic_round().await;
-            self.set_problem(result.as_ref().err());
+            self.set_last_error(result.as_ref().err());
             let delay = match result {
                 Ok(Some(RoundOutcome { has_more: true, .. })) => continue,
                 Ok(Some(RoundOutcome { records: gather::FULL_BLOCK_RECORDS.., .. })) => {
@@ -143,9 +144,9 @@ impl Archiver {
     /// Runs a round, or returns `None` if another router has run one recently.
     async fn periodic_round(&self) -> Result<Option<RoundOutcome>, Error> {
         let session = self.open().await?;
-        let head = Head::read(&self.cluster).await?;
+        let head = LogHead::read(&self.cluster).await?;
         let age = Duration::from_millis(now_ms().saturating_sub(head.at_ms));
-        if head.by != self.id && head.since == session.since && age < 2 * self.interval {
+        if head.archiver_id != self.id && head.opened_revision == session.opened_revision && age < 2 * self.interval {
             telemetry::set_archived_time(head.drained_ms);
             return Ok(None);
         }
@@ -153,10 +154,10 @@ impl Archiver {
     }
 
     /// Stores the current error, and logs it only when it changes.
-    fn set_problem(&self, error: Option<&Error>) {
+    fn set_last_error(&self, error: Option<&Error>) {
         let problem =
             error.filter(|error| !matches!(error, Error::Conflict)).map(Error::diagnostic).unwrap_or_default();
-        let is_new = std::mem::replace(&mut *self.problem.lock(), problem.clone()) != problem;
+        let is_new = std::mem::replace(&mut *self.last_error.lock(), problem.clone()) != problem;
         // These errors are expected in a new cluster, which starts without a log and below the required feature level.
         let is_starting = matches!(error, Some(Error::NotReady | Error::Change(_)))
             && self.cluster.snapshot().catalog.audit.log.is_none();
@@ -169,7 +170,7 @@ impl Archiver {
         let mut signed_size = None;
         while !self.witnesses.is_empty() {
             sleep(self.interval).await;
-            let Ok(log) = self.log().await else { continue };
+            let Ok(log) = self.read_log().await else { continue };
             if signed_size == Some(log.size()) {
                 continue;
             }
@@ -195,7 +196,7 @@ impl Archiver {
     }
 
     /// Reads the log at the archive's current checkpoint.
-    pub async fn log(&self) -> Result<Arc<Log>, Error> {
+    pub async fn read_log(&self) -> Result<Arc<Log>, Error> {
         let session = self.open().await?;
         Ok(Arc::new(Log::open(&self.archive.storage, self.published_checkpoint(&session.key).await?).await?))
     }
@@ -209,15 +210,15 @@ impl Archiver {
                 Ok(Ok(round)) => return Ok((round.log, !round.is_drained)),
                 Ok(Err(error @ Error::Corrupt { .. })) => return Err(error),
                 // The archive is still readable when appending fails.
-                Ok(Err(_)) | Err(_) => return Ok((self.log().await?, true)),
+                Ok(Err(_)) | Err(_) => return Ok((self.read_log().await?, true)),
             }
         }
     }
 
-    /// Appends statements to the log. A retry can append them twice.
-    pub async fn append_statements(self: &Arc<Self>, statements: Vec<Statement>) -> Result<(), Error> {
+    /// Appends events to the log. A retry can append them twice.
+    pub async fn append_events(self: &Arc<Self>, events: Vec<LogEvent>) -> Result<(), Error> {
         for _ in 0..MAX_APPEND_ATTEMPTS {
-            match self.spawn_round(statements.clone()).await {
+            match self.spawn_round(events.clone()).await {
                 Err(Error::Conflict) => {}
                 result => return result.map(drop),
             }
@@ -231,11 +232,11 @@ impl Archiver {
     }
 
     /// Runs a round in its own task, so that cancellation leaves no orphaned files.
-    async fn spawn_round(self: &Arc<Self>, statements: Vec<Statement>) -> Result<RoundOutcome, Error> {
+    async fn spawn_round(self: &Arc<Self>, events: Vec<LogEvent>) -> Result<RoundOutcome, Error> {
         let _boost = self.priority.boost();
         // Wait for the current round here, so that a caller that is canceled meanwhile starts no round.
         drop(self.round_lock.lock().await);
         let archiver = Arc::clone(self);
-        tokio::spawn(async move { archiver.run_round(statements).await }).await?
+        tokio::spawn(async move { archiver.run_round(events).await }).await?
     }
 }

@@ -1,17 +1,19 @@
 //! Finds or opens the cluster's audit log, and ensures that the archive contains every committed entry.
+//!
+//! Entries are committed in the head, which a shard stores, and then published to the archive's files.
 
 use dnc_cluster::commit::{self, ChangeError};
 use dnc_cluster::{can_serve, predecessor};
 use dnc_core::audit;
 use dnc_core::catalog::{CatalogRejection, Change, PredecessorClue};
 use dnc_proof::checkpoint::Checkpoint;
-use dnc_proof::entry::{Entry, Statement};
+use dnc_proof::entry::{Entry, LogEvent};
 use dnc_proof::merkle::{self, Tree};
 use dnc_proof::note::SigningKey;
 use dnc_proof::tiles::Edge;
 
 use super::Archiver;
-use super::head::Head;
+use super::head::LogHead;
 use crate::Error;
 use crate::archive::log::{self, CHECKPOINT_FILE};
 use crate::archive::name::BlockName;
@@ -22,7 +24,7 @@ pub struct LogSession {
     /// Signs the log's checkpoints.
     pub key: SigningKey,
     /// The catalog revision at which the log was opened.
-    pub since: u64,
+    pub opened_revision: u64,
     /// This cluster's ID, in hex.
     pub cluster: String,
 }
@@ -41,10 +43,10 @@ impl Archiver {
         let snapshot = self.cluster.snapshot();
         let catalog = &snapshot.catalog;
         let bootstrap = catalog.bootstrap.as_ref().filter(|_| can_serve(catalog)).ok_or(Error::NotReady)?;
-        if catalog.level < audit::LEVEL {
+        if catalog.level < audit::AUDIT_LEVEL {
             return Err(ChangeError::Rejected(CatalogRejection::LevelTooLow {
-                now: catalog.level,
-                needed: audit::LEVEL,
+                current: catalog.level,
+                needed: audit::AUDIT_LEVEL,
             })
             .into());
         }
@@ -58,13 +60,17 @@ impl Archiver {
         }
         let signing_key = self.archive.keys.read_signing_key().await?;
         if let Some(other) = owner.as_ref().filter(|owner| **owner != cluster)
-            && (*other != self.take_over || catalog.audit.log.is_some())
+            && (*other != self.take_over_cluster || catalog.audit.log.is_some())
         {
             return Err(Error::OtherCluster(other.clone()));
         }
         if let Some(open) = &catalog.audit.log {
             let key = signing_key.filter(|key| owner.is_some() && key.public().to_string() == open.key);
-            return Ok(LogSession { key: key.ok_or(Error::OtherArchive)?, since: open.since, cluster });
+            return Ok(LogSession {
+                key: key.ok_or(Error::OtherArchive)?,
+                opened_revision: open.opened_revision,
+                cluster,
+            });
         }
         let key = match signing_key {
             Some(key) => self.reuse_or_rotate_key(key, &cluster).await?,
@@ -78,8 +84,12 @@ impl Archiver {
         let change = Change::OpenAudit { key: key.public().to_string() };
         let (_, snapshot) = commit::propose(&self.cluster, &change, commit::deadline()).await?;
         tracing::info!(key = %key.public(), "audit log opened");
-        self.set_problem(None);
-        Ok(LogSession { key, since: snapshot.catalog.audit.log.as_ref().ok_or(Error::Closed)?.since, cluster })
+        self.set_last_error(None);
+        Ok(LogSession {
+            key,
+            opened_revision: snapshot.catalog.audit.log.as_ref().ok_or(Error::Closed)?.opened_revision,
+            cluster,
+        })
     }
 
     /// Returns the archive's checkpoint, or that of an empty log if there is none.
@@ -93,8 +103,8 @@ impl Archiver {
     /// The archive takes precedence if the head belongs to another log, or if the archive is ahead. It is ahead if the
     /// head's shard was recovered without a majority, or if another router has appended since. Fails if the archive
     /// lacks what precedes the head's last entries, unless the log was reopened.
-    pub(super) async fn publish_committed(&self, head: &Head, session: &LogSession) -> Result<Log, Error> {
-        if head.since > session.since {
+    pub(super) async fn publish_committed(&self, head: &LogHead, session: &LogSession) -> Result<Log, Error> {
+        if head.opened_revision > session.opened_revision {
             return Err(Error::Conflict);
         }
         let (storage, published) = (&self.archive.storage, self.published_checkpoint(&session.key).await?);
@@ -104,7 +114,7 @@ impl Archiver {
         }
         match self.edge_before(head).await? {
             Some(edge) => Log::publish(storage, edge, &head.entries, &session.key).await,
-            None if head.since != session.since => Log::open(storage, published).await,
+            None if head.opened_revision != session.opened_revision => Log::open(storage, published).await,
             None => {
                 let reason = format!(
                     "the log has {} entries, but the archive has only {}; restore the newest copy, or run `dnc audit close` \
@@ -116,18 +126,18 @@ impl Archiver {
         }
     }
 
-    /// Returns the tree's edge before the head's last entries, or `None` if the archive lacks it or the blocks of those
-    /// entries.
-    pub(super) async fn edge_before(&self, head: &Head) -> Result<Option<Edge>, Error> {
+    /// Returns the Merkle tree's right edge before the head's last entries, or `None` if the archive lacks it or the
+    /// block file of the last entry.
+    pub(super) async fn edge_before(&self, head: &LogHead) -> Result<Option<Edge>, Error> {
         if let Some(last) = head.entries.last()
-            && let Some(Statement::Block(block)) = Entry::decode(last.as_bytes()).map(|entry| entry.statement)
+            && let Some(LogEvent::Block(block)) = Entry::decode(last.as_bytes()).map(|entry| entry.event)
         {
             let name = BlockName::new(block.partition, head.tree.size - 1, &merkle::leaf(last.as_bytes()));
             if self.archive.storage.read_range(&name.path(), 0..1).await?.is_none() {
                 return Ok(None);
             }
         }
-        match log::read_edge(&self.archive.storage, &head.before).await {
+        match log::read_edge(&self.archive.storage, &head.tree_before).await {
             Err(Error::Corrupt { .. }) => Ok(None),
             edge => edge.map(Some),
         }

@@ -1,6 +1,6 @@
-//! The CPU priority of archiving. Sealing a block takes as long as thousands of checks, so archiving yields the CPU to
-//! checks as long as it keeps up. With a backlog it runs at normal priority, because falling behind permanently would
-//! drop records.
+//! The CPU priority of archiving. Hashing and encrypting a block of records takes as long as thousands of checks, so
+//! archiving yields the CPU to checks as long as it keeps up. With a backlog it runs at normal priority, because
+//! falling behind permanently would drop records.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 

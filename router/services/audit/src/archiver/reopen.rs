@@ -4,13 +4,13 @@
 use dnc_cluster::commit;
 use dnc_core::catalog::Change;
 use dnc_proof::checkpoint::Checkpoint;
-use dnc_proof::entry::{Entry, Gap, GapCause, Statement, whole_cluster};
+use dnc_proof::entry::{Entry, Gap, GapCause, LogEvent, whole_cluster};
 use dnc_proof::note::{PublicKey, SigningKey};
 use jiff::Timestamp;
 use jiff::civil::Date;
 
 use super::Archiver;
-use super::head::Head;
+use super::head::LogHead;
 use super::open::LogSession;
 use crate::archive::log::{self, CHECKPOINT_FILE, WITNESSED_FILE};
 use crate::archive::{Log, PUBLIC_KEY_FILE};
@@ -19,11 +19,11 @@ use crate::{Error, convert};
 impl Archiver {
     /// The key to open the log with: the archive's own, or a new one.
     pub(super) async fn reuse_or_rotate_key(&self, key: SigningKey, cluster: &str) -> Result<SigningKey, Error> {
-        let head = Head::read(&self.cluster).await?;
+        let head = LogHead::read(&self.cluster).await?;
         if !self.may_be_behind(&head, &key).await? {
             return Ok(key);
         }
-        // Files of a log that another router has just opened would look the same.
+        // If another router has just opened the log, its new files also make the archive look like an older copy.
         let (_, snapshot) = commit::propose(&self.cluster, &Change::Read, commit::deadline()).await?;
         if snapshot.catalog.audit.log.is_some() {
             return Err(Error::Conflict);
@@ -44,12 +44,13 @@ impl Archiver {
             storage.delete(WITNESSED_FILE).await?;
             storage.write(CHECKPOINT_FILE, Checkpoint::sign(tree, &new).to_string().into()).await
         };
-        let new = self.archive.keys.replace_signing_key(&format!("{cluster}-{}", head.since), sign_again).await?;
+        let new =
+            self.archive.keys.replace_signing_key(&format!("{cluster}-{}", head.opened_revision), sign_again).await?;
         tracing::warn!(%old, new = %new.public(), "the audit archive is an older copy; a new log with a new key continues it");
         Ok(new)
     }
 
-    async fn may_be_behind(&self, head: &Head, key: &SigningKey) -> Result<bool, Error> {
+    async fn may_be_behind(&self, head: &LogHead, key: &SigningKey) -> Result<bool, Error> {
         let checkpoint = match log::read_checkpoint(&self.archive.storage, CHECKPOINT_FILE, key.public()).await {
             Err(Error::Corrupt { .. }) => return Ok(true),
             checkpoint => checkpoint?,
@@ -66,7 +67,8 @@ impl Archiver {
         }
     }
 
-    /// Whether there are keys of blocks after the end of a log. After a total loss, that is the only trace of a longer one.
+    /// Returns whether there are keys of blocks after the end of `log`. If the cluster was lost, they are the only
+    /// evidence that the log was once longer.
     async fn has_later_keys(&self, log: &Log) -> Result<bool, Error> {
         let keys = &self.archive.keys;
         let first_day =
@@ -85,10 +87,10 @@ impl Archiver {
     /// Returns the gap between the end of `log` and its reopening, or `None` if no records can be missing.
     pub(super) async fn gap_before(
         &self,
-        head: &Head,
+        head: &LogHead,
         log: &Log,
         session: &LogSession,
-    ) -> Result<Option<Statement>, Error> {
+    ) -> Result<Option<LogEvent>, Error> {
         if head.key == session.key.public().to_string() {
             return Ok(None);
         }
@@ -103,13 +105,13 @@ impl Archiver {
         };
         let (from, until) = (last_entry_time(log).await?, Some(dnc_clock::timestamp()));
         let (router, run) = (String::new(), run.into());
-        Ok(Some(Statement::Gap(Gap {
+        Ok(Some(LogEvent::Gap(Gap {
             cause: GapCause::Lost,
             router,
             run,
             from,
             until,
-            after: head.tree.size,
+            records_before: head.tree.size,
             records: None,
         })))
     }

@@ -1,7 +1,8 @@
 //! One archiving round, from queued records to a signed checkpoint.
 //!
-//! A round writes the blocks and their keys, commits by replacing the head, writes the tiles and the checkpoint, and
-//! only then trims the journals. A router can crash between any two steps without losing or duplicating a record.
+//! A round writes the blocks (encrypted files of records) and their keys, commits by replacing the log's head, writes
+//! the Merkle tree's files and the checkpoint, and only then trims the journals (the shards' queues). A router can
+//! crash between any two steps without losing or duplicating a record. `dnc_planted` injects bugs in test builds only.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use dnc_core::command::ShardCommand;
 use dnc_core::ids::ShardId;
 use dnc_planted::Bug;
 use dnc_proof::block::{self, SealedBlock};
-use dnc_proof::entry::{BlockEntry, Entry, Partition, Statement};
+use dnc_proof::entry::{BlockEntry, Entry, LogEvent, Partition};
 use dnc_proof::merkle;
 use dnc_proof::records::Records;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -19,14 +20,14 @@ use tokio::time::Instant;
 
 use super::Archiver;
 use super::gather::{self, RoundContents};
-use super::head::{Head, SHARD_TIMEOUT};
+use super::head::{LogHead, SHARD_TIMEOUT};
 use super::open::LogSession;
 use crate::archive::Log;
 use crate::archive::name::BlockName;
 use crate::convert::timestamp;
 use crate::{Error, telemetry};
 
-/// How many blocks are sealed and written concurrently.
+/// How many blocks are encrypted and written concurrently.
 const MAX_CONCURRENT_WRITES: usize = 4;
 
 /// The result of an archiving round.
@@ -44,20 +45,20 @@ pub struct RoundOutcome {
 // === impl Archiver ===
 
 impl Archiver {
-    /// Appends the queued records and `statements` to the log.
-    pub(super) async fn run_round(&self, mut statements: Vec<Statement>) -> Result<RoundOutcome, Error> {
+    /// Appends the queued records and `log_events` to the log.
+    pub(super) async fn run_round(&self, mut log_events: Vec<LogEvent>) -> Result<RoundOutcome, Error> {
         let _guard = self.round_lock.lock().await;
         let session = self.open().await?;
-        let before = Head::read(&self.cluster).await?;
+        let before = LogHead::read(&self.cluster).await?;
         let mut log = self.publish_committed(&before, &session).await?;
         let mut head = before.clone();
-        if head.since != session.since {
+        if head.opened_revision != session.opened_revision {
             let gap = self.gap_before(&head, &log, &session).await?;
-            statements.splice(..0, [Statement::Opened { cluster: session.cluster.clone() }].into_iter().chain(gap));
+            log_events.splice(..0, [LogEvent::Opened { cluster: session.cluster.clone() }].into_iter().chain(gap));
             if log.checkpoint().tree() != head.tree {
                 // The last round's records may not be in any archive. Archive them again: a duplicate is better than a
                 // loss.
-                (head.taken, head.revision) = Default::default();
+                (head.archived_through, head.revision) = Default::default();
                 head.runs = head.runs_before.clone();
             }
         }
@@ -66,21 +67,20 @@ impl Archiver {
         self.priority.set_backlog(journals.has_backlog(self.max_queued_bytes));
         let snapshot = self.cluster.snapshot();
         let task = self.priority.run_blocking(move || {
-            gather::gather(&mut head, journals, &snapshot.catalog, statements, now).map(|contents| (head, contents))
+            gather::gather(&mut head, journals, &snapshot.catalog, log_events, now).map(|contents| (head, contents))
         });
-        let (mut head, RoundContents { blocks, statements, to_trim, has_more, is_drained }) = task.await??;
+        let (mut head, RoundContents { blocks, log_events, to_trim, has_more, is_drained }) = task.await??;
         let records = blocks.iter().map(|(_, records)| records.len()).sum();
-        if dnc_planted::is(Bug::TrimBeforeArchive) {
+        if dnc_planted::is_bug_enabled(Bug::TrimBeforeArchive) {
             self.trim_archived(&to_trim, &head).await;
         }
-        if head != before || !statements.is_empty() {
-            (head.key, head.since) = (session.key.public().to_string(), session.since);
-            (head.by, head.at_ms, head.runs_before) = (self.id, now, before.runs);
+        if head != before || !log_events.is_empty() {
+            (head.key, head.opened_revision) = (session.key.public().to_string(), session.opened_revision);
+            (head.archiver_id, head.at_ms, head.runs_before) = (self.id, now, before.runs);
             head.drained_ms = if is_drained { now } else { head.drained_ms };
-            log = self.append(&mut head, log, &session, blocks, &statements).await?;
-            let gaps = statements
-                .iter()
-                .filter_map(|statements| if let Statement::Gap(gap) = statements { Some(gap) } else { None });
+            log = self.append(&mut head, log, &session, blocks, &log_events).await?;
+            let gaps =
+                log_events.iter().filter_map(|event| if let LogEvent::Gap(gap) = event { Some(gap) } else { None });
             telemetry::count_gaps(gaps.inspect(|gap| tracing::warn!("gap in the audit log: {gap}")).count() as u64);
         }
         telemetry::set_archived_time(if is_drained { now } else { head.drained_ms });
@@ -90,16 +90,16 @@ impl Archiver {
 
     async fn append(
         &self,
-        head: &mut Head,
+        head: &mut LogHead,
         log: Log,
         session: &LogSession,
         blocks: Vec<(Partition, Records)>,
-        statements: &[Statement],
+        log_events: &[LogEvent],
     ) -> Result<Log, Error> {
         let at = timestamp(head.at_ms);
-        // Statements come first, so that an expiry does not apply to the blocks of this round.
+        // The other events come first, so that an expiry does not apply to the blocks of this round.
         let mut entries: Vec<String> =
-            statements.iter().map(|statement| Entry { at, statement: statement.clone() }.encode()).collect();
+            log_events.iter().map(|event| Entry { at, event: event.clone() }.encode()).collect();
         let indexes = log.size() + entries.len() as u64..;
         let written =
             indexes.zip(blocks).map(|(index, (partition, records))| self.write_block(index, at, partition, records));
@@ -109,12 +109,12 @@ impl Archiver {
         entries.extend(block_entries);
         let mut edge = log.edge().clone();
         entries.iter().for_each(|entry| drop(edge.push(entry.as_bytes())));
-        (head.before, head.tree, head.entries) = (log.checkpoint().tree(), edge.tree(), entries);
+        (head.tree_before, head.tree, head.entries) = (log.checkpoint().tree(), edge.tree(), entries);
         match head.write(&self.cluster).await {
             Ok(()) if head.entries.is_empty() => Ok(log),
             Ok(()) => {
                 let log = Log::publish(&self.archive.storage, log.edge().clone(), &head.entries, &session.key).await?;
-                match Head::read(&self.cluster).await {
+                match LogHead::read(&self.cluster).await {
                     // Another router appended during the write, and this router may have overwritten its newer
                     // checkpoint.
                     Ok(current) if current.tree != head.tree => self.publish_committed(&current, session).await,
@@ -126,7 +126,7 @@ impl Archiver {
         }
     }
 
-    /// Seals a block, and writes it and its key. Returns its name and its encoded log entry.
+    /// Encrypts a block, and writes it and its first key (generation 0). Returns its name and its encoded log entry.
     async fn write_block(
         &self,
         index: u64,
@@ -140,7 +140,7 @@ impl Archiver {
         });
         let (sha256, SealedBlock { file, key, tree }) = task.await?;
         let block = BlockEntry { partition: partition.clone(), records: tree.size, root: tree.root, sha256 };
-        let entry = Entry { at, statement: Statement::Block(block) }.encode();
+        let entry = Entry { at, event: LogEvent::Block(block) }.encode();
         let name = BlockName::new(partition, index, &merkle::leaf(entry.as_bytes()));
         self.archive.storage.write(&name.path(), file).await?;
         self.archive.keys.create_block_key(&name, 0, &key).await?;
@@ -150,7 +150,7 @@ impl Archiver {
     /// Deletes the blocks of a round that lost the race. Checks the log first, because an attempt whose response was
     /// lost may have won.
     async fn delete_orphans(&self, names: Vec<BlockName>, session: &LogSession) -> Result<(), Error> {
-        let log = self.publish_committed(&Head::read(&self.cluster).await?, session).await?;
+        let log = self.publish_committed(&LogHead::read(&self.cluster).await?, session).await?;
         for name in names {
             if !log.contains(&name).await? {
                 self.archive.delete_block(&name, &[0]).await?;
@@ -160,15 +160,16 @@ impl Archiver {
     }
 
     /// Removes archived entries from the journals and the catalog. The next round retries any failures.
-    async fn trim_archived(&self, journals: &[ShardId], head: &Head) {
-        let trim_command = |shard: &ShardId| Some((*shard, ShardCommand::Trim { through: *head.taken.get(shard)? }));
+    async fn trim_archived(&self, journals: &[ShardId], head: &LogHead) {
+        let trim_command =
+            |shard: &ShardId| Some((*shard, ShardCommand::TrimJournal { through: *head.archived_through.get(shard)? }));
         let (trims, through): (Vec<_>, _) = (journals.iter().filter_map(trim_command).collect(), head.revision);
         let trim = |(shard, command)| async move {
             _ = self.cluster.write(shard, &command, Instant::now() + SHARD_TIMEOUT).await
         };
         stream::iter(trims).for_each_concurrent(MAX_CONCURRENT_WRITES * 4, trim).await;
-        if self.cluster.snapshot().catalog.audit.waiting.keys().next().is_some_and(|oldest| *oldest <= through) {
-            let _ = self.cluster.propose(&Change::Archived { through }, SHARD_TIMEOUT).await;
+        if self.cluster.snapshot().catalog.audit.unarchived.keys().next().is_some_and(|oldest| *oldest <= through) {
+            let _ = self.cluster.propose(&Change::TrimArchived { through }, SHARD_TIMEOUT).await;
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dnc_core::failure::InvalidField;
 use dnc_proof::checkpoint::Checkpoint;
-use dnc_proof::note::{PublicKey, Role};
+use dnc_proof::note::{KeyRole, PublicKey};
 use dnc_proof::{merkle, witness};
 use dnc_remote::{SyncOptions, client};
 use futures::future::join_all;
@@ -58,7 +58,7 @@ impl Witness {
             .trim()
             .split_once(' ')
             .ok_or_else(|| invalid("each entry must be a public key, a space and a URL"))?;
-        let key = key.parse().ok().filter(|key: &PublicKey| key.role() == Role::Witness);
+        let key = key.parse().ok().filter(|key: &PublicKey| key.role() == KeyRole::Witness);
         let url = Url::parse(&format!("{}/{}", url.trim().trim_end_matches('/'), witness::PATH)).ok();
         Ok(Witness {
             key: key.ok_or_else(|| invalid("each key must be a witness public key"))?,

@@ -1,13 +1,14 @@
-//! The calling hours and consent details in the audit records of checks and calls.
+//! The calling hours and consent details in the audit records of checks and calls. The constants are the stored names
+//! of those details.
 
 use dnc_core::policy::Compliance;
 use dnc_core::tenant::TenantOptions;
-use dnc_proof::facts::Outcome;
+use dnc_proof::facts::RecordOutcome;
 use dnc_read::policy::PolicyResults;
 
 use super::{comma_list, json};
 
-/// The value is `met` or `broken`, or for a call also `doubtful`.
+/// The value is `met` (compliant) or `broken` (violated), or for a call also `doubtful` (indeterminate).
 pub const HOURS: &str = "hours";
 pub const HOURS_MODE: &str = "hours_mode";
 pub const HOURS_RULE: &str = "hours_rule";
@@ -15,27 +16,28 @@ pub const HOURS_UNTIL: &str = "hours_until";
 pub const NEXT_ALLOWED: &str = "hours_next_allowed";
 pub const JURISDICTIONS: &str = "places";
 pub const TIME_ZONES: &str = "time_zones";
-/// The value is `met` or `broken`, or for a call also `doubtful`.
+/// Has the same values as [`HOURS`].
 pub const CONSENT: &str = "consent";
 pub const CONSENT_MODE: &str = "consent_mode";
 pub const CONSENT_RULE: &str = "consent_rule";
 pub const CONSENT_REQUIRED: &str = "consent_required";
 pub const CONSENT_RECORDED: &str = "consent_recorded";
 pub const LINE_TYPE: &str = "line_type";
-pub const CALL_KIND: &str = "call_kind";
-/// Set if the call was reported with an address, and with a channel, purpose or technology, respectively.
-pub const ADDRESS_STATED: &str = "address_stated";
-pub const KIND_STATED: &str = "call_kind_stated";
+pub const CALL_PROFILE: &str = "call_kind";
+/// Set if the client reported the call with an address, and with a profile (channel, purpose or technology),
+/// respectively.
+pub const ADDRESS_PROVIDED: &str = "address_stated";
+pub const PROFILE_PROVIDED: &str = "call_kind_stated";
 pub const RULES_VERSION: &str = "rules_version";
 
 /// Joins a call's channel, purpose and technology, omitting empty ones.
-pub fn call_kind(names: [&str; 3]) -> String {
+pub fn format_profile(names: [&str; 3]) -> String {
     comma_list(names.into_iter().filter(|name| !name.is_empty()))
 }
 
 /// Adds the policy results of a check.
-pub fn with_results(mut outcome: Outcome, results: &PolicyResults) -> Outcome {
-    let compliance = |allowed| if allowed { Compliance::Met } else { Compliance::Broken }.as_str();
+pub fn with_results(mut outcome: RecordOutcome, results: &PolicyResults) -> RecordOutcome {
+    let compliance = |allowed| if allowed { Compliance::Compliant } else { Compliance::Violated }.as_str();
     if let Some(hours) = results.hours.as_ref().map(|hours| hours.message()) {
         outcome = outcome
             .with(HOURS, compliance(hours.allowed))
@@ -55,14 +57,14 @@ pub fn with_results(mut outcome: Outcome, results: &PolicyResults) -> Outcome {
             .with(CONSENT_REQUIRED, &consent.required)
             .with(CONSENT_RECORDED, &consent.recorded)
             .with(LINE_TYPE, &consent.line_type)
-            .with(CALL_KIND, call_kind([&consent.channel, &consent.purpose, &consent.technology]))
+            .with(CALL_PROFILE, format_profile([&consent.channel, &consent.purpose, &consent.technology]))
             .with(RULES_VERSION, &consent.version);
     }
     outcome
 }
 
-/// Adds a tenant's policy settings, with the rules behind each version.
-pub fn with_settings(outcome: Outcome, options: &TenantOptions) -> Outcome {
+/// Adds a tenant's policy settings, including the full rules, because other records have only their version.
+pub fn with_settings(outcome: RecordOutcome, options: &TenantOptions) -> RecordOutcome {
     let (policies, global) = (&options.policies, &options.global_rules);
     outcome
         .with(HOURS_MODE, policies.hours.as_str())

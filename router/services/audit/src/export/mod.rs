@@ -19,7 +19,7 @@ use crate::archive::{BlockScan, Omissions};
 use crate::convert::json;
 use crate::filter::Filter;
 use crate::search::{CATCH_UP_TIMEOUT, matching_records};
-use crate::{Audit, Error, JOB_TIMEOUT, Reader};
+use crate::{Audit, Error, JOB_TIMEOUT, ReadAccess};
 
 /// Far below the message size limit of gRPC clients.
 const MAX_CHUNK_BYTES: usize = 1 << 20;
@@ -66,7 +66,7 @@ pub struct Export {
 
 /// The format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+pub enum AuditExportFormat {
     /// RFC 4180, with a header row.
     Csv,
     /// Compressed with Snappy.
@@ -79,25 +79,25 @@ enum Writer {
     Parquet(Box<ParquetWriter>),
 }
 
-// === impl Format ===
+// === impl AuditExportFormat ===
 
-impl Format {
+impl AuditExportFormat {
     /// The value for the `Content-Type` header.
     pub fn media_type(self) -> &'static str {
         match self {
-            Format::Csv => "text/csv; charset=utf-8",
-            Format::Parquet => "application/vnd.apache.parquet",
+            AuditExportFormat::Csv => "text/csv; charset=utf-8",
+            AuditExportFormat::Parquet => "application/vnd.apache.parquet",
         }
     }
 }
 
-impl FromStr for Format {
+impl FromStr for AuditExportFormat {
     type Err = InvalidField;
 
-    fn from_str(name: &str) -> Result<Format, InvalidField> {
+    fn from_str(name: &str) -> Result<AuditExportFormat, InvalidField> {
         match name {
-            "" | "csv" => Ok(Format::Csv),
-            "parquet" => Ok(Format::Parquet),
+            "" | "csv" => Ok(AuditExportFormat::Csv),
+            "parquet" => Ok(AuditExportFormat::Parquet),
             _ => Err(InvalidField::new("format", "must be csv or parquet")),
         }
     }
@@ -107,9 +107,14 @@ impl FromStr for Format {
 
 impl Audit {
     /// Starts streaming the records that match a filter.
-    pub async fn export(&self, reader: Reader, request: v1::AuditFilter, format: Format) -> Result<Export, Error> {
-        let (filter, dir) = (Filter::from_proto(&request)?, self.archive_dir(reader, request.cluster)?);
-        let slot = self.acquire_slot(Account::Tenant(reader.tenant))?;
+    pub async fn export(
+        &self,
+        access: ReadAccess,
+        request: v1::AuditFilter,
+        format: AuditExportFormat,
+    ) -> Result<Export, Error> {
+        let (filter, dir) = (Filter::from_proto(&request)?, self.archive_dir(access, request.cluster)?);
+        let slot = self.acquire_slot(Account::Tenant(access.tenant))?;
         let (log, behind) = self.prepare_read(&dir, "export", Instant::now() + CATCH_UP_TIMEOUT).await?;
         // Most unarchived records are from today.
         if behind && *filter.times.end() >= crate::convert::midnight_ms(dnc_clock::today()) {
@@ -130,7 +135,7 @@ impl Audit {
 async fn write_export(
     mut scan: BlockScan,
     filter: Filter,
-    format: Format,
+    format: AuditExportFormat,
     sender: &mpsc::Sender<Result<Vec<u8>, Error>>,
 ) -> Result<(), Error> {
     let send = async |bytes: Vec<u8>| {
@@ -165,10 +170,10 @@ async fn write_export(
 // === impl Writer ===
 
 impl Writer {
-    fn new(format: Format) -> Result<Writer, Error> {
+    fn new(format: AuditExportFormat) -> Result<Writer, Error> {
         Ok(match format {
-            Format::Csv => Writer::Csv { has_header: false },
-            Format::Parquet => Writer::Parquet(Box::new(ParquetWriter::new()?)),
+            AuditExportFormat::Csv => Writer::Csv { has_header: false },
+            AuditExportFormat::Parquet => Writer::Parquet(Box::new(ParquetWriter::new()?)),
         })
     }
 

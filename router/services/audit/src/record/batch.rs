@@ -1,4 +1,4 @@
-//! The format in which a router writes audit records to a shard's journal.
+//! The format in which a router writes audit records to a journal, a shard's queue of unarchived records.
 
 use dnc_core::ids::TenantId;
 use dnc_proof::entry::RecordKind;

@@ -1,8 +1,8 @@
-//! Buffers this router's audit records and sends them to a shard's journal, where they wait to be archived.
+//! Buffers this router's audit records and sends them to a shard's journal, the queue where they wait to be archived.
 //!
 //! A check only copies its numbers into the open batch ([`queue`]). One task sends the batches in order, and retries
-//! each until a shard accepts it ([`send`]). Waiting for a record therefore means waiting for the count of replicated
-//! records to reach it.
+//! each until a shard accepts it ([`send`]). A [`Receipt`] is therefore a record count, and waiting for it means
+//! waiting until that many are replicated. `dnc_planted` injects bugs in test builds only.
 
 pub mod batch;
 mod queue;
@@ -48,7 +48,8 @@ impl Recorder {
         Recorder { inner: Arc::new(inner) }
     }
 
-    /// Records checks without waiting. If the queue is full, the records are dropped and counted in a gap.
+    /// Records checks without waiting. If the queue is full, the records are dropped, and the log reports them as a
+    /// gap.
     pub fn record_checks(&self, record: &CheckRecord<'_>) -> Receipt {
         self.enqueue(|queue| queue.push_checks(record))
     }
@@ -68,7 +69,7 @@ impl Recorder {
     /// the deadline passes.
     pub async fn wait_replicated(&self, receipt: Receipt, deadline: Instant) -> bool {
         let Receipt(Some(count)) = receipt else { return false };
-        if dnc_planted::is(Bug::AnswerBeforeRecord) {
+        if dnc_planted::is_bug_enabled(Bug::RespondBeforeRecord) {
             return true;
         }
         self.inner.wake.notify_one();

@@ -9,7 +9,7 @@ use dnc_cluster::actor;
 use dnc_core::ids::TenantId;
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proof::entry::RecordKind;
-use dnc_proof::facts::{Context, Fact};
+use dnc_proof::facts::{Fact, RecordContext};
 use dnc_proof::records::Records;
 use dnc_read::evaluation::SharedEvaluation;
 use dnc_read::policy::{PolicyResults, SharedConsent, SharedHours};
@@ -113,7 +113,7 @@ impl Queue {
         let dropped = self.open.dropped.get_or_insert(DroppedRecords { records: 0, from_ms: now, until_ms: now });
         (dropped.records, dropped.until_ms) = (dropped.records + records, now);
         self.open.records += records;
-        dnc_pipeline::telemetry::audit_records("dropped", records);
+        dnc_pipeline::telemetry::count_audit_records("dropped", records);
         false
     }
 
@@ -198,8 +198,8 @@ impl TenantChecks {
     ) -> u32 {
         let key = [
             Arc::as_ptr(shared).addr(),
-            hours.map_or(0, |it| Arc::as_ptr(it).addr()),
-            consent.map_or(0, |it| Arc::as_ptr(it).addr()),
+            hours.map_or(0, |hours| Arc::as_ptr(hours).addr()),
+            consent.map_or(0, |consent| Arc::as_ptr(consent).addr()),
         ];
         *self.outcomes.entry(key).or_insert_with(|| {
             let (evaluation, policies) =
@@ -226,7 +226,7 @@ impl TenantChecks {
         if let Some(index) = self.contexts.get(&self.key_buffer) {
             return *index;
         }
-        let context = Context {
+        let context = RecordContext {
             key: ids.key.into(),
             checked_by: ids.checked_by.into(),
             brand: brand.into(),
@@ -234,7 +234,7 @@ impl TenantChecks {
             router: actor::router_name().into(),
             api: record.api.into(),
             revision: record.revision,
-            ..Context::default()
+            ..RecordContext::default()
         };
         *bytes += TEXT_BYTES + self.key_buffer.len();
         let index = self.records.add_context(context.encode());

@@ -1,5 +1,5 @@
-//! Sends batches of audit records to the shards' journals. Any shard can store a batch, so one that is leaderless or
-//! full does not block recording.
+//! Sends batches of audit records to the shards' journals (queues of unarchived records). Any shard can store a batch,
+//! so one that is leaderless or full does not block recording.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const BASE_WRITE_TIMEOUT: Duration = Duration::from_millis(300);
 /// The timeout doubles up to this limit while responses do not arrive, because a slow shard still stores every attempt.
 const MAX_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delays between attempts. They grow only after every shard has been tried.
-const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_millis(20), Duration::from_secs(2));
+const RETRY: RetryPolicy = RetryPolicy::without_jitter(Duration::from_millis(20), Duration::from_secs(2));
 /// The sender moves on to the next shard after this many bytes.
 const SHARD_ROTATION_BYTES: usize = 4 << 20;
 
@@ -86,7 +86,7 @@ impl Sender {
             self.replicate().await;
             let sent = self.sending.take().expect("the batch was set above");
             inner.replicated.send_replace(sent.end);
-            dnc_pipeline::telemetry::audit_records("replicated", sent.records);
+            dnc_pipeline::telemetry::count_audit_records("replicated", sent.records);
             self.last_sent = Some(Instant::now());
             if sent.is_last || took_open_batch && !is_final {
                 return;
@@ -99,7 +99,7 @@ impl Sender {
         let Some(EncodedBatch { bytes, .. }) = &self.sending else { return };
         let shards = self.cluster.snapshot().catalog.shard_map.shards().max(1);
         let command =
-            ShardCommand::Record { batch: bytes.clone(), capacity: self.max_queued_bytes / u64::from(shards) };
+            ShardCommand::AppendAudit { batch: bytes.clone(), capacity: self.max_queued_bytes / u64::from(shards) };
         let (mut timeout, mut backoff) =
             (BASE_WRITE_TIMEOUT + Duration::from_micros(bytes.len() as u64), RETRY.backoff());
         for attempt in 1u64.. {
@@ -116,7 +116,7 @@ impl Sender {
                 return;
             }
             tracing::debug!(shard = shard.0, ?written, "failed to replicate audit records; retrying");
-            if matches!(written, Err(WriteError::Unknown(_))) {
+            if matches!(written, Err(WriteError::OutcomeUnknown(_))) {
                 timeout = (timeout * 2).min(MAX_WRITE_TIMEOUT);
             }
             sleep(if attempt < shards.into() { backoff.peek() } else { backoff.next_delay() }).await;

@@ -1,4 +1,5 @@
-//! Tests that no record is lost or archived twice, regardless of which process fails and when.
+//! Tests archiving under concurrency, lost responses, full queues and replaced archives: each record is archived once,
+//! or its loss is logged as a gap.
 
 use dnc_cluster::testing::WriteMode;
 use dnc_core::catalog::Change;
@@ -10,9 +11,9 @@ async fn concurrent_archivers_leave_no_duplicates_or_orphans() {
     let fixture = AuditFixture::open().await;
     let other = start_router(&fixture.fake, fixture.dir.path(), "");
     for _ in 0..5 {
-        fixture.check(&[ANN, BOB]).await;
+        fixture.record_checks(&[ANN, BOB]).await;
         let ((), other_result) =
-            tokio::join!(fixture.archive(), other.archiver().expect("an archiver").catch_up(test_deadline()));
+            tokio::join!(fixture.archive_pending(), other.archiver().expect("an archiver").catch_up(test_deadline()));
         other_result.expect("archived");
     }
     let verification = fixture.verify(&[]).await;
@@ -23,17 +24,17 @@ async fn concurrent_archivers_leave_no_duplicates_or_orphans() {
 #[tokio::test]
 async fn retried_batch_is_archived_once() {
     let fixture = AuditFixture::open().await;
-    fixture.fake.lose_writes(3);
-    fixture.check(&[ANN]).await;
+    fixture.fake.lose_write_responses(3);
+    fixture.record_checks(&[ANN]).await;
     assert_eq!(fixture.history(ANN).await.len(), 1);
 }
 
 #[tokio::test]
 async fn next_round_publishes_committed_entries() {
     let fixture = AuditFixture::open().await;
-    fixture.check(&[ANN]).await;
-    // The head is replaced, but the response to the router is lost.
-    fixture.fake.lose_writes(1);
+    fixture.record_checks(&[ANN]).await;
+    // The append commits, but the response to the router is lost.
+    fixture.fake.lose_write_responses(1);
     let (log, behind) = fixture
         .audit
         .archiver()
@@ -49,8 +50,8 @@ async fn next_round_publishes_committed_entries() {
 #[tokio::test]
 async fn unpublished_records_of_lost_archive_go_into_next_log() {
     let fixture = AuditFixture::open().await;
-    fixture.check(&[ANN]).await;
-    fixture.fake.lose_writes(1);
+    fixture.record_checks(&[ANN]).await;
+    fixture.fake.lose_write_responses(1);
     fixture
         .audit
         .archiver()
@@ -79,7 +80,7 @@ async fn dropped_records_are_counted_in_a_gap() {
     assert!(
         fixture.audit.recorder().wait_replicated(fixture.audit.recorder().current_receipt(), test_deadline()).await
     );
-    fixture.archive().await;
+    fixture.archive_pending().await;
     let gaps = fixture.verify(&[]).await.gaps;
     assert!(gaps.iter().all(|gap| gap.cause == "dropped"), "{gaps:?}");
     assert_eq!(gaps.iter().filter_map(|gap| gap.records).sum::<u64>(), dropped);
@@ -90,8 +91,8 @@ async fn outdated_or_wrong_archive_is_rejected() {
     let fixture = AuditFixture::open().await;
     copy_dir(&fixture.path("archive"), &fixture.path("old"));
     for _ in 0..2 {
-        fixture.check(&[ANN]).await;
-        fixture.archive().await;
+        fixture.record_checks(&[ANN]).await;
+        fixture.archive_pending().await;
     }
     copy_dir(&fixture.path("old"), &fixture.path("archive"));
     let error = fixture.search(number_filter(ANN)).await.expect_err("the search should fail").to_string();
@@ -100,7 +101,7 @@ async fn outdated_or_wrong_archive_is_rejected() {
 
     let other_dir = tempfile::tempdir().expect("a directory");
     let other = start_router(&fixture.fake, other_dir.path(), "");
-    assert!(matches!(other.search(super::READER, Default::default()).await, Err(Error::OtherArchive)));
+    assert!(matches!(other.search(super::FULL_ACCESS, Default::default()).await, Err(Error::OtherArchive)));
     other.close(DEFAULT_TENANT_ID).await.expect("closed");
     assert!(other.verify().await.expect("another log is opened").intact);
 }
@@ -108,16 +109,16 @@ async fn outdated_or_wrong_archive_is_rejected() {
 #[tokio::test]
 async fn another_cluster_needs_take_over_to_continue_an_archive() {
     let fixture = AuditFixture::open().await;
-    fixture.check(&[ANN]).await;
-    fixture.archive().await;
+    fixture.record_checks(&[ANN]).await;
+    fixture.archive_pending().await;
     let fake = other_cluster();
     let request = || v1::SearchAuditRequest { filter: Some(number_filter(ANN)), ..v1::SearchAuditRequest::default() };
-    let Err(Error::OtherCluster(id)) = start_router(&fake, fixture.dir.path(), "").search(READER, request()).await
+    let Err(Error::OtherCluster(id)) = start_router(&fake, fixture.dir.path(), "").search(FULL_ACCESS, request()).await
     else {
         panic!("the other cluster should be rejected");
     };
     let restored = start_router(&fake, fixture.dir.path(), &id);
-    assert_eq!(restored.search(READER, request()).await.expect("the search should succeed").records.len(), 1);
+    assert_eq!(restored.search(FULL_ACCESS, request()).await.expect("the search should succeed").records.len(), 1);
     assert!(
         matches!(fixture.search(number_filter(ANN)).await, Err(Error::OtherCluster(_))),
         "the first cluster should no longer own the archive"
@@ -133,18 +134,18 @@ async fn another_cluster_needs_take_over_to_continue_an_archive() {
 #[tokio::test]
 async fn an_older_copy_continues_under_a_new_key_and_records_the_loss() {
     let fixture = AuditFixture::open().await;
-    fixture.check(&[ANN]).await;
-    fixture.archive().await;
+    fixture.record_checks(&[ANN]).await;
+    fixture.archive_pending().await;
     copy_dir(&fixture.path("archive"), &fixture.path("old"));
     for _ in 0..2 {
-        fixture.check(&[ANN]).await;
-        fixture.archive().await;
+        fixture.record_checks(&[ANN]).await;
+        fixture.archive_pending().await;
     }
     let first_key = fixture.public_key();
     copy_dir(&fixture.path("old"), &fixture.path("archive"));
     fixture.audit.close(DEFAULT_TENANT_ID).await.expect("closed");
     let request = v1::SearchAuditRequest { filter: Some(number_filter(ANN)), ..v1::SearchAuditRequest::default() };
-    let page = fixture.audit.search(READER, request).await.expect("the search should succeed");
+    let page = fixture.audit.search(FULL_ACCESS, request).await.expect("the search should succeed");
     assert_eq!((page.records.len(), page.omissions.len()), (1, 1));
     assert_ne!(fixture.public_key().to_string(), first_key.to_string());
     let verification = fixture.verify(&[]).await;
@@ -155,7 +156,7 @@ async fn an_older_copy_continues_under_a_new_key_and_records_the_loss() {
 async fn catalog_change_is_archived_and_then_trimmed() {
     let fixture = AuditFixture::open().await;
     fixture.fake.create_tenant("acme");
-    fixture.fake.change(Change::HoldLevel { at: Some(9) });
+    fixture.fake.change(Change::HoldLevel { cap: Some(9) });
     let records = fixture
         .search(v1::AuditFilter { cluster: true, ..v1::AuditFilter::default() })
         .await
@@ -165,5 +166,5 @@ async fn catalog_change_is_archived_and_then_trimmed() {
         (events, records[1].details["tenant"].as_str()),
         (vec!["audit_opened", "tenant_created", "level_held"], "acme")
     );
-    assert!(fixture.fake.snapshot().catalog.audit.waiting.is_empty());
+    assert!(fixture.fake.snapshot().catalog.audit.unarchived.is_empty());
 }

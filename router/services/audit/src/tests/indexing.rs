@@ -6,7 +6,7 @@ use dnc_core::tenant::SettingsPatch;
 use jiff::civil::Date;
 
 use super::*;
-use crate::archive::Scope;
+use crate::archive::ScanScope;
 
 const DAYS: u64 = 20;
 
@@ -18,11 +18,18 @@ async fn indexed_fixture() -> AuditFixture {
         let others: Vec<String> = (0..200).map(|line| format!("+1312555{:04}", age * 200 + line)).collect();
         let ann = [1, DAYS].contains(&age).then_some(ANN);
         let numbers: Vec<&str> = others.iter().map(String::as_str).chain(ann).collect();
-        check_at(&fixture.audit, DEFAULT_TENANT_ID, now_ms() - age * DAY_MS, &numbers, clear("federal")).await;
+        record_checks_at(
+            &fixture.audit,
+            DEFAULT_TENANT_ID,
+            now_ms() - age * DAY_MS,
+            &numbers,
+            clear_evaluation("federal"),
+        )
+        .await;
     }
-    fixture.archive().await;
+    fixture.archive_pending().await;
     assert_eq!(fixture.skipped_blocks(ANN).await, 0);
-    fixture.index().await;
+    fixture.build_index().await;
     fixture
 }
 
@@ -30,8 +37,8 @@ impl AuditFixture {
     /// The count of blocks that a search for a number does not read.
     async fn skipped_blocks(&self, phone_number: &str) -> u64 {
         let (archiver, scope) =
-            (self.audit.archiver().expect("an archiver"), Scope::new("default", Date::MIN..=Date::MAX, None));
-        let log = archiver.log().await.expect("a log");
+            (self.audit.archiver().expect("an archiver"), ScanScope::new("default", Date::MIN..=Date::MAX, None));
+        let log = archiver.read_log().await.expect("a log");
         archiver.blocks_without(&log, &scope, number(phone_number).to_u64()).await.expect("looked up").len() as u64
     }
 
@@ -45,7 +52,8 @@ impl AuditFixture {
 async fn a_search_skips_the_indexed_blocks_without_its_number_and_reads_newer_ones() {
     let fixture = indexed_fixture().await;
     assert_eq!((fixture.skipped_blocks(ANN).await, fixture.history(ANN).await.len()), (DAYS - 2, 2));
-    check_at(&fixture.audit, DEFAULT_TENANT_ID, now_ms() - 5 * DAY_MS, &[ANN], clear("federal")).await;
+    record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, now_ms() - 5 * DAY_MS, &[ANN], clear_evaluation("federal"))
+        .await;
     assert_eq!(fixture.history(ANN).await.len(), 3);
 }
 
@@ -57,7 +65,7 @@ async fn a_modified_segment_hides_no_record_is_reported_and_is_rebuilt() {
     }
     assert_eq!(fixture.history(ANN).await.len(), 2);
     assert!(!fixture.verify(&[]).await.intact);
-    fixture.index().await;
+    fixture.build_index().await;
     assert_eq!((fixture.verify(&[]).await.faults, fixture.skipped_blocks(ANN).await), (vec![], DAYS - 2));
 }
 
@@ -68,7 +76,7 @@ async fn erasure_and_expiry_delete_the_segments_that_had_their_records() {
     let erasure = v1::EraseAuditRequest { phone_number: ANN.into(), ..v1::EraseAuditRequest::default() };
     assert_eq!(fixture.audit.erase(DEFAULT_TENANT_ID, erasure).await.expect("erased").records, 2);
     assert_eq!(before.iter().filter(|file| !file.exists()).count(), 4, "two segments and their keys");
-    fixture.index().await;
+    fixture.build_index().await;
     assert!(fixture.skipped_blocks(ANN).await >= DAYS);
 
     let audit = Some(TenantAuditPolicy { keep_checks: 10, ..TenantAuditPolicy::default() });

@@ -10,7 +10,7 @@ mod verifying;
 use std::path::PathBuf;
 
 use dnc_clock::now_ms;
-use dnc_cluster::testing::{FakeCluster, clear, number};
+use dnc_cluster::testing::{FakeCluster, clear_evaluation, number};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_proof::proof::Proof;
 use dnc_proto::v1;

@@ -1,6 +1,6 @@
-//! Searches, proofs, exports and reports.
+//! Tests searches, proofs and exports of the audit log.
 
-use dnc_cluster::testing::listed;
+use dnc_cluster::testing::listed_evaluation;
 use futures::TryStreamExt;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 
@@ -9,7 +9,7 @@ use super::*;
 #[tokio::test]
 async fn record_has_client_and_evidence_and_is_not_stored_in_plaintext() {
     let fixture = AuditFixture::open().await;
-    check_at(&fixture.audit, DEFAULT_TENANT_ID, 1_797_000_000_120, &[ANN], listed("federal")).await;
+    record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, 1_797_000_000_120, &[ANN], listed_evaluation("federal")).await;
     let [record] = &fixture.history(ANN).await[..] else { panic!("expected exactly 1 record") };
     assert_eq!(
         (&*record.at, &*record.verdict, &*record.evidence[0].registry),
@@ -33,16 +33,18 @@ async fn record_has_client_and_evidence_and_is_not_stored_in_plaintext() {
 async fn pages_and_filters_find_each_record_once() {
     let fixture = AuditFixture::open().await;
     let start_ms = 1_797_000_000_000;
-    for (at_ms, evaluation) in
-        [(start_ms, clear("federal")), (start_ms + DAY_MS, listed("federal")), (start_ms + 5_000, listed("federal"))]
-    {
-        check_at(&fixture.audit, DEFAULT_TENANT_ID, at_ms, &[ANN, BOB, ANN], evaluation).await;
-        fixture.archive().await;
+    for (at_ms, evaluation) in [
+        (start_ms, clear_evaluation("federal")),
+        (start_ms + DAY_MS, listed_evaluation("federal")),
+        (start_ms + 5_000, listed_evaluation("federal")),
+    ] {
+        record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, at_ms, &[ANN, BOB, ANN], evaluation).await;
+        fixture.archive_pending().await;
     }
     let (mut paged, mut cursor) = (Vec::new(), String::new());
     while paged.is_empty() || !cursor.is_empty() {
         let request = v1::SearchAuditRequest { filter: Some(number_filter(ANN)), limit: 1, cursor };
-        let page = fixture.audit.search(READER, request).await.expect("the search should succeed");
+        let page = fixture.audit.search(FULL_ACCESS, request).await.expect("the search should succeed");
         paged.extend(page.records);
         cursor = page.cursor;
     }
@@ -65,8 +67,8 @@ async fn pages_and_filters_find_each_record_once() {
 #[tokio::test]
 async fn tenant_can_read_and_prove_only_its_own_records() {
     let fixture = AuditFixture::open().await;
-    let acme = Reader { tenant: fixture.fake.create_tenant("acme"), may_see_cluster: false };
-    fixture.check(&[ANN]).await;
+    let acme = ReadAccess { tenant: fixture.fake.create_tenant("acme"), may_see_cluster: false };
+    fixture.record_checks(&[ANN]).await;
     let id = fixture.history(ANN).await.remove(0).id;
     let request = |filter| v1::SearchAuditRequest { filter: Some(filter), ..v1::SearchAuditRequest::default() };
     assert_eq!(
@@ -84,8 +86,8 @@ async fn tenant_can_read_and_prove_only_its_own_records() {
 #[tokio::test]
 async fn a_block_without_its_key_is_an_error_and_not_a_shorter_history() {
     let fixture = AuditFixture::open().await;
-    fixture.check(&[ANN]).await;
-    fixture.archive().await;
+    fixture.record_checks(&[ANN]).await;
+    fixture.archive_pending().await;
     std::fs::remove_dir_all(fixture.path("archive/keys/default")).expect("deleted");
     assert!(matches!(fixture.search(number_filter(ANN)).await, Err(Error::Corrupt { .. })));
 }
@@ -93,14 +95,15 @@ async fn a_block_without_its_key_is_an_error_and_not_a_shorter_history() {
 #[tokio::test]
 async fn csv_and_parquet_exports_contain_every_record() {
     let fixture = AuditFixture::open().await;
-    fixture.check(&vec![ANN; 17_000]).await;
+    fixture.record_checks(&vec![ANN; 17_000]).await;
     let export = async |format| {
-        let export = fixture.audit.export(READER, number_filter(ANN), format).await.expect("the export should start");
+        let export =
+            fixture.audit.export(FULL_ACCESS, number_filter(ANN), format).await.expect("the export should start");
         export.chunks.try_concat().await.expect("the export should complete")
     };
-    let csv = String::from_utf8(export(Format::Csv).await).expect("text");
+    let csv = String::from_utf8(export(AuditExportFormat::Csv).await).expect("text");
     assert!(csv.starts_with("id,at,event,phone_number,verdict,") && csv.lines().count() == 17_001);
-    std::fs::write(fixture.path("records.parquet"), export(Format::Parquet).await).expect("written");
+    std::fs::write(fixture.path("records.parquet"), export(AuditExportFormat::Parquet).await).expect("written");
     let file = SerializedFileReader::new(std::fs::File::open(fixture.path("records.parquet")).expect("open the file"))
         .expect("Parquet");
     assert_eq!((file.num_row_groups(), file.metadata().file_metadata().num_rows()), (2, 17_000));

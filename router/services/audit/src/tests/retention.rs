@@ -21,9 +21,9 @@ fn set_hold(fixture: &AuditFixture, hold: Option<&str>) {
 #[tokio::test]
 async fn erasure_survives_block_restore_and_keeps_other_proofs_valid() {
     let fixture = AuditFixture::open().await;
-    fixture.check(&[BOB, ANN, BOB]).await;
-    fixture.archive().await;
-    fixture.check(&[ANN]).await;
+    fixture.record_checks(&[BOB, ANN, BOB]).await;
+    fixture.archive_pending().await;
+    fixture.record_checks(&[ANN]).await;
     let (ann_records, bob_records) = (fixture.history(ANN).await, fixture.history(BOB).await);
     let earlier_proof = fixture.prove(&bob_records[0].id).await.expect("proven");
     copy_dir(&fixture.path("archive/blocks"), &fixture.path("backup"));
@@ -65,7 +65,14 @@ async fn erasure_survives_block_restore_and_keeps_other_proofs_valid() {
 async fn records_expire_after_retention_unless_under_legal_hold() {
     let fixture = AuditFixture::open().await;
     for days in [11, 10] {
-        check_at(&fixture.audit, DEFAULT_TENANT_ID, now_ms() - days * DAY_MS, &[ANN], clear("federal")).await;
+        record_checks_at(
+            &fixture.audit,
+            DEFAULT_TENANT_ID,
+            now_ms() - days * DAY_MS,
+            &[ANN],
+            clear_evaluation("federal"),
+        )
+        .await;
     }
     set_hold(&fixture, Some("a lawsuit"));
     let (archiver, before) = (fixture.audit.archiver().expect("an archiver"), fixture.history(ANN).await);
@@ -84,8 +91,8 @@ async fn records_expire_after_retention_unless_under_legal_hold() {
 #[tokio::test]
 async fn a_clock_that_jumps_ahead_deletes_nothing_until_it_is_confirmed_and_a_week_has_passed() {
     let fixture = AuditFixture::open().await;
-    fixture.check(&[ANN]).await;
-    fixture.archive().await;
+    fixture.record_checks(&[ANN]).await;
+    fixture.archive_pending().await;
     let (later, archiver) = (now_ms() + 2_200 * DAY_MS, fixture.audit.archiver().expect("an archiver"));
     fixture.fake.change(Change::ObserveClock { now_ms: now_ms(), confirm: false });
     let reports = [(later, false), (later, true)].into_iter().chain((1..=7).map(|day| (later + day * DAY_MS, false)));

@@ -1,10 +1,10 @@
-//! Tests strict recording through the check pipeline.
+//! Tests strict recording, in which a check waits for its audit record to be replicated, through the check pipeline.
 
 use dnc_cluster::testing::WriteMode;
 use dnc_core::audit::{self, RecordingMode};
 use dnc_core::catalog::Change;
 use dnc_core::verdict::{Cause, Verdict};
-use dnc_pipeline::{Api, AuthSettings, CallDetails, Limits, Outputs, Peer, Pipeline, RequestHead, testing};
+use dnc_pipeline::{Api, AuthSettings, CallDetails, Limits, Outputs, PeerState, Pipeline, RequestHead, testing};
 
 use super::*;
 
@@ -12,8 +12,8 @@ const UNAVAILABLE: Verdict = Verdict::Unknown(Cause::Unavailable);
 
 #[tokio::test]
 async fn a_strict_tenant_gets_clear_only_after_the_record_is_replicated() {
-    let fake = FakeCluster::upgraded();
-    fake.set_evaluation(number(ANN), clear("federal"));
+    let fake = FakeCluster::at_latest_level();
+    fake.set_evaluation(number(ANN), clear_evaluation("federal"));
     fake.change(Change::OpenAudit { key: "k".into() });
     let audit = Audit::new(fake.shared(), &AuditOptions::default(), CancellationToken::new());
     tokio::spawn(audit.recorder().clone().run());
@@ -24,17 +24,17 @@ async fn a_strict_tenant_gets_clear_only_after_the_record_is_replicated() {
         AuthSettings::default(),
         outputs,
     );
-    let verdicts = async |millis| {
+    let verdicts = async |timeout_ms| {
         let context = || {
-            let (api, peer, timeout) = (Api::Grpc, &Peer::default(), Some(Duration::from_millis(millis)));
+            let (api, peer, timeout) = (Api::Grpc, &PeerState::default(), Some(Duration::from_millis(timeout_ms)));
             let head =
                 RequestHead { api, endpoint: None, peer, credential: None, tenant: None, request_id: "r", timeout };
             pipeline.admit(head).expect("admitted").context(CallDetails::default()).expect("valid")
         };
         let single = async || context().check(number(ANN)).await.expect("checked").verdict();
-        let (one, other) = tokio::join!(single(), single());
+        let (first, second) = tokio::join!(single(), single());
         let packed = context().check_packed("numbers", &[number(ANN).to_u64()]).await.expect("checked");
-        [one, other, packed.evaluations.get(0).expect("a result").evaluation().verdict]
+        [first, second, packed.evaluations.get(0).expect("a result").evaluation().verdict]
     };
     fake.set_write_mode(WriteMode::Fail);
     assert_eq!(verdicts(100).await, [Verdict::Clear; 3], "best effort does not wait");

@@ -7,8 +7,8 @@ use super::*;
 async fn fixture_with_records() -> AuditFixture {
     let fixture = AuditFixture::open().await;
     for numbers in [&[ANN, BOB][..], &[BOB]] {
-        fixture.check(numbers).await;
-        fixture.archive().await;
+        fixture.record_checks(numbers).await;
+        fixture.archive_pending().await;
     }
     fixture
 }
@@ -32,13 +32,13 @@ async fn flipped_bit_in_any_file_is_detected() {
 #[tokio::test]
 async fn removed_or_swapped_blocks_are_detected() {
     let fixture = fixture_with_records().await;
-    let [one, other] = &list_files(&fixture.path("archive/blocks/default"))[..] else {
+    let [first, second] = &list_files(&fixture.path("archive/blocks/default"))[..] else {
         panic!("expected exactly 2 blocks")
     };
     let temp_path = fixture.path("aside");
-    std::fs::rename(one, &temp_path).expect("moved");
+    std::fs::rename(first, &temp_path).expect("moved");
     assert_eq!(fixture.verify(&[]).await.diagnostics[0].code, "audit_block_missing");
-    std::fs::rename(other, one).and_then(|()| std::fs::rename(&temp_path, other)).expect("exchanged");
+    std::fs::rename(second, first).and_then(|()| std::fs::rename(&temp_path, second)).expect("exchanged");
     assert_eq!(fixture.verify(&[]).await.faults.len(), 2);
 }
 
@@ -47,8 +47,8 @@ async fn earlier_checkpoint_detects_rollback_and_rewrite() {
     let fixture = fixture_with_records().await;
     copy_dir(&fixture.path("archive"), &fixture.path("old"));
     for _ in 0..2 {
-        fixture.check(&[ANN]).await;
-        fixture.archive().await;
+        fixture.record_checks(&[ANN]).await;
+        fixture.archive_pending().await;
     }
     let checkpoint = fixture.verify(&[]).await.checkpoint;
     assert!(fixture.verify(&[&checkpoint]).await.intact);
@@ -60,7 +60,7 @@ async fn earlier_checkpoint_detects_rollback_and_rewrite() {
     let other = start_router(&other_cluster(), fixture.dir.path(), cluster.trim());
     for _ in 0..2 {
         other.archiver().expect("an archiver").catch_up(test_deadline()).await.expect("archived");
-        check_at(&other, DEFAULT_TENANT_ID, now_ms(), &[BOB], clear("federal")).await;
+        record_checks_at(&other, DEFAULT_TENANT_ID, now_ms(), &[BOB], clear_evaluation("federal")).await;
     }
     assert_eq!(fixture.verify(&[&checkpoint]).await.diagnostics[0].code, "audit_log_rewritten");
 }
@@ -69,14 +69,14 @@ async fn earlier_checkpoint_detects_rollback_and_rewrite() {
 async fn a_log_of_full_tiles_is_verified_and_proves_its_first_record() {
     let fixture = fixture_with_records().await;
     let id = fixture.history(ANN).await.remove(0).id;
-    let resumed = |run: u32| dnc_proof::entry::Statement::Resumed { run: run.to_string() };
+    let resumed = |run: u32| dnc_proof::entry::LogEvent::Resumed { run: run.to_string() };
     fixture
         .audit
         .archiver()
         .expect("an archiver")
-        .append_statements((0..600).map(resumed).collect())
+        .append_events((0..600).map(resumed).collect())
         .await
-        .expect("append the statements");
+        .expect("append the events");
     assert!(!fixture.path("archive/tile/0/000.p").exists() && fixture.verify(&[]).await.intact);
     assert!(fixture.prove(&id).await.expect("proven").verify(&fixture.public_key()).is_ok());
     std::fs::write(fixture.path("archive/tile/0/000"), [0; 8_192]).expect("written");

@@ -18,7 +18,7 @@ dnc_api::from_failures!(crate::Error);
 pub struct BackupApi {
     /// Full backups and restores.
     pub backups: Backups,
-    /// The setting `backup.place`.
+    /// The URL of the configured backup location (the setting `backup.place`). Empty if there is none.
     pub location: String,
 }
 
@@ -33,11 +33,12 @@ impl Service for BackupApi {
     }
 
     fn tasks(&self, context: &Context) -> Vec<Task> {
-        let (backups, stop, search) = (self.backups.clone(), context.stop.clone(), context.predecessor_search.clone());
+        let (backups, stop, search_finished) =
+            (self.backups.clone(), context.stop.clone(), context.predecessor_search_done.clone());
         vec![Box::pin(async move {
             // Wait until the router knows whether this cluster replaces a lost one. A backup of the empty cluster would
             // hide the lost cluster's backups.
-            if stop.run_until_cancelled(search.cancelled()).await.is_some() {
+            if stop.run_until_cancelled(search_finished.cancelled()).await.is_some() {
                 backups.run_schedule().await;
             }
         })]

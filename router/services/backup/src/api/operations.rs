@@ -1,4 +1,7 @@
-//! Handlers for the backup and restore operations.
+//! Handlers for the backup and restore operations. In requests, `place` is the URL of a backup location.
+//!
+//! A *predecessor* is a lost cluster that this one replaces, and `start_fresh` abandons its data. The token
+//! `predecessor_search` is canceled once the router has finished looking for one.
 
 use dnc_api::grpc::{Responses, with_progress};
 use dnc_api::{Call, Result};
@@ -19,7 +22,7 @@ impl BackupApi {
     }
 
     pub(crate) async fn start_fresh(&self, call: &Call, _: v1::StartFreshRequest) -> Result<v1::StartedFresh> {
-        if !call.predecessor_search.is_cancelled() {
+        if !call.predecessor_search_done.is_cancelled() {
             return Err(crate::Error::NotReady.into());
         }
         Ok(self.backups.start_fresh().await?)

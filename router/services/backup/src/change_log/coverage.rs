@@ -1,8 +1,12 @@
 //! Computes the time through which a backup plus the readable change log segments is complete. Does no I/O.
+//!
+//! Each shard numbers its changes in a *feed*, and starts a new *generation* of it when it is recovered without a
+//! quorum.
 
 use super::{Checkpoint, FeedPosition};
 
-/// The range of feed positions that one segment, or the log's head, covers.
+/// The range of feed positions, per shard, that one segment or the log's head file covers. `has_catalog` is whether it
+/// includes a copy of the catalog (the cluster metadata).
 #[derive(Clone, Debug)]
 pub struct Span {
     pub from: Vec<FeedPosition>,

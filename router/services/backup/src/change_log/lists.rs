@@ -15,7 +15,7 @@ use crate::manifest::BackupFileKind;
 use crate::store::FileSource;
 use crate::{Error, Progress, create, verify};
 
-/// Older copies are deleted.
+/// The number of copies to keep. Older ones are deleted.
 const MAX_COPIES_PER_REGISTRY: usize = 3;
 const MAX_CONCURRENT_COPIES: usize = 4;
 /// How long the log writer waits for new copies, so that a small list is stored before the catalog that refers to it.
@@ -42,7 +42,7 @@ impl ListCopier {
         if due.is_empty() || self.running.len() >= MAX_CONCURRENT_COPIES {
             return Ok(());
         }
-        due.sort_by_key(|registry| registry.active_version().map(|(_, content)| content.numbers));
+        due.sort_by_key(|registry| registry.active_version().map(|(_, metadata)| metadata.numbers));
         let backups = verify::complete_backups(&log.store).await?;
         for (registry, version) in due.into_iter().filter_map(|registry| Some((registry, registry.active?))) {
             let kind = BackupFileKind::Version { registry: registry.id, version };
@@ -86,7 +86,7 @@ impl ChangeLog {
     }
 
     async fn copy_list(&self, cluster: &SharedCluster, registry: &Registry) -> Result<VersionId, Error> {
-        let (version, content) = registry.active_version().ok_or(Error::Unexpected)?;
+        let (version, metadata) = registry.active_version().ok_or(Error::Unexpected)?;
         let (directory, name, progress) = (self.lists_dir(), file_name(registry.id, version), Progress::silent());
         self.store.prepare_dir(&directory).await?;
         let mut copies = self.store.files(&directory).await?;
@@ -94,7 +94,7 @@ impl ChangeLog {
             return Ok(version);
         }
         let mut sink = self.store.create(&directory, &name).await?;
-        if let Err(error) = create::copy_version(cluster, (registry, version, content), &mut sink, &progress).await {
+        if let Err(error) = create::copy_version(cluster, (registry, version, metadata), &mut sink, &progress).await {
             return sink.abort_on_error(Err(error)).await;
         }
         sink.finish(&progress).await?;

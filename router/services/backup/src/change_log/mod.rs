@@ -44,7 +44,8 @@ const CLOCK_SKEW_MARGIN_MS: u64 = 600_000;
 /// Applies to requests to shards and to the backup location.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
 
-/// A position in a shard's feed of changes. A recovery without a quorum starts a new generation.
+/// A position in a shard's feed of changes: `after` changes precede it. Recovering the shard without a quorum starts a
+/// new `generation`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FeedPosition {
     pub generation: u64,
@@ -79,7 +80,8 @@ pub struct Gap {
     /// The log is complete up to this time.
     pub after_ms: u64,
     /// When the gap was detected.
-    pub found_ms: u64,
+    #[serde(rename = "found_ms")]
+    pub detected_ms: u64,
 }
 
 /// The changes between two checkpoints.
@@ -95,8 +97,10 @@ struct Segment {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct CatalogCopy {
     /// The earliest and latest possible times of the catalog changes since the previous copy.
-    changed_ms: (u64, u64),
-    kept: CatalogBackup,
+    #[serde(rename = "changed_ms")]
+    changed_between_ms: (u64, u64),
+    #[serde(rename = "kept")]
+    data: CatalogBackup,
 }
 
 /// One cluster's change log in a backup location.
@@ -107,7 +111,8 @@ pub struct ChangeLog {
     directory: String,
 }
 
-/// Returns the revision of the last catalog change that affects restorable data.
+/// Returns the revision of the last catalog change that affects restorable data: either the view (tenants, active lists
+/// and rules) or the API keys.
 fn content_revision(catalog: &Catalog) -> u64 {
     catalog.view_revision.max(catalog.keys.revision)
 }

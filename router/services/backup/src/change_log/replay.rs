@@ -1,5 +1,6 @@
-//! Reads the change log for a restore. The first pass verifies and indexes the segments, and the second returns their
-//! changes.
+//! Reads the change log for a restore. The first pass verifies and indexes the segments (the log's files), and the
+//! second returns their changes. The log's *head* file holds its latest checkpoint: a time, and a position in each
+//! shard's feed of changes.
 
 use std::collections::BTreeMap;
 
@@ -62,7 +63,7 @@ pub struct Replay {
     /// The time of the last change that is not applied.
     pub last_skipped_ms: Option<u64>,
     /// Warnings about corrupt or missing parts of the log.
-    pub notes: Vec<Diagnostic>,
+    pub warnings: Vec<Diagnostic>,
 }
 
 /// Returns the checkpoint at which the change log continues `backup`, or `None` for a backup from below feature
@@ -139,7 +140,7 @@ impl Replay {
         // Read the head first, so that the listing includes every segment that the head depends on.
         let head = log.head().await?;
         let names = log.segments_since(backup.started_ms()).await?;
-        let (segments, catalog, last_keys, erasures, last_skipped_ms, notes) = Default::default();
+        let (segments, catalog, last_keys, erasures, last_skipped_ms, warnings) = Default::default();
         let complete_through_ms = u64::MAX;
         let mut replay = Self {
             log: log.clone(),
@@ -151,17 +152,17 @@ impl Replay {
             erasures,
             complete_through_ms,
             last_skipped_ms,
-            notes,
+            warnings,
         };
         let (start, mut spans, mut corrupt) = (start_checkpoint(backup), Vec::new(), Vec::new());
-        progress.step("verifying", &log.directory);
+        progress.start_step("verifying", &log.directory);
         let log = &log;
         let read = |name: String| async move { (name.clone(), log.read_segment(name).await) };
         let mut segments = futures::stream::iter(names).map(read).buffered(MAX_CONCURRENT_READS);
         while let Some((name, segment)) = segments.next().await {
             match segment {
                 Ok(segment) => {
-                    progress.advance(segment.changes.len() as u64, 0);
+                    progress.add_entries_and_bytes(segment.changes.len() as u64, 0);
                     spans.push(replay.index_segment(name, segment, backup));
                 }
                 Err(Error::Corrupt { .. }) => corrupt.push(name),
@@ -177,17 +178,17 @@ impl Replay {
         let reached_ms = start.map_or(backup.started_ms(), |start| complete_through(&start, &spans));
         replay.first_corrupt = corrupt.first().cloned();
         if let Some(first) = corrupt.first() {
-            replay.notes.push(reason!("change_log_corrupt", count = corrupt.len(), file = first).message(format!(
+            replay.warnings.push(reason!("change_log_corrupt", count = corrupt.len(), file = first).message(format!(
                 "{} of the change log's files cannot be read, starting with {first}; their changes and erasures are missing",
                 corrupt.len()
             )));
         } else if target != RestoreTarget::Backup && spans.iter().any(|span| span.to.through_ms > reached_ms) {
-            replay.notes.push(
+            replay.warnings.push(
                 reason!("change_log_gap")
                     .message("the change log has a gap; the changes after it were restored, but some are missing"),
             );
         } else if target != RestoreTarget::Backup && spans.is_empty() {
-            replay.notes.push(
+            replay.warnings.push(
                 reason!("change_log_missing")
                     .message("the location has no change log for this cluster, so only the backup was restored"),
             );
@@ -207,14 +208,14 @@ impl Replay {
         let revision = span.to.catalog_revision;
         if let Some(copy) = catalog.filter(|_| revision > backup.revision) {
             if self.last_keys.as_ref().is_none_or(|(current, _)| *current < revision) {
-                self.last_keys = copy.kept.keys.clone().map(|keys| (revision, keys));
+                self.last_keys = copy.data.keys.clone().map(|keys| (revision, keys));
             }
-            let (earliest_ms, latest_ms) = copy.changed_ms;
+            let (earliest_ms, latest_ms) = copy.changed_between_ms;
             if !self.target.includes(latest_ms) {
                 self.last_skipped_ms = self.last_skipped_ms.max(Some(latest_ms));
                 self.complete_through_ms = self.complete_through_ms.min(earliest_ms);
             } else if self.catalog.as_ref().is_none_or(|(current, _)| *current < revision) {
-                self.catalog = Some((revision, copy.kept));
+                self.catalog = Some((revision, copy.data));
             }
         }
         let is_new = |start: &Vec<_>| span.to.positions.iter().zip(start).any(|(to, start)| to > start);
@@ -230,8 +231,8 @@ impl Replay {
         span
     }
 
-    /// Fails if a corrupt segment would lose changes made after `backup`. Succeeds without checking if the encryption
-    /// key is missing.
+    /// Fails if a corrupt segment would lose changes made after `backup`. A missing segment is not reported, and
+    /// nothing is checked if the encryption key is missing.
     pub async fn verify(log: ChangeLog, backup: &Manifest, progress: &Progress) -> Result<(), Error> {
         match Self::find_corruption(log, backup, progress).await {
             Ok(Some(LogCorruption { file: Some(file), complete_through_ms })) => {

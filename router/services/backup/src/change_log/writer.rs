@@ -1,17 +1,19 @@
-//! Writes the change log in rounds, each of which copies the shards' new changes to the backup location.
+//! Writes the change log in rounds, each of which copies the shards' new changes to a segment file in the backup
+//! location (the setting `place`). Each shard numbers its changes in a *feed*, which exists from feature level 5.
 //!
-//! One router writes at a time. The others poll the log's head file, and take over when the log stops advancing.
+//! Normally one router writes at a time. The others poll the log's *head* file, which has the latest checkpoint and the
+//! writer's lease, and take over when the log stops advancing.
 
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_cluster::lease::{Lease, Status};
+use dnc_cluster::lease::{Lease, LeaseStatus};
 use dnc_cluster::{can_serve, commit};
 use dnc_core::catalog::{Catalog, Change};
 use dnc_core::changes::ChangePage;
 use dnc_core::ids::ShardId;
 use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_planted::Bug;
 use futures::StreamExt;
 use tokio::time::{Instant, sleep};
@@ -68,7 +70,7 @@ struct SegmentBuilder {
 
 /// Whether a cluster has data to back up, and feeds of its changes.
 fn needs_change_log(catalog: &Catalog) -> bool {
-    can_serve(catalog) && catalog.level >= TENANT_ISOLATION && catalog.restoring.is_none() && !catalog.awaits_restore()
+    can_serve(catalog) && catalog.level >= LEVEL_5 && catalog.restoring.is_none() && !catalog.awaits_restore()
 }
 
 impl ChangeLogWriter {
@@ -109,8 +111,8 @@ impl ChangeLogWriter {
         }
     }
 
-    /// If this router is the writer, flushes the last changes and releases the lease, so that another router can take
-    /// over immediately.
+    /// If this router is the writer, runs final steps (`step(true)`), which flush the last changes and release the
+    /// lease, so that another router can take over immediately.
     pub async fn finish(&mut self) -> Result<(), Error> {
         while self.is_writing && needs_change_log(&self.backups.cluster.snapshot().catalog) {
             if !matches!(self.step(true).await?, Pause::None) {
@@ -138,12 +140,12 @@ impl ChangeLogWriter {
         let (holder, since_ms) = head.writer.unzip();
         let age_ms = since_ms.unwrap_or(0).abs_diff(now_ms()).min(head.checkpoint.through_ms.abs_diff(now_ms()));
         match self.lease.status(holder, Duration::from_millis(age_ms)) {
-            Status::Own => {}
-            Status::Taken => {
+            LeaseStatus::HeldBySelf => {}
+            LeaseStatus::HeldByOther => {
                 self.is_writing = false;
                 return Ok(Pause::Standby);
             }
-            Status::Free => {
+            LeaseStatus::Free => {
                 log.store.prepare_dir(&log.directory).await?;
                 head.writer = Some((self.lease.id(), now_ms()));
                 log.write_head(&head).await?;
@@ -171,7 +173,7 @@ impl ChangeLogWriter {
         let Some(mut head) = head else {
             return Ok(newest.map(|checkpoint| Head { checkpoint, ..Head::default() }));
         };
-        head.gap = head.gap.filter(|gap| newest.is_none_or(|backup| backup.through_ms < gap.found_ms));
+        head.gap = head.gap.filter(|gap| newest.is_none_or(|backup| backup.through_ms < gap.detected_ms));
         if head.gap.is_some() {
             self.backups.needs_backup.notify_one();
         }
@@ -190,9 +192,9 @@ impl ChangeLogWriter {
         let mut builder = SegmentBuilder::starting_at(&head.checkpoint);
         let revision = content_revision(&snapshot.catalog);
         if revision > head.checkpoint.catalog_revision {
-            let changed_ms = (head.checkpoint.through_ms, read_ms);
+            let changed_between_ms = (head.checkpoint.through_ms, read_ms);
             builder.segment.catalog =
-                Some(CatalogCopy { changed_ms, kept: CatalogBackup::restorable(&snapshot.catalog) });
+                Some(CatalogCopy { changed_between_ms, data: CatalogBackup::restorable(&snapshot.catalog) });
             builder.segment.to.catalog_revision = revision;
         }
         if let Err(error) = self.copier.update(&cluster, log, &snapshot.catalog).await {
@@ -212,7 +214,7 @@ impl ChangeLogWriter {
                         pending.extend(page.more.then_some(shard));
                         if !builder.add_page(shard, generation, page) {
                             tracing::warn!(shard, "the change log has a gap; starting a full backup");
-                            head.gap = Some(Gap { after_ms: head.recovery_point_ms(), found_ms: now_ms() });
+                            head.gap = Some(Gap { after_ms: head.recovery_point_ms(), detected_ms: now_ms() });
                         }
                     }
                     Err(error) => last_error = Some(error),
@@ -256,7 +258,8 @@ impl SegmentBuilder {
         Self { segment, bytes: 0 }
     }
 
-    /// Adds a page. Returns false if changes are missing before it.
+    /// Adds a page. Returns false if changes are missing before it. `dnc_planted` injects a deliberate bug in chaos
+    /// test builds only.
     fn add_page(&mut self, shard: usize, generation: u64, mut page: ChangePage) -> bool {
         let before = self.segment.to.positions[shard];
         let is_contiguous =
@@ -265,7 +268,7 @@ impl SegmentBuilder {
             self.segment.from[shard] = FeedPosition { generation, after: page.from };
         }
         self.segment.to.positions[shard] = FeedPosition { generation, after: page.from + page.changes.len() as u64 };
-        if dnc_planted::is(Bug::ChangeLogSkips) {
+        if dnc_planted::is_bug_enabled(Bug::ChangeLogSkips) {
             page.changes.pop();
         }
         self.bytes += page.changes.iter().map(|change| change.record.size()).sum::<usize>();

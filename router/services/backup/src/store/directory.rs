@@ -84,7 +84,7 @@ fn delete_abandoned_files(temp_dir: &Path) -> std::io::Result<()> {
 /// Returns an error message if `path` is the data directory of a meta voter or a node. If that process discarded its
 /// data, the backups would be lost too.
 pub async fn data_dir_conflict(path: PathBuf) -> Option<String> {
-    let inspect = move || (dnc_data_dir::find(&path, |_| Vec::new()), dnc_data_dir::has_store(&path));
+    let inspect = move || (dnc_data_dir::find_owners(&path, |_| Vec::new()), dnc_data_dir::has_store(&path));
     let (ownership, has_store) = tokio::task::spawn_blocking(inspect).await.ok()?;
     match ownership.map(|ownership| ownership.first().map(|ownership| ownership.owner)) {
         Ok(None | Some(Owner::Backups)) => has_store.then(|| {

@@ -26,18 +26,18 @@ pub struct FileSink {
 
 impl BackupStore {
     /// Opens a new file for writing. It is not visible until [`FileSink::finish`].
-    pub async fn create(&self, backup: &str, file: &str) -> Result<FileSink, Error> {
-        let path = format!("{backup}/{file}");
+    pub async fn create(&self, directory: &str, file: &str) -> Result<FileSink, Error> {
+        let path = format!("{directory}/{file}");
         let options = WriteOptions { chunk: Some(UPLOAD_PART_BYTES), ..WriteOptions::default() };
         let writer =
             self.operator.writer_options(&path, options).await.map_err(|error| store_error("write", &path, &error))?;
-        // The manifest must be readable with or without keys, so that a backup can be found.
+        // The manifest and the change log's head are never encrypted, so that backups can be found without keys.
         let encryptor = if [manifest::MANIFEST_FILE, HEAD_FILE].contains(&file) {
             None
         } else {
             Encryptor::start(&self.keys, &path)
         };
-        let (encryptor, buffer) =
+        let (encryptor, header) =
             encryptor.map_or_else(Default::default, |(encryptor, header)| (Some(encryptor), header));
         let mut sink = FileSink {
             writer,
@@ -47,8 +47,8 @@ impl BackupStore {
             hash: Sha256::new(),
             bytes: 0,
         };
-        if !buffer.is_empty() {
-            sink.write_raw(buffer).await?;
+        if !header.is_empty() {
+            sink.write_raw(header).await?;
         }
         Ok(sink)
     }
@@ -85,7 +85,7 @@ impl FileSink {
 
     async fn flush(&mut self, progress: &Progress) -> Result<(), Error> {
         let chunk = std::mem::replace(&mut self.buffer, Vec::with_capacity(CHUNK_BYTES));
-        progress.advance(0, chunk.len() as u64);
+        progress.add_entries_and_bytes(0, chunk.len() as u64);
         let chunk = match &mut self.encryptor {
             Some(encryptor) => encryptor.encrypt(&chunk),
             None => chunk,

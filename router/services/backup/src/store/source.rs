@@ -79,7 +79,7 @@ impl BackupStore {
 }
 
 impl FileSource {
-    /// The file's name.
+    /// The file's name within its directory, for error messages.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -132,7 +132,7 @@ impl FileSource {
             prefix = [prefix, more].concat().into();
         }
         if let Some(key) = seal::key_name(&prefix) {
-            if !keys.has(&key) {
+            if !keys.has_key(&key) {
                 return Err(Error::MissingKey(key));
             }
             self.decryptor = Some(Decryptor::new(keys, path));

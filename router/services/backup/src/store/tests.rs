@@ -122,7 +122,7 @@ async fn write(store: &BackupStore, name: &str, content: &[u8]) -> BackupFile {
         sink.write(chunk, &progress()).await.expect("written");
     }
     let (bytes, sha256) = sink.finish(&progress()).await.expect("the file should be complete");
-    BackupFile { name: name.into(), holds: BackupFileKind::Catalog, bytes, sha256, entries: 1, numbers: 0 }
+    BackupFile { name: name.into(), kind: BackupFileKind::Catalog, bytes, sha256, entries: 1, numbers: 0 }
 }
 
 async fn read_all(store: &BackupStore, file: &BackupFile) -> Result<Vec<u8>, Error> {

@@ -10,7 +10,7 @@ use dnc_api::grpc::Methods;
 use dnc_api::rest::Routes;
 use dnc_reports::Reports;
 
-use crate::Compliance;
+use crate::ComplianceService;
 
 dnc_proto::handlers!(compliance, ComplianceApi);
 dnc_api::from_failures!(crate::Error);
@@ -18,7 +18,7 @@ dnc_api::from_failures!(crate::Error);
 /// The router service for calls, compliance reports and evidence.
 pub struct ComplianceApi {
     /// Records calls, and evaluates the audit log.
-    pub compliance: Compliance,
+    pub compliance: ComplianceService,
     /// Provides the check counts that a report starts from.
     pub reports: Reports,
 }

@@ -1,4 +1,5 @@
-//! Reported calls, the compliance report and evidence.
+//! The API handlers for reported phone calls, the compliance report and evidence. [`Call`] is the API request's
+//! context, not a phone call.
 
 use dnc_api::grpc::{Requests, Responses};
 use dnc_api::upload::{SpooledFile, UploadedFile, column_mappings, split_items};
@@ -9,7 +10,7 @@ use dnc_proto::v1;
 use dnc_reports::{Period, ReportScope};
 use futures::TryFutureExt;
 
-use crate::{CallLog, Compliance, ComplianceApi};
+use crate::{CallLog, ComplianceApi, ComplianceService};
 
 impl ComplianceApi {
     pub(crate) async fn get_evidence(
@@ -27,7 +28,7 @@ impl ComplianceApi {
         tenant: TenantId,
         request: v1::ReportCallsRequest,
     ) -> Result<v1::ReportCallsResponse> {
-        Ok(self.compliance.report_calls(tenant, request, call.settings.write_deadline).await?)
+        Ok(self.compliance.report_calls(tenant, request, call.settings.write_timeout).await?)
     }
 
     pub(crate) async fn get_compliance(
@@ -38,12 +39,12 @@ impl ComplianceApi {
     ) -> Result<v1::ComplianceReport> {
         let period = Period::parse(&request.start_date, &request.end_date)?;
         let scope = ReportScope::for_request(tenant, request.all_tenants)?;
-        let timeout = Compliance::report_timeout(request.audit_time_s)?;
+        let timeout = ComplianceService::report_timeout(request.audit_time_s)?;
         let mut report = self.reports.compliance(scope, period).await?;
         if scope != ReportScope::All {
             let snapshot = call.cluster.snapshot();
             report.company_name =
-                snapshot.view.tenant(tenant).map(|it| it.options.company_name.clone()).unwrap_or_default();
+                snapshot.view.tenant(tenant).map(|tenant| tenant.options.company_name.clone()).unwrap_or_default();
             report.audit = self.compliance.report(tenant, &report, timeout).await;
         }
         Ok(report)
@@ -98,7 +99,7 @@ impl ComplianceApi {
 
 /// Records the calls of a call log.
 pub async fn record_calls(
-    compliance: &Compliance,
+    compliance: &ComplianceService,
     call: &Call,
     tenant: TenantId,
     header: v1::UploadCallsHeader,
@@ -115,6 +116,6 @@ pub async fn record_calls(
         max_reject_bytes: 1 << 20,
     };
     Ok(log
-        .import(|calls| compliance.report_calls(tenant, calls, call.settings.write_deadline).err_into::<crate::Error>())
+        .import(|calls| compliance.report_calls(tenant, calls, call.settings.write_timeout).err_into::<crate::Error>())
         .await?)
 }

@@ -109,7 +109,7 @@ async fn export_violations(
     Params(request): Params<v1::ExportViolationsRequest>,
 ) -> Result<Response, Problem> {
     let export = api.violations_file(&call, tenant, request).await.map_err(parameter_problem)?;
-    Ok(dnc_audit::download(export, dnc_audit::Format::Csv))
+    Ok(dnc_audit::download(export, dnc_audit::AuditExportFormat::Csv))
 }
 
 /// Records the calls in a dialer's call log.

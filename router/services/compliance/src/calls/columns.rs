@@ -76,7 +76,8 @@ fn normalize(name: &str) -> String {
 }
 
 impl Columns {
-    /// Detects the columns from the file's first row. `mappings` take precedence.
+    /// Detects the columns from the file's first row, which is a header unless a cell has enough digits (7) to be a
+    /// phone number. `mappings` take precedence.
     pub fn detect(first_row: &[String], mappings: &[ColumnMapping]) -> Result<Columns, Diagnostic> {
         let has_header = first_row.iter().all(|cell| cell.bytes().filter(u8::is_ascii_digit).count() < 7);
         let numbered = || (1..=first_row.len()).map(|position| format!("column {position}")).collect();
@@ -93,8 +94,8 @@ impl Columns {
             })?);
         }
         if has_header {
-            for (field, alias) in FIELD_ALIASES {
-                let index = alias.split_whitespace().find_map(|alias| {
+            for (field, aliases) in FIELD_ALIASES {
+                let index = aliases.split_whitespace().find_map(|alias| {
                     (0..first_row.len())
                         .find(|index| normalize(&first_row[*index]) == alias && columns.fields[*index].is_none())
                 });

@@ -80,7 +80,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 .into_iter()
                 .for_each(|(cause, count)| *total.undetermined.entry(cause).or_default() += count);
         }
-        let mut result = reader.await.map_err(|reason| Error::Audit(reason.into()))??;
+        let mut result = reader.await.map_err(|error| Error::Audit(error.into()))??;
         result.applied = total.recorded;
         result.diagnostics.extend((total.listed > 0).then(|| {
             reason!("calls_to_listed_numbers", count = total.listed)

@@ -19,16 +19,16 @@ use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::policy::{Address, CallOptions, CallProfile, Technology};
 use dnc_proof::entry::RecordKind;
-use dnc_proof::facts::{Context, Fact};
+use dnc_proof::facts::{Fact, RecordContext};
 use dnc_proof::records::{Record, RecordsBuilder};
 use dnc_proto::v1;
 use dnc_read::response::invalid_number;
 use tokio::time::Instant;
 
 use self::verdict::CallVerdict;
-use crate::Compliance;
+use crate::ComplianceService;
 
-/// The limit for one request.
+/// The maximum number of calls in one request.
 const MAX_CALLS: usize = 10_000;
 /// Records are queued in parts of at most this many calls, or about this many bytes of text.
 const MAX_PART_CALLS: usize = 1_000;
@@ -121,7 +121,7 @@ impl ReportedCall {
     }
 }
 
-impl Compliance {
+impl ComplianceService {
     /// Evaluates and records calls, and returns once the records are replicated.
     pub async fn report_calls(
         &self,
@@ -204,7 +204,7 @@ fn build_records(
                 .with(convert::MISSING_FIELDS, missing)
                 .encode()
         });
-        let context = &Context {
+        let context = &RecordContext {
             brand: call.brand,
             campaign: call.campaign,
             call: call.details,

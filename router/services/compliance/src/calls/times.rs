@@ -52,7 +52,7 @@ impl TimeParser {
             Err(LineError::DayOrMonth) => return Err(CallTimeError::AmbiguousDate),
             Err(_) => {
                 return jiff::fmt::rfc2822::parse(text)
-                    .map(|it| (it.timestamp(), false))
+                    .map(|zoned| (zoned.timestamp(), false))
                     .map_err(|_| CallTimeError::Malformed);
             }
         };

@@ -1,5 +1,8 @@
 //! Determines a reported call's verdict: runs [`evaluate`] on the settings, lists, opt-outs and exemptions that were in
-//! force at the time of the call.
+//! effect at the time of the call.
+//!
+//! An epoch is a period in which the tenant's view (its settings and active list versions) did not change. This history
+//! is kept only from feature level 5.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,20 +12,20 @@ use dnc_cluster::SharedCluster;
 use dnc_core::catalog::history::{Epoch, MAX_SKEW_MS, PastView};
 use dnc_core::ids::{RequestId, ShardId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::past::{NumberHistory, PastPage, PastQuery};
+use dnc_core::number_history::{HistoryPage, HistoryQuery, NumberHistory};
 use dnc_core::policy::LineType;
 use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Findings, Verdict, evaluate};
 use dnc_meta_client::CatalogSnapshot;
-use dnc_proof::facts::Outcome;
+use dnc_proof::facts::RecordOutcome;
 use foldhash::HashMap;
 use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::ReportedCall;
-use super::policy::{CallPolicy, CallPolicyEvaluator};
+use super::policy::{CallPolicyEvaluator, CallPolicyResults};
 
 /// The details of a call's record: its verdict, the cause of one that is UNKNOWN or undetermined, and an opt-out that had been requested
 /// but not entered.
@@ -49,7 +52,7 @@ pub enum UndeterminedCause {
 pub struct CallVerdict {
     evaluation: Result<Evaluation, UndeterminedCause>,
     pending_opt_out: Option<RequestId>,
-    policy: CallPolicy,
+    policy: CallPolicyResults,
 }
 
 /// The cluster's history of the numbers in a batch of calls.
@@ -114,7 +117,7 @@ impl UndeterminedCause {
 
 impl CallVerdict {
     fn from_cause(cause: UndeterminedCause) -> Self {
-        Self { evaluation: Err(cause), pending_opt_out: None, policy: CallPolicy::default() }
+        Self { evaluation: Err(cause), pending_opt_out: None, policy: CallPolicyResults::default() }
     }
 
     /// Whether this has the same verdict as `other`, but stronger consent on record.
@@ -135,16 +138,18 @@ impl CallVerdict {
     }
 
     /// The outcome of the call's record. `verdict` stays empty, because clients use it to recognize checks.
-    pub fn outcome(&self) -> Outcome {
+    pub fn outcome(&self) -> RecordOutcome {
         let outcome = match &self.evaluation {
             Ok(evaluation) => {
-                let Outcome { verdict, cause, reasons, evidence, details, .. } =
+                let RecordOutcome { verdict, cause, reasons, evidence, details, .. } =
                     convert::check_outcome(&evaluation.clone().into());
-                Outcome { reasons, evidence, details, ..Outcome::new("call") }.with(VERDICT, verdict).with(CAUSE, cause)
+                RecordOutcome { reasons, evidence, details, ..RecordOutcome::new("call") }
+                    .with(VERDICT, verdict)
+                    .with(CAUSE, cause)
             }
-            Err(cause) => Outcome::new("call").with(VERDICT, UNDETERMINED).with(CAUSE, cause.as_str()),
+            Err(cause) => RecordOutcome::new("call").with(VERDICT, UNDETERMINED).with(CAUSE, cause.as_str()),
         };
-        self.pending_opt_out.iter().fold(self.policy.describe(outcome), |outcome, id| outcome.with(PENDING_OPT_OUT, id))
+        self.pending_opt_out.iter().fold(self.policy.add_to(outcome), |outcome, id| outcome.with(PENDING_OPT_OUT, id))
     }
 }
 
@@ -175,7 +180,7 @@ impl CallHistory {
     /// Queries the shards, and returns the newest catalog revision that any of them knows.
     async fn query(&mut self, cluster: &SharedCluster, calls: &[ReportedCall], deadline: Instant) -> u64 {
         let (catalog, tenant) = (&self.snapshot.catalog, self.tenant);
-        if catalog.level < TENANT_ISOLATION {
+        if catalog.level < LEVEL_5 {
             return 0;
         }
         let timeline = catalog.history.timeline(tenant);
@@ -190,7 +195,7 @@ impl CallHistory {
                 .insert(call.number);
         }
         let queries = by_shard.into_iter().map(|(shard, numbers)| {
-            let query = PastQuery { tenant, numbers: numbers.into_iter().collect(), versions: versions.clone() };
+            let query = HistoryQuery { tenant, numbers: numbers.into_iter().collect(), versions: versions.clone() };
             query_history(cluster, shard, query, deadline)
         });
         let (mut pages, mut revision) =
@@ -259,23 +264,23 @@ impl CallHistory {
         verdicts
     }
 
-    /// If `has_history` is false, the view is the current one, and only opt-outs count.
+    /// If `is_view_at_call_time` is false, the view is the current one, and only opt-outs count.
     fn evaluate_one(
         &self,
         call: &ReportedCall,
         at_ms: u64,
         PastView { view, deleted }: &PastView,
-        has_history: bool,
+        is_view_at_call_time: bool,
     ) -> CallVerdict {
-        let Some(past) = self.numbers.get(&call.number) else {
-            let cause = if self.snapshot.catalog.level < TENANT_ISOLATION {
+        let Some(history) = self.numbers.get(&call.number) else {
+            let cause = if self.snapshot.catalog.level < LEVEL_5 {
                 UndeterminedCause::NotRecorded
             } else {
                 UndeterminedCause::Unavailable
             };
             return CallVerdict::from_cause(cause);
         };
-        if past.latest_ms() > self.read_ms + MAX_SKEW_MS {
+        if history.last_changed_ms() > self.read_ms + MAX_SKEW_MS {
             // The change has been made, but whether before or after the call is unknown.
             return CallVerdict::from_cause(UndeterminedCause::WrongClock);
         }
@@ -283,39 +288,48 @@ impl CallHistory {
         let scope =
             CallScope { tenant: self.tenant, brand: non_empty(&call.brand), campaign: non_empty(&call.campaign) };
         let now = CheckTime { today: convert::utc_date(at_ms), ms: at_ms };
-        let mut findings = past.findings(at_ms, view.versions());
-        if !has_history {
+        let mut findings = history.findings(at_ms, view.versions());
+        if !is_view_at_call_time {
             findings = Findings { opt_outs: findings.opt_outs, ..Findings::default() };
         }
         let mut evaluation = evaluate(call.number, &findings, view, &scope, now);
-        if deleted.iter().any(|(id, _)| view.registry(*id).is_some_and(|it| it.kind.is_line_type())) {
+        if deleted.iter().any(|(id, _)| view.registry(*id).is_some_and(|registry| registry.kind.is_line_type())) {
             evaluation.line_type = LineType::Unknown;
         }
         let tenant = view.tenant(self.tenant);
         let is_needed = |registry| {
             let pair = view.registry(registry).zip(tenant);
-            let lists = pair.filter(|(it, _)| !it.kind.is_line_type());
-            lists.is_some_and(|(it, tenant)| it.applies_to(tenant, call.number) || it.is_undecided_by(tenant))
+            let lists = pair.filter(|(registry, _)| !registry.kind.is_line_type());
+            lists.is_some_and(|(registry, tenant)| {
+                registry.applies_to(tenant, call.number) || registry.is_undecided_by(tenant)
+            })
         };
-        let evaluation = if !has_history {
-            evaluation.evidence.retain(|it| it.suppression.is_some());
-            evaluation.reasons.retain(|it| is_opt_out(it.as_str()));
-            Some(evaluation).filter(|it| !it.evidence.is_empty()).ok_or(UndeterminedCause::BeforeHistory)
+        let evaluation = if !is_view_at_call_time {
+            evaluation.evidence.retain(|evidence| evidence.suppression.is_some());
+            evaluation.reasons.retain(|reason| is_opt_out(reason.as_str()));
+            Some(evaluation)
+                .filter(|evaluation| !evaluation.evidence.is_empty())
+                .ok_or(UndeterminedCause::BeforeHistory)
         } else if evaluation.verdict != Verdict::Listed && deleted.iter().any(|(registry, _)| is_needed(*registry)) {
             Err(UndeterminedCause::ListDeleted)
         } else {
             Ok(evaluation)
         };
         let options = tenant.map(|tenant| &tenant.options);
-        let applies = |it: &dnc_core::verdict::OptOutFinding| {
+        let applies = |opt_out: &dnc_core::verdict::OptOutFinding| {
             options.is_none_or(|options| {
-                options.applies(&it.scope, it.origin, scope.brand.as_deref(), scope.campaign.as_deref())
+                options.opt_out_applies(
+                    &opt_out.scope,
+                    opt_out.origin,
+                    scope.brand.as_deref(),
+                    scope.campaign.as_deref(),
+                )
             })
         };
         CallVerdict {
             evaluation,
-            pending_opt_out: past.pending(call.at_ms).into_iter().find(applies).map(|it| it.id),
-            policy: CallPolicy::default(),
+            pending_opt_out: history.pending_opt_outs(call.at_ms).into_iter().find(applies).map(|opt_out| opt_out.id),
+            policy: CallPolicyResults::default(),
         }
     }
 }
@@ -334,14 +348,14 @@ fn latest_start_ms(call: &ReportedCall) -> u64 {
 pub async fn query_history(
     cluster: &SharedCluster,
     shard: ShardId,
-    query: PastQuery,
+    query: HistoryQuery,
     deadline: Instant,
-) -> (Vec<PhoneNumber>, PastPage) {
-    let mut merged = PastPage::default();
+) -> (Vec<PhoneNumber>, HistoryPage) {
+    let mut merged = HistoryPage::default();
     while let Some(rest) = query.numbers.get(merged.numbers.len()..).filter(|rest| !rest.is_empty()) {
-        let next = PastQuery { tenant: query.tenant, numbers: rest.to_vec(), versions: query.versions.clone() };
-        match cluster.query(shard, &ShardQuery::Past(next), deadline).await {
-            Ok(QueryResponse::Past(page)) if !page.numbers.is_empty() => {
+        let next = HistoryQuery { tenant: query.tenant, numbers: rest.to_vec(), versions: query.versions.clone() };
+        match cluster.query(shard, &ShardQuery::NumberHistory(next), deadline).await {
+            Ok(QueryResponse::NumberHistory(page)) if !page.numbers.is_empty() => {
                 merged.numbers.extend(page.numbers);
                 merged.deleted.extend(page.deleted);
                 merged.revision = merged.revision.max(page.revision);

@@ -1,4 +1,5 @@
-//! Collects the evidence for one number: its calls with their findings, the underlying audit records, and their proofs.
+//! Collects the evidence for one number: its calls with their findings (whether each was a violation), the underlying
+//! audit records, and their proofs.
 
 mod page;
 mod policy;
@@ -9,7 +10,7 @@ use std::convert::Infallible;
 use std::ops::RangeInclusive;
 
 use dnc_audit::archive::name::RecordId;
-use dnc_audit::archive::{Omissions, Scope};
+use dnc_audit::archive::{Omissions, ScanScope};
 use dnc_audit::filter::{self, Filter};
 use dnc_audit::search::{CATCH_UP_TIMEOUT, matching_records};
 use dnc_audit::{JOB_TIMEOUT, convert};
@@ -17,8 +18,8 @@ use dnc_cluster::shares::Account;
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::{ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::past::{NumberHistory, PastQuery};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::number_history::{HistoryQuery, NumberHistory};
+use dnc_core::release::LEVEL_5;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::entry::RecordKind;
 use dnc_proof::proof::Proof;
@@ -32,14 +33,15 @@ use tokio::time::Instant;
 use self::sentences::SentenceWriter;
 use crate::calls::verdict::query_history;
 use crate::report::events::{self, EventReader};
-use crate::report::findings::{Conclusion, Finding, Matcher, WINDOW_DAYS, WINDOW_MS};
+use crate::report::findings::{CHECK_VALIDITY_DAYS, CHECK_VALIDITY_MS, CallFinding, Conclusion, Matcher};
 use crate::report::recording::RecordingTimeline;
-use crate::{Compliance, Error};
+use crate::{ComplianceService, Error};
 
 /// The limits on the records that are read, and on those that are shown and proven.
 const MAX_RECORDS_READ: usize = 100_000;
 const MAX_RECORDS_SHOWN: usize = 1_000;
-/// The change events that affect whether a number may be called.
+/// The change events that affect whether a number may be called, and the erasure of its personal details
+/// (`words_erased`).
 const RELEVANT_EVENTS: [&str; 5] = [
     convert::OPT_OUT_ADDED,
     convert::OPT_OUT_REMOVED,
@@ -55,16 +57,17 @@ struct Dossier {
     zone: TimeZone,
     times: RangeInclusive<u64>,
     /// The calls of the range, oldest first.
-    findings: Vec<Finding>,
+    findings: Vec<CallFinding>,
     /// Those calls, their checks, the range's other checks, and all opt-outs and exemptions.
     records: BTreeMap<RecordId, v1::AuditRecord>,
-    /// The number's opt-outs and exemptions in the shards, which include those from before the audit log.
+    /// The number's opt-outs and exemptions in the shards, which include those from before the audit log. Reading them
+    /// needs feature level 5.
     stored: NumberHistory,
     omissions: Vec<Diagnostic>,
     checkpoint: String,
 }
 
-impl Compliance {
+impl ComplianceService {
     /// Builds the evidence page and proofs for one of a tenant's numbers.
     pub async fn evidence(&self, tenant: TenantId, request: v1::EvidenceRequest) -> Result<v1::NumberEvidence, Error> {
         let number = PhoneNumber::parse(&request.phone_number)
@@ -90,12 +93,12 @@ impl Compliance {
             let (mut events, mut records) = (Vec::new(), BTreeMap::new());
             for (kind, days) in [
                 (RecordKind::Calls, first..=last),
-                (RecordKind::Checks, first.saturating_sub(Span::new().days(WINDOW_DAYS))..=last),
+                (RecordKind::Checks, first.saturating_sub(Span::new().days(CHECK_VALIDITY_DAYS))..=last),
                 (RecordKind::Changes, Date::MIN..=Date::MAX),
             ] {
                 let mut scan = self
                     .audit
-                    .scan(&log, Scope { number: by_number.number, ..Scope::new(&dir, days, Some(kind)) })
+                    .scan(&log, ScanScope { number: by_number.number, ..ScanScope::new(&dir, days, Some(kind)) })
                     .await?;
                 while let Some((name, block)) = scan.next().await? {
                     let Some(block) = block else { continue };
@@ -105,11 +108,9 @@ impl Compliance {
                         Ok::<_, Infallible>(())
                     };
                     let Ok(()) = reader.read((&name, &block), &events::decode_outcomes(&block), wanted, keep);
-                    records.extend(
-                        matching_records(&name, &block, &by_number, 0).filter(|(_, it)| {
-                            kind != RecordKind::Changes || RELEVANT_EVENTS.contains(&it.event.as_str())
-                        }),
-                    );
+                    records.extend(matching_records(&name, &block, &by_number, 0).filter(|(_, record)| {
+                        kind != RecordKind::Changes || RELEVANT_EVENTS.contains(&record.event.as_str())
+                    }));
                     if records.len() > MAX_RECORDS_READ {
                         return Err(Error::TooManyRecords(MAX_RECORDS_READ));
                     }
@@ -119,18 +120,19 @@ impl Compliance {
             }
             let mut recording = RecordingTimeline::default();
             // The record of an audit policy change has no phone number, so the index cannot find it.
-            let mut scan = self.audit.scan(&log, Scope::new(&dir, Date::MIN..=last, Some(RecordKind::Changes))).await?;
+            let mut scan =
+                self.audit.scan(&log, ScanScope::new(&dir, Date::MIN..=last, Some(RecordKind::Changes))).await?;
             while let Some((_, block)) = scan.next().await? {
                 block.iter().for_each(|block| recording.add_block(block, &events::decode_outcomes(block)));
             }
-            omissions.recording_off = recording.was_off(times.start().saturating_sub(WINDOW_MS)..=*times.end());
+            omissions.recording_off = recording.was_off(times.start().saturating_sub(CHECK_VALIDITY_MS)..=*times.end());
             let mut matcher = Matcher::new(
                 omissions.expired.iter().filter(|(_, kind)| *kind == RecordKind::Checks).map(|(day, _)| *day).collect(),
             );
             events.sort_unstable();
             events.into_iter().for_each(|event| _ = matcher.push(event));
             matcher.finish();
-            let findings: Vec<Finding> =
+            let findings: Vec<CallFinding> =
                 matcher.drain_findings().filter(|finding| times.contains(&finding.at_ms)).collect();
             let mut notes = omissions.notes_with_gaps();
             notes.extend(retain_shown(&mut records, &findings, &times)?);
@@ -146,8 +148,11 @@ impl Compliance {
             for id in records.keys() {
                 proofs.push(self.audit.build_proof(&log, checkpoint.clone(), &dir, *id).await?);
             }
-            let company =
-                snapshot.view.tenant(tenant).map(|it| it.options.company_name.clone()).filter(|name| !name.is_empty());
+            let company = snapshot
+                .view
+                .tenant(tenant)
+                .map(|tenant| tenant.options.company_name.clone())
+                .filter(|name| !name.is_empty());
             let (company, checkpoint) = (company.unwrap_or_else(|| format!("tenant {dir}")), checkpoint.to_string());
             let dossier =
                 Dossier { number, company, zone, times, findings, records, stored, omissions: notes, checkpoint };
@@ -169,9 +174,9 @@ impl Compliance {
     }
 
     async fn stored_history(&self, tenant: TenantId, number: PhoneNumber) -> Option<NumberHistory> {
-        let snapshot = Some(self.cluster.snapshot()).filter(|snapshot| snapshot.catalog.level >= TENANT_ISOLATION)?;
+        let snapshot = Some(self.cluster.snapshot()).filter(|snapshot| snapshot.catalog.level >= LEVEL_5)?;
         let shard = ShardId(number.block().shard(snapshot.catalog.shard_map.shards()));
-        let query = PastQuery { tenant, numbers: vec![number], versions: Vec::new() };
+        let query = HistoryQuery { tenant, numbers: vec![number], versions: Vec::new() };
         query_history(&self.cluster, shard, query, Instant::now() + CATCH_UP_TIMEOUT).await.1.numbers.pop()
     }
 }
@@ -179,10 +184,11 @@ impl Compliance {
 /// Keeps the records to show. Returns a note if checks that no call relied on were left out.
 fn retain_shown(
     records: &mut BTreeMap<RecordId, v1::AuditRecord>,
-    findings: &[Finding],
+    findings: &[CallFinding],
     times: &RangeInclusive<u64>,
 ) -> Result<Option<Diagnostic>, Error> {
-    let needed: BTreeSet<RecordId> = findings.iter().flat_map(|it| [Some(it.record), it.check]).flatten().collect();
+    let needed: BTreeSet<RecordId> =
+        findings.iter().flat_map(|finding| [Some(finding.record), finding.check]).flatten().collect();
     let is_needed = |id: &RecordId, record: &v1::AuditRecord| {
         needed.contains(id) || RELEVANT_EVENTS.contains(&record.event.as_str())
     };
@@ -218,8 +224,11 @@ impl Dossier {
     /// The counts of violations and of undetermined calls.
     fn counts(&self) -> (u64, u64) {
         let count = |predicate: fn(Conclusion) -> bool| {
-            self.findings.iter().filter(|it| predicate(it.conclusion)).count() as u64
+            self.findings.iter().filter(|finding| predicate(finding.conclusion)).count() as u64
         };
-        (count(|it| matches!(it, Conclusion::Violation(_))), count(|it| matches!(it, Conclusion::Undetermined(_))))
+        (
+            count(|conclusion| matches!(conclusion, Conclusion::Violation(_))),
+            count(|conclusion| matches!(conclusion, Conclusion::Undetermined(_))),
+        )
     }
 }

@@ -1,4 +1,5 @@
-//! The evidence for one number as a printable page. Pure.
+//! Renders the evidence for one number as a printable HTML page. The CSS class `bad` marks a violation, and `doubt`
+//! marks a warning or an undetermined result.
 
 use askama::Template;
 use dnc_audit::convert;
@@ -11,7 +12,7 @@ use super::sentences::{SentenceWriter, describe_basis, detail, format_number};
 use super::{Dossier, record_time_ms};
 use crate::html::{Summary, Table, call_counts};
 use crate::report::events::StoredVerdict;
-use crate::report::findings::{Conclusion, Finding, OptOutStatus, ViolationKind};
+use crate::report::findings::{CallFinding, Conclusion, OptOutStatus, ViolationKind};
 
 #[derive(Template)]
 #[template(path = "evidence.html")]
@@ -104,17 +105,17 @@ fn summary(dossier: &Dossier) -> Summary {
     Summary { class, lines }
 }
 
-fn call_box(dossier: &Dossier, finding: &Finding, writer: &SentenceWriter<'_>) -> CallBox {
+fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_>) -> CallBox {
     let record = &dossier.records[&finding.record];
     let (class, status, conclusion) = match finding.conclusion {
         Conclusion::Compliant => ("", "CLEAR and scrubbed", None),
         Conclusion::Violation(kind) => {
             ("bad", "VIOLATION", Some(format!("This call is a violation: {}.", explanation(kind, finding.verdict))))
         }
-        Conclusion::Undetermined(doubt) => (
+        Conclusion::Undetermined(cause) => (
             "doubt",
             "cannot be determined",
-            Some(format!("Whether this call was allowed cannot be determined, because {}.", doubt.explanation())),
+            Some(format!("Whether this call was allowed cannot be determined, because {}.", cause.explanation())),
         ),
     };
     let mut lines: Vec<String> = conclusion.into_iter().collect();
@@ -137,8 +138,11 @@ fn call_box(dossier: &Dossier, finding: &Finding, writer: &SentenceWriter<'_>) -
     lines.extend(writer.describe_call_policy(record, finding.at_ms, finding.policy));
     let breaches =
         [(finding.policy.hours, ", outside the calling hours"), (finding.policy.consent, ", without consent")];
-    let breaches: String =
-        breaches.into_iter().filter(|(it, _)| *it == Some(Compliance::Broken)).map(|(_, text)| text).collect();
+    let breaches: String = breaches
+        .into_iter()
+        .filter(|(compliance, _)| *compliance == Some(Compliance::Violated))
+        .map(|(_, text)| text)
+        .collect();
     let (class, status) =
         (if class.is_empty() && !breaches.is_empty() { "doubt" } else { class }, format!("{status}{breaches}"));
     let mut lists = writer.describe_lists(record);
@@ -149,8 +153,9 @@ fn call_box(dossier: &Dossier, finding: &Finding, writer: &SentenceWriter<'_>) -
             writer.time(record_time_ms(check)),
             writer.describe_event(check)
         ));
-        let earlier: Vec<_> = writer.describe_lists(check).into_iter().filter(|it| !lists.contains(it)).collect();
-        lists.extend(earlier.into_iter().map(|it| format!("At the check: {it}")));
+        let earlier: Vec<_> =
+            writer.describe_lists(check).into_iter().filter(|sentence| !lists.contains(sentence)).collect();
+        lists.extend(earlier.into_iter().map(|sentence| format!("At the check: {sentence}")));
     }
     lines.push(writer.describe_report(record));
     CallBox { class, time: writer.time(finding.at_ms), status, record: finding.record.to_string(), lines, lists }
@@ -172,7 +177,7 @@ fn explanation(kind: ViolationKind, verdict: StoredVerdict) -> &'static str {
 /// Returns table rows for the opt-outs and exemptions that predate the audit log, or whose records are gone.
 fn unlogged_rows(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<Vec<String>> {
     let is_logged = |event: &str, id: RequestId| {
-        dossier.records.values().any(|it| it.event == event && detail(it, "entry_id") == id.to_string())
+        dossier.records.values().any(|record| record.event == event && detail(record, "entry_id") == id.to_string())
     };
     let mut rows = Vec::new();
     for (_, opt_out, removal) in &dossier.stored.opt_outs {
@@ -185,11 +190,13 @@ fn unlogged_rows(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<Vec<Stri
             ));
         }
         let removal = removal.as_ref().filter(|_| !is_logged(convert::OPT_OUT_REMOVED, opt_out.id));
-        rows.extend(removal.map(|it| (it.removed_ms, "An entry was removed from the internal DNC list.".into())));
+        rows.extend(
+            removal.map(|removal| (removal.removed_ms, "An entry was removed from the internal DNC list.".into())),
+        );
     }
     for (exemption, removal) in &dossier.stored.exemptions {
         // A revocation that found no exemption is stored as one that ended when it was granted.
-        if removal.as_ref().is_some_and(|it| it.request == Some(exemption.id)) {
+        if removal.as_ref().is_some_and(|removal| removal.request == Some(exemption.id)) {
             rows.push((exemption.granted_ms, "Consent was revoked while no exemption was on record.".into()));
             continue;
         }
@@ -204,7 +211,7 @@ fn unlogged_rows(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<Vec<Stri
             ));
         }
         let removal = removal.as_ref().filter(|_| !is_logged(convert::EXEMPTION_ENDED, exemption.id));
-        rows.extend(removal.map(|it| (it.removed_ms, "An exemption was revoked or otherwise ended.".into())));
+        rows.extend(removal.map(|removal| (removal.removed_ms, "An exemption was revoked or otherwise ended.".into())));
     }
     rows.sort();
     rows.into_iter().map(|(at_ms, description)| vec![writer.time(at_ms), description]).collect()

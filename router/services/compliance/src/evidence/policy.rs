@@ -1,4 +1,4 @@
-//! Calling hours and consent in plain sentences. Pure.
+//! Describes calling hours and consent results in plain sentences, for the evidence page.
 
 use dnc_audit::convert::policy::*;
 use dnc_audit::convert::{millis, timestamp};
@@ -14,9 +14,9 @@ impl SentenceWriter<'_> {
     pub fn describe_call_policy(&self, call: &AuditRecord, at_ms: u64, finding: PolicyFinding) -> Vec<String> {
         let hours = finding.hours.map(|compliance| {
             let start = match compliance {
-                Compliance::Met => "The call was within the calling hours",
-                Compliance::Doubtful => "The call may have been outside the calling hours",
-                Compliance::Broken => "The call was OUTSIDE THE CALLING HOURS",
+                Compliance::Compliant => "The call was within the calling hours",
+                Compliance::Indeterminate => "The call may have been outside the calling hours",
+                Compliance::Violated => "The call was OUTSIDE THE CALLING HOURS",
             };
             if detail(call, HOURS) != compliance.as_str() {
                 return format!("{start}, by the address or technology of its check.");
@@ -37,23 +37,23 @@ impl SentenceWriter<'_> {
         });
         let consent = finding.consent.map(|compliance| {
             let start = match compliance {
-                Compliance::Met => "The call had any consent that it needed",
-                Compliance::Doubtful => "The call may have lacked the consent that it needed",
-                Compliance::Broken => "The call LACKED THE CONSENT that it needed",
+                Compliance::Compliant => "The call had any consent that it needed",
+                Compliance::Indeterminate => "The call may have lacked the consent that it needed",
+                Compliance::Violated => "The call LACKED THE CONSENT that it needed",
             };
             if detail(call, CONSENT) != compliance.as_str() {
                 return format!("{start}, by the kind of call that its check named.");
             }
-            let kind = Some(detail(call, CALL_KIND)).filter(|kind| !kind.is_empty()).unwrap_or("not reported");
-            let [line, required, recorded] = [LINE_TYPE, CONSENT_REQUIRED, CONSENT_RECORDED].map(|name| detail(call, name));
+            let profile = Some(detail(call, CALL_PROFILE)).filter(|profile| !profile.is_empty()).unwrap_or("not reported");
+            let [line_type, required, recorded] = [LINE_TYPE, CONSENT_REQUIRED, CONSENT_RECORDED].map(|name| detail(call, name));
             format!(
-                "{start}. Kind of call: {kind}. Line type: {line}. Consent needed by the strictest reading: {required}{}. Consent on \
+                "{start}. Kind of call: {profile}. Line type: {line_type}. Consent needed by the strictest reading: {required}{}. Consent on \
                  record: {recorded}.",
                 self.wrap_detail(call, CONSENT_RULE, " (", ")")
             )
         });
         let version = Some(self.wrap_detail(call, RULES_VERSION, "These results are from the rules in version ", "."))
-            .filter(|it| !it.is_empty());
+            .filter(|sentence| !sentence.is_empty());
         hours.into_iter().chain(consent).chain(version).collect()
     }
 

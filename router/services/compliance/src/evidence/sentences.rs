@@ -1,4 +1,4 @@
-//! Describes audit records in plain sentences, for the evidence page. Pure.
+//! Describes audit records in plain sentences, for the evidence page.
 
 use dnc_audit::convert::{self, timestamp};
 use dnc_core::number::PhoneNumber;
@@ -148,10 +148,10 @@ impl SentenceWriter<'_> {
                 )
             }
             _ => {
-                let doubt = UndeterminedCause::parse(detail(call, CAUSE)).unwrap_or(UndeterminedCause::NotRecorded);
+                let cause = UndeterminedCause::parse(detail(call, CAUSE)).unwrap_or(UndeterminedCause::NotRecorded);
                 format!(
                     "The number's status at the time of the call cannot be determined, because {}.",
-                    doubt.explanation()
+                    cause.explanation()
                 )
             }
         }

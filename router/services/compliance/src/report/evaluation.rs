@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use dnc_audit::archive::name::BlockName;
-use dnc_audit::archive::{Log, Omissions, Scope};
+use dnc_audit::archive::{Log, Omissions, ScanScope};
 use dnc_audit::{Error, convert};
 use dnc_core::generate::mix;
 use dnc_proof::block::Block;
@@ -18,12 +18,12 @@ use jiff::Span;
 use jiff::civil::Date;
 use tokio_util::sync::CancellationToken;
 
-use super::events::{self, Event, EventReader, TOLERANCE_MS};
-use super::findings::{Finding, Matcher, SAME_CALL_MS, WINDOW_DAYS};
+use super::events::{self, EventReader, ReportEvent, TOLERANCE_MS};
+use super::findings::{CHECK_VALIDITY_DAYS, CallFinding, Matcher, SAME_CALL_MS};
 use super::recording::RecordingTimeline;
 use super::sort::Sorter;
 use super::tally::Tally;
-use crate::Compliance;
+use crate::ComplianceService;
 
 /// Events that are sorted in memory at a time: 50 to 100 MB.
 pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 500_000 };
@@ -36,7 +36,7 @@ pub struct PeriodEvaluation {
     times: RangeInclusive<u64>,
     reader: EventReader,
     called_numbers: BloomFilter,
-    events: Sorter<Event>,
+    events: Sorter<ReportEvent>,
     recording: RecordingTimeline,
     /// The totals of the period.
     pub tally: Tally,
@@ -44,8 +44,9 @@ pub struct PeriodEvaluation {
     pub omissions: Omissions,
 }
 
-impl Compliance {
-    /// Reads the records needed to evaluate a tenant's calls on `days`.
+impl ComplianceService {
+    /// Reads the records needed to evaluate a tenant's calls on `days`. `behind` means that some records are not
+    /// archived yet.
     pub(super) async fn read_period(
         &self,
         (log, behind): (&Arc<Log>, bool),
@@ -58,22 +59,23 @@ impl Compliance {
         };
         let (calls, changes, call_omissions, amendment_omissions) = {
             let inventory = self.audit.archiver()?.inventory(log).await?;
-            let scope = |kind| Scope::new(dir, days.clone(), Some(kind));
+            let scope = |kind| ScanScope::new(dir, days.clone(), Some(kind));
             let count =
                 |kind| inventory.records_per_day(&scope(kind)).into_iter().map(|(_, records)| records).sum::<u64>();
-            // Earlier opt-outs are in the stored verdicts.
-            let amendments = Scope::new(dir, first..=Date::MAX, Some(RecordKind::Changes));
+            // An opt-out entered after a call can amend its finding. Earlier opt-outs are already in the stored
+            // verdicts.
+            let amendments = ScanScope::new(dir, first..=Date::MAX, Some(RecordKind::Changes));
             let [call_omissions, amendment_omissions] =
-                [scope(RecordKind::Calls), amendments].map(|it| inventory.omissions(&it, log.size()));
+                [scope(RecordKind::Calls), amendments].map(|scope| inventory.omissions(&scope, log.size()));
             (count(RecordKind::Calls), count(RecordKind::Changes), call_omissions, amendment_omissions)
         };
         let mut tally = Tally::new(days.clone(), &call_omissions.gaps);
         // A call or an opt-out is replicated before it is acknowledged, so a router's crash loses none.
-        let is_incomplete = |it: &Omissions| {
+        let is_incomplete = |omissions: &Omissions| {
             behind
-                || !it.expired.is_empty()
-                || it.erased_records > 0
-                || it.gaps.iter().any(|gap| gap.cause == GapCause::Lost)
+                || !omissions.expired.is_empty()
+                || omissions.erased_records > 0
+                || omissions.gaps.iter().any(|gap| gap.cause == GapCause::Lost)
         };
         (tally.safe_harbor.lacks_calls, tally.safe_harbor.lacks_opt_outs) =
             (is_incomplete(&call_omissions), is_incomplete(&amendment_omissions));
@@ -94,11 +96,11 @@ impl Compliance {
             _ => vec![
                 (RecordKind::Calls, padded(1)),
                 (RecordKind::Changes, Date::MIN..=Date::MAX),
-                (RecordKind::Checks, padded(WINDOW_DAYS)),
+                (RecordKind::Checks, padded(CHECK_VALIDITY_DAYS)),
             ],
         };
         for (kind, days) in scopes {
-            let mut scan = self.audit.scan(log, Scope::new(dir, days, Some(kind))).await?;
+            let mut scan = self.audit.scan(log, ScanScope::new(dir, days, Some(kind))).await?;
             while let Some((name, Some(block))) = scan.next().await? {
                 evaluation =
                     tokio::task::spawn_blocking(move || evaluation.add_block(&name, &block).map(|()| evaluation))
@@ -111,7 +113,7 @@ impl Compliance {
             }
             evaluation.omissions.merge(&omissions);
         }
-        let (from_ms, until_ms) = (convert::midnight_ms(*padded(WINDOW_DAYS).start()), *evaluation.times.end());
+        let (from_ms, until_ms) = (convert::midnight_ms(*padded(CHECK_VALIDITY_DAYS).start()), *evaluation.times.end());
         evaluation.omissions.recording_off = evaluation.recording.was_off(from_ms..=until_ms);
         Ok(evaluation)
     }
@@ -145,7 +147,7 @@ impl PeriodEvaluation {
     pub async fn finish<T: Send + 'static>(
         self,
         mut state: T,
-        mut on_finding: impl FnMut(&mut T, Finding) -> io::Result<()> + Send + 'static,
+        mut on_finding: impl FnMut(&mut T, CallFinding) -> io::Result<()> + Send + 'static,
     ) -> Result<(Tally, T), Error> {
         let Self { times, events, mut tally, omissions, .. } = self;
         let expired =

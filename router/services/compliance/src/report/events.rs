@@ -3,13 +3,13 @@
 use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert::{self, detail_ms};
 use dnc_core::catalog::Catalog;
-use dnc_core::past::request_effective_ms;
+use dnc_core::number_history::request_effective_ms;
 use dnc_core::registry::RegistryKind;
 use dnc_core::scope_name;
 use dnc_core::verdict::{Cause, Reason};
 use dnc_proof::block::Block;
 use dnc_proof::entry::RecordKind;
-use dnc_proof::facts::{Fact, Outcome};
+use dnc_proof::facts::{Fact, RecordOutcome};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -36,7 +36,7 @@ const CAUSES: [Cause; 4] = [Cause::NotCovered, Cause::Stale, Cause::Unavailable,
 
 /// One record. The events of a number sort so that each call follows all opt-outs, and all checks that can count for it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Event {
+pub struct ReportEvent {
     pub number: u64,
     order: u64,
     pub record: RecordId,
@@ -45,9 +45,9 @@ pub struct Event {
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum EventKind {
-    Check(Check),
-    Call(Box<Call>),
-    OptOut(Box<OptOut>),
+    Check(CheckEvent),
+    Call(Box<CallEvent>),
+    OptOut(Box<OptOutEvent>),
     Removal { id: TextHash, at_ms: u64 },
 }
 
@@ -64,7 +64,7 @@ pub struct ListDay(u32);
 pub struct ScopeHash(TextHash, TextHash);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Check {
+pub struct CheckEvent {
     pub at_ms: u64,
     pub call_id: TextHash,
     pub names: ScopeHash,
@@ -84,7 +84,7 @@ pub enum CheckResult {
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Call {
+pub struct CallEvent {
     pub at_ms: u64,
     pub call_id: Box<str>,
     pub names: ScopeHash,
@@ -115,7 +115,7 @@ pub enum StoredVerdict {
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct OptOut {
+pub struct OptOutEvent {
     pub id: TextHash,
     pub names: ScopeHash,
     /// When the opt-out was entered into this system.
@@ -127,7 +127,7 @@ pub struct OptOut {
     pub until_ms: u64,
 }
 
-/// Reads the events of blocks.
+/// Extracts the events from blocks (files of audit records).
 pub struct EventReader {
     /// The names of the federal registries. A name never changes its type.
     federal: Vec<String>,
@@ -148,7 +148,7 @@ impl TextHash {
         TextHash(if text.is_empty() { 0 } else { xxh3_64(text.as_bytes()).max(1) })
     }
 
-    pub fn is_none(self) -> bool {
+    pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 }
@@ -172,19 +172,19 @@ impl ScopeHash {
 
     /// Whether both scopes can apply to the same call. A missing name matches any name.
     pub fn matches(self, other: ScopeHash) -> bool {
-        let matches = |one: TextHash, other: TextHash| one.is_none() || other.is_none() || one == other;
+        let matches = |one: TextHash, other: TextHash| one.is_empty() || other.is_empty() || one == other;
         matches(self.0, other.0) && matches(self.1, other.1)
     }
 }
 
-impl Event {
-    pub fn new(number: u64, record: RecordId, kind: EventKind) -> Event {
+impl ReportEvent {
+    pub fn new(number: u64, record: RecordId, kind: EventKind) -> ReportEvent {
         let order = match &kind {
             EventKind::Check(check) => check.at_ms.saturating_mul(2) | 1,
             EventKind::Call(call) => call.at_ms.saturating_add(TOLERANCE_MS + 1).saturating_mul(2),
             EventKind::OptOut(_) | EventKind::Removal { .. } => 0,
         };
-        Event { number, order, record, kind }
+        ReportEvent { number, order, record, kind }
     }
 }
 
@@ -193,7 +193,7 @@ fn bitmask<'a>(names: impl Iterator<Item = &'a str>, is_set: impl Fn(&str) -> bo
 }
 
 impl StoredVerdict {
-    fn from_outcome(outcome: &Outcome) -> StoredVerdict {
+    fn from_outcome(outcome: &RecordOutcome) -> StoredVerdict {
         let cause = outcome.detail(CAUSE);
         match outcome.detail(VERDICT) {
             "CLEAR" => Self::Clear,
@@ -226,12 +226,12 @@ impl StoredVerdict {
             .into_iter()
             .enumerate()
             .filter(move |(index, _)| reasons >> index & 1 == 1)
-            .map(|(_, it)| it.as_str());
+            .map(|(_, reason)| reason.as_str());
         let causes = CAUSES
             .into_iter()
             .enumerate()
             .filter(move |(index, _)| causes >> index & 1 == 1)
-            .map(|(_, it)| it.as_str());
+            .map(|(_, cause)| cause.as_str());
         reasons.chain(causes).chain(undetermined)
     }
 
@@ -258,9 +258,9 @@ impl EventReader {
     pub fn read<E>(
         &self,
         (name, block): (&BlockName, &Block),
-        outcomes: &[Outcome],
+        outcomes: &[RecordOutcome],
         mut wanted: impl FnMut(u64, u64) -> bool,
-        mut on_event: impl FnMut(Event) -> Result<(), E>,
+        mut on_event: impl FnMut(ReportEvent) -> Result<(), E>,
     ) -> Result<(), E> {
         let records = block.records();
         let (mut names, mut results, mut stored) =
@@ -288,7 +288,7 @@ impl EventReader {
                             )
                         };
                         let (result, policy, federal_list) = *results[index].get_or_insert_with(read);
-                        EventKind::Check(Check {
+                        EventKind::Check(CheckEvent {
                             at_ms,
                             call_id: TextHash::new(head.id),
                             names,
@@ -300,30 +300,30 @@ impl EventReader {
                     (RecordKind::Calls, _) => {
                         let stored = *stored[index]
                             .get_or_insert_with(|| StoredCall::from_outcome(outcome, self.federal_list(outcome)));
-                        EventKind::Call(Box::new(Call { at_ms, call_id: head.id.into(), names, stored }))
+                        EventKind::Call(Box::new(CallEvent { at_ms, call_id: head.id.into(), names, stored }))
                     }
                     (RecordKind::Changes, convert::OPT_OUT_ADDED) => {
-                        EventKind::OptOut(Box::new(OptOut::from_outcome(head.id, at_ms, outcome)))
+                        EventKind::OptOut(Box::new(OptOutEvent::from_outcome(head.id, at_ms, outcome)))
                     }
                     (RecordKind::Changes, convert::OPT_OUT_REMOVED) => {
                         EventKind::Removal { id: TextHash::new(head.id), at_ms }
                     }
                     (RecordKind::Changes, _) => continue,
                 };
-                on_event(Event::new(number, RecordId(name.index, row), kind))?;
+                on_event(ReportEvent::new(number, RecordId(name.index, row), kind))?;
             }
         }
         Ok(())
     }
 
-    fn federal_list(&self, outcome: &Outcome) -> Option<ListDay> {
+    fn federal_list(&self, outcome: &RecordOutcome) -> Option<ListDay> {
         let dates = list_versions(outcome).filter(|(registry, ..)| self.is_federal(registry)).map(|(_, date, _)| date);
         dates.min().map(|date| ListDay((convert::midnight_ms(date) / DAY_MS) as u32))
     }
 }
 
 impl CheckResult {
-    fn from_outcome(outcome: &Outcome) -> CheckResult {
+    fn from_outcome(outcome: &RecordOutcome) -> CheckResult {
         match outcome.verdict.as_str() {
             "CLEAR" => CheckResult::Clear(detail_ms(outcome, convert::VALID_UNTIL)),
             "LISTED" => CheckResult::Listed,
@@ -336,7 +336,7 @@ impl CheckResult {
 }
 
 impl StoredCall {
-    fn from_outcome(outcome: &Outcome, federal_list: Option<ListDay>) -> StoredCall {
+    fn from_outcome(outcome: &RecordOutcome, federal_list: Option<ListDay>) -> StoredCall {
         let missing = outcome.detail(convert::MISSING_FIELDS);
         StoredCall {
             verdict: StoredVerdict::from_outcome(outcome),
@@ -351,10 +351,10 @@ impl StoredCall {
     }
 }
 
-impl OptOut {
-    fn from_outcome(id: &str, entered_ms: u64, outcome: &Outcome) -> OptOut {
+impl OptOutEvent {
+    fn from_outcome(id: &str, entered_ms: u64, outcome: &RecordOutcome) -> OptOutEvent {
         let from_ms = detail_ms(outcome, "added_at").unwrap_or(entered_ms).min(entered_ms);
-        OptOut {
+        OptOutEvent {
             id: TextHash::new(id),
             names: match outcome.detail("scope").split_once(' ') {
                 Some(("brand", name)) => ScopeHash::new(name, ""),
@@ -370,23 +370,27 @@ impl OptOut {
 }
 
 /// The outcomes of a block. Those of erased records are empty.
-pub fn decode_outcomes(block: &Block) -> Vec<Outcome> {
-    block.records().outcomes().iter().map(|text| Outcome::decode(text).unwrap_or_default()).collect()
+pub fn decode_outcomes(block: &Block) -> Vec<RecordOutcome> {
+    block.records().outcomes().iter().map(|text| RecordOutcome::decode(text).unwrap_or_default()).collect()
 }
 
 /// The time and the outcome of each record of a block.
-pub fn timed_outcomes<'a>(block: &'a Block, outcomes: &'a [Outcome]) -> impl Iterator<Item = (u64, &'a Outcome)> {
+pub fn timed_outcomes<'a>(
+    block: &'a Block,
+    outcomes: &'a [RecordOutcome],
+) -> impl Iterator<Item = (u64, &'a RecordOutcome)> {
     let records = block.records();
     records.heads().flat_map(move |head| head.rows.map(move |row| (head.at_ms, &outcomes[records.row(row).1])))
 }
 
-/// The original time of an opt-out that was restored or imported from an export at `entered_ms`.
+/// Returns the original time of an opt-out that was restored or imported at `entered_ms`, or `None` if the two are
+/// within a minute, which means that it was new.
 pub fn original_added_ms(added_at: &str, entered_ms: u64) -> Option<u64> {
     added_at.parse().ok().map(convert::millis).filter(|added_ms| added_ms + 60_000 < entered_ms)
 }
 
 /// The lists of a verdict: registry, date and version.
-pub fn list_versions(outcome: &Outcome) -> impl Iterator<Item = (&str, Date, u64)> {
+pub fn list_versions(outcome: &RecordOutcome) -> impl Iterator<Item = (&str, Date, u64)> {
     outcome
         .evidence
         .iter()

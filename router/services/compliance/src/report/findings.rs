@@ -1,9 +1,10 @@
-//! Matches each call with its check and with opt-outs, and decides whether it is a violation. Pure.
+//! Matches each call with its check and with opt-outs, and decides whether it is a violation. Does no I/O.
 //!
-//! A check can count for a call if it was made in the 31 days before, for the call's brand and campaign or for any. The call's own
-//! check, which has its call ID, comes first; otherwise the nearest in time counts. The call is a violation unless that check was
-//! CLEAR and had not expired, and its verdict at the time of the call was CLEAR. If the tenant enforced calling hours or consent, the
-//! call must also have complied with them.
+//! A check can count for a call if it was made in the 31 days before, for the call's brand and campaign or for any. The
+//! call's own check, which has its call ID, comes first; otherwise the nearest in time counts. The call is a violation
+//! unless the lists allowed it at that check, the check had not expired, and the verdict at the time of the call was
+//! CLEAR. If the tenant enforced calling hours or consent, the call must also have complied with them. If the records
+//! to decide this are missing, the call is undetermined.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
@@ -18,13 +19,15 @@ use jiff::Span;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use super::events::{Call, Check, CheckResult, Event, EventKind, OptOut, StoredVerdict, TOLERANCE_MS, TextHash};
+use super::events::{
+    CallEvent, CheckEvent, CheckResult, EventKind, OptOutEvent, ReportEvent, StoredVerdict, TOLERANCE_MS, TextHash,
+};
 use super::policy::PolicyFinding;
 use crate::calls::verdict::UndeterminedCause;
 
 /// How long a check can count: 16 CFR 310.4(b)(3)(iv).
-pub const WINDOW_DAYS: u16 = 31;
-pub const WINDOW_MS: u64 = WINDOW_DAYS as u64 * 86_400_000;
+pub const CHECK_VALIDITY_DAYS: u16 = 31;
+pub const CHECK_VALIDITY_MS: u64 = CHECK_VALIDITY_DAYS as u64 * 86_400_000;
 /// Two reports of a call differ by less than this if only one of them has milliseconds.
 pub const SAME_CALL_MS: u64 = 1_000;
 /// A check without the call's ID was made for that call if it is at most this much earlier.
@@ -76,7 +79,8 @@ pub enum Conclusion {
     Undetermined(UndeterminedCause),
 }
 
-/// A call's relation to the opt-outs of its number.
+/// Whether an opt-out applied to a call. `Requested` means that the consumer had made the request, but it had not been
+/// entered yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum OptOutStatus {
     None,
@@ -86,7 +90,7 @@ pub enum OptOutStatus {
 
 /// The result for one call. Findings sort by time.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Finding {
+pub struct CallFinding {
     pub at_ms: u64,
     pub record: RecordId,
     pub number: u64,
@@ -107,15 +111,15 @@ pub struct Finding {
 /// Consumes events in sorted order, and produces a finding for each call.
 #[derive(Default)]
 pub struct Matcher {
-    /// The days whose checks have expired.
-    expired: BTreeSet<Date>,
+    /// The days whose check records were deleted after their retention period.
+    expired_days: BTreeSet<Date>,
     number: u64,
-    opt_outs: Vec<(RecordId, OptOut)>,
+    opt_outs: Vec<(RecordId, OptOutEvent)>,
     removals: Vec<(TextHash, u64)>,
-    checks: VecDeque<(RecordId, Check)>,
+    checks: VecDeque<(RecordId, CheckEvent)>,
     /// Findings that a second report of the same call could still replace.
-    recent: VecDeque<Finding>,
-    finished: Vec<Finding>,
+    recent: VecDeque<CallFinding>,
+    finished: Vec<CallFinding>,
 }
 
 impl ViolationKind {
@@ -165,13 +169,13 @@ impl ViolationKind {
 }
 
 impl Matcher {
-    pub fn new(expired: BTreeSet<Date>) -> Matcher {
-        Matcher { expired, ..Matcher::default() }
+    pub fn new(expired_days: BTreeSet<Date>) -> Matcher {
+        Matcher { expired_days, ..Matcher::default() }
     }
 
     /// Processes the next event. For a CLEAR check while an opt-out was in force, returns the check's time and the
     /// milliseconds since the opt-out was entered.
-    pub fn push(&mut self, Event { number, record, kind, .. }: Event) -> Option<(u64, u64)> {
+    pub fn push(&mut self, ReportEvent { number, record, kind, .. }: ReportEvent) -> Option<(u64, u64)> {
         if number != self.number {
             self.finish();
             self.number = number;
@@ -208,19 +212,19 @@ impl Matcher {
     }
 
     /// Removes and returns the findings that are final.
-    pub fn drain_findings(&mut self) -> impl Iterator<Item = Finding> {
+    pub fn drain_findings(&mut self) -> impl Iterator<Item = CallFinding> {
         self.finished.drain(..)
     }
 
     /// If a call was reported twice, keeps the first report that has a verdict.
-    fn add_finding(&mut self, finding: Finding) {
+    fn add_finding(&mut self, finding: CallFinding) {
         while self.recent.len() >= MAX_RECENT
             || self.recent.front().is_some_and(|candidate| candidate.at_ms + SAME_CALL_MS <= finding.at_ms)
         {
             self.finished.extend(self.recent.pop_front());
         }
         let rank =
-            |candidate: &Finding| (matches!(candidate.verdict, StoredVerdict::Undetermined(_)), candidate.record);
+            |candidate: &CallFinding| (matches!(candidate.verdict, StoredVerdict::Undetermined(_)), candidate.record);
         match self.recent.iter_mut().find(|candidate| candidate.call_id == finding.call_id) {
             Some(same) if rank(&finding) < rank(same) => *same = finding,
             Some(_) => {}
@@ -228,25 +232,26 @@ impl Matcher {
         }
     }
 
-    fn has_not_ended(&self, opt_out: &OptOut, at_ms: u64) -> bool {
+    fn has_not_ended(&self, opt_out: &OptOutEvent, at_ms: u64) -> bool {
         at_ms < opt_out.until_ms
             && !self.removals.iter().any(|(id, removed_ms)| *id == opt_out.id && *removed_ms <= at_ms)
     }
 
-    fn evaluate_call(&self, record: RecordId, call: Call) -> Finding {
+    fn evaluate_call(&self, record: RecordId, call: CallEvent) -> CallFinding {
         let (check, (opt_out, amendment)) = (self.find_check(&call), self.opt_out_status(&call));
         let (day, verdict) = (convert::utc_date(call.at_ms), call.stored.verdict);
-        let has_expired_checks =
-            || self.expired.range(day.saturating_sub(Span::new().days(WINDOW_DAYS))..=day).next().is_some();
+        let has_expired_checks = || {
+            self.expired_days.range(day.saturating_sub(Span::new().days(CHECK_VALIDITY_DAYS))..=day).next().is_some()
+        };
         let clear_check = check.filter(|(_, check)| matches!(check.result, CheckResult::Clear(_)));
         let federal_lists = [call.stored.federal_list, clear_check.and_then(|(_, check)| check.federal_list)];
         let federal_age_days = federal_lists.into_iter().flatten().min().map(|list| list.age_days(call.at_ms));
         // If the call predates the cluster's history, checks may not have been recorded yet either.
         let may_lack_check =
             || verdict == StoredVerdict::Undetermined(UndeterminedCause::BeforeHistory) || has_expired_checks();
-        let is_for_call = |check: &Check| {
+        let is_for_call = |check: &CheckEvent| {
             check.at_ms + MAX_CHECK_LEAD_MS >= call.at_ms
-                || (!check.call_id.is_none() && check.call_id == TextHash::new(&call.call_id))
+                || (!check.call_id.is_empty() && check.call_id == TextHash::new(&call.call_id))
         };
         let own_check = check.map(|(_, check)| check).filter(is_for_call);
         let policy = call.stored.policy.finding(call.at_ms, own_check.map(|check| check.policy).unwrap_or_default());
@@ -262,8 +267,8 @@ impl Matcher {
             _ if verdict.is_stale() || federal_age_days > Some(MAX_LIST_AGE_DAYS.into()) => Some(ViolationKind::Stale),
             (Some(CheckResult::Clear(Some(expiry_ms))), _) if call.at_ms >= expiry_ms => Some(ViolationKind::Stale),
             (_, StoredVerdict::Unknown(_)) => Some(ViolationKind::Unknown),
-            _ if enforces_consent && policy.consent > Some(Compliance::Met) => Some(ViolationKind::NoConsent),
-            _ if enforces_hours && policy.hours > Some(Compliance::Met) => Some(ViolationKind::OutsideHours),
+            _ if enforces_consent && policy.consent > Some(Compliance::Compliant) => Some(ViolationKind::NoConsent),
+            _ if enforces_hours && policy.hours > Some(Compliance::Compliant) => Some(ViolationKind::OutsideHours),
             _ => None,
         };
         let conclusion = match (violation, verdict) {
@@ -273,7 +278,7 @@ impl Matcher {
             (None, _) => Conclusion::Compliant,
         };
         let (check, missing) = (check.map(|(record, _)| record), call.stored.missing);
-        Finding {
+        CallFinding {
             at_ms: call.at_ms,
             record,
             number: self.number,
@@ -291,15 +296,15 @@ impl Matcher {
 
     /// Finds the check that applies to a call. The check with the call's ID wins, unless another one returned LISTED
     /// between it and the call.
-    fn find_check(&self, call: &Call) -> Option<(RecordId, Check)> {
+    fn find_check(&self, call: &CallEvent) -> Option<(RecordId, CheckEvent)> {
         let id = TextHash::new(&call.call_id);
-        let rank = |(record, check): &(RecordId, Check)| (check.at_ms.abs_diff(call.at_ms), Reverse(*record));
-        let nearer = |best: Option<(RecordId, Check)>, new| best.into_iter().chain([new]).min_by_key(rank);
+        let rank = |(record, check): &(RecordId, CheckEvent)| (check.at_ms.abs_diff(call.at_ms), Reverse(*record));
+        let nearer = |best: Option<(RecordId, CheckEvent)>, new| best.into_iter().chain([new]).min_by_key(rank);
         let (mut own, mut other, mut before) = (None, None, None);
-        let in_window = self.checks.iter().rev().take_while(|(_, check)| call.at_ms <= check.at_ms + WINDOW_MS);
+        let in_window = self.checks.iter().rev().take_while(|(_, check)| call.at_ms <= check.at_ms + CHECK_VALIDITY_MS);
         for &(record, check) in in_window.filter(|(_, check)| check.names.matches(call.names)) {
             debug_assert!(check.at_ms <= call.at_ms + TOLERANCE_MS);
-            let (has_both_ids, is_before) = (!id.is_none() && !check.call_id.is_none(), check.at_ms <= call.at_ms);
+            let (has_both_ids, is_before) = (!id.is_empty() && !check.call_id.is_empty(), check.at_ms <= call.at_ms);
             let is_own = has_both_ids && check.call_id == id;
             if is_own {
                 own = nearer(own, (record, check));
@@ -308,7 +313,7 @@ impl Matcher {
                 other = nearer(other, (record, check));
                 before = before.or(is_before.then_some((record, check)));
             }
-            if is_before && (is_own || id.is_none()) {
+            if is_before && (is_own || id.is_empty()) {
                 break;
             }
         }
@@ -318,13 +323,13 @@ impl Matcher {
 
     /// Returns the stored opt-out status, or a stricter one that the log shows. The latter is an amendment if the
     /// opt-out was entered after the call was reported.
-    fn opt_out_status(&self, call: &Call) -> (OptOutStatus, Option<(u64, RecordId)>) {
+    fn opt_out_status(&self, call: &CallEvent) -> (OptOutStatus, Option<(u64, RecordId)>) {
         let stored = match call.stored {
             stored if stored.verdict.is_opted_out() => OptOutStatus::InForce,
             stored if stored.is_after_request => OptOutStatus::Requested,
             _ => OptOutStatus::None,
         };
-        let applies = |opt_out: &OptOut| {
+        let applies = |opt_out: &OptOutEvent| {
             opt_out.requested_ms <= call.at_ms
                 && opt_out.names.matches(call.names)
                 && self.has_not_ended(opt_out, call.at_ms)
@@ -342,7 +347,7 @@ impl Matcher {
     }
 }
 
-impl Finding {
+impl CallFinding {
     /// Whether `selection` includes this call.
     pub fn is_in(&self, selection: Selection) -> bool {
         match selection {
@@ -399,12 +404,17 @@ mod tests {
             is_after_request: false,
             missing: 0,
         };
-        EventKind::Call(Box::new(Call { at_ms, call_id: call_id.into(), names: ScopeHash::new("Acme", ""), stored }))
+        EventKind::Call(Box::new(CallEvent {
+            at_ms,
+            call_id: call_id.into(),
+            names: ScopeHash::new("Acme", ""),
+            stored,
+        }))
     }
 
-    fn findings(kinds: impl IntoIterator<Item = EventKind>) -> Vec<Finding> {
+    fn findings(kinds: impl IntoIterator<Item = EventKind>) -> Vec<CallFinding> {
         let mut events: Vec<_> =
-            kinds.into_iter().enumerate().map(|(row, kind)| Event::new(1, RecordId(1, row), kind)).collect();
+            kinds.into_iter().enumerate().map(|(row, kind)| ReportEvent::new(1, RecordId(1, row), kind)).collect();
         events.sort();
         let mut matcher = Matcher::default();
         events.into_iter().for_each(|event| _ = matcher.push(event));
@@ -416,7 +426,7 @@ mod tests {
     /// milliseconds, its call ID, its brand and its result.
     fn violation(checks: &[(i64, &str, &str, CheckResult)]) -> Option<ViolationKind> {
         let checks = checks.iter().map(|&(offset_ms, id, brand, result)| {
-            EventKind::Check(Check {
+            EventKind::Check(CheckEvent {
                 at_ms: CALLED_MS.saturating_add_signed(offset_ms),
                 call_id: TextHash::new(id),
                 names: ScopeHash::new(brand, ""),
@@ -490,6 +500,6 @@ mod tests {
             call(CALLED_MS, "d", StoredVerdict::Clear),
             call(CALLED_MS + 1_750, "c", StoredVerdict::Clear),
         ]);
-        assert_eq!(results.iter().map(|it| it.record.1).collect::<Vec<_>>(), [1, 3, 4]);
+        assert_eq!(results.iter().map(|finding| finding.record.1).collect::<Vec<_>>(), [1, 3, 4]);
     }
 }

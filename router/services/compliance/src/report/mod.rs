@@ -14,7 +14,7 @@ mod violations;
 
 use std::time::Duration;
 
-use dnc_audit::archive::Scope;
+use dnc_audit::archive::ScanScope;
 use dnc_audit::search::CATCH_UP_TIMEOUT;
 use dnc_audit::{Error, JOB_TIMEOUT, convert, filter};
 use dnc_cluster::shares::Account;
@@ -26,14 +26,14 @@ use dnc_proto::v1;
 use tokio::time::Instant;
 
 use self::findings::Selection;
-use crate::Compliance;
+use crate::ComplianceService;
 
 /// The default time limit for reading records. Clients that predate the audit log wait only 6 seconds for a report.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);
 
-// === impl Compliance ===
+// === impl ComplianceService ===
 
-impl Compliance {
+impl ComplianceService {
     /// Validates a request's `audit_time_s`. 0 selects the default.
     pub fn report_timeout(seconds: u32) -> Result<Duration, InvalidField> {
         match Duration::from_secs(seconds.into()) {
@@ -80,12 +80,13 @@ impl Compliance {
         let (log, behind) =
             self.audit.prepare_read(&dir, "report", Instant::now() + CATCH_UP_TIMEOUT.min(timeout / 2)).await?;
         let mut evaluation = self.read_period((&log, behind), &dir, first..=last).await?;
-        // Include only the shared registries that are visible to the tenant. A retired one has syncs, but no age.
+        // Include only the shared registries that are visible to the tenant. A retired one appears only in the sync
+        // history.
         let is_visible = |registry: &str| {
             base.list_ages.iter().any(|list| list.registry == registry)
                 || base.sync_history.iter().any(|sync| sync.registry == registry)
         };
-        let mut scan = self.audit.scan(&log, Scope::new(CLUSTER, first..=last, Some(RecordKind::Changes))).await?;
+        let mut scan = self.audit.scan(&log, ScanScope::new(CLUSTER, first..=last, Some(RecordKind::Changes))).await?;
         while let Some((_, Some(block))) = scan.next().await? {
             for outcome in events::decode_outcomes(&block) {
                 if is_visible(outcome.detail("registry")) {

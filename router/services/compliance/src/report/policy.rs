@@ -1,21 +1,24 @@
-//! Decides whether a reported call was outside the calling hours or lacked consent. Pure.
+//! Decides whether a reported call was outside the calling hours or lacked consent. Does no I/O.
 //!
 //! The result that was stored with the call normally applies. But dialers send more details with a check than their
-//! call logs contain, so a call that was reported without an address or call kind takes those facts from its check.
+//! call logs contain, so a call that was reported without an address or a profile (channel, purpose and technology)
+//! takes those facts from its check. `is_stated` means that the call was reported with them.
+//!
+//! Records store compliant, indeterminate and violated as `met`, `doubtful` and `broken`.
 
 use dnc_audit::convert::detail_ms;
 use dnc_audit::convert::policy::*;
-use dnc_core::policy::{Compliance, Consent, Mode};
-use dnc_proof::facts::Outcome;
+use dnc_core::policy::{Compliance, Consent, PolicyMode};
+use dnc_proof::facts::RecordOutcome;
 use serde::{Deserialize, Serialize};
 
 use super::events::TextHash;
 
-/// For this long after its `until`, a check still implies that the calling hours have ended. No overnight restriction
-/// is shorter.
+/// For this long after a check's calling window closes, the check still implies that calls are not allowed. No
+/// overnight restriction is shorter.
 const NIGHT_MS: u64 = 8 * 3_600_000;
 
-/// The policy details of a check's or a call's record.
+/// The policy details of a check's or a call's record. `required` and `recorded` are indexes into [`Consent::ALL`].
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PolicyRecord {
     hours: Option<PolicyResult>,
@@ -42,17 +45,20 @@ pub struct PolicyFinding {
 }
 
 impl PolicyRecord {
-    pub fn from_outcome(outcome: &Outcome) -> Self {
+    pub fn from_outcome(outcome: &RecordOutcome) -> Self {
         let result = |name, mode, stated| {
-            let compliance = Compliance::ALL.iter().copied().find(|it| it.as_str() == outcome.detail(name))?;
-            let is_enforced = outcome.detail(mode) == Mode::Enforce.as_str();
+            let compliance =
+                Compliance::ALL.iter().copied().find(|candidate| candidate.as_str() == outcome.detail(name))?;
+            let is_enforced = outcome.detail(mode) == PolicyMode::Enforce.as_str();
             Some(PolicyResult { compliance, is_enforced, is_stated: !outcome.detail(stated).is_empty() })
         };
-        let level = |name| Consent::ALL.iter().position(|it| it.as_str() == outcome.detail(name)).unwrap_or(0) as u8;
+        let level = |name| {
+            Consent::ALL.iter().position(|candidate| candidate.as_str() == outcome.detail(name)).unwrap_or(0) as u8
+        };
         let changes_ms = detail_ms(outcome, HOURS_UNTIL).or_else(|| detail_ms(outcome, NEXT_ALLOWED));
         Self {
-            hours: result(HOURS, HOURS_MODE, ADDRESS_STATED),
-            consent: result(CONSENT, CONSENT_MODE, KIND_STATED),
+            hours: result(HOURS, HOURS_MODE, ADDRESS_PROVIDED),
+            consent: result(CONSENT, CONSENT_MODE, PROFILE_PROVIDED),
             changes_at: changes_ms.and_then(|ms| u32::try_from(ms / 60_000).ok()).unwrap_or(u32::MAX),
             location: TextHash::new(&[outcome.detail(JURISDICTIONS), outcome.detail(TIME_ZONES)].concat()),
             required: level(CONSENT_REQUIRED),
@@ -62,28 +68,30 @@ impl PolicyRecord {
 
     /// Whether each policy was enforced, as `[hours, consent]`.
     pub fn enforced(self) -> [bool; 2] {
-        [self.hours, self.consent].map(|result| result.is_some_and(|it| it.is_enforced))
+        [self.hours, self.consent].map(|result| result.is_some_and(|result| result.is_enforced))
     }
 
     /// Combines this call's record with `check`, the record of its check, or the default if it had none.
     pub fn finding(self, at_ms: u64, check: Self) -> PolicyFinding {
         let changes_ms = u64::from(check.changes_at) * 60_000;
-        let hours = self.hours.map(|stored| match check.hours.filter(|_| !stored.is_stated).map(|it| it.compliance) {
-            // With the same location, only a rule or closure from after the check can make a difference.
-            Some(Compliance::Met)
-                if at_ms < changes_ms && (stored.compliance, self.location) != (Compliance::Broken, check.location) =>
-            {
-                Compliance::Met
-            }
-            Some(Compliance::Met) if (changes_ms..changes_ms + NIGHT_MS).contains(&at_ms) => {
-                stored.compliance.max(Compliance::Doubtful)
-            }
-            Some(Compliance::Broken) if at_ms < changes_ms => stored.compliance.max(Compliance::Doubtful),
-            _ => stored.compliance,
-        });
+        let hours =
+            self.hours.map(|stored| match check.hours.filter(|_| !stored.is_stated).map(|result| result.compliance) {
+                // With the same location, only a rule or no-call period added after the check can make a difference.
+                Some(Compliance::Compliant)
+                    if at_ms < changes_ms
+                        && (stored.compliance, self.location) != (Compliance::Violated, check.location) =>
+                {
+                    Compliance::Compliant
+                }
+                Some(Compliance::Compliant) if (changes_ms..changes_ms + NIGHT_MS).contains(&at_ms) => {
+                    stored.compliance.max(Compliance::Indeterminate)
+                }
+                Some(Compliance::Violated) if at_ms < changes_ms => stored.compliance.max(Compliance::Indeterminate),
+                _ => stored.compliance,
+            });
         let consent = self.consent.map(|stored| match check.consent.filter(|_| !stored.is_stated) {
-            Some(_) if self.recorded >= check.required => Compliance::Met,
-            Some(_) => stored.compliance.max(Compliance::Doubtful),
+            Some(_) if self.recorded >= check.required => Compliance::Compliant,
+            Some(_) => stored.compliance.max(Compliance::Indeterminate),
             None => stored.compliance,
         });
         PolicyFinding { hours, consent }
@@ -93,10 +101,10 @@ impl PolicyRecord {
 impl PolicyFinding {
     /// The names of the call's policy warnings.
     pub fn warnings(self) -> impl Iterator<Item = &'static str> {
-        let name = |compliance, doubtful, broken| match compliance? {
-            Compliance::Met => None,
-            Compliance::Doubtful => Some(doubtful),
-            Compliance::Broken => Some(broken),
+        let name = |compliance, if_indeterminate, if_violated| match compliance? {
+            Compliance::Compliant => None,
+            Compliance::Indeterminate => Some(if_indeterminate),
+            Compliance::Violated => Some(if_violated),
         };
         let hours = name(self.hours, "possibly_outside_hours", "outside_hours");
         hours.into_iter().chain(name(self.consent, "possibly_no_consent", "no_consent"))
@@ -109,7 +117,7 @@ mod tests {
 
     fn record(details: &[(&str, &str)]) -> PolicyRecord {
         PolicyRecord::from_outcome(
-            &details.iter().fold(Outcome::new("call"), |outcome, (name, value)| outcome.with(name, value)),
+            &details.iter().fold(RecordOutcome::new("call"), |outcome, (name, value)| outcome.with(name, value)),
         )
     }
 
@@ -124,20 +132,20 @@ mod tests {
         assert_eq!(warnings(&outside, 59, &check), [""; 0]);
         assert_eq!(warnings(&outside, 60, &check), ["outside_hours"]);
         assert_eq!(warnings(&within, 60, &check), ["possibly_outside_hours"]);
-        assert_eq!(warnings(&[(HOURS, "broken"), (ADDRESS_STATED, "true")], 59, &check), ["outside_hours"]);
+        assert_eq!(warnings(&[(HOURS, "broken"), (ADDRESS_PROVIDED, "true")], 59, &check), ["outside_hours"]);
         assert_eq!(
             warnings(&[(HOURS, "broken"), (JURISDICTIONS, "US-CA")], 59, &check),
             ["outside_hours"],
-            "a closure since the check"
+            "a no-call period was added after the check"
         );
     }
 
     #[test]
-    fn a_call_without_a_kind_needs_the_consent_that_its_check_needed() {
+    fn call_without_profile_needs_the_consent_that_its_check_needed() {
         let call = [(CONSENT, "doubtful"), (CONSENT_RECORDED, "express")];
         let needing = |level| [(CONSENT, "met"), (CONSENT_REQUIRED, level)];
         assert_eq!(warnings(&call, 0, &needing("express")), [""; 0]);
         assert_eq!(warnings(&call, 0, &needing("written")), ["possibly_no_consent"]);
-        assert_eq!(warnings(&[(CONSENT, "broken"), (KIND_STATED, "true")], 0, &needing("none")), ["no_consent"]);
+        assert_eq!(warnings(&[(CONSENT, "broken"), (PROFILE_PROVIDED, "true")], 0, &needing("none")), ["no_consent"]);
     }
 }

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use dnc_core::audit::RecordingMode;
 use dnc_proof::block::Block;
-use dnc_proof::facts::Outcome;
+use dnc_proof::facts::RecordOutcome;
 
 use super::events;
 
@@ -15,7 +15,7 @@ pub struct RecordingTimeline(BTreeMap<u64, bool>);
 
 impl RecordingTimeline {
     /// Adds the policies in a block of changes.
-    pub fn add_block(&mut self, block: &Block, outcomes: &[Outcome]) {
+    pub fn add_block(&mut self, block: &Block, outcomes: &[RecordOutcome]) {
         let settings =
             events::timed_outcomes(block, outcomes).map(|(at_ms, outcome)| (at_ms, outcome.detail("recording")));
         let settings = settings.filter(|(_, recording)| !recording.is_empty());

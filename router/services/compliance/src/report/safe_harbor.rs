@@ -1,5 +1,5 @@
-//! Assesses the safe harbor requirements of 16 CFR 310.4(b)(3) that audit records can demonstrate. A requirement is
-//! never met while calls are missing or undetermined.
+//! Assesses the safe harbor requirements of 16 CFR 310.4(b)(3) that audit records can demonstrate. A requirement about
+//! calls is not reported as met while calls, or the facts that it needs about them, may be missing.
 
 use dnc_core::registry::MAX_LIST_AGE_DAYS;
 use dnc_proto::v1;

@@ -1,4 +1,4 @@
-//! The totals of a period. Pure.
+//! Accumulates the totals of a compliance report from a period's audit records and call findings. Does no I/O.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -7,12 +7,12 @@ use dnc_audit::archive::name::BlockName;
 use dnc_audit::convert;
 use dnc_proof::block::Block;
 use dnc_proof::entry::{Gap, RecordKind};
-use dnc_proof::facts::Outcome;
+use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 use jiff::civil::Date;
 
 use super::events::{EventReader, StoredVerdict, list_versions, original_added_ms, timed_outcomes};
-use super::findings::{Conclusion, Finding, OptOutStatus};
+use super::findings::{CallFinding, Conclusion, OptOutStatus};
 use crate::calls::REQUIRED_FIELDS;
 
 /// The placeholder field name for a record from a release that did not store which fields were missing.
@@ -60,14 +60,15 @@ impl Tally {
     }
 
     /// Counts the checks or changes of a block, if it is in the period.
-    pub fn add_block(&mut self, name: &BlockName, block: &Block, outcomes: &[Outcome], reader: &EventReader) {
+    pub fn add_block(&mut self, name: &BlockName, block: &Block, outcomes: &[RecordOutcome], reader: &EventReader) {
         let (records, day) = (block.records(), name.partition.day);
         if !self.period.contains(&day) || name.partition.kind == RecordKind::Calls {
             return;
         }
         if name.partition.kind == RecordKind::Changes {
-            let is_new =
-                |(at_ms, outcome): &(u64, &Outcome)| original_added_ms(outcome.detail("added_at"), *at_ms).is_none();
+            let is_new = |(at_ms, outcome): &(u64, &RecordOutcome)| {
+                original_added_ms(outcome.detail("added_at"), *at_ms).is_none()
+            };
             return timed_outcomes(block, outcomes).filter(is_new).for_each(|(_, outcome)| self.add_change(outcome));
         }
         let mut counts = vec![0; outcomes.len()];
@@ -75,7 +76,7 @@ impl Tally {
         outcomes.iter().zip(counts).for_each(|(outcome, count)| self.add_checks(day, outcome, count, reader));
     }
 
-    pub fn add_change(&mut self, outcome: &Outcome) {
+    pub fn add_change(&mut self, outcome: &RecordOutcome) {
         let record = match outcome.event.as_str() {
             convert::OPT_OUT_ADDED => {
                 self.opt_outs.added += 1;
@@ -95,7 +96,8 @@ impl Tally {
             }
             _ => None,
         };
-        let fields = Some(outcome.detail(convert::MISSING_FIELDS)).filter(|it| !it.is_empty()).unwrap_or(UNRECORDED);
+        let fields =
+            Some(outcome.detail(convert::MISSING_FIELDS)).filter(|fields| !fields.is_empty()).unwrap_or(UNRECORDED);
         for (record, field) in
             fields.split(", ").filter(|field| *field != "none").filter_map(|field| Some((record?, field)))
         {
@@ -103,7 +105,7 @@ impl Tally {
         }
     }
 
-    fn add_checks(&mut self, day: Date, outcome: &Outcome, count: u64, reader: &EventReader) {
+    fn add_checks(&mut self, day: Date, outcome: &RecordOutcome, count: u64, reader: &EventReader) {
         let report = &mut self.report;
         match outcome.verdict.as_str() {
             "CLEAR" => {
@@ -135,7 +137,7 @@ impl Tally {
         self.opt_outs.honoured_within_ms = self.opt_outs.honoured_within_ms.max(delay_ms);
     }
 
-    pub fn add_finding(&mut self, finding: &Finding) {
+    pub fn add_finding(&mut self, finding: &CallFinding) {
         *self.conclusions.entry(finding.conclusion).or_default() += 1;
         *self.calls_missing.entry(finding.missing).or_default() += 1;
         for warning in finding.policy.warnings() {
@@ -193,7 +195,7 @@ impl Tally {
     }
 }
 
-fn sync_to_proto(outcome: &Outcome) -> v1::SyncShown {
+fn sync_to_proto(outcome: &RecordOutcome) -> v1::SyncShown {
     let (text, count) = (|name| outcome.detail(name).to_owned(), |name| outcome.detail(name).parse().ok());
     v1::SyncShown {
         registry: text("registry"),

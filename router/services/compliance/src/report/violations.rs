@@ -5,7 +5,7 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use dnc_audit::archive::Scope;
+use dnc_audit::archive::ScanScope;
 use dnc_audit::archive::name::RecordId;
 use dnc_audit::search::CATCH_UP_TIMEOUT;
 use dnc_audit::{Error, Export, JOB_TIMEOUT, convert};
@@ -21,10 +21,10 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::evaluation::{PeriodEvaluation, RUN_LENGTH};
-use super::findings::{Finding, Selection};
+use super::findings::{CallFinding, Selection};
 use super::sort::{SortedValues, Sorter};
 use super::tally::Tally;
-use crate::Compliance;
+use crate::ComplianceService;
 
 /// The default and the maximum number of violations in a page.
 pub const DEFAULT_PAGE_SIZE: u32 = 1_000;
@@ -56,8 +56,8 @@ impl PeriodEvaluation {
         count: usize,
         from: Cursor,
         selection: Selection,
-    ) -> Result<(Tally, Vec<Finding>), Error> {
-        let keep = move |earliest: &mut BinaryHeap<Finding>, finding: Finding| {
+    ) -> Result<(Tally, Vec<CallFinding>), Error> {
+        let keep = move |earliest: &mut BinaryHeap<CallFinding>, finding: CallFinding| {
             if finding.is_in(selection) && (finding.at_ms, finding.record) >= from {
                 if earliest.len() < count {
                     earliest.push(finding);
@@ -72,7 +72,7 @@ impl PeriodEvaluation {
     }
 }
 
-impl Compliance {
+impl ComplianceService {
     /// Returns one page of a period's violations.
     pub async fn violations(
         &self,
@@ -94,7 +94,7 @@ impl Compliance {
         let work = async {
             let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "violations", Instant::now() + CATCH_UP_TIMEOUT).await?;
-            let rest = Scope::new(&dir, convert::utc_date(from.0)..=*days.end(), Some(RecordKind::Calls));
+            let rest = ScanScope::new(&dir, convert::utc_date(from.0)..=*days.end(), Some(RecordKind::Calls));
             let (counts, mut calls) = (self.audit.archiver()?.inventory(&log).await?.records_per_day(&rest), 0);
             let next_page_day = counts.into_iter().find(|(_, count)| {
                 calls += count;
@@ -130,7 +130,7 @@ impl Compliance {
             let evaluation = self.read_period((&log, behind), &dir, days).await?;
             let (omissions, sorter) =
                 (evaluation.omissions.notes(), Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH));
-            let keep = move |sorter: &mut Sorter<Finding>, finding: Finding| {
+            let keep = move |sorter: &mut Sorter<CallFinding>, finding: CallFinding| {
                 if finding.is_in(selection) { sorter.push(finding) } else { Ok(()) }
             };
             Ok::<_, Error>((omissions, evaluation.finish(sorter, keep).await?.1))
@@ -153,7 +153,7 @@ fn parse_cursor(text: &str, days: &RangeInclusive<Date>) -> Result<Cursor, Inval
 }
 
 async fn write_csv(
-    sorter: Sorter<Finding>,
+    sorter: Sorter<CallFinding>,
     selection: Selection,
     sender: &mpsc::Sender<Result<Vec<u8>, Error>>,
 ) -> Result<(), Error> {
@@ -169,7 +169,7 @@ async fn write_csv(
 }
 
 /// Encodes the next chunk of CSV rows. Returns an empty chunk at the end.
-fn next_chunk(sorted: &mut SortedValues<Finding>, selection: Selection) -> io::Result<Vec<u8>> {
+fn next_chunk(sorted: &mut SortedValues<CallFinding>, selection: Selection) -> io::Result<Vec<u8>> {
     let mut chunk = csv::Writer::from_writer(Vec::new());
     while chunk.get_ref().len() < CHUNK_BYTES
         && let Some(finding) = sorted.next()?.map(|finding| finding.into_proto(selection))

@@ -9,10 +9,12 @@ use parking_lot::Mutex;
 use super::*;
 use crate::calls::import::CallLog;
 
-/// Returns the most recent past date that is Sunday number `week` of `month`.
-fn last_sunday(month: i8, week: i8) -> Date {
-    let sunday =
-        |year| Date::new(year, month, 1).and_then(|it| it.nth_weekday_of_month(week, jiff::civil::Weekday::Sunday));
+/// Returns the most recent past date that is Sunday number `week` of `month`. US clocks change on the 2nd Sunday of
+/// March and the 1st of November.
+fn recent_nth_sunday(month: i8, week: i8) -> Date {
+    let sunday = |year| {
+        Date::new(year, month, 1).and_then(|first| first.nth_weekday_of_month(week, jiff::civil::Weekday::Sunday))
+    };
     let sundays = [today().year(), today().year() - 1].map(|year| sunday(year).expect("a date"));
     sundays.into_iter().find(|day| *day < today()).expect("last year's date is in the past")
 }
@@ -39,7 +41,7 @@ async fn import(text: String, time_zone: &str) -> Result<(v1::UploadResult, Vec<
 
 #[tokio::test]
 async fn the_same_call_is_read_from_the_log_of_each_dialer() {
-    let day = last_sunday(1, 3);
+    let day = recent_nth_sunday(1, 3);
     let time: jiff::Timestamp = format!("{day}T20:30:05Z").parse().expect("a time");
     let (epoch, us_date, rfc) = (time.as_second(), day.strftime("%m/%d/%Y"), time.strftime("%a, %d %b %Y %T +0000"));
     for text in [
@@ -54,15 +56,17 @@ async fn the_same_call_is_read_from_the_log_of_each_dialer() {
         ),
     ] {
         let (result, calls) = import(text.clone(), "America/Chicago").await.expect("read");
-        let parsed: Vec<_> =
-            calls.iter().map(|it| (&*it.phone_number, &*it.called_at, it.duration_s, &*it.telemarketer)).collect();
+        let parsed: Vec<_> = calls
+            .iter()
+            .map(|call| (&*call.phone_number, &*call.called_at, call.duration_s, &*call.telemarketer))
+            .collect();
         assert_eq!((parsed, result.lines), (vec![(ANN, &*time.to_string(), Some(65), "Acme")], vec![]), "{text}");
     }
 }
 
 #[tokio::test]
 async fn bad_rows_are_returned_inbound_calls_are_skipped_and_the_rest_is_recorded() {
-    let (spring, fall) = (last_sunday(3, 2), last_sunday(11, 1));
+    let (spring, fall) = (recent_nth_sunday(3, 2), recent_nth_sunday(11, 1));
     let text = format!(
         "to,time,direction\nanonymous,{fall} 10:00,out\n2015550100,{spring} 02:30,out\n2015550100,{fall} 01:30,out\n\
          2015550101,{fall} 10:00,inbound\n2015550101,2099-01-01 10:00,out\n2015550101,{fall},out\n"
@@ -75,7 +79,7 @@ async fn bad_rows_are_returned_inbound_calls_are_skipped_and_the_rest_is_recorde
 
 #[tokio::test]
 async fn a_log_with_local_times_and_no_zone_or_without_a_called_number_is_rejected() {
-    let day = last_sunday(1, 3);
+    let day = recent_nth_sunday(1, 3);
     for (text, hint) in [
         (format!("to,time\n2015550100,{day} 10:00\n"), "time zone"),
         (format!("a,b,time\n2015550100,3125550100,{day}T10:00:00Z\n"), "which column has the called number"),

@@ -1,12 +1,12 @@
 //! Tests that missing archive files never go unnoticed, because readers take the list of blocks from the log.
 
 use dnc_audit::Error;
-use dnc_audit::archive::{Omissions, Scope};
+use dnc_audit::archive::{Omissions, ScanScope};
 use dnc_clock::today;
 use dnc_core::audit::TenantAuditPolicy;
 use dnc_core::catalog::Change;
 use dnc_core::tenant::SettingsPatch;
-use dnc_proof::entry::{Gap, GapCause, Statement};
+use dnc_proof::entry::{Gap, GapCause, LogEvent};
 use futures::TryStreamExt;
 use jiff::civil::Date;
 
@@ -24,13 +24,19 @@ fn erase_request(dry_run: bool) -> v1::EraseAuditRequest {
 }
 
 async fn exported_lines(fixture: &AuditFixture) -> Result<usize, Error> {
-    let csv = fixture.audit.export(READER, number_filter(ANN), Format::Csv).await?.chunks.try_concat().await?;
+    let csv = fixture
+        .audit
+        .export(FULL_ACCESS, number_filter(ANN), AuditExportFormat::Csv)
+        .await?
+        .chunks
+        .try_concat()
+        .await?;
     Ok(String::from_utf8(csv).expect("text").lines().count())
 }
 
 async fn omissions(fixture: &AuditFixture, first: Date) -> Omissions {
-    let log = fixture.audit.archiver().expect("an archiver").log().await.expect("a log");
-    let mut scan = fixture.audit.scan(&log, Scope::new("default", first..=Date::MAX, None)).await.expect("started");
+    let log = fixture.audit.archiver().expect("an archiver").read_log().await.expect("a log");
+    let mut scan = fixture.audit.scan(&log, ScanScope::new("default", first..=Date::MAX, None)).await.expect("started");
     while scan.next().await.expect("read").is_some() {}
     scan.omissions().clone()
 }
@@ -38,16 +44,24 @@ async fn omissions(fixture: &AuditFixture, first: Date) -> Omissions {
 /// An archive with one check that is 11 days old and one of today.
 async fn fixture_with_records() -> AuditFixture {
     let fixture = AuditFixture::open().await;
-    check_at(&fixture.audit, DEFAULT_TENANT_ID, now_ms() - 11 * DAY_MS, &[ANN], clear("federal")).await;
-    fixture.check(&[BOB, ANN]).await;
-    fixture.archive().await;
+    record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, now_ms() - 11 * DAY_MS, &[ANN], clear_evaluation("federal"))
+        .await;
+    fixture.record_checks(&[BOB, ANN]).await;
+    fixture.archive_pending().await;
     fixture
 }
 
 #[tokio::test]
 async fn no_deleted_file_shortens_any_result_silently() {
     let fixture = fixture_with_records().await;
-    check_at(&fixture.audit, DEFAULT_TENANT_ID, now_ms(), &[ANN], dnc_cluster::testing::listed("federal")).await;
+    record_checks_at(
+        &fixture.audit,
+        DEFAULT_TENANT_ID,
+        now_ms(),
+        &[ANN],
+        dnc_cluster::testing::listed_evaluation("federal"),
+    )
+    .await;
     let call =
         v1::MadeCall { phone_number: ANN.into(), called_at: dnc_clock::format_rfc3339(now_ms()), ..Default::default() };
     fixture
@@ -55,8 +69,8 @@ async fn no_deleted_file_shortens_any_result_silently() {
         .report_calls(DEFAULT_TENANT_ID, v1::ReportCallsRequest { calls: vec![call] }, JOB_TIMEOUT)
         .await
         .expect("recorded");
-    fixture.archive().await;
-    fixture.index().await;
+    fixture.archive_pending().await;
+    fixture.build_index().await;
     let days = convert::utc_date(now_ms() - 11 * DAY_MS)..=today();
     for file in list_files(&fixture.path("archive")) {
         // Reads are logged, which replaces partial tiles.
@@ -107,17 +121,17 @@ async fn scan_reports_the_expiries_erasures_and_gaps_of_its_scope() {
     set_check_retention(&fixture, 100);
     fixture.audit.erase(DEFAULT_TENANT_ID, erase_request(false)).await.expect("erased");
     let (router, run) = ("router".into(), "run".into());
-    let gap = Gap { cause: GapCause::Lost, router, run, from, until: Some(from), after: 0, records: Some(1) };
+    let gap = Gap { cause: GapCause::Lost, router, run, from, until: Some(from), records_before: 0, records: Some(1) };
     // Enough entries to span several bundles.
-    let filler = (0..600).map(|run: u32| Statement::Resumed { run: run.to_string() });
-    archiver.append_statements(filler.chain([Statement::Gap(gap.clone())]).collect()).await.expect("logged");
+    let filler = (0..600).map(|run: u32| LogEvent::Resumed { run: run.to_string() });
+    archiver.append_events(filler.chain([LogEvent::Gap(gap.clone())]).collect()).await.expect("logged");
 
     let mut all = omissions(&fixture, Date::MIN).await;
     assert_eq!((all.expired.len(), all.erased_records, all.notes().len()), (1, 1, 3));
     assert_eq!(omissions(&fixture, yesterday).await, Omissions { erased_records: 1, ..Omissions::default() });
     let request = v1::SearchAuditRequest { filter: Some(number_filter(BOB)), ..v1::SearchAuditRequest::default() };
     assert_eq!(
-        fixture.audit.search(READER, request).await.expect("the search should succeed").diagnostics,
+        fixture.audit.search(FULL_ACCESS, request).await.expect("the search should succeed").diagnostics,
         all.notes()
     );
     all.merge(&all.clone());

@@ -6,10 +6,10 @@ mod violations;
 mod year;
 
 use dnc_audit::testing::*;
-use dnc_audit::{Format, JOB_TIMEOUT, convert};
+use dnc_audit::{AuditExportFormat, JOB_TIMEOUT, convert};
 use dnc_clock::now_ms;
-use dnc_cluster::testing::{clear, number};
-use dnc_core::registry::{Content, Coverage, Source};
+use dnc_cluster::testing::{clear_evaluation, number};
+use dnc_core::registry::{ContentSummary, Coverage, SourceFile};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::verdict::Evaluation;
 use dnc_pipeline::AuditSink;
@@ -20,20 +20,28 @@ use tokio::time::Instant;
 use super::*;
 
 /// The content of a list version that is dated `at_ms` and covers all area codes.
-fn list_content(at_ms: u64) -> Content {
-    let source = Source {
+fn list_content(at_ms: u64) -> ContentSummary {
+    let source = SourceFile {
         list_date: convert::utc_date(at_ms),
         file: "all.txt".into(),
         sha256: [0; 32],
         numbers: 0,
-        changed: None,
+        last_change: None,
     };
     let (by_area, additions, unconfirmed, report) = Default::default();
-    Content { coverage: Coverage::Everywhere(source), numbers: 0, by_area, checksum: 0, additions, unconfirmed, report }
+    ContentSummary {
+        coverage: Coverage::Everywhere(source),
+        numbers: 0,
+        by_area,
+        checksum: 0,
+        additions,
+        unconfirmed,
+        report,
+    }
 }
 
 trait ComplianceExt {
-    fn compliance(&self) -> Compliance;
+    fn compliance(&self) -> ComplianceService;
 
     async fn report(&self, days: std::ops::RangeInclusive<jiff::civil::Date>) -> v1::AuditReport {
         let period =
@@ -49,7 +57,7 @@ trait ComplianceExt {
 }
 
 impl ComplianceExt for AuditFixture {
-    fn compliance(&self) -> Compliance {
-        Compliance::new(self.fake.shared(), self.audit.clone(), &std::env::temp_dir())
+    fn compliance(&self) -> ComplianceService {
+        ComplianceService::new(self.fake.shared(), self.audit.clone(), &std::env::temp_dir())
     }
 }

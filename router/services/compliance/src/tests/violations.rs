@@ -1,7 +1,10 @@
-//! Which reported calls are violations.
+//! Tests which reported calls are violations.
+//!
+//! A report's safe harbor requirements are, in order: federal list age, calls scrubbed, internal DNC list honored, and
+//! records kept.
 
 use dnc_clock::{format_rfc3339, today};
-use dnc_cluster::testing::listed;
+use dnc_cluster::testing::listed_evaluation;
 use dnc_core::audit::{Actor, TenantAuditPolicy};
 use dnc_core::catalog::{Change, Decision};
 use dnc_core::command::{Addition, ShardCommand};
@@ -9,7 +12,7 @@ use dnc_core::ids::{RequestId, ShardId};
 use dnc_core::suppression::{Origin, Suppression};
 use dnc_core::tenant::SettingsPatch;
 use dnc_core::verdict::{Cause, Verdict};
-use dnc_proof::facts::Outcome;
+use dnc_proof::facts::RecordOutcome;
 
 use super::*;
 
@@ -24,7 +27,7 @@ pub async fn fixture_with_history() -> AuditFixture {
     let (fake, start_ms) = (&fixture.fake, called_ms() - DAY_MS);
     let registry = fake.snapshot().catalog.registry_named("federal").expect("created").id;
     let Decision::Version { id: version, .. } =
-        fake.change(Change::BeginVersion { registry, load: 1, now_ms: start_ms })
+        fake.change(Change::BeginVersion { registry, import_id: 1, now_ms: start_ms })
     else {
         panic!("not started");
     };
@@ -39,8 +42,8 @@ pub async fn fixture_with_history() -> AuditFixture {
 
 /// Records a CLEAR check 1 hour before the call.
 async fn record_clear_check(fixture: &AuditFixture, phone_number: &str, valid_until_ms: Option<u64>) {
-    let evaluation = Evaluation { evidence: vec![], valid_until_ms, ..clear("federal") };
-    check_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms() - 3_600_000, &[phone_number], evaluation).await;
+    let evaluation = Evaluation { evidence: vec![], valid_until_ms, ..clear_evaluation("federal") };
+    record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms() - 3_600_000, &[phone_number], evaluation).await;
 }
 
 /// Reports a call to each number, and returns the report of that day.
@@ -68,7 +71,7 @@ async fn an_opt_out_of_any_age_makes_a_call_a_violation_until_it_expires() {
     let fixture = fixture_with_history().await;
     let actor = Actor { at_ms: called_ms() - 400 * DAY_MS, ..Actor::default() };
     for (phone_number, expires_at) in [(ANN, String::new()), (BOB, format_rfc3339(called_ms() - DAY_MS))] {
-        let added = Outcome::new(convert::OPT_OUT_ADDED).with("scope", "tenant").with("expires_at", expires_at);
+        let added = RecordOutcome::new(convert::OPT_OUT_ADDED).with("scope", "tenant").with("expires_at", expires_at);
         fixture.audit.record_action(Some(DEFAULT_TENANT_ID), &actor, Some(number(phone_number)), &added);
         record_clear_check(&fixture, phone_number, None).await;
     }
@@ -90,10 +93,10 @@ async fn a_check_expires_at_the_time_in_its_record() {
 #[tokio::test]
 async fn a_list_without_an_age_limit_makes_no_call_stale() {
     let fixture = fixture_with_history().await;
-    let mut evaluation = Evaluation { valid_until_ms: None, ..listed("partner") };
+    let mut evaluation = Evaluation { valid_until_ms: None, ..listed_evaluation("partner") };
     evaluation.evidence[0].source.as_mut().expect("a list").list_date = convert::utc_date(called_ms() - 60 * DAY_MS);
     (evaluation.verdict, evaluation.reasons) = (dnc_core::verdict::Verdict::Clear, vec![]);
-    check_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms(), &[ANN], evaluation).await;
+    record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms(), &[ANN], evaluation).await;
     let report = report_calls(&fixture, &[ANN]).await;
     assert_eq!((report.calls, violations(&report)), (1, vec![]));
 }
@@ -105,7 +108,8 @@ async fn call_with_check_past_retention_is_undetermined_despite_later_hold() {
         let patch = SettingsPatch { audit: Some(audit), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
         fixture.fake.change(Change::PatchTenant(patch.into()));
     };
-    check_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms() - 20 * DAY_MS, &[ANN], clear("federal")).await;
+    record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms() - 20 * DAY_MS, &[ANN], clear_evaluation("federal"))
+        .await;
     record_clear_check(&fixture, BOB, None).await;
     assert_eq!(report_calls(&fixture, &[ANN, BOB]).await.undetermined, 0);
     set_policy(TenantAuditPolicy { keep_checks: 10, ..TenantAuditPolicy::default() });
@@ -132,7 +136,7 @@ async fn a_backdated_opt_out_is_a_dated_amendment_in_the_report_the_export_and_t
     record_clear_check(&fixture, BOB, None).await;
     assert_eq!(report_calls(&fixture, &[ANN, BOB]).await.violations, 0);
     let actor = Actor { at_ms: now_ms() + 1, ..Actor::default() };
-    let added = Outcome::new(convert::OPT_OUT_ADDED)
+    let added = RecordOutcome::new(convert::OPT_OUT_ADDED)
         .with("scope", "tenant")
         .with("added_at", format_rfc3339(called_ms() - DAY_MS));
     fixture.audit.record_action(Some(DEFAULT_TENANT_ID), &actor, Some(number(ANN)), &added);
@@ -169,10 +173,11 @@ async fn a_backdated_opt_out_is_a_dated_amendment_in_the_report_the_export_and_t
 async fn federal_list_age_is_measured_at_the_call_regardless_of_max_age_and_period() {
     for (age_days, expected) in [(31, ["met"; 4]), (32, ["not_met", "not_met", "met", "met"])] {
         let fixture = fixture_with_history().await;
-        let mut evaluation = Evaluation { valid_until_ms: Some(called_ms() + 50 * DAY_MS), ..clear("federal") };
+        let mut evaluation =
+            Evaluation { valid_until_ms: Some(called_ms() + 50 * DAY_MS), ..clear_evaluation("federal") };
         evaluation.evidence[0].source.as_mut().expect("a list").list_date =
             convert::utc_date(called_ms() - age_days * DAY_MS);
-        check_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms() - 20 * DAY_MS, &[ANN], evaluation).await;
+        record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms() - 20 * DAY_MS, &[ANN], evaluation).await;
         assert_eq!(safe_harbor_states(&report_calls(&fixture, &[ANN]).await), expected);
         assert_eq!(
             safe_harbor_states(&fixture.report(convert::utc_date(called_ms() - 25 * DAY_MS)..=today()).await),
@@ -184,7 +189,8 @@ async fn federal_list_age_is_measured_at_the_call_regardless_of_max_age_and_peri
 #[tokio::test]
 async fn report_and_evidence_warn_if_recording_was_off() {
     let fixture = fixture_with_history().await;
-    let has_warning = |report: v1::AuditReport| report.omissions.iter().any(|it| it.contains("recording was off"));
+    let has_warning =
+        |report: v1::AuditReport| report.omissions.iter().any(|omission| omission.contains("recording was off"));
     assert!(!has_warning(fixture.report(today()..=today()).await));
     let audit =
         Some(TenantAuditPolicy { recording: dnc_core::audit::RecordingMode::Off, ..TenantAuditPolicy::default() });
@@ -193,7 +199,7 @@ async fn report_and_evidence_warn_if_recording_was_off() {
     assert!(has_warning(fixture.report(today()..=today()).await));
     assert!(!has_warning(report_calls(&fixture, &[ANN]).await), "recording was still on yesterday");
     let omissions = fixture.evidence(ANN).await.expect("evidence").omissions;
-    assert!(omissions.iter().any(|it| it.contains("recording was off")), "{omissions:?}");
+    assert!(omissions.iter().any(|omission| omission.contains("recording was off")), "{omissions:?}");
 }
 
 #[tokio::test]
@@ -239,25 +245,25 @@ async fn evidence_flags_proofs_that_contain_redacted_numbers() {
 #[tokio::test]
 async fn report_counts_records_and_lists_calls_without_a_clear_check() {
     let fixture = violations::fixture_with_history().await;
-    let (called, third, fourth) = (convert::midnight_ms(today()) - DAY_MS, "+12015550102", "+12015550103");
-    let unknown = Evaluation { verdict: Verdict::Unknown(Cause::Stale), ..clear("federal") };
+    let (day_start_ms, third, fourth) = (convert::midnight_ms(today()) - DAY_MS, "+12015550102", "+12015550103");
+    let unknown = Evaluation { verdict: Verdict::Unknown(Cause::Stale), ..clear_evaluation("federal") };
     for (at_ms, number, evaluation) in [
-        (called - DAY_MS, ANN, Evaluation { evidence: vec![], ..clear("federal") }),
-        (called, BOB, listed("federal")),
-        (called, third, unknown),
+        (day_start_ms - DAY_MS, ANN, Evaluation { evidence: vec![], ..clear_evaluation("federal") }),
+        (day_start_ms, BOB, listed_evaluation("federal")),
+        (day_start_ms, third, unknown),
     ] {
-        check_at(&fixture.audit, DEFAULT_TENANT_ID, at_ms, &[number], evaluation).await;
+        record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, at_ms, &[number], evaluation).await;
     }
     let call = |number: &str| v1::MadeCall {
         phone_number: number.into(),
-        called_at: format_rfc3339(called + 9_000),
+        called_at: format_rfc3339(day_start_ms + 9_000),
         ..v1::MadeCall::default()
     };
     for _ in 0..2 {
         let calls = v1::ReportCallsRequest { calls: [ANN, BOB, third, fourth].map(call).into() };
         fixture.compliance().report_calls(DEFAULT_TENANT_ID, calls, JOB_TIMEOUT).await.expect("recorded");
     }
-    let day = convert::utc_date(called).to_string();
+    let day = convert::utc_date(day_start_ms).to_string();
     let period = Some(v1::Period { start_date: day.clone(), end_date: day, days: 1 });
     let base = v1::ComplianceReport { period, total_checks: 2, ..v1::ComplianceReport::default() };
     let report =

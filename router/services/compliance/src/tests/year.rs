@@ -17,7 +17,7 @@ use dnc_core::suppression::{Origin, Removal, Scope, Suppression};
 use dnc_core::tenant::SettingsPatch;
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proof::entry::RecordKind;
-use dnc_proof::facts::{Fact, Outcome};
+use dnc_proof::facts::{Fact, RecordOutcome};
 use dnc_proof::records::Record;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -44,7 +44,8 @@ struct Call {
     reported: Option<u64>,
 }
 
-/// The reference model: every event of the simulation, with its time.
+/// The reference model: every event of the simulation, with its time. `lists` has the versions of each of [`LISTS`], as
+/// a load time and the listed people.
 #[derive(Default)]
 struct Model {
     lists: [Vec<(u64, BTreeSet<u64>)>; 3],
@@ -56,7 +57,7 @@ struct Model {
     calls: Vec<Call>,
 }
 
-fn in_force(spans: &[Span], person: u64, at: u64) -> impl Iterator<Item = &Span> {
+fn active_spans(spans: &[Span], person: u64, at: u64) -> impl Iterator<Item = &Span> {
     spans.iter().filter(move |span| span.person == person && (span.from..span.until).contains(&at))
 }
 
@@ -76,9 +77,9 @@ impl Model {
         let (deleted, kept): (Vec<usize>, Vec<usize>) = used.partition(|list| {
             self.version(*list, at) + KEPT_VERSIONS <= self.version(*list, queried_at) || is_retired(*list)
         });
-        let has_consent = in_force(&self.consents, person, at).next().is_some();
+        let has_consent = active_spans(&self.consents, person, at).next().is_some();
         let is_on_list = |list: &usize| self.lists[*list][self.version(*list, at)].1.contains(&person);
-        if in_force(&self.opt_outs, person, at).next().is_some() {
+        if active_spans(&self.opt_outs, person, at).next().is_some() {
             "opted_out"
         } else if kept.iter().any(|list| is_on_list(list) && !(*list == 0 && has_consent)) {
             "listed"
@@ -94,9 +95,9 @@ impl Model {
     fn conclusion(&self, call: &Call) -> &'static str {
         let Call { person, at, reported } = *call;
         let verdict = self.verdict(person, at, reported.expect("reported"));
-        let check = self.checks.iter().rfind(|it| it.0 == person && it.1 <= at && at - it.1 <= 31 * DAY_MS);
-        let is_requested = |it: &Span| it.person == person && (it.requested..it.from).contains(&at);
-        match (check.map(|it| (it.2, it.3)), verdict) {
+        let check = self.checks.iter().rfind(|check| check.0 == person && check.1 <= at && at - check.1 <= 31 * DAY_MS);
+        let is_requested = |span: &Span| span.person == person && (span.requested..span.from).contains(&at);
+        match (check.map(|check| (check.2, check.3)), verdict) {
             (None, _) => "unchecked",
             (Some(("opted_out" | "listed", _)), _) => "listed",
             (Some(("stale", _)), _) => "unknown",
@@ -140,9 +141,9 @@ impl Simulation {
     }
 
     fn change(&self, change: Change) -> Decision {
-        let decision = self.fixture.fake.change(Change::Audited { by: self.actor(), change: Box::new(change) });
-        assert!(!matches!(decision, Decision::Refused(_)), "{decision:?}");
-        self.fixture.fake.change(Change::Archived { through: u64::MAX });
+        let decision = self.fixture.fake.change(Change::Audited { actor: self.actor(), change: Box::new(change) });
+        assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
+        self.fixture.fake.change(Change::TrimArchived { through: u64::MAX });
         decision
     }
 
@@ -156,7 +157,7 @@ impl Simulation {
     }
 
     /// Logs a change of an opt-out, as a node does.
-    fn log(&self, person: u64, id: u128, outcome: &Outcome) {
+    fn log(&self, person: u64, id: u128, outcome: &RecordOutcome) {
         let (id, context, outcome) =
             (&RequestId(id).to_string(), &convert::actor_context(&self.actor()).encode(), &outcome.encode());
         let record = Record { at_ms: self.now, micros: 0, number: phone(person).to_u64(), id, context, outcome };
@@ -171,8 +172,9 @@ impl Simulation {
         let share = if list == 0 { 0.4 } else { 0.05 };
         let people: BTreeSet<u64> = (0..PEOPLE).filter(|_| self.rng.random_bool(share)).collect();
         let (registry, now_ms) = (self.registry(LISTS[list].0), self.now);
-        let load = u128::from(now_ms) * 4 + list as u128;
-        let Decision::Version { id: version, .. } = self.change(Change::BeginVersion { registry, load, now_ms }) else {
+        let import_id = u128::from(now_ms) * 4 + list as u128;
+        let Decision::Version { id: version, .. } = self.change(Change::BeginVersion { registry, import_id, now_ms })
+        else {
             panic!("not started");
         };
         let (mut block, id) = (BlockBuilder::new(), phone(0).block());
@@ -210,7 +212,7 @@ impl Simulation {
         };
         let addition = Addition { number: phone(person), registry: self.registry("internal"), suppression };
         self.write(ShardCommand::Suppress(addition)).await;
-        let outcome = Outcome::new(convert::OPT_OUT_ADDED)
+        let outcome = RecordOutcome::new(convert::OPT_OUT_ADDED)
             .with("scope", "tenant")
             .with("requested_at", format_rfc3339(span.requested));
         self.log(person, span.id, &outcome.with("expires_at", expires_ms.map(format_rfc3339).unwrap_or_default()));
@@ -219,8 +221,9 @@ impl Simulation {
     }
 
     async fn remove_opt_outs(&mut self, person: u64) {
-        let entries: Vec<_> = in_force(&self.model.opt_outs, person, self.now).map(|span| RequestId(span.id)).collect();
-        entries.iter().for_each(|id| self.log(person, id.0, &Outcome::new(convert::OPT_OUT_REMOVED)));
+        let entries: Vec<_> =
+            active_spans(&self.model.opt_outs, person, self.now).map(|span| RequestId(span.id)).collect();
+        entries.iter().for_each(|id| self.log(person, id.0, &RecordOutcome::new(convert::OPT_OUT_REMOVED)));
         let (request, number, registry) = (RequestId(self.now.into()), phone(person), self.registry("internal"));
         let removal = self.removal();
         self.write(ShardCommand::Unsuppress { request, number, registry, tenant: DEFAULT_TENANT_ID, entries, removal })
@@ -233,7 +236,7 @@ impl Simulation {
         let exemption = Exemption {
             id: RequestId(span.id),
             tenant: DEFAULT_TENANT_ID,
-            basis: Basis::Consent,
+            basis: Basis::WrittenConsent,
             since: convert::utc_date(self.now),
             expires_ms: Some(span.until).filter(|until| *until < u64::MAX),
             granted_ms: self.now,
@@ -253,11 +256,12 @@ impl Simulation {
     async fn check(&mut self, person: u64) {
         let (verdict, expiry) = (self.model.verdict(person, self.now, self.now), self.model.federal_expiry(self.now));
         let evaluation = match verdict {
-            "clear" => Evaluation { valid_until_ms: Some(expiry), evidence: vec![], ..clear("national") },
-            "stale" => Evaluation { verdict: Verdict::Unknown(Cause::Stale), ..clear("national") },
-            _ => Evaluation { verdict: Verdict::Listed, ..clear("national") },
+            "clear" => Evaluation { valid_until_ms: Some(expiry), evidence: vec![], ..clear_evaluation("national") },
+            "stale" => Evaluation { verdict: Verdict::Unknown(Cause::Stale), ..clear_evaluation("national") },
+            _ => Evaluation { verdict: Verdict::Listed, ..clear_evaluation("national") },
         };
-        check_at(&self.fixture.audit, DEFAULT_TENANT_ID, self.now, &[&phone(person).to_string()], evaluation).await;
+        record_checks_at(&self.fixture.audit, DEFAULT_TENANT_ID, self.now, &[&phone(person).to_string()], evaluation)
+            .await;
         self.model.checks.push((person, self.now, verdict, expiry));
     }
 
@@ -345,12 +349,12 @@ async fn reports_of_a_random_year_match_the_model() {
             sim.step().await;
         }
         sim.report_calls().await;
-        // Later settings change nothing.
+        // Later changes to the settings must not affect the reports.
         let audit = Some(TenantAuditPolicy { hold: Some("demand letter".into()), ..TenantAuditPolicy::default() });
         sim.change(Change::PatchTenant(SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into()));
         sim.change(Change::RetireRegistry { registry: sim.registry("litigators") });
         // A reader waits only a few seconds for the archive, and then reports an omission.
-        sim.fixture.archive().await;
+        sim.fixture.archive_pending().await;
 
         let short_periods =
             (0..6).map(|_| (sim.rng.random_range(start..sim.now), sim.rng.random_range(0..20) * DAY_MS));

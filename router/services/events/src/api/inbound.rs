@@ -51,12 +51,12 @@ async fn receive(
         Err(error) => error,
     };
     let mut response = Problem::from_failure(&error).into_response();
-    if matches!(error, Error::NotSigned | Error::NeedsPassword) {
+    if matches!(error, Error::InvalidSignature | Error::NeedsPassword) {
         response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"dnc\""));
     }
     response.extensions_mut().insert(RejectionReason(match error {
         Error::NeedsPassword => None,
-        Error::NotSigned => Some("the request is not signed with the webhook's secret".into()),
+        Error::InvalidSignature => Some("the request is not signed with the webhook's secret".into()),
         error => Some(error.to_string()),
     }));
     response

@@ -1,4 +1,6 @@
-//! The gRPC and REST API of events, webhooks and text replies.
+//! The gRPC and REST API of events, webhooks and text (SMS) replies.
+//!
+//! The temporary cluster of a restore drill (a test restore) delivers no outbound webhooks.
 
 mod inbound;
 mod operations;

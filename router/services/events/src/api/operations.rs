@@ -1,4 +1,7 @@
-//! Handlers for subscriptions, webhooks and reviews of text replies.
+//! Handlers for event subscriptions, webhooks, and reviews of SMS replies that may be opt-outs.
+//!
+//! A *resync* resends all active opt-outs to a webhook. The last argument of `Reviews::resolve` is whether the reply is
+//! an opt-out.
 
 use dnc_api::grpc::Responses;
 use dnc_api::{Call, Result};

@@ -1,4 +1,8 @@
 //! OpenAPI schemas for the JSON events that streams and webhooks send.
+//!
+//! In these, *suppressed* means that an opt-out was added, and *released* that it was removed or expired. A *resync*
+//! resends all active opt-outs. A provider is `held` if its new list failed a safety check. The *gate* is the endpoint
+//! that allows or denies calls.
 
 #![expect(dead_code, reason = "these types only describe JSON that `dnc_events` writes")]
 

@@ -29,7 +29,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// The limit on client messages within one `PING_INTERVAL`.
 const MAX_REQUESTS_PER_INTERVAL: u32 = 100;
 const MAX_REQUEST_BYTES: usize = 64 << 10;
-/// The time limit for sending the closing event and the close frame.
+/// The time limit for sending the closing event and the close frame. Close code 1012 is "service restart", and the
+/// others are 4000 plus the matching HTTP status.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize)]
@@ -49,7 +50,7 @@ enum ClientMessage {
 /// One client's WebSocket connection.
 struct Connection {
     socket: WebSocket,
-    is_strict: bool,
+    is_strict_cloud_events: bool,
     /// The cursor of the last message sent.
     cursor: String,
 }
@@ -104,19 +105,22 @@ async fn connect(
         .max_message_size(MAX_REQUEST_BYTES)
         .max_frame_size(MAX_REQUEST_BYTES);
     let upgrade = upgrade.protocols([CLOUD_EVENTS_PROTOCOL]);
-    let is_strict = upgrade.selected_protocol().is_some();
-    Ok(upgrade
-        .on_upgrade(move |socket| Box::pin(Connection { socket, is_strict, cursor: String::new() }.run(subscriber))))
+    let is_strict_cloud_events = upgrade.selected_protocol().is_some();
+    Ok(upgrade.on_upgrade(move |socket| {
+        Box::pin(Connection { socket, is_strict_cloud_events, cursor: String::new() }.run(subscriber))
+    }))
 }
 
 async fn handle_request(subscriber: &mut Subscriber, request: &[u8]) -> Message {
     let subscription = &mut subscriber.subscription;
     let result = match serde_json::from_slice(request) {
         Ok(ClientMessage::Subscribe { filters, cursor }) => {
-            Box::pin(subscription.set(&v1::SubscribeRequest { filter: filters, cursor: cursor.unwrap_or_default() }))
-                .await
+            Box::pin(
+                subscription.set_filter(&v1::SubscribeRequest { filter: filters, cursor: cursor.unwrap_or_default() }),
+            )
+            .await
         }
-        Ok(ClientMessage::Unsubscribe) => Ok(subscription.unset()),
+        Ok(ClientMessage::Unsubscribe) => Ok(subscription.clear_filter()),
         Ok(ClientMessage::Ping) => Ok(subscription.control_message("dnc.stream.pong", json!({}))),
         Err(_) => {
             let usage = r#"must be JSON such as {"type": "subscribe", "filters": {"event_types": [], "phone_patterns": [], "providers": [], "severities": []}}"#;
@@ -198,7 +202,8 @@ impl Connection {
     }
 
     async fn send_message(&mut self, message: Message) -> Result<(), Option<StreamCloseReason>> {
-        self.send_frame(Frame::text(if self.is_strict { message.json() } else { message.compat_json() })).await?;
+        self.send_frame(Frame::text(if self.is_strict_cloud_events { message.json() } else { message.compat_json() }))
+            .await?;
         if !message.cursor.is_empty() {
             self.cursor = message.cursor;
         }

@@ -1,5 +1,8 @@
 //! A client of the event stream on any transport (gRPC, SSE or WebSocket). Decides when its stream closes, and writes
 //! the opening and closing to the audit log.
+//!
+//! In those audit records, `door` is the transport, and `why` is the close reason, or `left` if the client
+//! disconnected.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +12,7 @@ use dnc_cluster::{SharedCluster, actor};
 use dnc_core::audit::Actor;
 use dnc_core::ids::TenantId;
 use dnc_pipeline::{AuditSink, Session};
-use dnc_proof::facts::Outcome;
+use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 use futures::future::{BoxFuture, pending};
 use futures::{FutureExt, Stream, StreamExt, stream};
@@ -64,7 +67,7 @@ impl Subscriber {
                 .map_or(StreamCloseReason::Shutdown, |()| StreamCloseReason::KeyInvalidated)
         };
         let (audit, actor) = (Arc::clone(call.pipeline.audit()), actor::current());
-        audit.record_action(Some(tenant), &actor, None, &Outcome::new("stream_opened").with("door", transport));
+        audit.record_action(Some(tenant), &actor, None, &RecordOutcome::new("stream_opened").with("door", transport));
         Ok(Subscriber {
             subscription,
             session,
@@ -105,7 +108,7 @@ impl Subscriber {
         mut self,
         request: &v1::SubscribeRequest,
     ) -> Result<impl Stream<Item = Message> + use<>, Error> {
-        let first = self.subscription.set(request).await?;
+        let first = self.subscription.set_filter(request).await?;
         let (sender, messages) = mpsc::channel(CHANNEL_CAPACITY);
         let mut cursor = first.cursor.clone();
         // Use a separate task. A stream that the client does not read is never polled, so it could never disconnect the
@@ -145,7 +148,7 @@ async fn suspended(cluster: &SharedCluster, tenant: TenantId) {
 
 impl Drop for Subscriber {
     fn drop(&mut self) {
-        let outcome = Outcome::new("stream_closed")
+        let outcome = RecordOutcome::new("stream_closed")
             .with("door", self.transport)
             .with("opened_at", dnc_clock::format_rfc3339(self.actor.at_ms))
             .with("why", self.close_reason.map_or("left", StreamCloseReason::as_str))

@@ -10,7 +10,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::cell::CellName;
 use dnc_core::ids::RequestId;
 use dnc_core::registry::MAX_NAME_LEN;
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_core::webhook::Direction;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ use super::Webhooks;
 use super::replies::ReplyIntent;
 use crate::telemetry;
 
-/// Unauthenticated clients can cause rejections, but never more than one write per interval.
+/// Unauthenticated clients can cause rejections, but at most one write per router and interval.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 /// The most webhook paths that are tracked while the router has no catalog.
 const MAX_UNRESOLVED_PATHS: usize = 64;
@@ -32,8 +32,10 @@ pub struct Activity {
     /// The time and classification of the last message.
     pub last_message: Option<(u64, String)>,
     /// The time and reason of the last rejected request.
-    pub last_refusal: Option<(u64, String)>,
-    pub refusals: u64,
+    #[serde(rename = "last_refusal")]
+    pub last_rejection: Option<(u64, String)>,
+    #[serde(rename = "refusals")]
+    pub rejections: u64,
 }
 
 /// Activity by webhook ID.
@@ -50,8 +52,8 @@ pub struct ActivityBuffer {
 impl Activity {
     fn merge(&mut self, other: &Activity) {
         self.last_message = self.last_message.take().max(other.last_message.clone());
-        self.last_refusal = self.last_refusal.take().max(other.last_refusal.clone());
-        self.refusals += other.refusals;
+        self.last_rejection = self.last_rejection.take().max(other.last_rejection.clone());
+        self.rejections += other.rejections;
     }
 }
 
@@ -67,7 +69,7 @@ impl ActivityBuffer {
         let inbound =
             || tenant.webhooks.iter().filter(|(_, webhook)| matches!(webhook.direction, Direction::Inbound(_)));
         let is_known = inbound().any(|(candidate, _)| candidate == name);
-        if let Some((_, reason)) = activity.last_refusal.as_mut().filter(|_| !is_known) {
+        if let Some((_, reason)) = activity.last_rejection.as_mut().filter(|_| !is_known) {
             *reason = "a request named a webhook that this tenant does not have".into();
         }
         for (_, webhook) in inbound().filter(|(candidate, _)| !is_known || *candidate == name) {
@@ -79,10 +81,10 @@ impl ActivityBuffer {
 impl Webhooks {
     /// Counts a rejected request to an inbound webhook. `reason` must not quote anything from the request.
     pub fn record_rejection(&self, tenant: &str, name: &str, reason: String) {
-        telemetry::inbound("refused");
+        telemetry::record_inbound("refused");
         let (snapshot, activity) = (
             self.cluster.snapshot(),
-            Activity { last_refusal: Some((now_ms(), reason)), refusals: 1, last_message: None },
+            Activity { last_rejection: Some((now_ms(), reason)), rejections: 1, last_message: None },
         );
         if can_serve(&snapshot.catalog) {
             return self.activity.record_by_name(&snapshot.catalog, (tenant, name), activity);
@@ -95,23 +97,24 @@ impl Webhooks {
         }
     }
 
-    /// Periodically flushes this router's inbound activity until `stop` is canceled.
+    /// Periodically flushes this router's inbound activity until `stop` is canceled. The cell exists from feature
+    /// level 5.
     pub async fn run_activity_flusher(self, stop: CancellationToken) {
         while stop.run_until_cancelled(sleep(FLUSH_INTERVAL)).await.is_some() {
-            let current = self.cluster.snapshot();
-            if !can_serve(&current.catalog) || current.catalog.level < TENANT_ISOLATION {
+            let snapshot = self.cluster.snapshot();
+            if !can_serve(&snapshot.catalog) || snapshot.catalog.level < LEVEL_5 {
                 continue;
             }
             let unresolved = std::mem::take(&mut *self.activity.unresolved.lock());
             unresolved.into_iter().for_each(|((tenant, name), activity)| {
-                self.activity.record_by_name(&current.catalog, (&tenant, &name), activity)
+                self.activity.record_by_name(&snapshot.catalog, (&tenant, &name), activity)
             });
             let pending = std::mem::take(&mut *self.activity.by_id.lock());
             if !pending.is_empty()
-                && stop.run_until_cancelled(self.flush_activity(&current.catalog, &pending)).await != Some(true)
+                && stop.run_until_cancelled(self.flush_activity(&snapshot.catalog, &pending)).await != Some(true)
             {
-                let mut current = self.activity.by_id.lock();
-                pending.iter().for_each(|(id, activity)| current.entry(*id).or_default().merge(activity));
+                let mut buffered = self.activity.by_id.lock();
+                pending.iter().for_each(|(id, activity)| buffered.entry(*id).or_default().merge(activity));
             }
         }
     }

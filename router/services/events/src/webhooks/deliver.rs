@@ -1,11 +1,11 @@
 //! Delivers the events of one outbound webhook and saves its progress.
 //!
-//! No event is abandoned unless a user skips it. If the target accepts nothing for a day, the webhook is paused, and it
-//! continues from the same position when resumed.
+//! A failed event is retried until it is accepted or a user skips it. If the target accepts nothing for a day, or
+//! returns 410 Gone, the webhook is paused, and it continues from the same position when resumed.
 //!
-//! Events that the target rejects are parked: set aside and retried without blocking other numbers. If they exceed the
-//! parking limit, the webhook is marked as having missed events. Once the target accepts the parked ones, a resync
-//! resends all active opt-outs.
+//! Events that the target rejects are parked: set aside and retried without blocking other numbers. Those beyond the
+//! parking limit are dropped, and the webhook is marked as having missed events. Once the target has accepted most of
+//! the parked ones, a resync resends all active opt-outs.
 //!
 //! State is saved in cells, which are versioned values in shard 0.
 
@@ -18,7 +18,7 @@ use dnc_cluster::{cells, commit};
 use dnc_core::catalog::Change;
 use dnc_core::cell::CellName;
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_core::webhook::{Direction, Outbound, Webhook};
 use dnc_optouts::suppress::SearchRequest;
 use dnc_proto::v1;
@@ -91,7 +91,7 @@ struct DeliveryWorker {
     page_due: Instant,
     /// The versions of the cells for the parked events and the delivery log. `None` below feature level 5, which has
     /// neither.
-    versions: Option<(u64, u64)>,
+    cell_versions: Option<(u64, u64)>,
     log: VecDeque<Attempt>,
     /// When to save the delivery log. `None` if it is unchanged.
     log_due: Option<Instant>,
@@ -133,7 +133,7 @@ impl Delivery {
             progress.failing.take_if(|failing| failing.edition != self.webhook.edition);
             progress.resync_failing.take_if(|failing| failing.edition != self.webhook.edition);
             if progress.cursor.is_empty() {
-                progress.cursor.clone_from(&self.outbound.from);
+                progress.cursor.clone_from(&self.outbound.start_cursor);
             }
             // Discard a cursor from before a restore. Resuming the webhook gives it a new start cursor.
             let saved = cursor::decode(&progress.cursor, catalog).inspect_err(|_| progress.cursor.clear())?;
@@ -148,7 +148,7 @@ impl Delivery {
             if let Some(id) =
                 options.resync.filter(|id| progress.resync.as_ref().is_none_or(|current| current.id != *id))
             {
-                progress.resync = Some(Resync { id, began_ms: now_ms(), next_page: Some(String::new()) });
+                progress.resync = Some(Resync { id, started_ms: now_ms(), next_page: Some(String::new()) });
                 progress.overflow_ms = 0;
             }
             Ok(Checkpoint { cursor: progress.cursor.clone(), resync: progress.resync.clone() })
@@ -162,7 +162,7 @@ impl Delivery {
     /// Records a failure, and returns when the current run of failures started.
     fn record_failure(&self, current: &mut Option<OngoingFailure>, reason: &str) -> u64 {
         let since_ms = current.as_ref().map_or_else(now_ms, |failing| failing.since_ms);
-        *current = Some(OngoingFailure { edition: self.webhook.edition, since_ms, why: reason.into() });
+        *current = Some(OngoingFailure { edition: self.webhook.edition, since_ms, reason: reason.into() });
         since_ms
     }
 
@@ -202,7 +202,7 @@ impl DeliveryWorker {
                 Err(ExitReason::Restart(reason)) => format!("{CANNOT_START_PREFIX}: {reason}"),
                 result => {
                     delivery.with_progress(|progress| {
-                        progress.failing.take_if(|failing| failing.why.starts_with(CANNOT_START_PREFIX))
+                        progress.failing.take_if(|failing| failing.reason.starts_with(CANNOT_START_PREFIX))
                     });
                     return result;
                 }
@@ -217,7 +217,7 @@ impl DeliveryWorker {
     async fn start(delivery: Arc<Delivery>) -> Result<Self, ExitReason> {
         let to_exit = |error: Error| match error {
             // A cluster that was restored as a test must not call the production targets.
-            Error::OtherCluster => ExitReason::Pause("it was restored from a backup".into()),
+            Error::ForeignCursor => ExitReason::Pause("it was restored from a backup".into()),
             other => ExitReason::Restart(other.to_string()),
         };
         let (checkpoint, Delivery { webhooks, tenant, outbound, .. }) =
@@ -228,9 +228,9 @@ impl DeliveryWorker {
             filter: Some(filter_to_proto(outbound.filter.clone())),
             cursor: checkpoint.cursor.clone(),
         };
-        subscription.set(&request).await.map_err(to_exit)?;
-        let (mut versions, mut parked, mut log) = (None, Vec::<OutgoingEvent>::new(), VecDeque::new());
-        if webhooks.cluster.reaches_level(TENANT_ISOLATION).await {
+        subscription.set_filter(&request).await.map_err(to_exit)?;
+        let (mut cell_versions, mut parked, mut log) = (None, Vec::<OutgoingEvent>::new(), VecDeque::new());
+        if webhooks.cluster.reaches_level(LEVEL_5).await {
             let (mut parked_version, log_version);
             ((parked_version, parked), (log_version, log)) =
                 (delivery.read_cell(CellName::Parked).await?, delivery.read_cell(CellName::DeliveryLog).await?);
@@ -241,11 +241,21 @@ impl DeliveryWorker {
             if parked.len() < count {
                 delivery.write_cell(CellName::Parked, &mut parked_version, &parked).await?;
             }
-            versions = Some((parked_version, log_version));
+            cell_versions = Some((parked_version, log_version));
         }
-        let queue = DeliveryQueue::new(checkpoint, parked, versions.is_some(), Instant::now());
+        let queue = DeliveryQueue::new(checkpoint, parked, cell_versions.is_some(), Instant::now());
         let (in_flight, page_due) = (JoinSet::new(), Instant::now());
-        Ok(Self { delivery, subscription, queue, in_flight, resync_page: None, page_due, versions, log, log_due: None })
+        Ok(Self {
+            delivery,
+            subscription,
+            queue,
+            in_flight,
+            resync_page: None,
+            page_due,
+            cell_versions,
+            log,
+            log_due: None,
+        })
     }
 
     async fn deliver(&mut self) -> ExitReason {
@@ -268,7 +278,7 @@ impl DeliveryWorker {
             *save_at = Instant::now() + SAVE_INTERVAL;
         }
         let now = Instant::now();
-        for event in self.queue.start(now) {
+        for event in self.queue.start_due(now) {
             let delivery = Arc::clone(&self.delivery);
             self.in_flight.spawn(async move {
                 let Delivery { webhooks, tenant, webhook, outbound, .. } = &*delivery;
@@ -295,13 +305,13 @@ impl DeliveryWorker {
     fn enqueue(&mut self, message: Message) {
         let (details, key) = (&message.event.details, message.event.key);
         if details.kind == EventKind::Gap && details.data["of"] == "opt_outs" {
-            self.delivery.with_progress(|progress| progress.missed_ms = now_ms());
+            self.delivery.with_progress(|progress| progress.loss_detected_ms = now_ms());
         }
-        if let Some((page, _)) = self.resync_page.as_mut().filter(|_| details.kind == EventKind::Released) {
+        if let Some((page, _)) = self.resync_page.as_mut().filter(|_| details.kind == EventKind::OptOutRemoved) {
             page.retain(|event| (event.key, event.number) != (key, message.event.number));
         }
         let checkpoint = Checkpoint { cursor: message.cursor.clone(), ..self.queue.last_checkpoint().clone() };
-        let event = (!matches!(details.kind, EventKind::Stream(_))).then(|| OutgoingEvent::from(message));
+        let event = (!matches!(details.kind, EventKind::Control(_))).then(|| OutgoingEvent::from(message));
         self.queue.push(event.filter(|event| self.delivery.should_send(event)), checkpoint, Instant::now(), now_ms());
     }
 
@@ -378,9 +388,10 @@ impl DeliveryWorker {
     /// Saves the parked events first, and only then advances the saved cursor past them.
     async fn save(&mut self) -> Result<(), ExitReason> {
         if self.queue.take_overflow() {
-            self.delivery.with_progress(|progress| (progress.missed_ms, progress.overflow_ms) = (now_ms(), now_ms()));
+            self.delivery
+                .with_progress(|progress| (progress.loss_detected_ms, progress.overflow_ms) = (now_ms(), now_ms()));
         }
-        if let Some((parked_version, log_version)) = &mut self.versions {
+        if let Some((parked_version, log_version)) = &mut self.cell_versions {
             if self.queue.take_dirty() {
                 self.delivery
                     .write_cell(CellName::Parked, parked_version, &self.queue.parked().collect::<Vec<_>>())
@@ -394,9 +405,11 @@ impl DeliveryWorker {
             (self.queue.checkpoint().clone(), self.queue.pending_stats());
         let (backlog, parked) = (self.subscription.backlog() + pending as u64, self.queue.parked().count() as u64);
         let overflow_ms = self.delivery.with_progress(|progress| {
-            if resync.as_ref().is_some_and(|resync| resync.next_page.is_none() && resync.began_ms >= progress.missed_ms)
+            if resync
+                .as_ref()
+                .is_some_and(|resync| resync.next_page.is_none() && resync.started_ms >= progress.loss_detected_ms)
             {
-                progress.missed_ms = 0;
+                progress.loss_detected_ms = 0;
             }
             (progress.cursor, progress.resync) = (cursor, resync);
             (progress.backlog, progress.oldest_ms, progress.parked) = (backlog, oldest_ms.unwrap_or(0), parked);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_cluster::cells;
-use dnc_cluster::lease::{Lease, Status};
+use dnc_cluster::lease::{Lease, LeaseStatus};
 use dnc_core::catalog::Catalog;
 use dnc_core::cell::CellName;
 use dnc_core::ids::{RequestId, TenantId};
@@ -32,7 +32,8 @@ pub const STALL_THRESHOLD: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Deliveries {
     /// The lease ID of the router that is delivering. `None` if it has released the lease.
-    by: Option<u64>,
+    #[serde(rename = "by")]
+    lease_holder: Option<u64>,
     /// The latest catalog revision at which deleted webhooks were pruned from `progress`.
     revision: u64,
     pub progress: BTreeMap<RequestId, DeliveryProgress>,
@@ -51,7 +52,8 @@ pub struct DeliveryProgress {
     pub oldest_ms: u64,
     pub parked: u64,
     /// When a loss of opt-out events was detected, or 0.
-    pub missed_ms: u64,
+    #[serde(rename = "missed_ms")]
+    pub loss_detected_ms: u64,
     /// The last replay that was started.
     pub replay: Option<RequestId>,
     pub resync: Option<Resync>,
@@ -65,18 +67,20 @@ pub struct DeliveryProgress {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Resync {
     pub id: RequestId,
-    pub began_ms: u64,
+    #[serde(rename = "began_ms")]
+    pub started_ms: u64,
     /// The cursor of the next page of opt-outs. `None` once the resync is complete.
     pub next_page: Option<String>,
 }
 
-/// An ongoing delivery failure, with its start time and latest error message (`why`).
+/// An ongoing delivery failure, with its start time and latest error message.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OngoingFailure {
     /// The resource version of the failing webhook. Changing or resuming the webhook resets the failure.
     pub edition: u64,
     pub since_ms: u64,
-    pub why: String,
+    #[serde(rename = "why")]
+    pub reason: String,
 }
 
 /// Iterates over the outbound webhooks of all tenants.
@@ -89,12 +93,15 @@ fn outbound_webhooks(catalog: &Catalog) -> impl Iterator<Item = (TenantId, &Stri
 }
 
 fn update_metrics(active: &[&DeliveryProgress], paused: usize) {
-    telemetry::webhooks(
+    telemetry::set_webhook_count(
         "failing",
         active.iter().filter(|progress| progress.failing.is_some() || progress.resync_failing.is_some()).count(),
     );
-    telemetry::webhooks("missed_events", active.iter().filter(|progress| progress.missed_ms > 0).count());
-    telemetry::webhooks("paused", paused);
+    telemetry::set_webhook_count(
+        "missed_events",
+        active.iter().filter(|progress| progress.loss_detected_ms > 0).count(),
+    );
+    telemetry::set_webhook_count("paused", paused);
     let oldest_ms = active.iter().map(|progress| progress.oldest_ms).filter(|ms| *ms > 0).min();
     let age_s = oldest_ms.map_or(0, |ms| dnc_clock::now_ms().saturating_sub(ms) / 1_000);
     telemetry::webhook_backlog(
@@ -140,8 +147,8 @@ impl Webhooks {
                 cells::read::<Deliveries>(&self.cluster, CellName::Deliveries).await.ok()
             };
             if let Some((version, deliveries)) = stop.run_until_cancelled(read_cell).await.flatten() {
-                let status = lease.status(deliveries.by, self.lease_watch.observe(version));
-                if self.secrets.has_key() && status != Status::Taken {
+                let status = lease.status(deliveries.lease_holder, self.lease_watch.observe(version));
+                if self.secrets.has_key() && status != LeaseStatus::HeldByOther {
                     self.deliver_all(&mut lease, version, deliveries, &stop).await;
                     update_metrics(&[], 0);
                 }
@@ -153,7 +160,7 @@ impl Webhooks {
     /// Returns when deliveries stalled, if the cell has been at `version` for at least `STALL_THRESHOLD`.
     pub(super) fn stalled_since_ms(&self, version: u64) -> Option<u64> {
         self.lease_watch
-            .sighting(version)
+            .first_observation(version)
             .filter(|observed| observed.at.elapsed() >= STALL_THRESHOLD)
             .map(|observed| observed.at_ms)
     }
@@ -166,12 +173,12 @@ impl Webhooks {
         deliveries: Deliveries,
         stop: &CancellationToken,
     ) {
-        let deliveries = Arc::new(Mutex::new(Deliveries { by: Some(lease.id()), ..deliveries }));
+        let deliveries = Arc::new(Mutex::new(Deliveries { lease_holder: Some(lease.id()), ..deliveries }));
         let (mut tasks, mut running) = (JoinSet::new(), HashMap::<(RequestId, u64), AbortHandle>::new());
         for version in first_version.. {
             if stop.is_cancelled() || outbound_webhooks(&self.cluster.snapshot().catalog).next().is_none() {
                 tasks.shutdown().await;
-                deliveries.lock().by = None;
+                deliveries.lock().lease_holder = None;
             }
             let current = deliveries.lock().prune_and_clone(&self.cluster.snapshot().catalog);
             let write = async {
@@ -183,7 +190,7 @@ impl Webhooks {
             } else {
                 lease.renew(write).await.is_ok()
             };
-            if !is_held || current.by.is_none() {
+            if !is_held || current.lease_holder.is_none() {
                 return;
             }
             let snapshot = self.cluster.snapshot();

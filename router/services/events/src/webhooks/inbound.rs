@@ -1,5 +1,5 @@
-//! Turns inbound text replies into opt-outs or reviews, and forwards the requests to the customer. START never removes
-//! an opt-out, because it is not consent to be called.
+//! Turns inbound SMS replies into opt-outs or, if they are ambiguous, manual reviews, and forwards the requests to the
+//! customer. START never removes an opt-out, because it is not consent to be called.
 
 use std::time::Duration;
 
@@ -53,18 +53,19 @@ impl Webhooks {
             snapshot.catalog.tenant_named(tenant).and_then(|tenant| Some((tenant.id, tenant.webhooks.get(name)?)));
         // The restore may bring the webhook back, so the provider must try again.
         let is_restore_pending = snapshot.catalog.awaits_restore() || snapshot.catalog.restoring.is_some();
-        let (tenant, webhook) = entry.ok_or(if is_restore_pending { Error::NotReady } else { Error::NotSigned })?;
-        let Direction::Inbound(inbound) = &webhook.direction else { return Err(Error::NotSigned) };
+        let (tenant, webhook) =
+            entry.ok_or(if is_restore_pending { Error::NotReady } else { Error::InvalidSignature })?;
+        let Direction::Inbound(inbound) = &webhook.direction else { return Err(Error::InvalidSignature) };
         let secret = self.verify(webhook, inbound, request)?;
         let slot =
             self.inbound_slots.try_acquire(Account::Tenant(tenant), 1, &snapshot.catalog).map_err(|_| Error::Busy)?;
         let process = async {
             // A failed message must not keep the others from being recorded.
             let mut result = Ok(());
-            for text in request.messages(inbound.provider)? {
-                match self.process_message(tenant, name, inbound, text).await {
+            for message in request.messages(inbound.provider)? {
+                match self.process_message(tenant, name, inbound, message).await {
                     Ok(intent) => {
-                        telemetry::inbound(intent.as_str());
+                        telemetry::record_inbound(intent.as_str());
                         self.activity.record_message(webhook.id, intent);
                     }
                     Err(error) => result = Err(error),
@@ -85,13 +86,13 @@ impl Webhooks {
         if inbound.provider == Provider::Bandwidth && !request.headers.contains_key(AUTHORIZATION) {
             return Err(Error::NeedsPassword);
         }
-        let previous = inbound.options.previous.as_ref().filter(|(_, until_ms)| now_ms() < *until_ms);
+        let previous = inbound.options.previous_secret.as_ref().filter(|(_, until_ms)| now_ms() < *until_ms);
         let previous =
             previous.and_then(|(encrypted, _)| self.secrets.open(WebhookSecretOwner(webhook.id), encrypted).ok());
         let current =
             self.secrets.open(WebhookSecretOwner(webhook.id), &webhook.secret).map_err(|_| Error::SecretUnavailable)?;
         let mut secrets = std::iter::once(current).chain(previous);
-        secrets.find(|secret| request.is_signed(inbound, secret, now_ms() / 1_000)).ok_or(Error::NotSigned)
+        secrets.find(|secret| request.is_signed(inbound, secret, now_ms() / 1_000)).ok_or(Error::InvalidSignature)
     }
 
     async fn process_message(

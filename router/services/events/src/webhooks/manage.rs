@@ -1,4 +1,7 @@
 //! Creates, updates and deletes webhooks.
+//!
+//! A webhook's `edition` is its resource version, which every change increments. `previous` is its secret from before a
+//! rotation, with the time until which that stays valid. For inbound webhooks, that needs feature level 5.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,7 +11,7 @@ use dnc_core::catalog::{CatalogRejection, Change};
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::registry::{SealedKey, check_name};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_core::webhook::{
     Direction, EventFilter, Inbound, InboundOptions, Outbound, OutboundOptions, Provider, Webhook,
 };
@@ -26,7 +29,7 @@ use crate::{Error, cursor};
 /// How long the previous secret stays valid after a rotation, in seconds.
 const DEFAULT_OVERLAP_S: u32 = 86_400;
 const MAX_OVERLAP_S: u32 = 30 * DEFAULT_OVERLAP_S;
-/// The headers that the router sets itself, besides those that start with `webhook-`.
+/// The headers that custom headers must not override, in addition to those that start with `webhook-`.
 const RESERVED_HEADERS: [&str; 9] = [
     "host",
     "content-type",
@@ -105,20 +108,28 @@ impl Webhooks {
             reject_for_vicidial("filter", requested_filter != v1::EventFilter::default(), &options)?;
             reject_for_vicidial("content_type", !content_type.is_empty(), &options)?;
             reject_if_set("scope", !scope.is_empty(), "inbound")?;
-            let url = self.outbound_url(&url, &options)?;
+            let url = self.validate_outbound_url(&url, &options)?;
             let filter = options.vicidial.as_ref().map_or_else(
                 || parse_filter(requested_filter),
                 |vicidial_settings| Ok(vicidial::filter(vicidial_settings)),
             )?;
             let reader = self.events.hub.register(tenant)?;
             reader.wait_for_heads().await?;
-            Direction::Outbound(Outbound { url, filter, from: reader.cursor(), previous: None, paused: None, options })
+            Direction::Outbound(Outbound {
+                url,
+                filter,
+                start_cursor: reader.cursor(),
+                previous_secret: None,
+                paused: None,
+                options,
+            })
         } else {
             reject_if_set("filter", requested_filter != v1::EventFilter::default(), "outbound")?;
             reject_if_set("headers", !headers.is_empty(), "outbound")?;
             reject_if_set("vicidial", vicidial_settings.is_some(), "outbound")?;
             reject_if_set("content_type", !content_type.is_empty(), "outbound")?;
-            let options = InboundOptions { forward_url: self.forward_url(&forward_url)?, previous: None };
+            let options =
+                InboundOptions { forward_url: self.validate_forward_url(&forward_url)?, previous_secret: None };
             let provider = Provider::ALL.into_iter().find(|candidate| candidate.as_str() == provider);
             let provider =
                 provider.ok_or_else(|| InvalidField::new("provider", "must be twilio, telnyx or bandwidth"))?;
@@ -161,11 +172,11 @@ impl Webhooks {
                 reject_if_set("paused", request.paused.is_some(), "outbound")?;
                 reject_if_set("headers", !request.headers.is_empty() || request.remove_headers, "outbound")?;
                 reject_if_set("content_type", !request.content_type.is_empty(), "outbound")?;
-                if previous.is_some() && self.cluster.reaches_level(TENANT_ISOLATION).await {
-                    inbound.options.previous = previous;
+                if previous.is_some() && self.cluster.reaches_level(LEVEL_5).await {
+                    inbound.options.previous_secret = previous;
                 }
                 if let Some(url) = &request.forward_url {
-                    inbound.options.forward_url = self.forward_url(url)?;
+                    inbound.options.forward_url = self.validate_forward_url(url)?;
                 }
                 if !request.url.is_empty() {
                     inbound.url = providers::validate_url(inbound.provider, request.url)?;
@@ -180,17 +191,17 @@ impl Webhooks {
                     outbound.options.is_cloud_events = is_cloud_events(&request.content_type)?;
                 }
                 if !request.url.is_empty() {
-                    outbound.url = self.outbound_url(&request.url, &outbound.options)?;
+                    outbound.url = self.validate_outbound_url(&request.url, &outbound.options)?;
                 }
-                outbound.previous =
-                    previous.or(outbound.previous.take()).filter(|_| outbound.options.vicidial.is_none());
+                outbound.previous_secret =
+                    previous.or(outbound.previous_secret.take()).filter(|_| outbound.options.vicidial.is_none());
                 let snapshot = self.cluster.snapshot();
                 match request.paused {
                     Some(true) => outbound.paused = outbound.paused.take().or(Some("paused by a user".into())),
                     // The webhook was restored from a backup. Its target may lack any of this cluster's events, so
                     // start from the earliest.
-                    Some(false) if cursor::decode(&outbound.from, &snapshot.catalog).is_err() => {
-                        (outbound.paused, outbound.from) = (None, cursor::earliest(&snapshot.catalog));
+                    Some(false) if cursor::decode(&outbound.start_cursor, &snapshot.catalog).is_err() => {
+                        (outbound.paused, outbound.start_cursor) = (None, cursor::earliest(&snapshot.catalog));
                     }
                     Some(false) => outbound.paused = None,
                     None => {}
@@ -247,27 +258,27 @@ impl Webhooks {
         secret: String,
     ) -> Result<v1::CreatedWebhook, Error> {
         if webhook.has_options() {
-            // Meta voters running an older release would drop the options. A new cluster reaches this feature level
-            // shortly after it starts.
-            if !self.cluster.reaches_level(TENANT_ISOLATION).await {
+            // Options need feature level 5, because meta voters running an older release would drop them. A new cluster
+            // reaches that level shortly after it starts.
+            if !self.cluster.reaches_level(LEVEL_5).await {
                 return Err(CatalogRejection::LevelTooLow {
-                    now: self.cluster.snapshot().catalog.level,
-                    needed: TENANT_ISOLATION,
+                    current: self.cluster.snapshot().catalog.level,
+                    needed: LEVEL_5,
                 }
                 .into());
             }
         }
-        self.cluster.reaches_level(dnc_core::feed::LEVEL).await;
+        self.cluster.reaches_level(dnc_core::feed::EVENTS_LEVEL).await;
         let change = Change::SetWebhook { tenant, name: name.clone(), webhook: Box::new(webhook.clone()) };
         // Do not wait for the shards to confirm the change. An unavailable shard must not cost the client a secret that
         // is shown only once.
         let (_, snapshot) = commit::propose(&self.cluster, &change, commit::deadline()).await?;
         let tenant = snapshot.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?;
-        let webhook = self.status().await.describe(&tenant.name, &name, &webhook);
+        let webhook = self.read_statuses().await.describe(&tenant.name, &name, &webhook);
         Ok(v1::CreatedWebhook { webhook: Some(webhook), secret })
     }
 
-    fn outbound_url(&self, url: &str, options: &OutboundOptions) -> Result<String, InvalidField> {
+    fn validate_outbound_url(&self, url: &str, options: &OutboundOptions) -> Result<String, InvalidField> {
         let url = self.targets.parse_url(url)?;
         // VICIdial's own examples have the password there, and URLs are not stored encrypted.
         if options.vicidial.is_some() && url.query().is_some() {
@@ -279,7 +290,7 @@ impl Webhooks {
         Ok(url.into())
     }
 
-    fn forward_url(&self, url: &str) -> Result<String, InvalidField> {
+    fn validate_forward_url(&self, url: &str) -> Result<String, InvalidField> {
         if url.is_empty() {
             return Ok(String::new());
         }

@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::lease::VersionWatch;
-use dnc_cluster::shares::Shares;
+use dnc_cluster::shares::FairSemaphore;
 use dnc_core::ids::RequestId;
 use dnc_core::webhook::EventFilter;
 use dnc_keyring::secrets::{SecretOwner, Secrets};
@@ -39,10 +39,10 @@ pub use self::providers::InboundRequest;
 use self::target::TargetClients;
 use crate::Events;
 
-/// The limit on authenticated inbound requests in progress. It is separate from other limits, so that no other traffic
-/// can crowd out a STOP.
+/// The limit on authenticated inbound requests in progress, shared fairly among tenants. It is separate from other
+/// limits, so that other traffic cannot use up the slots for a STOP.
 const MAX_INBOUND: usize = 4_096;
-/// The limit on forwarded requests and test deliveries in progress.
+/// The limit on forwarded requests and test deliveries in progress, shared fairly among tenants.
 const MAX_FORWARDING: usize = 1_024;
 
 /// A router's webhook service. Clones share the same state.
@@ -53,8 +53,8 @@ pub struct Webhooks {
     suppressions: Suppressions,
     secrets: Secrets,
     targets: Arc<TargetClients>,
-    inbound_slots: Arc<Shares>,
-    forwarding_slots: Arc<Shares>,
+    inbound_slots: Arc<FairSemaphore>,
+    forwarding_slots: Arc<FairSemaphore>,
     activity: Arc<ActivityBuffer>,
     /// Tracks when the delivery lease was last renewed. Empty while there is no outbound webhook.
     lease_watch: VersionWatch,
@@ -71,7 +71,7 @@ impl Webhooks {
     /// [`Self::with_secrets`].
     pub fn new(events: Events, suppressions: Suppressions) -> Webhooks {
         let targets = Arc::new(TargetClients::new(&events.options.private_targets));
-        let (cluster, inbound_slots) = (events.hub.cluster.clone(), Shares::new(MAX_INBOUND));
+        let (cluster, inbound_slots) = (events.hub.cluster.clone(), FairSemaphore::new(MAX_INBOUND));
         Webhooks {
             cluster,
             events,
@@ -79,7 +79,7 @@ impl Webhooks {
             secrets: Secrets::default(),
             targets,
             inbound_slots,
-            forwarding_slots: Shares::new(MAX_FORWARDING),
+            forwarding_slots: FairSemaphore::new(MAX_FORWARDING),
             activity: Arc::default(),
             lease_watch: VersionWatch::default(),
         }

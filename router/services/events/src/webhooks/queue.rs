@@ -53,14 +53,14 @@ pub struct DeliveryFailure {
 /// Events with the same key are delivered in order. The key is the phone number, or else the event type.
 pub type OrderingKey = Result<PhoneNumber, String>;
 
-/// Orders, retries and parks a webhook's events. `Mark` is the checkpoint type: a resume position in the event source.
-pub struct DeliveryQueue<Mark> {
+/// Orders, retries and parks a webhook's events. A `Checkpoint` is a resume position in the event source.
+pub struct DeliveryQueue<Checkpoint> {
     active: BTreeMap<OrderingKey, KeyQueue>,
     parked: BTreeMap<OrderingKey, KeyQueue>,
     /// For each pending event, by sequence number: the checkpoint before it, and its time.
-    pending: BTreeMap<u64, (Mark, u64)>,
+    pending: BTreeMap<u64, (Checkpoint, u64)>,
     /// The checkpoint after the last event pushed.
-    last: Mark,
+    last_checkpoint: Checkpoint,
     last_sequence: u64,
     delivered: u64,
     parked_bytes: usize,
@@ -87,7 +87,7 @@ impl OutgoingEvent {
         self.number.ok_or_else(|| self.kind.clone())
     }
 
-    fn size(&self) -> usize {
+    fn estimated_size(&self) -> usize {
         self.body.len() + 256
     }
 }
@@ -104,11 +104,11 @@ impl KeyQueue {
     }
 }
 
-impl<Mark: Clone> DeliveryQueue<Mark> {
-    /// Creates a queue at the checkpoint `last`, with the parked events that were `saved` earlier.
-    pub fn new(last: Mark, saved: Vec<OutgoingEvent>, may_park: bool, now: Instant) -> Self {
+impl<Checkpoint: Clone> DeliveryQueue<Checkpoint> {
+    /// Creates a queue at `last_checkpoint`, with the parked events that were `saved` earlier.
+    pub fn new(last_checkpoint: Checkpoint, saved: Vec<OutgoingEvent>, may_park: bool, now: Instant) -> Self {
         let (active, mut parked, pending): (_, BTreeMap<OrderingKey, KeyQueue>, _) = Default::default();
-        let parked_bytes = saved.iter().map(OutgoingEvent::size).sum();
+        let parked_bytes = saved.iter().map(OutgoingEvent::estimated_size).sum();
         for event in saved {
             parked.entry(event.key()).or_insert_with(|| KeyQueue::new(now)).events.push_back((0, event));
         }
@@ -116,7 +116,7 @@ impl<Mark: Clone> DeliveryQueue<Mark> {
             active,
             parked,
             pending,
-            last,
+            last_checkpoint,
             last_sequence: 0,
             delivered: 0,
             parked_bytes,
@@ -142,7 +142,7 @@ impl<Mark: Clone> DeliveryQueue<Mark> {
     fn enforce_limit(&mut self, key: &OrderingKey) {
         let Some(queue) = self.parked.get_mut(key).filter(|_| self.parked_bytes > MAX_PARKED_BYTES) else { return };
         let in_flight = usize::from(queue.due.is_none());
-        self.parked_bytes -= queue.events.drain(in_flight..).map(|(_, event)| event.size()).sum::<usize>();
+        self.parked_bytes -= queue.events.drain(in_flight..).map(|(_, event)| event.estimated_size()).sum::<usize>();
         if queue.events.is_empty() {
             self.parked.remove(key);
         }
@@ -150,8 +150,8 @@ impl<Mark: Clone> DeliveryQueue<Mark> {
     }
 
     /// Queues `event`, if any, and records the checkpoint `after` it.
-    pub fn push(&mut self, event: Option<OutgoingEvent>, after: Mark, now: Instant, now_ms: u64) {
-        let before = std::mem::replace(&mut self.last, after);
+    pub fn push(&mut self, event: Option<OutgoingEvent>, after: Checkpoint, now: Instant, now_ms: u64) {
+        let before = std::mem::replace(&mut self.last_checkpoint, after);
         let Some(event) = event else { return };
         self.last_sequence += 1;
         let key = event.key();
@@ -163,7 +163,7 @@ impl<Mark: Clone> DeliveryQueue<Mark> {
                 .iter()
                 .position(|(_, existing)| existing.id == event.id)
                 .and_then(|index| queue.events.remove(index));
-            self.parked_bytes += if existing.is_none() { event.size() } else { 0 };
+            self.parked_bytes += if existing.is_none() { event.estimated_size() } else { 0 };
             queue.events.push_back(existing.unwrap_or((0, OutgoingEvent { parked_ms: now_ms, ..event })));
             self.is_dirty = true;
             self.enforce_limit(&key);
@@ -174,7 +174,7 @@ impl<Mark: Clone> DeliveryQueue<Mark> {
     }
 
     /// Returns the events to send now. Each is in flight until it is passed to [`Self::finish`].
-    pub fn start(&mut self, now: Instant) -> Vec<OutgoingEvent> {
+    pub fn start_due(&mut self, now: Instant) -> Vec<OutgoingEvent> {
         let parked_slots =
             MAX_PARKED_IN_FLIGHT.saturating_sub(self.parked.values().filter(|queue| queue.due.is_none()).count());
         let is_due = |queue: &&mut KeyQueue| queue.due.is_some_and(|due| due <= now);
@@ -209,7 +209,7 @@ impl<Mark: Clone> DeliveryQueue<Mark> {
                 self.delivered += 1;
                 if let Some((sequence, done)) = queue.events.pop_front_if(|(_, first)| first.id == event.id) {
                     self.pending.remove(&sequence);
-                    self.parked_bytes -= if was_parked { done.size() } else { 0 };
+                    self.parked_bytes -= if was_parked { done.estimated_size() } else { 0 };
                 }
                 queue = KeyQueue { events: queue.events, ..KeyQueue::new(now) };
                 self.is_dirty |= was_parked;
@@ -228,7 +228,7 @@ impl<Mark: Clone> DeliveryQueue<Mark> {
                     for (sequence, event) in &mut queue.events {
                         self.pending.remove(sequence);
                         event.parked_ms = now_ms;
-                        self.parked_bytes += event.size();
+                        self.parked_bytes += event.estimated_size();
                     }
                 }
                 if let Some((_, first)) =
@@ -247,13 +247,13 @@ impl<Mark: Clone> DeliveryQueue<Mark> {
     }
 
     /// The checkpoint before which every event is delivered or parked. Save the parked events before saving this.
-    pub fn checkpoint(&self) -> &Mark {
-        self.pending.first_key_value().map_or(&self.last, |(_, (before, _))| before)
+    pub fn checkpoint(&self) -> &Checkpoint {
+        self.pending.first_key_value().map_or(&self.last_checkpoint, |(_, (before, _))| before)
     }
 
     /// The checkpoint after the last event pushed.
-    pub fn last_checkpoint(&self) -> &Mark {
-        &self.last
+    pub fn last_checkpoint(&self) -> &Checkpoint {
+        &self.last_checkpoint
     }
 
     /// Returns the number of pending events and the time of the oldest.
@@ -281,15 +281,15 @@ impl<Mark: Clone> DeliveryQueue<Mark> {
 mod tests {
     use super::*;
 
-    fn event(id: u8, line: u8) -> OutgoingEvent {
-        let number = PhoneNumber::from_u64(12_015_550_100 + u64::from(line)).ok();
+    fn event(id: u8, number_suffix: u8) -> OutgoingEvent {
+        let number = PhoneNumber::from_u64(12_015_550_100 + u64::from(number_suffix)).ok();
         let [kind, problem, body] = Default::default();
         OutgoingEvent { id: id.to_string(), kind, number, at_ms: 0, parked_ms: 0, problem, body }
     }
 
     fn queue_with(events: &[(u8, u8)], saved: Vec<OutgoingEvent>, now: Instant) -> DeliveryQueue<u8> {
         let mut queue = DeliveryQueue::new(0, saved, true, now);
-        events.iter().for_each(|&(id, line)| queue.push(Some(event(id, line)), id, now, 1));
+        events.iter().for_each(|&(id, number_suffix)| queue.push(Some(event(id, number_suffix)), id, now, 1));
         queue
     }
 
@@ -304,17 +304,17 @@ mod tests {
             DeliveryFailure { reason: "422".into(), is_rejection: true, ..DeliveryFailure::default() },
         );
         let mut queue = queue_with(&[(1, 1), (2, 2), (3, 1)], Vec::new(), now);
-        let sent = queue.start(now);
+        let sent = queue.start_due(now);
         assert_eq!(ids(&sent), ["1", "2"]);
         queue.finish(&sent[1], Ok(()), now, 1);
         assert_eq!(*queue.checkpoint(), 0);
         assert!(queue.finish(&sent[0], Err(&rejected), now, 1));
         queue.push(Some(event(4, 1)), 4, now, 1);
         assert_eq!((*queue.checkpoint(), ids(queue.parked())), (4, vec!["1", "3", "4"]));
-        assert!(queue.take_dirty() && queue.start(now).is_empty());
+        assert!(queue.take_dirty() && queue.start_due(now).is_empty());
         let later = queue.next_due(now).expect("a retry");
         for id in ["1", "3", "4"] {
-            let sent = queue.start(later);
+            let sent = queue.start_due(later);
             assert_eq!(ids(&sent), [id]);
             queue.finish(&sent[0], Ok(()), later, 2);
         }
@@ -327,7 +327,7 @@ mod tests {
         let mut queue = queue_with(&[(1, 1)], Vec::new(), now);
         let mut fail = |queue: &mut DeliveryQueue<u8>| {
             now += Duration::from_secs(600);
-            let sent = queue.start(now);
+            let sent = queue.start_due(now);
             sent[1..].iter().for_each(|other| _ = queue.finish(other, Ok(()), now, 1));
             queue.finish(&sent[0], Err(&DeliveryFailure { reason: "500".into(), ..DeliveryFailure::default() }), now, 1)
         };
@@ -344,7 +344,7 @@ mod tests {
         for (other, is_overload) in (2..=9).zip([true, true, true, true, false, false, true, false]) {
             now += Duration::from_secs(600);
             queue.push(Some(event(other, other)), other, now, 1);
-            let sent = queue.start(now);
+            let sent = queue.start_due(now);
             queue.finish(&sent[1], Ok(()), now, 1);
             let is_parked =
                 queue.finish(&sent[0], Err(&DeliveryFailure { is_overload, ..DeliveryFailure::default() }), now, 1);
@@ -359,16 +359,19 @@ mod tests {
             DeliveryFailure { reason: "422".into(), is_rejection: true, ..DeliveryFailure::default() },
         );
         let mut queue = queue_with(&[], Vec::new(), now);
-        for line in 1..=5 {
+        for number_suffix in 1..=5 {
             queue.push(
-                Some(OutgoingEvent { body: "x".repeat(MAX_PARKED_BYTES / 4), ..event(line, line) }),
-                line,
+                Some(OutgoingEvent { body: "x".repeat(MAX_PARKED_BYTES / 4), ..event(number_suffix, number_suffix) }),
+                number_suffix,
                 now,
                 1,
             );
-            let sent = queue.start(now);
+            let sent = queue.start_due(now);
             queue.finish(&sent[0], Err(&rejected), now, 1);
-            assert_eq!((queue.take_overflow(), queue.has_capacity(), *queue.checkpoint()), (line > 3, true, line));
+            assert_eq!(
+                (queue.take_overflow(), queue.has_capacity(), *queue.checkpoint()),
+                (number_suffix > 3, true, number_suffix)
+            );
         }
         assert_eq!((ids(queue.parked()), queue.is_mostly_drained()), (vec!["1", "2", "3"], false));
     }

@@ -1,5 +1,7 @@
 //! Operations for troubleshooting an outbound webhook: read its delivery log, skip or replay events, resync opt-outs,
 //! and send a test event.
+//!
+//! From feature level 5, the delivery log and parked events are stored in cells (versioned values in shard 0).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,7 +14,7 @@ use dnc_core::cell::CellName;
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_core::webhook::{Direction, Outbound, OutboundOptions, Webhook};
 use dnc_optouts::suppress;
 use dnc_proto::v1;
@@ -43,7 +45,7 @@ impl Webhooks {
     pub async fn delivery_log(&self, tenant: TenantId, name: &str) -> Result<v1::DeliveryLog, Error> {
         let webhook = self.find(tenant, name).await?;
         require_outbound(&webhook)?;
-        if self.cluster.snapshot().catalog.level < TENANT_ISOLATION {
+        if self.cluster.snapshot().catalog.level < LEVEL_5 {
             return Ok(v1::DeliveryLog::default());
         }
         let log = cells::read::<VecDeque<Attempt>>(&self.cluster, CellName::DeliveryLog(webhook.id));
@@ -137,7 +139,7 @@ impl Webhooks {
         .into();
         let outbound = require_outbound(&webhook)?;
         let number = outbound.options.vicidial.as_ref().and_then(|_| PhoneNumber::from_u64(vicidial::TEST_NUMBER).ok());
-        let event = Event::now(EventKind::Stream("dnc.webhook.test"), Severity::Low, json!({ "webhook": name }));
+        let event = Event::now(EventKind::Control("dnc.webhook.test"), Severity::Low, json!({ "webhook": name }));
         let message = Message { event: Event { number, ..event }, source, cursor: String::new() };
         Ok(self.send(&webhook, outbound, &message.into()).await.0.into())
     }
@@ -159,7 +161,7 @@ impl Webhooks {
 
     /// Clears a deleted webhook's parked events and delivery log, because they contain phone numbers.
     pub(super) async fn clear_stored_events(&self, webhook: RequestId) {
-        if self.cluster.snapshot().catalog.level < TENANT_ISOLATION {
+        if self.cluster.snapshot().catalog.level < LEVEL_5 {
             return;
         }
         for name in [CellName::Parked(webhook), CellName::DeliveryLog(webhook)] {

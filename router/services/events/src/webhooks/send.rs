@@ -105,8 +105,8 @@ impl Webhooks {
         match self.is_outdated(tenant, outbound, event).await {
             Ok(true) => (None, Ok(())),
             Ok(false) => {
-                let (attempt, outcome) = self.send(webhook, outbound, event).await;
-                (Some(attempt), outcome)
+                let (attempt, result) = self.send(webhook, outbound, event).await;
+                (Some(attempt), result)
             }
             Err(reason) => (None, Err(DeliveryFailure { reason, ..DeliveryFailure::default() })),
         }
@@ -170,12 +170,12 @@ impl Webhooks {
             .header("webhook-signature", sign::signatures(&keys, &event.id, now_ms / 1_000, &event.body))
             .header("webhook-id", &event.id);
         let mut response = request.body(event.body.clone()).send().await.map_err(http_cause)?;
-        let outcome = check_status(&response);
-        if outcome.is_ok() {
+        let result = check_status(&response);
+        if result.is_ok() {
             // A short body is read, so that the connection can be used again.
             let _ = response.chunk().await;
         }
-        Ok((response.status().as_u16(), outcome))
+        Ok((response.status().as_u16(), result))
     }
 
     async fn call_vicidial(
@@ -185,7 +185,7 @@ impl Webhooks {
         settings: &Vicidial,
         event: &OutgoingEvent,
     ) -> Result<(u16, DeliveryResult), String> {
-        let function = if event.kind == EventKind::Released.as_str() { Function::Delete } else { Function::Add };
+        let function = if event.kind == EventKind::OptOutRemoved.as_str() { Function::Delete } else { Function::Add };
         let secret =
             self.secrets.open(WebhookSecretOwner(webhook.id), &webhook.secret).map_err(|error| error.to_string())?;
         let login = vicidial::parse_login(&secret).map_err(|error| error.to_string())?;
@@ -207,7 +207,7 @@ impl Webhooks {
     /// Whether `event` would delete a number that currently has an opt-out from VICIdial's list. Unlike other targets,
     /// VICIdial cannot distinguish a stale or duplicate removal from a current one.
     async fn is_outdated(&self, tenant: TenantId, outbound: &Outbound, event: &OutgoingEvent) -> Result<bool, String> {
-        let is_deletion = outbound.options.vicidial.is_some() && event.kind == EventKind::Released.as_str();
+        let is_deletion = outbound.options.vicidial.is_some() && event.kind == EventKind::OptOutRemoved.as_str();
         let Some(number) = event.number.filter(|_| is_deletion) else { return Ok(false) };
         let query = SearchRequest { number: number.to_string(), limit: 1, ..SearchRequest::default() };
         let result = self.suppressions.search(tenant, &query).await;
@@ -220,7 +220,7 @@ impl Webhooks {
         let key = |encrypted| {
             Ok::<_, Error>(sign::parse_secret(&self.secrets.open(WebhookSecretOwner(webhook.id), encrypted)?)?)
         };
-        let previous = outbound.previous.as_ref().filter(|(_, until_ms)| now_ms < *until_ms);
+        let previous = outbound.previous_secret.as_ref().filter(|(_, until_ms)| now_ms < *until_ms);
         Ok([key(&webhook.secret)?].into_iter().chain(previous.and_then(|(encrypted, _)| key(encrypted).ok())).collect())
     }
 }

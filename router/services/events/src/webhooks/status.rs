@@ -1,10 +1,14 @@
 //! Converts webhooks and their delivery status to API messages.
+//!
+//! The status is stored in cells (versioned values in shard 0), and inbound activity only from feature level 5. An
+//! `edition` is a webhook's resource version, and a `refusal` is a rejected inbound request. *Parked* events are set
+//! aside for retries, and a *resync* resends all active opt-outs.
 
 use dnc_clock::format_rfc3339;
 use dnc_cluster::cells;
 use dnc_core::cell::CellName;
 use dnc_core::ids::TenantId;
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_core::tenant::Tenant;
 use dnc_core::webhook::{Direction, Inbound, Outbound, Webhook};
 use dnc_proto::v1;
@@ -44,8 +48,8 @@ impl WebhookStatuses {
 
     fn describe_inbound(&self, webhook: &Webhook, inbound: &Inbound) -> v1::Webhook {
         let activity = self.inbound.get(&webhook.id).cloned().unwrap_or_default();
-        let [(message_ms, last_message_outcome), (rejection_ms, last_refusal)] =
-            [activity.last_message, activity.last_refusal].map(Option::unwrap_or_default);
+        let [(message_ms, last_message_outcome), (rejection_ms, last_rejection)] =
+            [activity.last_message, activity.last_rejection].map(Option::unwrap_or_default);
         v1::Webhook {
             kind: inbound.provider.as_str().into(),
             state: "active".into(),
@@ -55,8 +59,8 @@ impl WebhookStatuses {
             last_message_at: time_unless_zero(message_ms),
             last_message_outcome,
             last_refusal_at: time_unless_zero(rejection_ms),
-            last_refusal,
-            refusals: activity.refusals,
+            last_refusal: last_rejection,
+            refusals: activity.rejections,
             ..v1::Webhook::default()
         }
     }
@@ -68,7 +72,7 @@ impl WebhookStatuses {
         let stalled = stalled.map(|since_ms| OngoingFailure {
             edition: webhook.edition,
             since_ms,
-            why: NO_ROUTER_PROBLEM.into(),
+            reason: NO_ROUTER_PROBLEM.into(),
         });
         let failing = [stalled, progress.failing, progress.resync_failing]
             .into_iter()
@@ -76,7 +80,7 @@ impl WebhookStatuses {
             .find(|failing| failing.edition == webhook.edition);
         let (state, problem) = match (&outbound.paused, &failing) {
             (Some(reason), _) => ("paused", reason.clone()),
-            (None, Some(failing)) => ("failing", failing.why.clone()),
+            (None, Some(failing)) => ("failing", failing.reason.clone()),
             (None, None) => (if self.deliveries.is_some() { "active" } else { "unknown" }, String::new()),
         };
         // Release 0.3 stores only the text of a problem, so these two prefixes are part of the stored format.
@@ -84,7 +88,7 @@ impl WebhookStatuses {
             (Some(reason), _) if reason.starts_with(AUTO_PAUSED_PREFIX) => "gave_up",
             (Some(_), _) => "paused",
             (None, Some(_)) if self.stalled_since_ms.is_some() => "no_router",
-            (None, Some(failing)) if failing.why.starts_with(CANNOT_START_PREFIX) => "cannot_start",
+            (None, Some(failing)) if failing.reason.starts_with(CANNOT_START_PREFIX) => "cannot_start",
             (None, Some(_)) => "delivery_failed",
             (None, None) => "",
         };
@@ -101,7 +105,7 @@ impl WebhookStatuses {
             backlog: progress.backlog,
             backlog_since: time_unless_zero(progress.oldest_ms),
             parked: progress.parked,
-            missed_events_at: time_unless_zero(progress.missed_ms),
+            missed_events_at: time_unless_zero(progress.loss_detected_ms),
             resyncing: outbound.options.resync.is_some() && outbound.options.resync != finished,
             header_names: outbound.options.headers.as_ref().map(|(names, _)| names.clone()).unwrap_or_default(),
             content_type: if outbound.options.vicidial.is_some() { "" } else { content_type(&outbound.options) }.into(),
@@ -118,34 +122,30 @@ impl WebhookStatuses {
 impl Webhooks {
     /// Lists a tenant's webhooks with their status.
     pub async fn list(&self, tenant: TenantId) -> Result<v1::ListWebhooksResponse, Error> {
-        let status = self.status().await;
+        let statuses = self.read_statuses().await;
         let tenant = self.cluster.snapshot().catalog.tenants.get(&tenant).cloned().ok_or(Error::NotReady)?;
-        Ok(v1::ListWebhooksResponse { webhooks: status.describe_tenant(&tenant).collect() })
+        Ok(v1::ListWebhooksResponse { webhooks: statuses.describe_tenant(&tenant).collect() })
     }
 
     /// Lists the webhooks of all tenants with their status.
     pub async fn list_all(&self) -> Vec<(TenantId, v1::Webhook)> {
         let snapshot = self.cluster.snapshot();
         let tenants = || snapshot.catalog.tenants.values().filter(|tenant| !tenant.webhooks.is_empty());
-        let status = if tenants().next().is_some() { self.status().await } else { WebhookStatuses::default() };
-        tenants().flat_map(|tenant| status.describe_tenant(tenant).map(|webhook| (tenant.id, webhook))).collect()
+        let statuses = if tenants().next().is_some() { self.read_statuses().await } else { WebhookStatuses::default() };
+        tenants().flat_map(|tenant| statuses.describe_tenant(tenant).map(|webhook| (tenant.id, webhook))).collect()
     }
 
-    pub(super) async fn status(&self) -> WebhookStatuses {
+    pub(super) async fn read_statuses(&self) -> WebhookStatuses {
         let level = self.cluster.snapshot().catalog.level;
         let deliveries = async {
-            if level >= dnc_core::feed::LEVEL {
+            if level >= dnc_core::feed::EVENTS_LEVEL {
                 cells::read::<Deliveries>(&self.cluster, CellName::Deliveries).await.ok()
             } else {
                 None
             }
         };
         let inbound = async {
-            if level >= TENANT_ISOLATION {
-                cells::read(&self.cluster, CellName::InboundActivity).await.ok()
-            } else {
-                None
-            }
+            if level >= LEVEL_5 { cells::read(&self.cluster, CellName::InboundActivity).await.ok() } else { None }
         };
         let (deliveries, inbound) = tokio::join!(deliveries, inbound);
         WebhookStatuses {

@@ -1,4 +1,7 @@
 //! Tests of signatures, provider payloads and target restrictions, and shared helpers for the webhook tests.
+//!
+//! A webhook's `edition` is its resource version. A restored webhook is simulated with a cursor from another cluster
+//! (tag 7, with positions in 18 event feeds).
 
 mod receiving;
 mod sending;
@@ -22,7 +25,10 @@ use crate::tests::{events, publish};
 use crate::{EventOptions, cursor};
 
 fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
-    pairs.iter().map(|(name, value)| (HeaderName::from_static(name), value.parse().expect("a value"))).collect()
+    pairs
+        .iter()
+        .map(|(name, value)| (HeaderName::from_static(name), value.parse().expect("a valid header value")))
+        .collect()
 }
 
 fn inbound_config(provider: Provider, url: &str) -> Inbound {
@@ -206,7 +212,7 @@ pub fn loopback_webhooks(fake: &FakeCluster) -> Webhooks {
 
 #[tokio::test]
 async fn restored_webhook_is_paused_and_rotation_signs_with_both_secrets() {
-    let (fake, (port, mut requests)) = (FakeCluster::upgraded(), start_target().await);
+    let (fake, (port, mut requests)) = (FakeCluster::at_latest_level(), start_target().await);
     let webhooks = loopback_webhooks(&fake);
     let (tenant, name) = (DEFAULT_TENANT_ID, String::from("crm"));
     let request =
@@ -216,7 +222,7 @@ async fn restored_webhook_is_paused_and_rotation_signs_with_both_secrets() {
     let stored = || fake.snapshot().catalog.tenants.get(&tenant).expect("a tenant").webhooks[&name].clone();
     let mut webhook = stored();
     if let Direction::Outbound(outbound) = &mut webhook.direction {
-        (outbound.from, webhook.edition) = (cursor::encode(7, [cursor::EventPosition::default(); 18]), 2);
+        (outbound.start_cursor, webhook.edition) = (cursor::encode(7, [cursor::EventPosition::default(); 18]), 2);
     }
     fake.change(Change::SetWebhook { tenant, name: name.clone(), webhook: Box::new(webhook) });
     publish(&fake, tenant, 201, 0..1);

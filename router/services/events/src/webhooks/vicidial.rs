@@ -52,9 +52,11 @@ pub fn settings_to_proto(settings: &Vicidial) -> v1::VicidialSettings {
     }
 }
 
-/// Returns the filter for the events that change VICIdial's list.
+/// Returns the filter for the events that change VICIdial's list. With `remove_released`, these include removed and
+/// expired opt-outs.
 pub fn filter(settings: &Vicidial) -> EventFilter {
-    let kinds = [EventKind::Suppressed].into_iter().chain(settings.remove_released.then_some(EventKind::Released));
+    let kinds =
+        [EventKind::OptOutAdded].into_iter().chain(settings.remove_released.then_some(EventKind::OptOutRemoved));
     EventFilter { event_types: kinds.map(|kind| kind.as_str().into()).collect(), ..EventFilter::default() }
 }
 

@@ -1,11 +1,15 @@
 //! Converts registries, list versions and sync records to protobuf messages.
+//!
+//! In these messages, `edition` is the resource version, a load is an import, an objection is a failed safety check,
+//! and a waiver releases a registry from covering some area codes. In the settings, `guard` limits how much an import
+//! may shrink or grow a list, and `reading` has the parser options.
 
 use dnc_api::messages::{area_names, legacy_notes, millis_to_proto, tenant_name, undecided_note};
 use dnc_clock as clock;
 use dnc_core::catalog::Catalog;
 use dnc_core::hex;
 use dnc_core::registry::{
-    Coverage, LoadReport, Registry, RegistryKind, Settings, StateList, SyncRecord, Version, VersionState, Waiver,
+    Coverage, ImportReport, Registry, RegistryKind, Settings, StateList, SyncRecord, Version, VersionState, Waiver,
 };
 use dnc_core::tenant::AreaSet;
 use dnc_core::verdict::CheckTime;
@@ -43,8 +47,8 @@ fn registry_to_proto_at(catalog: &Catalog, registry: &Registry, detail: Detail, 
     let active = registry.active_version().map(|(_, content)| content);
     let oldest = active.and_then(|content| content.coverage.oldest_list_date());
     let settings = &registry.settings;
-    let state_citation = |source: fn(StateList, &Settings) -> Option<&'static str>| match registry.kind {
-        RegistryKind::State => source(StateList::for_settings(settings), settings).unwrap_or_default().to_owned(),
+    let state_citation = |citation: fn(StateList, &Settings) -> Option<&'static str>| match registry.kind {
+        RegistryKind::State => citation(StateList::for_settings(settings), settings).unwrap_or_default().to_owned(),
         _ => String::new(),
     };
     let uncovered = if detail == Detail::Full { gaps::uncovered(catalog, registry) } else { Vec::new() };
@@ -84,7 +88,7 @@ fn registry_to_proto_at(catalog: &Catalog, registry: &Registry, detail: Detail, 
             (settings.max_age_days == list.max_age_days).then_some(list.schedule_citation)
         }),
         relationship_source: state_citation(|list, settings| {
-            (settings.exemption_months == list.months).then_some(list.ebr_citation)
+            (settings.exemption_months == list.exemption_months).then_some(list.ebr_citation)
         }),
         uncovered: area_names(&uncovered),
         notes: legacy_notes(&notes),
@@ -132,20 +136,20 @@ fn settings_to_proto(settings: &Settings) -> v1::RegistrySettings {
 fn format_areas(areas: &AreaSet) -> String {
     match areas {
         AreaSet::All => "all".into(),
-        AreaSet::These(areas) => areas.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
+        AreaSet::Only(areas) => areas.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
     }
 }
 
 fn waiver_to_proto(waiver: &Waiver) -> v1::Waiver {
     let areas = match &waiver.areas {
         AreaSet::All => None,
-        AreaSet::These(areas) => Some(area_names(areas)),
+        AreaSet::Only(areas) => Some(area_names(areas)),
     };
     v1::Waiver {
         all: areas.is_none(),
         areas: areas.unwrap_or_default(),
         except: area_names(&waiver.except),
-        because: waiver.because.clone(),
+        because: waiver.justification.clone(),
     }
 }
 
@@ -171,7 +175,7 @@ fn version_to_proto(registry: &Registry, version: &Version, detail: Detail, toda
         state: version_state(registry, version).into(),
         active: registry.active == Some(version.id),
         parent: version.parent().map_or(0, |id| id.0),
-        begun_at: millis_to_proto(version.begun_ms),
+        begun_at: millis_to_proto(version.started_ms),
         activated_at: millis_to_proto(version.activated_ms),
         numbers: content.map_or(0, |content| content.numbers),
         covers_everywhere: matches!(coverage, Some(Coverage::Everywhere(_))),
@@ -197,7 +201,7 @@ fn version_summary(registry: &Registry, version: &Version) -> v1::Version {
         id: version.id.0,
         state: version_state(registry, version).into(),
         parent: version.parent().map_or(0, |id| id.0),
-        begun_ms: version.begun_ms,
+        begun_ms: version.started_ms,
         activated_ms: version.activated_ms,
         ..v1::Version::default()
     };
@@ -238,7 +242,7 @@ pub fn activation_to_proto(catalog: &Catalog, activation: Activation) -> v1::Act
     }
 }
 
-fn report_to_proto(report: &LoadReport) -> v1::LoadReport {
+fn report_to_proto(report: &ImportReport) -> v1::LoadReport {
     v1::LoadReport {
         processed: report.processed,
         added: report.added,
@@ -251,7 +255,7 @@ fn report_to_proto(report: &LoadReport) -> v1::LoadReport {
     }
 }
 
-fn objections_to_proto(report: &LoadReport) -> Vec<v1::Objection> {
+fn objections_to_proto(report: &ImportReport) -> Vec<v1::Objection> {
     report.objections.iter().flatten().map(import::objection_to_proto).collect()
 }
 
@@ -310,13 +314,13 @@ mod tests {
 
     use dnc_cluster::testing::FakeCluster;
     use dnc_core::catalog::{Change, Decision};
-    use dnc_core::registry::{Content, Source};
+    use dnc_core::registry::{ContentSummary, SourceFile};
     use jiff::civil::date;
 
     use super::*;
 
-    fn source(list_date: Date) -> Source {
-        Source { list_date, file: "x.txt".into(), sha256: [1; 32], numbers: 5, changed: None }
+    fn source(list_date: Date) -> SourceFile {
+        SourceFile { list_date, file: "x.txt".into(), sha256: [1; 32], numbers: 5, last_change: None }
     }
 
     #[test]
@@ -324,20 +328,20 @@ mod tests {
         let fake = FakeCluster::bootstrapped();
         let id = fake.snapshot().catalog.registry_named("federal").expect("registry exists").id;
         let Decision::Version { id: version, .. } =
-            fake.change(Change::BeginVersion { registry: id, load: 1, now_ms: 5 })
+            fake.change(Change::BeginVersion { registry: id, import_id: 1, now_ms: 5 })
         else {
             panic!("expected a new version");
         };
         let areas = [("201", date(2026, 11, 1)), ("202", date(2026, 10, 22))];
         let areas = areas.map(|(area, list_date)| (area.parse().expect("valid area code"), source(list_date)));
-        let content = Content {
+        let content = ContentSummary {
             coverage: Coverage::Areas(areas.into()),
             numbers: 10,
             by_area: BTreeMap::new(),
             checksum: 0,
             additions: Default::default(),
             unconfirmed: BTreeSet::new(),
-            report: LoadReport { added: 10, ..LoadReport::default() },
+            report: ImportReport { added: 10, ..ImportReport::default() },
         };
         fake.change(Change::SealVersion { registry: id, version, content });
         fake.change(Change::Activate { registry: id, version, from: None, now_ms: 9 });

@@ -1,4 +1,7 @@
-//! The gRPC and REST API of registries, imports and syncs.
+//! The gRPC and REST API of registries (named Do-Not-Call lists), imports and syncs (downloads).
+//!
+//! Short routes have the router's request timeout, while long ones limit their own time. Scheduled syncs are off during
+//! a restore drill, whose temporary cluster must not contact other systems.
 
 mod messages;
 mod registries;

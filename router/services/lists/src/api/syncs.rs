@@ -26,8 +26,8 @@ impl ListsApi {
                 self.syncs.start_all(kind, jurisdiction).await?
             }
             (registry, "") => {
-                let started = self.syncs.start(registry).await?;
-                vec![(started.name.clone(), Ok(started))]
+                let handle = self.syncs.start(registry).await?;
+                vec![(handle.name.clone(), Ok(handle))]
             }
             _ => return Err(InvalidField::new("type", "specify a registry or a type, not both").into()),
         };
@@ -36,7 +36,7 @@ impl ListsApi {
         for (registry, outcome) in outcomes {
             let remaining = deadline.saturating_duration_since(tokio::time::Instant::now());
             results.push(match outcome {
-                Ok(started) => await_result(self, started, remaining).await,
+                Ok(handle) => await_result(self, handle, remaining).await,
                 Err(error) => v1::StartedSync {
                     registry,
                     error: error.to_string(),
@@ -60,7 +60,8 @@ impl ListsApi {
         })
     }
 
-    /// Looks up a number at the registry's provider, and compares the result with the local list.
+    /// Looks up a number at the registry's provider (`origin_listed`), and compares the result with the local list
+    /// (`here`).
     pub(crate) async fn lookup(
         &self,
         _: &Call,
@@ -69,7 +70,7 @@ impl ListsApi {
     ) -> Result<v1::LookupResponse> {
         let lookup = self.syncs.lookup(tenant, &request.registry, &request.phone_number).await?;
         Ok(v1::LookupResponse {
-            agree: lookup.agree(),
+            agree: lookup.results_agree(),
             phone_number: lookup.number.to_string(),
             origin_listed: lookup.provider_listed,
             here: lookup.local.as_str().into(),
@@ -78,11 +79,11 @@ impl ListsApi {
     }
 }
 
-async fn await_result(api: &ListsApi, started: SyncHandle, wait: Duration) -> v1::StartedSync {
-    let record = if wait.is_zero() { None } else { api.syncs.wait(&started, wait).await };
+async fn await_result(api: &ListsApi, handle: SyncHandle, wait: Duration) -> v1::StartedSync {
+    let record = if wait.is_zero() { None } else { api.syncs.wait(&handle, wait).await };
     v1::StartedSync {
-        sync_id: format_sync_id(started.sync_id),
-        registry: started.name,
+        sync_id: format_sync_id(handle.sync_id),
+        registry: handle.name,
         error: String::new(),
         diagnostic: None,
         ended: record.as_ref().map(messages::sync_to_proto),
@@ -102,6 +103,6 @@ fn running_to_proto(running: SyncStatus) -> v1::RunningSync {
     }
 }
 
-fn format_sync_id(sync: u128) -> String {
-    format!("{sync:032x}")
+fn format_sync_id(sync_id: u128) -> String {
+    format!("{sync_id:032x}")
 }

@@ -1,14 +1,14 @@
 //! Manual activation of a list version: one that a safety check held for review, or an older one (a rollback).
 //!
-//! The nodes first preload the version into memory. Once all live voters have it, one catalog change activates it and a
-//! barrier entry notifies every shard. Checks are unaffected until that change.
+//! The nodes first preload the version into memory. Once all reachable replicas have it, one catalog change activates
+//! it, and an entry in each shard's log makes checks use that catalog. Checks are unaffected until that change.
 
 use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_core::catalog::{CatalogRejection, Change, Decision};
 use dnc_core::ids::VersionId;
-use dnc_core::registry::{Content, Objection, Outcome, Registry, SyncRecord, Trigger, VersionState};
+use dnc_core::registry::{ContentSummary, Objection, Registry, SyncOutcome, SyncRecord, SyncTrigger, VersionState};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_meta_client::ProposeError;
 use tokio::time::Instant;
@@ -44,7 +44,7 @@ pub struct Activation {
 }
 
 /// Returns notes about the numbers that the active version lists and `target` does not.
-fn unlisted_notes(registry: &Registry, target: VersionId, content: &Content) -> Vec<Diagnostic> {
+fn unlisted_notes(registry: &Registry, target: VersionId, content: &ContentSummary) -> Vec<Diagnostic> {
     let Some((active, current)) = registry
         .active_version()
         .filter(|_| registry.active != Some(target))
@@ -62,23 +62,24 @@ fn unlisted_notes(registry: &Registry, target: VersionId, content: &Content) -> 
         Some(added) => format!("up to {}", added.iter().sum::<u64>().min(current.numbers)),
         None => format!("up to {}", current.numbers),
     };
-    let lost = current.additions.keys().filter(|number| !content.additions.contains_key(number)).count();
-    let lost = (lost > 0).then(|| {
-        reason!("additions_lost", count = lost).message(format!(
-            "WARNING: {lost} numbers that were added manually are not kept in this version; add them again"
+    let lost_count = current.additions.keys().filter(|number| !content.additions.contains_key(number)).count();
+    let lost_note = (lost_count > 0).then(|| {
+        reason!("additions_lost", count = lost_count).message(format!(
+            "WARNING: {lost_count} numbers that were added manually are not kept in this version; add them again"
         ))
     });
     [reason!("numbers_unlisted", registry = registry.name)
         .message(format!("numbers no longer listed by {}: {count}", registry.name))]
     .into_iter()
-    .chain(lost)
+    .chain(lost_note)
     .collect()
 }
 
 // === impl Imports ===
 
 impl Imports {
-    /// Activates a sealed version. Idempotent.
+    /// Activates a sealed (completely written) version. `force` overrides its objections (failed safety checks).
+    /// Idempotent.
     pub async fn activate(&self, name: &str, version: VersionId, force: bool) -> Result<Activation, Error> {
         let registry = self.wait_for_version(name, version).await?;
         let target = registry.versions.get(&version).ok_or(Error::Rejected(CatalogRejection::UnknownVersion))?;
@@ -128,10 +129,10 @@ impl Imports {
         &self,
         registry: &Registry,
         version: VersionId,
-        content: &Content,
+        content: &ContentSummary,
         message: &str,
     ) -> Result<Activation, Error> {
-        let job = Job { id: Uuid::now_v7().as_u128(), trigger: Trigger::Request, started_ms: now_ms() };
+        let job = Job { id: Uuid::now_v7().as_u128(), trigger: SyncTrigger::Request, started_ms: now_ms() };
         let activation = |revision| Activation {
             registry: registry.name.clone(),
             version,
@@ -152,18 +153,18 @@ impl Imports {
         let revision = self.propose_activation(registry, version).await?;
         let propagated = propagate(&self.cluster, version, revision).await;
         info!(registry = registry.name, %version, "version activated manually");
-        let record = SyncRecord { version: Some(version), ..job.into_record(Outcome::Done, message) };
+        let record = SyncRecord { version: Some(version), ..job.into_record(SyncOutcome::Done, message) };
         history::append(&self.cluster, registry.id, record).await;
         self.prune_signal.notify_one();
         propagated.map(activation)
     }
 
     /// Has the nodes load a version into memory, and waits until they are ready.
-    async fn preload(&self, registry: &Registry, version: VersionId, content: &Content) -> Result<(), Error> {
+    async fn preload(&self, registry: &Registry, version: VersionId, content: &ContentSummary) -> Result<(), Error> {
         let change = Change::Preload { registry: registry.id, version: Some(version) };
         match self.cluster.propose(&change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Done { .. }) => {}
-            Ok(Decision::Refused(error)) => return Err(Error::Rejected(error)),
+            Ok(Decision::Rejected(error)) => return Err(Error::Rejected(error)),
             Ok(_) => return Err(Error::Unexpected),
             Err(_) => return Err(Error::MetaUnavailable),
         }
@@ -178,7 +179,7 @@ impl Imports {
         for _ in 0..MAX_ACTIVATE_ATTEMPTS {
             match self.cluster.propose(&change, PROPOSE_TIMEOUT).await {
                 Ok(Decision::Done { revision }) => return Ok(revision),
-                Ok(Decision::Refused(error)) => return Err(Error::Rejected(error)),
+                Ok(Decision::Rejected(error)) => return Err(Error::Rejected(error)),
                 Ok(_) => return Err(Error::Unexpected),
                 Err(ProposeError::Rejected(_)) => return Err(Error::MetaUnavailable),
                 Err(error) => warn!(%version, %error, "failed to activate version"),

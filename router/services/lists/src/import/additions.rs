@@ -3,6 +3,9 @@
 //!
 //! Each version records its additions, and whether the vendor also lists each one. Removing an addition must not unlist
 //! a number that the vendor lists.
+//!
+//! Lists are stored in blocks of 10,000 numbers, in which a line is a number's last 4 digits. [`Settled`] is the net
+//! effect of change lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +21,7 @@ use dnc_files::{BlockChange, Settled};
 use tokio::time::Instant;
 
 use super::error::Error;
-use super::scope::Scope;
+use super::scope::ImportScope;
 
 /// The limit per registry, because additions are stored in the catalog.
 pub const MAX_ADDITIONS: usize = 20_000;
@@ -73,7 +76,7 @@ pub async fn read_page(
 }
 
 /// Merges the additions into a vendor's full list.
-pub fn keep_in_list(additions: &mut Additions, scope: &Scope, blocks: &mut Vec<(BlockId, Block)>) {
+pub fn keep_in_list(additions: &mut Additions, scope: &ImportScope, blocks: &mut Vec<(BlockId, Block)>) {
     let mut missing = Vec::new();
     for (number, in_vendor_list) in additions.iter_mut().filter(|(number, _)| scope.covers(number.area())) {
         *in_vendor_list = contains(blocks, *number);

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use dnc_core::area::Area;
 use dnc_core::block::{Block, BlockId};
 use dnc_core::command::DiffCounts;
-use dnc_core::registry::{Content, Guard, Objection};
+use dnc_core::registry::{ChangeLimits, ContentSummary, Objection};
 use dnc_files::Settled;
 use dnc_proto::v1;
 
-use super::scope::Scope;
+use super::scope::ImportScope;
 use super::stage::StagedDiff;
 
 /// The count of listed numbers per area. Empty areas may be absent.
@@ -51,24 +51,24 @@ pub fn count_by_area(blocks: &[(BlockId, Block)]) -> AreaCounts {
     counts
 }
 
-/// Returns the counts after `loaded` replaces the areas in `scope`. Other areas keep their counts.
-pub fn after_replacement(before: &AreaCounts, scope: &Scope, loaded: AreaCounts) -> AreaCounts {
+/// Returns the counts after `imported` replaces the areas in `scope`. Other areas keep their counts.
+pub fn after_replacement(before: &AreaCounts, scope: &ImportScope, imported: AreaCounts) -> AreaCounts {
     let mut counts = match scope {
-        Scope::Everywhere(_) => AreaCounts::new(),
-        Scope::Areas(areas) => {
+        ImportScope::Everywhere(_) => AreaCounts::new(),
+        ImportScope::Areas(areas) => {
             before.iter().filter(|(area, _)| !areas.contains_key(area)).map(|(area, count)| (*area, *count)).collect()
         }
     };
-    counts.extend(loaded);
+    counts.extend(imported);
     counts
 }
 
-/// Returns the counts after applying the per-area differences in `changed`, or `None` if a count would become negative.
-pub fn after_edits(before: &AreaCounts, changed: &BTreeMap<Area, DiffCounts>) -> Option<AreaCounts> {
+/// Returns the counts after applying the per-area `diffs`, or `None` if a count would become negative.
+pub fn after_edits(before: &AreaCounts, diffs: &BTreeMap<Area, DiffCounts>) -> Option<AreaCounts> {
     let mut counts = before.clone();
-    for (area, changed) in changed {
+    for (area, diff) in diffs {
         let count = counts.entry(*area).or_default();
-        *count = (*count + changed.added).checked_sub(changed.dropped)?;
+        *count = (*count + diff.added).checked_sub(diff.dropped)?;
     }
     Some(counts)
 }
@@ -86,15 +86,15 @@ pub fn estimate_after_edits(before: &AreaCounts, changes: &Settled) -> AreaCount
 }
 
 /// Returns the areas that an import covers.
-fn covered_areas(scope: &Scope, before: Option<&Content>, after: &AreaCounts) -> BTreeSet<Area> {
+fn covered_areas(scope: &ImportScope, before: Option<&ContentSummary>, after: &AreaCounts) -> BTreeSet<Area> {
     match scope {
-        Scope::Areas(areas) => areas.keys().copied().collect(),
-        Scope::Everywhere(_) => populated_areas(before, after),
+        ImportScope::Areas(areas) => areas.keys().copied().collect(),
+        ImportScope::Everywhere(_) => populated_areas(before, after),
     }
 }
 
 /// Returns the areas that have numbers before or after the import.
-fn populated_areas(before: Option<&Content>, after: &AreaCounts) -> BTreeSet<Area> {
+fn populated_areas(before: Option<&ContentSummary>, after: &AreaCounts) -> BTreeSet<Area> {
     before.into_iter().flat_map(|content| content.by_area.keys()).chain(after.keys()).copied().collect()
 }
 
@@ -105,9 +105,9 @@ fn populated_areas(before: Option<&Content>, after: &AreaCounts) -> BTreeSet<Are
 /// however short, each area above a minimum size, and the total. A newly covered area only adds numbers and has no
 /// baseline, so it does not count as growth.
 pub fn apply_guard(
-    guard: &Guard,
-    scope: &Scope,
-    before: Option<&Content>,
+    guard: &ChangeLimits,
+    scope: &ImportScope,
+    before: Option<&ContentSummary>,
     after: &AreaCounts,
     staged: Option<&StagedDiff>,
 ) -> Vec<AreaChange> {
@@ -119,12 +119,12 @@ pub fn apply_guard(
     let mut newly_covered = 0;
     for area in covered_areas(scope, before, after) {
         let (before, after) = (count(counts, &area), count(after, &area));
-        let counted = staged.and_then(|sum| sum.by_area.get(&area)).map_or(0, |diff| diff.dropped);
+        let counted = staged.and_then(|staged| staged.by_area.get(&area)).map_or(0, |diff| diff.dropped);
         let dropped = counted.max(before.saturating_sub(after));
         if !was_covered(&area) {
             newly_covered += after.saturating_sub(before);
         }
-        let violation = match before >= Guard::MIN_CHECKED_SIZE && was_covered(&area) {
+        let violation = match before >= ChangeLimits::MIN_CHECKED_SIZE && was_covered(&area) {
             true if guard.rejects_drop(before, dropped) => Some(GuardViolation::Shrinkage),
             true if guard.rejects_growth(before, after) => Some(GuardViolation::Growth),
             _ => None,
@@ -143,7 +143,8 @@ pub fn apply_guard(
     }
     let before: u64 = counts.values().sum();
     let after: u64 = after.values().sum();
-    let dropped = staged.map_or(0, |sum| sum.total.dropped).max(changes.values().map(|change| change.dropped).sum());
+    let dropped =
+        staged.map_or(0, |staged| staged.total.dropped).max(changes.values().map(|change| change.dropped).sum());
     let violation = match () {
         () if guard.rejects_drop(before, dropped) => Some(GuardViolation::Shrinkage),
         () if guard.rejects_growth(before, after.saturating_sub(newly_covered)) => Some(GuardViolation::Growth),
@@ -170,7 +171,7 @@ impl AreaChange {
         }
     }
 
-    /// Converts the change for an API response.
+    /// Converts the change for an API response, in which `stopped` means that it violates the guard.
     pub fn to_proto(&self) -> v1::AreaChange {
         v1::AreaChange {
             area: self.area.map_or_else(String::new, |area| area.to_string()),
@@ -193,7 +194,7 @@ impl AreaChange {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::registry::LoadReport;
+    use dnc_core::registry::ImportReport;
 
     use super::*;
     use crate::import::scope::tests::areas_scope;
@@ -206,17 +207,17 @@ mod tests {
         counts.iter().map(|(text, count)| (area(text), *count)).collect()
     }
 
-    fn content(by_area: AreaCounts) -> Content {
+    fn content(by_area: AreaCounts) -> ContentSummary {
         let areas: Vec<String> = by_area.keys().map(Area::to_string).collect();
         let areas: Vec<&str> = areas.iter().map(String::as_str).collect();
-        Content {
+        ContentSummary {
             coverage: areas_scope(&areas).coverage(&by_area),
             numbers: by_area.values().sum(),
             by_area,
             checksum: 0,
             additions: Default::default(),
             unconfirmed: BTreeSet::new(),
-            report: LoadReport::default(),
+            report: ImportReport::default(),
         }
     }
 
@@ -238,16 +239,16 @@ mod tests {
 
     /// Returns the areas that the guard flags (`None` is the whole registry), given the counts and removals per area.
     fn flagged_areas(before: &[(&str, u64)], after: &[(&str, u64)], removed: &[(&str, u64)]) -> Vec<Option<Area>> {
-        let guard = Guard { shrink_percent: Some(20), growth_percent: Some(50) };
+        let guard = ChangeLimits { shrink_percent: Some(20), growth_percent: Some(50) };
         let before = content(counts(before));
         let areas: Vec<&str> = after.iter().map(|(area, _)| *area).collect();
-        let mut sum = StagedDiff::default();
+        let mut staged = StagedDiff::default();
         for (text, dropped) in removed {
             let diff = DiffCounts { added: 0, dropped: *dropped, unchanged: 0 };
-            sum.total += diff;
-            sum.by_area.insert(area(text), diff);
+            staged.total += diff;
+            staged.by_area.insert(area(text), diff);
         }
-        let changes = apply_guard(&guard, &areas_scope(&areas), Some(&before), &counts(after), Some(&sum));
+        let changes = apply_guard(&guard, &areas_scope(&areas), Some(&before), &counts(after), Some(&staged));
         changes.iter().filter(|change| change.violation.is_some()).map(|change| change.area).collect()
     }
 

@@ -6,15 +6,15 @@ use dnc_files::{BlockChange, Settled};
 
 use super::areas::{self, AreaCounts};
 use super::read::{Entries, ParsedLists};
-use super::scope::Scope;
+use super::scope::ImportScope;
 use super::stage::StagedDiff;
 use super::timeline::Timeline;
 
 /// The difference between a new version and its parent.
 pub enum VersionDelta<'a> {
-    /// These blocks are the complete content of the areas that the import covers.
+    /// These blocks (ranges of 10,000 numbers) are the complete content of the areas that the import covers.
     Replace(&'a [(BlockId, Block)]),
-    /// Individual numbers are added and deleted.
+    /// The net additions and deletions of individual numbers.
     Edit(Settled),
 }
 
@@ -45,9 +45,9 @@ impl<'a> VersionDelta<'a> {
         }
     }
 
-    /// Returns the new version's counts per area, or `None` if a count would become negative. Without `staged`, assumes
-    /// that every edit takes effect.
-    pub fn counts(&self, scope: &Scope, before: &AreaCounts, staged: Option<&StagedDiff>) -> Option<AreaCounts> {
+    /// Returns the new version's counts per area, or `None` if a count would become negative. Without `staged` (the
+    /// changes that the shards counted), assumes that every edit takes effect.
+    pub fn counts(&self, scope: &ImportScope, before: &AreaCounts, staged: Option<&StagedDiff>) -> Option<AreaCounts> {
         match (self, staged) {
             (VersionDelta::Replace(blocks), _) => {
                 Some(areas::after_replacement(before, scope, areas::count_by_area(blocks)))

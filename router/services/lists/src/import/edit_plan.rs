@@ -1,8 +1,9 @@
 //! Splits the edits of change lists into per-shard batches. No I/O.
 //!
-//! A busy day's changes touch every area and thousands of blocks in each shard, most of them once. Each batch costs a
-//! Raft log entry, so batches span areas and are as large as an entry allows. Per-area counts come from the result of
-//! each edit.
+//! An edit changes one block: 10,000 numbers that differ only in their line number (the last 4 digits). A busy day's
+//! changes touch every area code and thousands of blocks in each shard, most of them once. Each batch costs a Raft log
+//! entry, so batches span area codes and are as large as an entry allows. Per-area counts come from the result of each
+//! edit.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use dnc_files::{BlockChange, Settled};
 
 use super::error::Error;
 use super::plan::{self, StagingPlan};
-use super::scope::Scope;
+use super::scope::ImportScope;
 
 /// Even the smallest edit can rewrite a whole block, so this limits a replica's writes to 1.25 MB per batch.
 const MAX_EDITS_PER_BATCH: usize = 1_000;
@@ -24,14 +25,14 @@ const EDIT_OVERHEAD_BYTES: usize = 1 + 15 + 9 + 2 * 3;
 pub type EditBatch = Vec<BlockEdit>;
 
 /// Splits `changes` into batches. Fails if any change is outside `scope`.
-pub fn plan(scope: &Scope, changes: &Settled, shards: u32) -> Result<StagingPlan<EditBatch>, Error> {
+pub fn plan(scope: &ImportScope, changes: &Settled, shards: u32) -> Result<StagingPlan<EditBatch>, Error> {
     let mut batches: Vec<Vec<EditBatch>> = vec![Vec::new(); shards as usize];
     // The size of each shard's last batch.
     let mut batch_bytes = vec![0; shards as usize];
     let mut outside = BTreeSet::new();
     for BlockChange { block, adds, drops } in &changes.blocks {
         let area = block.area();
-        if !area.map_or(matches!(scope, Scope::Everywhere(_)), |area| scope.covers(area)) {
+        if !area.map_or(matches!(scope, ImportScope::Everywhere(_)), |area| scope.covers(area)) {
             outside.extend(area);
             continue;
         }

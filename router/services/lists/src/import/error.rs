@@ -74,7 +74,7 @@ pub enum Error {
     OptOutRegistry(RegistryKind),
     /// All import slots are in use.
     #[error("too many imports are running (limit: {max}); try again later")]
-    TooMany {
+    TooManyImports {
         /// The limit on concurrent imports.
         max: usize,
     },
@@ -99,7 +99,7 @@ pub enum Error {
     /// The files cannot be written to the local spool directory.
     #[error("cannot write the upload to the router's spool directory: {0}; nothing was changed")]
     Spool(#[from] std::io::Error),
-    /// The meta group did not respond, and the active version is unchanged.
+    /// The meta group, which stores the cluster's catalog, did not respond. The active version is unchanged.
     #[error("the meta group did not respond; nothing was changed, try again")]
     MetaUnavailable,
     /// The meta group rejected a catalog change.
@@ -111,12 +111,12 @@ pub enum Error {
     /// A shard rejected a write.
     #[error("shard {shard} rejected its part of the list: {cause}; nothing was changed")]
     ShardRejected {
-        /// The shard.
+        /// The shard that rejected the write.
         shard: ShardId,
         /// The reason for the rejection.
         cause: ShardRejection,
     },
-    /// Replicas did not become ready.
+    /// Replicas did not become ready in time, or their checksums do not match.
     #[error("{0}; nothing was changed, try again")]
     NotVerified(String),
     /// The activation may or may not have been committed.
@@ -177,7 +177,8 @@ impl Error {
 }
 
 impl Error {
-    /// Returns machine-readable details, for errors that have invalid lines or failed safety checks.
+    /// Returns machine-readable details, for errors that have invalid lines or failed safety checks. `stopped` lists
+    /// the areas that exceed the shrink or growth limit.
     pub fn details(&self) -> Option<v1::ImportFailure> {
         let bad_lines = match self {
             Error::List(ListFileError::TooManyBadLines { first, .. }) => first.iter().map(messages::bad_line).collect(),
@@ -227,7 +228,7 @@ impl Failure for Error {
             | Error::Outdated(_)
             | Error::NoRollbackTarget(_)
             | Error::Rejected(_) => FailureKind::Precondition,
-            Error::TooMany { .. } => FailureKind::Exhausted,
+            Error::TooManyImports { .. } => FailureKind::Exhausted,
             Error::NotReady
             | Error::ShuttingDown
             | Error::TimedOut
@@ -250,7 +251,7 @@ impl Failure for Error {
 /// active.
 fn format_write_error(error: &WriteError) -> String {
     match error {
-        WriteError::Unknown(shard) => format!("shard {shard} did not respond in time"),
+        WriteError::OutcomeUnknown(shard) => format!("shard {shard} did not respond in time"),
         error => error.to_string(),
     }
 }
@@ -306,7 +307,7 @@ impl Diagnose for Error {
             Self::NoRollbackTarget(..) => reason!("no_rollback_target"),
             Self::UnknownRegistry => reason!("registry_not_found"),
             Self::OptOutRegistry(..) => reason!("is_opt_out_registry"),
-            Self::TooMany { max: limit } => reason!("too_many_jobs", limit),
+            Self::TooManyImports { max: limit } => reason!("too_many_jobs", limit),
             Self::NotReady => reason!("not_ready"),
             Self::UploadFailed(..) | Self::IdleTimeout(..) => reason!("upload_interrupted"),
             Self::ClientDisconnected => reason!("canceled"),
@@ -331,7 +332,7 @@ mod tests {
 
     #[test]
     fn unknown_staging_outcome_reports_nothing_changed() {
-        let message = Error::from(WriteError::Unknown(ShardId(3))).to_string();
+        let message = Error::from(WriteError::OutcomeUnknown(ShardId(3))).to_string();
         assert_eq!(message, "shard 3 did not respond in time; nothing was changed, try again");
     }
 }

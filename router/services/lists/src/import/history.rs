@@ -1,4 +1,5 @@
-//! Records the result of each import in its registry's history in the catalog.
+//! Records the result of each import in its registry's history in the catalog. Imports share that history, and its
+//! record type, with syncs (downloads).
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_core::catalog::Change;
 use dnc_core::ids::{RegistryId, VersionId};
-use dnc_core::registry::{Outcome, SyncRecord, Trigger};
+use dnc_core::registry::{SyncOutcome, SyncRecord, SyncTrigger};
 use dnc_proto::v1;
 use tracing::warn;
 
@@ -22,7 +23,7 @@ pub struct Job {
     /// The job's unique ID.
     pub id: u128,
     /// How the job was started.
-    pub trigger: Trigger,
+    pub trigger: SyncTrigger,
     /// The start time, in Unix milliseconds.
     pub started_ms: u64,
 }
@@ -35,14 +36,14 @@ pub fn import_record(job: Job, outcome: &Result<v1::ImportResult, Error>) -> Syn
             added: result.added,
             removed: result.dropped,
             unchanged: result.unchanged,
-            ..job.into_record(Outcome::Done, &forced_message(result))
+            ..job.into_record(SyncOutcome::Done, &forced_message(result))
         },
         // The version is active, so the import succeeded. The message reports the failed propagation.
         Err(error @ Error::NotPropagated { version, .. }) => {
-            SyncRecord { version: Some(*version), ..job.into_record(Outcome::Done, &error.to_string()) }
+            SyncRecord { version: Some(*version), ..job.into_record(SyncOutcome::Done, &error.to_string()) }
         }
-        Err(error @ Error::Held { .. }) => job.into_record(Outcome::Held, &error.to_string()),
-        Err(error) => job.into_record(Outcome::Failed, &error.to_string()),
+        Err(error @ Error::Held { .. }) => job.into_record(SyncOutcome::Held, &error.to_string()),
+        Err(error) => job.into_record(SyncOutcome::Failed, &error.to_string()),
     }
 }
 
@@ -67,7 +68,7 @@ pub async fn append(cluster: &SharedCluster, registry: RegistryId, record: SyncR
 
 impl Job {
     /// Builds the job's record, with the current time as its completion time.
-    pub fn into_record(self, outcome: Outcome, message: &str) -> SyncRecord {
+    pub fn into_record(self, outcome: SyncOutcome, message: &str) -> SyncRecord {
         SyncRecord {
             sync: self.id,
             trigger: self.trigger,

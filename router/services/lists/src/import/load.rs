@@ -1,5 +1,8 @@
-//! Runs an import whose files are spooled: parses them, stages the new version on the shards, runs the safety checks
-//! and activates it.
+//! Runs an import whose files are on the local disk: parses them, stages (writes) the new version on the shards, runs
+//! the safety checks, seals it (marks it complete) and activates it.
+//!
+//! Official lists are federal and state ones. The guard is a registry's limit on how much an import may shrink or grow
+//! its list. `dnc_planted` injects deliberate bugs in chaos test builds only.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,9 +11,9 @@ use dnc_api::messages::legacy_notes;
 use dnc_clock as clock;
 use dnc_core::area::Area;
 use dnc_core::ids::VersionId;
-use dnc_core::place;
-use dnc_core::registry::{Additions, Content, Coverage, LoadReport, Objection, Registry, RegistryKind};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::jurisdiction;
+use dnc_core::registry::{Additions, ContentSummary, Coverage, ImportReport, Objection, Registry, RegistryKind};
+use dnc_core::release::LEVEL_5;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::Settled;
 use dnc_planted::Bug;
@@ -24,9 +27,9 @@ use super::error::Error;
 use super::plan::StagingPlan;
 use super::read::{Entries, ParsedLists};
 use super::ready::{self, ExpectedContent};
-use super::request::LoadRequest;
+use super::request::ImportSpec;
 use super::safety::SafetyCheck;
-use super::scope::{self, Scope};
+use super::scope::{self, ImportScope};
 use super::stage::{StagedDiff, StagedVersion, Stager};
 use super::timeline::Timeline;
 use super::version::StagingVersion;
@@ -37,7 +40,7 @@ use crate::spool::SpooledList;
 /// An import whose files are on the local disk.
 pub struct SpooledImport<'a> {
     /// The import's options.
-    pub request: LoadRequest,
+    pub request: ImportSpec,
     /// The target registry.
     pub registry: Registry,
     /// The files to import.
@@ -55,7 +58,7 @@ pub struct SpooledImport<'a> {
 /// The parsed content of an import's files, and the areas that they cover.
 struct ParsedImport {
     lists: ParsedLists,
-    scope: Scope,
+    scope: ImportScope,
     timeline: Timeline,
     /// Whether the files edit the active list instead of replacing it.
     add: bool,
@@ -73,7 +76,7 @@ struct ParsedImport {
 /// The new version's content and the results of its safety checks.
 struct Assessment {
     /// The checksum and report are filled in later.
-    content: Content,
+    content: ContentSummary,
     changes: Vec<AreaChange>,
     /// The safety checks that failed.
     objections: Vec<Objection>,
@@ -85,8 +88,8 @@ struct Assessment {
 
 impl Imports {
     /// Parses, stages, validates and activates spooled files. A dry run returns before staging.
-    pub(super) async fn load(&self, import_id: SpooledImport<'_>) -> Result<v1::ImportResult, Error> {
-        let SpooledImport { request, registry, files, progress, import_id, started, is_sync } = import_id;
+    pub(super) async fn run_spooled(&self, import: SpooledImport<'_>) -> Result<v1::ImportResult, Error> {
+        let SpooledImport { request, registry, files, progress, import_id, started, is_sync } = import;
         let deadline = started + self.timeout();
         let parsed = self.parse(&request, &registry, files, progress).boxed();
         let mut parsed = self.run_cancelable(progress, deadline, parsed).await?;
@@ -144,10 +147,10 @@ impl Imports {
         progress.start_phase(v1::ImportPhase::Activating, 1);
         let kept_additions = additions.len() as u64;
         (content.checksum, content.additions) = (staged.checksum, additions.into());
-        content.report = LoadReport {
+        content.report = ImportReport {
             forced: request.force && !objections.is_empty(),
             objections: Some(objections.clone()),
-            ..report::load_report(&parsed.lists, &delta, &staged.diff, elapsed_ms(started))
+            ..report::import_report(&parsed.lists, &delta, &staged.diff, elapsed_ms(started))
         };
         staging.seal(&self.cluster, content.clone()).await?;
         if !objections.is_empty() && !request.force {
@@ -179,7 +182,7 @@ impl Imports {
     /// Parses the files and resolves their coverage. This runs before a version is created.
     async fn parse(
         &self,
-        request: &LoadRequest,
+        request: &ImportSpec,
         registry: &Registry,
         files: Vec<SpooledList>,
         progress: &Progress,
@@ -206,7 +209,7 @@ impl Imports {
         let (lists, add) = (read::read(files, read_options, progress).await?, request.add || request.remove);
         line_type::check_files(registry.kind, &lists)?;
         let mut notes = Vec::new();
-        let mut scope = Scope::resolve(registry.kind, &request.declaration, &lists, &mut notes)?;
+        let mut scope = ImportScope::resolve(registry.kind, &request.declaration, &lists, &mut notes)?;
         let before = registry.active_version().map(|(_, content)| &content.coverage);
         let is_dated_by_default =
             request.declaration.list_date.is_none() && scope::is_undated(&lists, request.declaration.today);
@@ -238,9 +241,9 @@ impl Imports {
     async fn compare_with_parent(
         &self,
         parsed: &mut ParsedImport,
-        request: &LoadRequest,
+        request: &ImportSpec,
         registry: &Registry,
-        parent: Option<(VersionId, &Content)>,
+        parent: Option<(VersionId, &ContentSummary)>,
         is_sync: bool,
     ) -> Result<(), Error> {
         let is_guarded = registry.settings.guard.shrink_percent.is_some();
@@ -254,13 +257,14 @@ impl Imports {
         self.update_additions(parsed, request, registry, parent, is_sync).await
     }
 
-    /// Carries over the parent version's manual additions, and applies the import to them.
+    /// Carries over the parent version's manual additions, and applies the import to them. Recording new additions
+    /// needs feature level 5.
     async fn update_additions(
         &self,
         parsed: &mut ParsedImport,
-        request: &LoadRequest,
+        request: &ImportSpec,
         registry: &Registry,
-        parent: Option<(VersionId, &Content)>,
+        parent: Option<(VersionId, &ContentSummary)>,
         is_sync: bool,
     ) -> Result<(), Error> {
         parsed.additions = parent.map(|(_, content)| (*content.additions).clone()).unwrap_or_default();
@@ -283,7 +287,7 @@ impl Imports {
             parsed.is_manual = true;
             let new = additions::numbers(blocks).filter(|number| !parsed.additions.contains_key(number));
             let new: BTreeSet<_> = new.take(additions::MAX_ADDITIONS + 1).collect();
-            let obstacle = if !self.cluster.reaches_level(TENANT_ISOLATION).await {
+            let cause = if !self.cluster.reaches_level(LEVEL_5).await {
                 "the cluster upgrade is not finalized".to_owned()
             } else if parsed.additions.len() + new.len() > additions::MAX_ADDITIONS {
                 format!(
@@ -301,7 +305,7 @@ impl Imports {
             };
             parsed.notes.push(
                 reason!("additions_not_kept")
-                    .message(format!("WARNING: the next full list will drop these numbers, because {obstacle}")),
+                    .message(format!("WARNING: the next full list will drop these numbers, because {cause}")),
             );
         }
         Ok(())
@@ -319,15 +323,15 @@ impl Imports {
         // Another import may have changed the active version while the files were parsed.
         scope.check_compatible(parsed.lists.kind(), parsed.add, staging.parent_coverage())?;
         let shards = self.cluster.snapshot().catalog.shard_map.shards();
-        let stage = Stager { cluster: &self.cluster, staging, options: &self.options.import, progress };
+        let stager = Stager { cluster: &self.cluster, staging, options: &self.options.import, progress };
         let diff = match delta {
             VersionDelta::Replace(blocks) => {
-                stage.write(&StagingPlan::new(&scope.block_ranges(), blocks, shards)?).await?
+                stager.write(&StagingPlan::new(&scope.block_ranges(), blocks, shards)?).await?
             }
-            VersionDelta::Edit(edits) => stage.write(&edit_plan::plan(scope, edits, shards)?).await?,
+            VersionDelta::Edit(edits) => stager.write(&edit_plan::plan(scope, edits, shards)?).await?,
         };
-        let seals = stage.seal(shards).await?;
-        if dnc_planted::is(Bug::ActivateUnsealed) {
+        let seals = stager.seal(shards).await?;
+        if dnc_planted::is_bug_enabled(Bug::ActivateUnsealed) {
             return Ok(StagedVersion::new(diff, &seals));
         }
         let deadline = Instant::now() + Duration::from_secs(self.options.import.verify_s);
@@ -341,7 +345,7 @@ impl Imports {
 
 impl ParsedImport {
     /// Returns the new version's delta from its parent, and the manual additions that it keeps.
-    fn delta(&self, before: Option<&Content>) -> (VersionDelta<'_>, Additions) {
+    fn delta(&self, before: Option<&ContentSummary>) -> (VersionDelta<'_>, Additions) {
         let mut kept = self.additions.clone();
         if let Some(removals) = &self.removals {
             return (VersionDelta::Edit(removals.clone()), kept);
@@ -360,7 +364,7 @@ impl ParsedImport {
         &self,
         registry: &Registry,
         delta: &VersionDelta<'_>,
-        before: Option<&Content>,
+        before: Option<&ContentSummary>,
         staged: Option<&StagedDiff>,
         forced: bool,
     ) -> Result<Assessment, Error> {
@@ -372,31 +376,31 @@ impl ParsedImport {
             changes.iter_mut().for_each(AreaChange::flag_if_truncated);
         }
         changes.iter_mut().for_each(|change| change.flag_if_tail_lost(&self.lost_tails));
-        let (parent_coverage, loaded) = (before.map(|content| &content.coverage), self.scope.coverage(&by_area));
+        let (parent_coverage, imported) = (before.map(|content| &content.coverage), self.scope.coverage(&by_area));
         let check = SafetyCheck {
             kind: registry.kind,
-            jurisdiction: place::jurisdiction(registry.kind, &registry.settings),
+            jurisdiction: jurisdiction::official_jurisdiction(registry.kind, &registry.settings),
             delta,
             timeline: &self.timeline,
-            loaded: &loaded,
+            imported: &imported,
             before,
             after: &by_area,
             changes: &changes,
         };
         let (objections, empty_areas) = (check.objections(), check.empty_areas());
         let unconfirmed = check.unconfirmed_areas(&empty_areas, &objections, forced);
-        let loaded = match delta {
-            VersionDelta::Replace(_) => loaded,
-            VersionDelta::Edit(_) => self.timeline.advance_coverage(parent_coverage, loaded),
+        let imported = match delta {
+            VersionDelta::Replace(_) => imported,
+            VersionDelta::Edit(_) => self.timeline.advance_coverage(parent_coverage, imported),
         };
-        let content = Content {
-            coverage: Coverage::merge(parent_coverage, loaded),
+        let content = ContentSummary {
+            coverage: Coverage::merge(parent_coverage, imported),
             numbers: by_area.values().sum(),
             by_area,
             checksum: 0,
             additions: Default::default(),
             unconfirmed,
-            report: LoadReport::default(),
+            report: ImportReport::default(),
         };
         Ok(Assessment { content, changes, objections, empty_areas })
     }
@@ -411,13 +415,13 @@ impl ParsedImport {
         });
         let confirmed: Vec<String> =
             empty_areas.iter().filter(|area| !unconfirmed.contains(area)).map(Area::to_string).collect();
-        let empty_areas = (!confirmed.is_empty()).then(|| {
+        let empty_note = (!confirmed.is_empty()).then(|| {
             reason!("area_codes_empty", areas = confirmed).message(format!(
                 "the list has no numbers in {}, so it treats every number there as CLEAR",
                 confirmed.join(", ")
             ))
         });
-        self.notes.iter().cloned().chain(skipped_note).chain(empty_areas).collect()
+        self.notes.iter().cloned().chain(skipped_note).chain(empty_note).collect()
     }
 }
 

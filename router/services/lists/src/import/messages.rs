@@ -11,8 +11,13 @@ pub const MAX_PREVIEWS: usize = 5;
 pub const PREVIEW_ROWS: usize = 5;
 
 /// Reports an invalid line by its location, never by its content.
-pub fn bad_line(bad: &BadLine) -> v1::BadLine {
-    v1::BadLine { file: bad.file.clone(), line: bad.line, error: bad.why.to_string(), reason: bad.why.reason().code }
+pub fn bad_line(invalid: &BadLine) -> v1::BadLine {
+    v1::BadLine {
+        file: invalid.file.clone(),
+        line: invalid.line,
+        error: invalid.why.to_string(),
+        reason: invalid.why.reason().code,
+    }
 }
 
 /// Converts a failed safety check, including its remedy.
@@ -25,7 +30,8 @@ pub fn objection(objection: &Objection) -> v1::Objection {
     }
 }
 
-/// Returns the counts behind a violation of the shrink or growth limit, or `None` for other objections.
+/// Returns the counts behind a violation of the shrink or growth limit (`stopped` in the API), or `None` for other
+/// objections.
 pub fn guard_violation(objection: &Objection) -> Option<v1::AreaChange> {
     let (area, before, after, dropped) = match objection {
         Objection::Drops { area, before, after, dropped } => (area, before, after, *dropped),
@@ -36,7 +42,8 @@ pub fn guard_violation(objection: &Objection) -> Option<v1::AreaChange> {
     Some(v1::AreaChange { area, before: *before, after: *after, dropped, stopped: true })
 }
 
-/// Converts the first rows of a list. They must be sent only to the client that uploaded it.
+/// Converts the first rows of a list; `whole` means that it has no more. They must be sent only to the client that
+/// uploaded it.
 pub fn preview(file: &FilePreview) -> v1::ListPreview {
     v1::ListPreview {
         name: file.name.clone(),

@@ -3,14 +3,16 @@
 //! [`Imports::run`] parses the request ([`request`]) and receives the files ([`receive`]). Then [`load`] runs these
 //! steps:
 //!
-//! - Parse the files into blocks or changes ([`read`]), and resolve which areas they cover ([`scope`]).
+//! - Parse the files into blocks (ranges of 10,000 numbers) or changes ([`read`]), and resolve which area codes they
+//!   cover ([`scope`]).
 //! - Start a version ([`version`]), and compute how it differs from its parent ([`delta`], [`timeline`]).
 //! - Split it into batches ([`plan`], [`edit_plan`]), and write them to the shards' logs ([`stage`]).
 //! - Wait until the replicas have it ([`ready`]), and run the safety checks ([`safety`], [`areas`]).
 //! - Activate it with one catalog change ([`version`]).
 //!
-//! Checks see no change before the last step. On any failure the version is discarded, or held for review if it failed
-//! a safety check. The contents of a line are never logged, and are returned only to the client of a dry run.
+//! Number checks see no change before the last step. If an earlier step fails, the version is discarded, or held for
+//! review if it failed a safety check. The contents of a line are never logged, and are returned only to the uploader,
+//! in a dry run's preview or as the invalid lines that it requested.
 //!
 //! [`activate`] activates held and older versions, [`prune`] deletes unneeded blocks, and [`history`] records results.
 
@@ -51,7 +53,7 @@ use dnc_cluster::{SharedCluster, can_serve};
 use dnc_core::catalog::CatalogRejection;
 use dnc_core::ids::RegistryId;
 use dnc_core::privacy::{log_key, masked};
-use dnc_core::registry::{Registry, Trigger};
+use dnc_core::registry::{Registry, SyncTrigger};
 use dnc_diagnostic::reason;
 use dnc_files::ListKind;
 use dnc_proto::v1;
@@ -71,7 +73,7 @@ use self::load::SpooledImport;
 pub use self::messages::objection as objection_to_proto;
 pub use self::options::{ImportOptions, MAX_CHUNK_BYTES};
 pub use self::progress::Progress;
-use self::request::LoadRequest;
+use self::request::ImportSpec;
 use crate::options::Options;
 use crate::spool::SpooledList;
 use crate::telemetry;
@@ -105,12 +107,12 @@ impl Imports {
         Self { cluster, options, slots, prune_signal: Arc::default(), stop }
     }
 
-    /// Acquires an import slot, or fails with [`Error::TooMany`] if none is free.
+    /// Acquires an import slot, or fails with [`Error::TooManyImports`] if none is free.
     pub fn try_acquire_slot(&self) -> Result<ImportSlot, Error> {
         let permit = Arc::clone(&self.slots).try_acquire_owned();
         permit
             .map(|permit| ImportSlot { _permit: permit })
-            .map_err(|_| Error::TooMany { max: self.options.import.max_at_once })
+            .map_err(|_| Error::TooManyImports { max: self.options.import.max_at_once })
     }
 
     /// After `stop` is canceled, waits until all imports have exited or the deadline passes.
@@ -135,13 +137,13 @@ impl Imports {
         progress: Progress,
     ) -> Result<v1::ImportResult, Error> {
         let started = Instant::now();
-        let job = Job { id: Uuid::now_v7().as_u128(), trigger: Trigger::Import, started_ms: now_ms() };
+        let job = Job { id: Uuid::now_v7().as_u128(), trigger: SyncTrigger::Import, started_ms: now_ms() };
         let mut target = None;
         let received = self.receive(parts, &progress, &mut target).boxed();
         let received = self.run_cancelable(&progress, started + self.timeout(), received).await;
         let outcome = match received {
             Ok((request, registry, files)) => {
-                let load = SpooledImport {
+                let import = SpooledImport {
                     request,
                     registry,
                     files,
@@ -150,7 +152,7 @@ impl Imports {
                     started,
                     is_sync: false,
                 };
-                self.load(load).await
+                self.run_spooled(import).await
             }
             Err(error) => Err(error),
         };
@@ -162,8 +164,8 @@ impl Imports {
         outcome
     }
 
-    /// Imports files that are already spooled. The caller must record the result in the registry's history.
-    pub async fn run_files(
+    /// Imports files that a sync has downloaded. The caller must record the result in the registry's history.
+    pub async fn run_downloaded(
         &self,
         slot: ImportSlot,
         header: v1::ImportHeader,
@@ -172,14 +174,14 @@ impl Imports {
     ) -> Result<v1::ImportResult, Error> {
         let started = Instant::now();
         let outcome = async {
-            let request = LoadRequest::from_header(header, today())?;
+            let request = ImportSpec::from_header(header, today())?;
             let registry = self.importable_registry(&request.registry).await?;
             let request = request.resolve_for(&registry)?;
             if files.is_empty() {
                 return Err(Error::Protocol("an import needs at least one file"));
             }
             let import_id = Uuid::now_v7().as_u128();
-            self.load(SpooledImport {
+            self.run_spooled(SpooledImport {
                 request,
                 registry,
                 files,
@@ -199,7 +201,7 @@ impl Imports {
     /// Detects from a file's first rows whether it is a full list or a change list, which must be imported separately.
     /// An unreadable file counts as a full list, and importing it reports the error.
     pub async fn detect_kind(&self, registry: &Registry, name: &str, file: &File) -> ListKind {
-        let options = LoadRequest::from_header(v1::ImportHeader::default(), today())
+        let options = ImportSpec::from_header(v1::ImportHeader::default(), today())
             .and_then(|request| request.parser_options(registry));
         let (Ok(options), Ok(file)) = (options, file.try_clone()) else { return ListKind::Full };
         let name = name.to_owned();
@@ -213,9 +215,9 @@ impl Imports {
         parts: impl Stream<Item = Result<v1::ImportRequest, Status>> + Send + Unpin,
         progress: &Progress,
         target: &mut Option<RegistryId>,
-    ) -> Result<(LoadRequest, Registry, Vec<SpooledList>), Error> {
+    ) -> Result<(ImportSpec, Registry, Vec<SpooledList>), Error> {
         let mut receiver = receive::UploadReceiver::new(parts, &self.options);
-        let request = LoadRequest::from_header(receiver.header().await?, today())?;
+        let request = ImportSpec::from_header(receiver.header().await?, today())?;
         let registry = self.importable_registry(&request.registry).await?;
         if !request.dry_run {
             *target = Some(registry.id);

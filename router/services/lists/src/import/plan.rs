@@ -22,9 +22,9 @@ const MAX_LISTED_AREAS: usize = 5;
 
 /// The batches that an import writes: the runs of a full list, or the edits from [`super::edit_plan`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StagingPlan<P = BlockRun> {
+pub struct StagingPlan<B = BlockRun> {
     /// The batches, indexed by shard ID.
-    shards: Vec<Vec<P>>,
+    shards: Vec<Vec<B>>,
 }
 
 // === impl StagingPlan ===
@@ -71,9 +71,9 @@ impl StagingPlan {
     }
 }
 
-impl<P> StagingPlan<P> {
+impl<B> StagingPlan<B> {
     /// Creates a plan from batches indexed by shard ID.
-    pub fn from_batches(shards: Vec<Vec<P>>) -> Self {
+    pub fn from_batches(shards: Vec<Vec<B>>) -> Self {
         Self { shards }
     }
 
@@ -83,13 +83,13 @@ impl<P> StagingPlan<P> {
     }
 
     /// Iterates over all shard IDs.
-    pub fn shards(&self) -> impl Iterator<Item = ShardId> + use<P> {
+    pub fn shards(&self) -> impl Iterator<Item = ShardId> + use<B> {
         let count = u32::try_from(self.shards.len()).expect("the shard count came from a u32");
         (0..count).map(ShardId)
     }
 
     /// Returns the batches of one shard.
-    pub fn batches(&self, shard: ShardId) -> &[P] {
+    pub fn batches(&self, shard: ShardId) -> &[B] {
         self.shards.get(shard.0 as usize).map_or(&[], Vec::as_slice)
     }
 }

@@ -1,5 +1,5 @@
-//! Deletes blocks that no retained list version needs, and removes discarded versions from the catalog. docs/adr/0009
-//! explains why any router can safely run, repeat or interrupt this.
+//! Deletes blocks (the stored pieces of a list) that no retained list version needs, and removes discarded versions
+//! from the catalog. ADR 0009 explains why any router can safely run, repeat or interrupt this.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -105,22 +105,22 @@ pub async fn prune(cluster: &SharedCluster, id: RegistryId) -> Result<PruneStats
             let command = ShardCommand::Prune { registry: id, keep: keep.clone(), from: first, limit: MAX_SWEEP };
             match cluster.write(shard, &command, Instant::now() + PAGE_TIMEOUT).await? {
                 ShardReply::Pruned { next: Some(next), .. } if next <= first => return Err(Error::Unexpected),
-                ShardReply::Pruned { deleted, next, holding: page_versions } => {
+                ShardReply::Pruned { deleted, next, still_stored: page_versions } => {
                     stats.blocks += deleted;
                     still_stored.extend(page_versions.into_iter().filter(|version| obsolete.contains(version)));
                     from = next;
                 }
-                ShardReply::Refused(rejection) => return Err(Error::ShardRejected(shard, rejection)),
+                ShardReply::Rejected(rejection) => return Err(Error::ShardRejected(shard, rejection)),
                 _ => return Err(Error::Unexpected),
             }
             tokio::time::sleep(PAGE_DELAY).await;
         }
     }
     stats.versions = obsolete.len();
-    let change = Change::Forget { registry: id, versions: obsolete, holding: still_stored };
+    let change = Change::RemoveDiscarded { registry: id, versions: obsolete, still_stored };
     match cluster.propose(&change, PROPOSE_TIMEOUT).await {
         Ok(Decision::Done { .. }) => Ok(stats),
-        Ok(Decision::Refused(rejection)) => Err(Error::CatalogRejected(rejection)),
+        Ok(Decision::Rejected(rejection)) => Err(Error::CatalogRejected(rejection)),
         Ok(_) => Err(Error::Unexpected),
         Err(_) => Err(Error::MetaUnavailable),
     }
@@ -144,7 +144,7 @@ impl PrunePlan {
         }
         let (obsolete, retained): (Vec<_>, Vec<_>) =
             registry.versions.values().partition(|version| is_discarded(&version.state));
-        // Keep more than the retention setting requires: an operator can activate any sealed version until it is
+        // Keep more than the retention setting requires: an operator can activate any complete version until it is
         // discarded.
         let mut keep = registry.retained_versions();
         keep.extend(retained.iter().map(|version| version.id));

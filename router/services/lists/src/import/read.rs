@@ -1,4 +1,5 @@
-//! Parses list files into blocks of numbers, or into changes, on a blocking thread.
+//! Parses list files on a blocking thread: full lists into blocks (ranges of 10,000 numbers), and change lists into
+//! additions and deletions.
 
 use std::fs::File;
 use std::io::{Seek, SeekFrom};

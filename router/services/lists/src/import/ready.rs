@@ -7,7 +7,7 @@ use dnc_cluster::{NodeVersionStatus, SharedCluster};
 use dnc_core::catalog::ShardMap;
 use dnc_core::command::SealSummary;
 use dnc_core::ids::{NodeId, RegistryId, ShardId, VersionId};
-use dnc_core::registry::Content;
+use dnc_core::registry::ContentSummary;
 use dnc_retry::RetryPolicy;
 use tokio::time::Instant;
 
@@ -16,12 +16,13 @@ use super::error::Error;
 /// The timeout for one status poll of all nodes.
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delays between two status polls.
-const POLL_BACKOFF: RetryPolicy = RetryPolicy::exact(Duration::from_millis(25), Duration::from_millis(200));
+const POLL_BACKOFF: RetryPolicy = RetryPolicy::without_jitter(Duration::from_millis(25), Duration::from_millis(200));
 
 /// The checksums and counts that the replicas must report.
 #[derive(Clone, Copy, Debug)]
 pub enum ExpectedContent<'a> {
-    /// The checksum and count that each shard reported when it sealed the version, indexed by shard ID.
+    /// The checksum and count that each shard reported when it sealed (finished writing) the version, indexed by shard
+    /// ID.
     Seals(&'a [SealSummary]),
     /// Only the totals, as stored in the catalog. The replicas of each shard must also agree with each other.
     Totals {
@@ -83,7 +84,7 @@ fn readiness(map: &ShardMap, expected: ExpectedContent<'_>, statuses: &[NodeVers
     let mut sum = SealSummary { checksum: 0, numbers: 0 };
     for shard in (0..map.shards()).map(ShardId) {
         let voters = map.replicas(shard);
-        let mut seal = match expected {
+        let mut summary = match expected {
             ExpectedContent::Seals(seals) => seals.get(shard.0 as usize).copied(),
             ExpectedContent::Totals { .. } => None,
         };
@@ -99,16 +100,16 @@ fn readiness(map: &ShardMap, expected: ExpectedContent<'_>, statuses: &[NodeVers
                 continue;
             };
             let actual = SealSummary { checksum: version.checksum, numbers: version.numbers };
-            if *seal.get_or_insert(actual) != actual {
+            if *summary.get_or_insert(actual) != actual {
                 return Readiness::ReplicaMismatch { shard, node: *node };
             }
         }
         if alive * 2 <= voters.len() {
             wait_reason.get_or_insert_with(|| format!("shard {shard} has no quorum"));
         }
-        if let Some(seal) = seal {
-            sum.checksum = sum.checksum.wrapping_add(seal.checksum);
-            sum.numbers += seal.numbers;
+        if let Some(summary) = summary {
+            sum.checksum = sum.checksum.wrapping_add(summary.checksum);
+            sum.numbers += summary.numbers;
         }
     }
     match expected {
@@ -128,7 +129,7 @@ fn readiness(map: &ShardMap, expected: ExpectedContent<'_>, statuses: &[NodeVers
 
 impl ExpectedContent<'_> {
     /// Expects the totals that the catalog stores for a sealed version.
-    pub fn from_content(content: &Content) -> Self {
+    pub fn from_content(content: &ContentSummary) -> Self {
         ExpectedContent::Totals { checksum: content.checksum, numbers: content.numbers }
     }
 }

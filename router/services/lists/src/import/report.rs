@@ -1,7 +1,8 @@
-//! Builds the results of imports and dry runs.
+//! Builds the results of imports and dry runs. `objections` are failed safety checks, and `rejects` is the text of
+//! invalid lines.
 
 use dnc_core::ids::VersionId;
-use dnc_core::registry::{Content, LoadReport, Objection};
+use dnc_core::registry::{ContentSummary, ImportReport, Objection};
 use dnc_files::ListKind;
 use dnc_proto::v1;
 
@@ -9,25 +10,30 @@ use super::areas::AreaChange;
 use super::delta::VersionDelta;
 use super::messages;
 use super::read::ParsedLists;
-use super::scope::Scope;
+use super::scope::ImportScope;
 use super::stage::StagedDiff;
 
 /// Builds the statistics that are stored with a version.
-pub fn load_report(lists: &ParsedLists, delta: &VersionDelta<'_>, staged: &StagedDiff, duration_ms: u64) -> LoadReport {
-    let changed = staged.total;
+pub fn import_report(
+    lists: &ParsedLists,
+    delta: &VersionDelta<'_>,
+    staged: &StagedDiff,
+    duration_ms: u64,
+) -> ImportReport {
+    let counts = staged.total;
     // For edits, count those that had no effect.
     let unchanged = match delta {
-        VersionDelta::Replace(_) => changed.unchanged,
-        VersionDelta::Edit(edits) => (edits.adds + edits.drops).saturating_sub(changed.added + changed.dropped),
+        VersionDelta::Replace(_) => counts.unchanged,
+        VersionDelta::Edit(edits) => (edits.adds + edits.drops).saturating_sub(counts.added + counts.dropped),
     };
-    LoadReport {
+    ImportReport {
         processed: lists.processed,
-        added: changed.added,
-        dropped: changed.dropped,
+        added: counts.added,
+        dropped: counts.dropped,
         unchanged,
         failed: lists.failed,
         duration_ms,
-        ..LoadReport::default()
+        ..ImportReport::default()
     }
 }
 
@@ -35,10 +41,10 @@ pub fn load_report(lists: &ParsedLists, delta: &VersionDelta<'_>, staged: &Stage
 pub fn import_result(
     registry: String,
     version: VersionId,
-    content: &Content,
+    content: &ContentSummary,
     changes: &[AreaChange],
     lists: &ParsedLists,
-    scope: &Scope,
+    scope: &ImportScope,
 ) -> v1::ImportResult {
     v1::ImportResult {
         version: version.0,
@@ -59,7 +65,7 @@ pub fn dry_run_result(
     changes: &[AreaChange],
     objections: &[Objection],
     lists: &ParsedLists,
-    scope: &Scope,
+    scope: &ImportScope,
 ) -> v1::ImportResult {
     v1::ImportResult {
         dry_run: true,
@@ -74,7 +80,7 @@ fn base_result(
     changes: &[AreaChange],
     objections: &[Objection],
     lists: &ParsedLists,
-    scope: &Scope,
+    scope: &ImportScope,
 ) -> v1::ImportResult {
     v1::ImportResult {
         registry,

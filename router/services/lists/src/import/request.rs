@@ -1,7 +1,7 @@
 //! Parses and validates the header of an import.
 
 use dnc_core::failure::InvalidField;
-use dnc_core::place::Jurisdiction;
+use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::registry::{ParseSettings, Registry};
 use dnc_files::{Format, Purpose};
 use dnc_proto::v1;
@@ -16,7 +16,7 @@ const MAX_COLUMN_NAME_BYTES: usize = 256;
 
 /// The validated options of an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LoadRequest {
+pub struct ImportSpec {
     /// The registry's name.
     pub registry: String,
     /// The declared coverage and date of the files.
@@ -31,12 +31,12 @@ pub struct LoadRequest {
     pub add: bool,
     /// Remove numbers that were added with `add`.
     pub remove: bool,
-    /// A file with the same bytes as an earlier one may have a later date.
+    /// Accept a later list date for a file that is identical to an earlier one.
     pub confirm_unchanged: bool,
     /// Parse and compare the files without changing anything.
     pub dry_run: bool,
     /// Return the invalid lines to the client.
-    pub rejects: bool,
+    pub return_invalid_lines: bool,
     /// The total size of the files, or 0 if unknown.
     pub total_bytes: u64,
 }
@@ -50,9 +50,9 @@ struct ParseOverrides {
     national_digits: Option<u8>,
 }
 
-// === impl LoadRequest ===
+// === impl ImportSpec ===
 
-impl LoadRequest {
+impl ImportSpec {
     /// Validates a header. `today` is the current UTC date.
     pub fn from_header(header: v1::ImportHeader, today: Date) -> Result<Self, InvalidField> {
         let declaration = Declaration::from_header(&header, today)?;
@@ -72,7 +72,7 @@ impl LoadRequest {
             remove: header.remove,
             confirm_unchanged: header.confirm_unchanged,
             dry_run: header.dry_run,
-            rejects: header.rejects,
+            return_invalid_lines: header.rejects,
             total_bytes: header.total_bytes,
         })
     }
@@ -91,7 +91,8 @@ impl LoadRequest {
         if let Some(country) = area.filter(|area| !area.is_nanp() && settings.default_country == 1) {
             (settings.default_country, settings.national_digits) = (country.to_u16(), None);
         }
-        // A number that is missing from these lists is treated as CLEAR, or as a landline.
+        // A number that is missing from an official (federal or state) list is treated as CLEAR, and one missing from a
+        // line type list as a landline.
         let rejects_truncated = (registry.kind.is_official() || registry.kind.is_line_type()) && !self.force;
         let options = dnc_files::Options { rejects_truncated, ..self.apply_overrides(&settings)? };
         Ok(super::line_type::adjust_options(registry.kind, options))
@@ -126,7 +127,7 @@ impl LoadRequest {
             csv_column: (!column.is_empty()).then(|| column.to_owned()),
             purpose: if self.remove { Purpose::ListRemoval } else { Purpose::List },
             max_bad_lines: self.max_bad_lines,
-            max_reject_bytes: if self.rejects { MAX_REJECT_BYTES } else { 0 },
+            max_reject_bytes: if self.return_invalid_lines { MAX_REJECT_BYTES } else { 0 },
             ..dnc_files::Options::default()
         })
     }
@@ -179,8 +180,8 @@ mod tests {
     const MAPPING: &str = r#"{"layout": {"delimited": {"delimiter": "|", "quoted": false}},
         "columns": {"number": {"whole": {"column": 1}}, "country": null, "time": null, "action": null}}"#;
 
-    fn parse(header: v1::ImportHeader) -> Result<LoadRequest, InvalidField> {
-        LoadRequest::from_header(header, date(2026, 11, 21))
+    fn parse(header: v1::ImportHeader) -> Result<ImportSpec, InvalidField> {
+        ImportSpec::from_header(header, date(2026, 11, 21))
     }
 
     #[test]

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::area::Area;
-use dnc_core::place::Jurisdiction;
-use dnc_core::registry::{Content, Coverage, Objection, RegistryKind, Source};
+use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::registry::{ContentSummary, Coverage, Objection, RegistryKind, SourceFile};
 use jiff::civil::Date;
 
 use super::areas::{AreaChange, AreaCounts};
@@ -32,9 +32,9 @@ pub struct SafetyCheck<'a> {
     /// The time spans of the import's change lists.
     pub timeline: &'a Timeline,
     /// The coverage of the imported files.
-    pub loaded: &'a Coverage,
+    pub imported: &'a Coverage,
     /// The content of the active version, if any.
-    pub before: Option<&'a Content>,
+    pub before: Option<&'a ContentSummary>,
     /// The new version's count of numbers per area.
     pub after: &'a AreaCounts,
     /// The size change of each area, with any violation of the shrink and growth limits.
@@ -67,16 +67,18 @@ impl SafetyCheck<'_> {
     /// newer, because they may be.
     fn check_list_dates(&self) -> Vec<Objection> {
         let mut older: BTreeMap<(Date, Date), Vec<Area>> = BTreeMap::new();
-        for (area, list, active) in pair_sources(self.loaded, self.before.map(|content| &content.coverage)) {
-            let changed = active.changed.map_or(active.list_date, |changed| changed.date());
-            let is_older = list.list_date < active.list_date || active.changed.is_some() && list.list_date <= changed;
+        for (area, list, active) in pair_sources(self.imported, self.before.map(|content| &content.coverage)) {
+            let last_change_date =
+                active.last_change.map_or(active.list_date, |last_change_date| last_change_date.date());
+            let is_older =
+                list.list_date < active.list_date || active.last_change.is_some() && list.list_date <= last_change_date;
             if is_older {
-                older.entry((list.list_date, active.list_date.max(changed))).or_default().extend(area);
+                older.entry((list.list_date, active.list_date.max(last_change_date))).or_default().extend(area);
             }
         }
         older
             .into_iter()
-            .map(|((list, active), areas)| Objection::Older { areas, list, current_through: active })
+            .map(|((list_date, current_through), areas)| Objection::Older { areas, list_date, current_through })
             .collect()
     }
 
@@ -93,7 +95,7 @@ impl SafetyCheck<'_> {
         let covered = |area: &Area| confirmed.is_some_and(|content| content.source(*area).is_some());
         let is_empty = |counts: &AreaCounts, area: &Area| counts.get(area).is_none_or(|count| *count == 0);
         let is_newly_empty = |area: &Area| is_empty(self.after, area) && !(covered(area) && is_empty(before, area));
-        match self.loaded {
+        match self.imported {
             Coverage::Areas(areas) => areas.keys().copied().filter(is_newly_empty).collect(),
             Coverage::Everywhere(_) => {
                 self.jurisdiction.into_iter().flat_map(Jurisdiction::areas).filter(is_newly_empty).collect()
@@ -131,7 +133,7 @@ impl SafetyCheck<'_> {
     /// that indicates truncation.
     fn max_empty_areas(&self, empty_areas: &[Area]) -> usize {
         let last = self.jurisdiction.and_then(|jurisdiction| jurisdiction.areas().last());
-        match self.loaded {
+        match self.imported {
             Coverage::Areas(_) => 0,
             Coverage::Everywhere(_) if last.is_some_and(|last| empty_areas.contains(&last)) => 0,
             Coverage::Everywhere(_) => {
@@ -142,8 +144,11 @@ impl SafetyCheck<'_> {
 }
 
 /// Pairs each imported source with the active source that it replaces. The area is `None` if both cover everything.
-fn pair_sources<'a>(loaded: &'a Coverage, before: Option<&'a Coverage>) -> Vec<(Option<Area>, &'a Source, &'a Source)> {
-    match (loaded, before) {
+fn pair_sources<'a>(
+    imported: &'a Coverage,
+    before: Option<&'a Coverage>,
+) -> Vec<(Option<Area>, &'a SourceFile, &'a SourceFile)> {
+    match (imported, before) {
         (Coverage::Everywhere(list), Some(Coverage::Everywhere(active))) => vec![(None, list, active)],
         (Coverage::Everywhere(list), Some(Coverage::Areas(areas))) => {
             areas.iter().map(|(area, active)| (Some(*area), list, active)).collect()
@@ -157,7 +162,7 @@ fn pair_sources<'a>(loaded: &'a Coverage, before: Option<&'a Coverage>) -> Vec<(
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::registry::{ListTime, LoadReport};
+    use dnc_core::registry::{ImportReport, ListTime};
     use dnc_files::Settled;
     use jiff::civil::date;
 
@@ -168,15 +173,15 @@ mod tests {
         parts.iter().map(|(text, count)| (area(text), *count)).collect()
     }
 
-    fn content(coverage: Coverage, by_area: AreaCounts) -> Content {
-        Content {
+    fn content(coverage: Coverage, by_area: AreaCounts) -> ContentSummary {
+        ContentSummary {
             coverage,
             numbers: by_area.values().sum(),
             by_area,
             checksum: 0,
             additions: Default::default(),
             unconfirmed: BTreeSet::new(),
-            report: LoadReport::default(),
+            report: ImportReport::default(),
         }
     }
 
@@ -185,7 +190,7 @@ mod tests {
         kind: RegistryKind,
         day: &str,
         areas: &[(&str, u64)],
-        before: Option<&Content>,
+        before: Option<&ContentSummary>,
     ) -> Vec<&'static str> {
         let names: Vec<&str> = areas.iter().map(|(area, _)| *area).collect();
         let scope =
@@ -196,7 +201,7 @@ mod tests {
             jurisdiction: None,
             delta: &VersionDelta::Replace(&[]),
             timeline: &Timeline::default(),
-            loaded: &scope.coverage(&after),
+            imported: &scope.coverage(&after),
             before,
             after: &after,
             changes: &[],
@@ -218,7 +223,7 @@ mod tests {
         // Changes from that day have been applied, and a full list of the same day may lack them.
         let Coverage::Areas(mut areas) = coverage else { panic!("expected per-area coverage") };
         areas.values_mut().for_each(|source| {
-            source.changed = Some(ListTime::new(date(2026, 11, 20).at(9, 0, 0, 0), false));
+            source.last_change = Some(ListTime::new(date(2026, 11, 20).at(9, 0, 0, 0), false));
         });
         let changed = content(Coverage::Areas(areas), by_area);
         assert_eq!(federal("2026-11-20", &[("201", 5)], Some(&changed)), ["older"]);
@@ -229,13 +234,13 @@ mod tests {
     fn empty_area_fails_for_official_and_line_type_lists() {
         let areas = [("201", 5), ("202", 0)];
         for kind in RegistryKind::ALL.into_iter().filter(|kind| !kind.is_internal()) {
-            let covers = kind.is_official() || kind.is_line_type();
-            assert_eq!(failed_checks(kind, "2026-11-20", &areas, None).len(), usize::from(covers), "{kind}");
+            let must_fail = kind.is_official() || kind.is_line_type();
+            assert_eq!(failed_checks(kind, "2026-11-20", &areas, None).len(), usize::from(must_fail), "{kind}");
         }
         // An empty area stays confirmed, unless the parent is from release 0.1, which did not require confirmation.
         let legacy = content(areas_scope(&["201", "202"]).coverage(&AreaCounts::new()), counts(&areas));
-        let report = LoadReport { objections: Some(Vec::new()), ..LoadReport::default() };
-        let before = Content { report, ..legacy.clone() };
+        let report = ImportReport { objections: Some(Vec::new()), ..ImportReport::default() };
+        let before = ContentSummary { report, ..legacy.clone() };
         assert_eq!(failed_checks(RegistryKind::Federal, "2026-11-20", &areas, Some(&before)), [""; 0]);
         assert_eq!(failed_checks(RegistryKind::Federal, "2026-11-20", &areas, Some(&legacy)), ["empty"]);
     }
@@ -253,7 +258,7 @@ mod tests {
                 jurisdiction: Some(jurisdiction),
                 delta: &VersionDelta::Replace(&[]),
                 timeline: &Timeline::default(),
-                loaded: &scope.coverage(&after),
+                imported: &scope.coverage(&after),
                 before: None,
                 after: &after,
                 changes: &[],
@@ -279,11 +284,11 @@ mod tests {
         let empty_area = area("907");
         let mut after: AreaCounts = jurisdiction.areas().map(|area| (area, 5)).collect();
         after.insert(empty_area, 1);
-        let loaded = scope.coverage(&after);
-        let checked_report = LoadReport { objections: Some(Vec::new()), ..LoadReport::default() };
+        let imported = scope.coverage(&after);
+        let checked_report = ImportReport { objections: Some(Vec::new()), ..ImportReport::default() };
         let unconfirmed_after = |report, unconfirmed: &[Area], area_count| {
             let unconfirmed = unconfirmed.iter().copied().collect();
-            let before = Content { unconfirmed, report, ..content(loaded.clone(), AreaCounts::new()) };
+            let before = ContentSummary { unconfirmed, report, ..content(imported.clone(), AreaCounts::new()) };
             let after =
                 after.iter().map(|(area, count)| (*area, if *area == empty_area { area_count } else { *count }));
             let check = SafetyCheck {
@@ -291,7 +296,7 @@ mod tests {
                 jurisdiction: Some(jurisdiction),
                 delta: &VersionDelta::Edit(Settled::default()),
                 timeline: &Timeline::default(),
-                loaded: &loaded,
+                imported: &imported,
                 before: Some(&before),
                 after: &after.collect(),
                 changes: &[],
@@ -301,6 +306,6 @@ mod tests {
         assert_eq!(unconfirmed_after(checked_report.clone(), &[empty_area], 1), [empty_area]);
         assert_eq!(unconfirmed_after(checked_report, &[], 0), []);
         // The parent is from release 0.1, which did not require confirmation.
-        assert_eq!(unconfirmed_after(LoadReport::default(), &[], 0), [empty_area]);
+        assert_eq!(unconfirmed_after(ImportReport::default(), &[], 0), [empty_area]);
     }
 }

@@ -14,8 +14,8 @@ use std::ops::RangeInclusive;
 
 use dnc_core::area::Area;
 use dnc_core::hex;
-use dnc_core::place::Jurisdiction;
-use dnc_core::registry::{Coverage, RegistryKind, Source};
+use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::registry::{Coverage, RegistryKind, SourceFile};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{FileSummary, ListKind};
 use dnc_proto::v1;
@@ -30,30 +30,30 @@ use super::read::{Entries, ParsedFile, ParsedLists};
 
 /// How many areas a note lists.
 const MAX_LISTED_AREAS: usize = 5;
-/// The length limit for the joined file names in a [`Source`].
+/// The length limit for the joined file names in a [`SourceFile`].
 const MAX_FILE_NAMES_BYTES: usize = 1_024;
 
 /// The areas that an import covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Scope {
+pub enum ImportScope {
     /// All areas.
-    Everywhere(Origin),
+    Everywhere(AreaSource),
     /// Only these areas.
-    Areas(BTreeMap<Area, Origin>),
+    Areas(BTreeMap<Area, AreaSource>),
 }
 
 /// The files that supply one area, or the whole import.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Origin {
+pub struct AreaSource {
     /// The combined date of the files' lists.
     list_date: Date,
     /// The name and SHA-256 of each distinct file, in upload order.
     files: Vec<(String, [u8; 32])>,
 }
 
-// === impl Scope ===
+// === impl ImportScope ===
 
-impl Scope {
+impl ImportScope {
     /// Resolves the scope of `lists` for a registry of type `kind`, and appends warnings for the operator to `notes`.
     pub fn resolve(
         kind: RegistryKind,
@@ -71,18 +71,18 @@ impl Scope {
             ListKind::Changes => Ord::max,
         };
         let mut covers_used = false;
-        let mut combined: Option<Origin> = None;
-        let mut areas: BTreeMap<Area, Origin> = BTreeMap::new();
+        let mut combined: Option<AreaSource> = None;
+        let mut areas: BTreeMap<Area, AreaSource> = BTreeMap::new();
         for file in &lists.files {
             for list in &file.lists {
                 let date = dates::list_date(declaration, file, list, must_declare || kind.is_line_type(), notes)?;
-                let origin = Origin::new(date, file);
-                Origin::merge(&mut combined, &origin, merge_dates);
+                let source = AreaSource::new(date, file);
+                AreaSource::merge(&mut combined, &source, merge_dates);
                 covers_used |= list.declared.areas.is_empty();
                 for area in declared_areas(declaration, list) {
                     let mut merged = areas.remove(area);
-                    Origin::merge(&mut merged, &origin, merge_dates);
-                    areas.extend(merged.map(|origin| (*area, origin)));
+                    AreaSource::merge(&mut merged, &source, merge_dates);
+                    areas.extend(merged.map(|source| (*area, source)));
                 }
             }
         }
@@ -106,24 +106,24 @@ impl Scope {
         }
         match combined {
             None => Err(Error::Coverage(reason!("file_empty").message("the files contain no list"))),
-            Some(origin) if everywhere => Ok(Scope::Everywhere(origin)),
-            Some(_) => Ok(Scope::Areas(areas)),
+            Some(source) if everywhere => Ok(ImportScope::Everywhere(source)),
+            Some(_) => Ok(ImportScope::Areas(areas)),
         }
     }
 
     /// Returns whether the import covers `area`.
     pub fn covers(&self, area: Area) -> bool {
         match self {
-            Scope::Everywhere(_) => true,
-            Scope::Areas(areas) => areas.contains_key(&area),
+            ImportScope::Everywhere(_) => true,
+            ImportScope::Areas(areas) => areas.contains_key(&area),
         }
     }
 
-    /// Returns the block ID ranges to replace, sorted and disjoint.
+    /// Returns the IDs of the blocks (10,000 numbers each) to replace, as sorted and disjoint ranges.
     pub fn block_ranges(&self) -> Vec<RangeInclusive<u64>> {
         match self {
-            Scope::Everywhere(_) => vec![0..=u64::MAX],
-            Scope::Areas(areas) => {
+            ImportScope::Everywhere(_) => vec![0..=u64::MAX],
+            ImportScope::Areas(areas) => {
                 let mut ranges: Vec<_> = areas.keys().flat_map(|a| a.block_ranges()).collect();
                 ranges.sort_by_key(|range| *range.start());
                 ranges
@@ -134,10 +134,12 @@ impl Scope {
     /// Returns the coverage of the imported files. `counts` are those of the whole new version.
     pub fn coverage(&self, counts: &AreaCounts) -> Coverage {
         match self {
-            Scope::Everywhere(origin) => Coverage::Everywhere(origin.to_source(counts.values().sum())),
-            Scope::Areas(areas) => {
+            ImportScope::Everywhere(source) => Coverage::Everywhere(source.to_source_file(counts.values().sum())),
+            ImportScope::Areas(areas) => {
                 let numbers = |area: &Area| counts.get(area).copied().unwrap_or(0);
-                Coverage::Areas(areas.iter().map(|(area, origin)| (*area, origin.to_source(numbers(area)))).collect())
+                Coverage::Areas(
+                    areas.iter().map(|(area, source)| (*area, source.to_source_file(numbers(area)))).collect(),
+                )
             }
         }
     }
@@ -147,18 +149,18 @@ impl Scope {
         let mut files = Vec::new();
         for file in &lists.files {
             for list in &file.lists {
-                let includes_file = |origin: &Origin| origin.files.iter().any(|(name, _)| *name == file.name);
+                let includes_file = |source: &AreaSource| source.files.iter().any(|(name, _)| *name == file.name);
                 let (covers, list_date) = match self {
-                    Scope::Everywhere(origin) => (Vec::new(), Some(origin.list_date)),
-                    Scope::Areas(areas) => {
+                    ImportScope::Everywhere(source) => (Vec::new(), Some(source.list_date)),
+                    ImportScope::Areas(areas) => {
                         let declared = &list.declared.areas;
                         let parts: Vec<_> = areas
                             .iter()
-                            .filter(|(area, origin)| {
-                                includes_file(origin) && (declared.is_empty() || declared.contains(area))
+                            .filter(|(area, source)| {
+                                includes_file(source) && (declared.is_empty() || declared.contains(area))
                             })
                             .collect();
-                        let oldest = parts.iter().map(|(_, origin)| origin.list_date).min();
+                        let oldest = parts.iter().map(|(_, source)| source.list_date).min();
                         (parts.iter().map(|(area, _)| area.to_string()).collect(), oldest)
                     }
                 };
@@ -243,22 +245,22 @@ fn covers_everything(
     Ok(true)
 }
 
-// === impl Origin ===
+// === impl AreaSource ===
 
-impl Origin {
+impl AreaSource {
     fn new(list_date: Date, file: &ParsedFile) -> Self {
         Self { list_date, files: vec![(file.name.clone(), file.sha256)] }
     }
 
     /// Merges `other` into `into`, combining their dates with `merge_dates`.
-    fn merge(into: &mut Option<Origin>, other: &Origin, merge_dates: fn(Date, Date) -> Date) {
+    fn merge(into: &mut Option<AreaSource>, other: &AreaSource, merge_dates: fn(Date, Date) -> Date) {
         match into {
             None => *into = Some(other.clone()),
-            Some(origin) => {
-                origin.list_date = merge_dates(origin.list_date, other.list_date);
+            Some(source) => {
+                source.list_date = merge_dates(source.list_date, other.list_date);
                 for file in &other.files {
-                    if !origin.files.contains(file) {
-                        origin.files.push(file.clone());
+                    if !source.files.contains(file) {
+                        source.files.push(file.clone());
                     }
                 }
             }
@@ -266,7 +268,7 @@ impl Origin {
     }
 
     /// Builds the evidence for verdicts. For several files, it joins their names and hashes their hashes in order.
-    fn to_source(&self, numbers: u64) -> Source {
+    fn to_source_file(&self, numbers: u64) -> SourceFile {
         let (file, sha256) = match &self.files[..] {
             [(name, sha256)] => (name.clone(), *sha256),
             files => {
@@ -283,7 +285,7 @@ impl Origin {
                 (names, hash.finalize().into())
             }
         };
-        Source { list_date: self.list_date, file, sha256, numbers, changed: None }
+        SourceFile { list_date: self.list_date, file, sha256, numbers, last_change: None }
     }
 }
 

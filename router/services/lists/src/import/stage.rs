@@ -1,7 +1,10 @@
 //! Writes an import's batches to the shards' Raft logs, and seals the version (marks it complete).
 //!
-//! Writes go to a few shards concurrently, one batch at a time per shard, with a pause after each. An opt-out for the
-//! same shard therefore waits behind at most one entry, and an import never saturates a disk.
+//! A batch is either a run, which replaces a range of blocks (10,000 numbers each), or a list of edits. Writes go to a
+//! few shards concurrently, one batch at a time per shard, with a pause after each. An opt-out for the same shard
+//! therefore waits behind at most one entry of this import, and disk bandwidth remains for other requests.
+//!
+//! `dnc_planted` injects deliberate bugs in chaos test builds only.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -71,9 +74,9 @@ pub struct StagedVersion {
 
 impl StagedVersion {
     /// Totals the counts and checksums that the shards reported.
-    pub fn new(sum: StagedDiff, seals: &[SealSummary]) -> Self {
+    pub fn new(diff: StagedDiff, seals: &[SealSummary]) -> Self {
         Self {
-            diff: sum,
+            diff,
             numbers: seals.iter().map(|seal| seal.numbers).sum(),
             checksum: seals.iter().fold(0, |sum, seal| sum.wrapping_add(seal.checksum)),
         }
@@ -81,7 +84,7 @@ impl StagedVersion {
 
     /// Fails if the shards' count of numbers differs from `expected`, which is computed from the files.
     pub fn verify_count(&self, expected: u64) -> Result<(), Error> {
-        if self.numbers == expected || dnc_planted::is(Bug::ActivateUnsealed) {
+        if self.numbers == expected || dnc_planted::is_bug_enabled(Bug::ActivateUnsealed) {
             return Ok(());
         }
         Err(Error::CountMismatch { actual: self.numbers, expected })
@@ -155,7 +158,7 @@ impl StagingBatch for EditBatch {
 
 impl Stager<'_> {
     /// Writes all batches and totals their change counts.
-    pub async fn write<P: StagingBatch>(&self, plan: &StagingPlan<P>) -> Result<StagedDiff, Error> {
+    pub async fn write<B: StagingBatch>(&self, plan: &StagingPlan<B>) -> Result<StagedDiff, Error> {
         self.progress.start_phase(ImportPhase::Staging, plan.batch_count() as u64);
         let mut diff = StagedDiff::default();
         let mut shards = futures::stream::iter(plan.shards())
@@ -170,7 +173,7 @@ impl Stager<'_> {
     /// Seals the version on every shard. Returns the summaries in shard order.
     pub async fn seal(&self, shards: u32) -> Result<Vec<SealSummary>, Error> {
         self.progress.start_phase(ImportPhase::Sealing, shards.into());
-        let shards = if dnc_planted::is(Bug::ActivateUnsealed) { shards / 2 } else { shards };
+        let shards = if dnc_planted::is_bug_enabled(Bug::ActivateUnsealed) { shards / 2 } else { shards };
         futures::stream::iter((0..shards).map(ShardId))
             .map(|shard| self.seal_shard(shard).boxed())
             .buffered(self.options.shards_at_once)
@@ -178,13 +181,13 @@ impl Stager<'_> {
             .await
     }
 
-    async fn write_shard<P: StagingBatch>(&self, shard: ShardId, batches: &[P]) -> Result<StagedDiff, Error> {
+    async fn write_shard<B: StagingBatch>(&self, shard: ShardId, batches: &[B]) -> Result<StagedDiff, Error> {
         let mut diff = StagedDiff::default();
         for batch in batches {
             let started = Instant::now();
             let command = batch.command(self.staging);
             match self.cluster.write(shard, &command, self.deadline()).await? {
-                ShardReply::Refused(cause) => return Err(Error::ShardRejected { shard, cause }),
+                ShardReply::Rejected(cause) => return Err(Error::ShardRejected { shard, cause }),
                 reply => diff.merge(batch.diff(reply).ok_or(Error::Unexpected)?),
             }
             self.progress.advance(1);
@@ -204,7 +207,7 @@ impl Stager<'_> {
         self.progress.advance(1);
         match reply {
             ShardReply::Sealed(seal) => Ok(seal),
-            ShardReply::Refused(cause) => Err(Error::ShardRejected { shard, cause }),
+            ShardReply::Rejected(cause) => Err(Error::ShardRejected { shard, cause }),
             _ => Err(Error::Unexpected),
         }
     }

@@ -1,4 +1,7 @@
 //! End-to-end import tests against an in-memory cluster with fault injection.
+//!
+//! An import stages (writes) a list version, seals it as complete and activates it. A barrier then makes all shards
+//! require the new catalog revision. File names such as `FILE` declare the list's date and area code.
 
 mod freshness;
 mod lifecycle;
@@ -354,7 +357,7 @@ async fn lost_activation_response_is_resolved() {
 #[tokio::test]
 async fn import_is_not_acknowledged_if_the_barrier_fails() {
     let fake = FakeCluster::bootstrapped();
-    fake.lose_barriers();
+    fake.fail_barriers();
     let error = run(&fake, header(), &[(FILE, "201,5550100\n")]).await.expect_err("the barrier should fail");
     assert!(matches!(error, Error::NotPropagated { .. }), "{error}");
     assert_eq!(error.kind(), FailureKind::Unavailable);
@@ -366,7 +369,7 @@ async fn next_import_discards_abandoned_versions() {
     let snapshot = fake.snapshot();
     let registry = snapshot.catalog.registry_named("federal").expect("registry exists").id;
     for import_id in 0..8 {
-        let decision = fake.change(Change::BeginVersion { registry, load: import_id, now_ms: 1 });
+        let decision = fake.change(Change::BeginVersion { registry, import_id, now_ms: 1 });
         assert!(matches!(decision, Decision::Version { .. }));
     }
     run(&fake, header(), &[(FILE, "201,5550100\n")]).await.expect("imported");
@@ -374,11 +377,11 @@ async fn next_import_discards_abandoned_versions() {
 }
 
 #[tokio::test]
-async fn full_registry_discards_only_superseded_staging_versions() {
+async fn version_limit_discards_only_superseded_staging_versions() {
     let fake = FakeCluster::bootstrapped();
     let registry = fake.snapshot().catalog.registry_named("federal").expect("registry exists").id;
     let start_version =
-        |import_id| fake.change(Change::BeginVersion { registry, load: import_id, now_ms: dnc_clock::now_ms() });
+        |import_id| fake.change(Change::BeginVersion { registry, import_id, now_ms: dnc_clock::now_ms() });
     (0..7).for_each(|import_id| _ = start_version(import_id));
     run(&fake, header(), &[(FILE, "201,5550100\n")]).await.expect("imported");
     start_version(7);

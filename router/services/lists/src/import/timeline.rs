@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::area::Area;
-use dnc_core::registry::{Coverage, ListTime, Objection, Source};
+use dnc_core::registry::{Coverage, ListTime, Objection, SourceFile};
 use dnc_files::ListKind;
 use jiff::civil::{Date, DateTime};
 
 use super::read::ParsedLists;
-use super::scope::Scope;
+use super::scope::ImportScope;
 
 /// The time spans of an import's change lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,7 +39,7 @@ struct Span {
 
 impl Timeline {
     /// Builds the timeline of an import. It matters only if the import edits the active version.
-    pub fn new(scope: &Scope, lists: &ParsedLists) -> Self {
+    pub fn new(scope: &ImportScope, lists: &ParsedLists) -> Self {
         // Files with the same date belong to one download and share its span, even for an area with few or no changes.
         let mut downloads: BTreeMap<Date, (ListTime, ListTime)> = BTreeMap::new();
         let all_lists = || lists.files.iter().flat_map(|file| file.lists.iter().map(move |list| (file, list)));
@@ -83,7 +83,7 @@ impl Timeline {
     /// Returns whether a deletion at time `at` is certainly later than the active data for `area`, and therefore
     /// applies.
     pub fn deletion_applies(&self, before: Option<&Coverage>, area: Area, at: DateTime) -> bool {
-        let active = before.and_then(|coverage| coverage.source(area)).map(Source::current_through);
+        let active = before.and_then(|coverage| coverage.source(area)).map(SourceFile::current_through);
         active.is_none_or(|active| self.utc_flags.iter().all(|utc| ListTime::new(at, *utc).is_after(active)))
     }
 
@@ -91,37 +91,39 @@ impl Timeline {
     pub fn gaps(&self, before: Option<&Coverage>) -> Vec<Objection> {
         let mut gaps: BTreeMap<(Date, Date), Vec<Area>> = BTreeMap::new();
         for (area, spans) in &self.spans {
-            let Some(active) = active_source(before, *area) else { continue };
-            let mut active = active.current_through().date();
+            let Some(source) = active_source(before, *area) else { continue };
+            let mut current_through = source.current_through().date();
             for span in spans {
-                let first = span.first.map(ListTime::date);
-                if let Some(first) = first.filter(|first| active.tomorrow().is_ok_and(|next| *first > next)) {
-                    gaps.entry((active, first)).or_default().extend(*area);
+                let first_change = span.first.map(ListTime::date);
+                if let Some(first_change) = first_change
+                    .filter(|first_change| current_through.tomorrow().is_ok_and(|next| *first_change > next))
+                {
+                    gaps.entry((current_through, first_change)).or_default().extend(*area);
                     break;
                 }
-                active = active.max(span.last.date());
+                current_through = current_through.max(span.last.date());
             }
         }
         gaps.into_iter()
-            .map(|((active, first), areas)| Objection::Gap { areas, current_through: active, first })
+            .map(|((current_through, first_change), areas)| Objection::Gap { areas, current_through, first_change })
             .collect()
     }
 
     /// Returns the coverage after these changes are applied to `before`. Old changes do not advance any date.
-    pub fn advance_coverage(&self, before: Option<&Coverage>, loaded: Coverage) -> Coverage {
-        let advance = |area: Option<Area>, source: Source| {
+    pub fn advance_coverage(&self, before: Option<&Coverage>, imported: Coverage) -> Coverage {
+        let advance = |area: Option<Area>, source: SourceFile| {
             let Some(active) = active_source(before, area) else { return source };
             if !self.advances_date {
-                return Source { list_date: active.list_date, changed: active.changed, ..source };
+                return SourceFile { list_date: active.list_date, last_change: active.last_change, ..source };
             }
             let spans = self.spans.get(&area).into_iter().flatten();
             let latest = spans.fold(active.current_through(), |latest, span| latest.or_later(span.last));
             if latest == active.current_through() {
-                return Source { list_date: active.list_date, changed: active.changed, ..source };
+                return SourceFile { list_date: active.list_date, last_change: active.last_change, ..source };
             }
-            Source { list_date: active.list_date.max(source.list_date), changed: Some(latest), ..source }
+            SourceFile { list_date: active.list_date.max(source.list_date), last_change: Some(latest), ..source }
         };
-        match loaded {
+        match imported {
             Coverage::Everywhere(source) => Coverage::Everywhere(advance(None, source)),
             Coverage::Areas(areas) => {
                 Coverage::Areas(areas.into_iter().map(|(area, source)| (area, advance(Some(area), source))).collect())
@@ -131,7 +133,7 @@ impl Timeline {
 }
 
 /// Returns the active version's source for an area, or for all areas if `area` is `None`.
-fn active_source(before: Option<&Coverage>, area: Option<Area>) -> Option<&Source> {
+fn active_source(before: Option<&Coverage>, area: Option<Area>) -> Option<&SourceFile> {
     match (before?, area) {
         (Coverage::Everywhere(source), None) => Some(source),
         (coverage, Some(area)) => coverage.source(area),
@@ -173,13 +175,13 @@ mod tests {
     #[test]
     fn changes_advance_the_list_time_only_once() {
         let (before, first) = (full_list_coverage(&["201", "818"]), timeline_for(&["201"], 10));
-        let loaded = areas_scope(&["201"]).coverage(&AreaCounts::new());
-        let after = Coverage::merge(Some(&before), first.advance_coverage(Some(&before), loaded.clone()));
+        let imported = areas_scope(&["201"]).coverage(&AreaCounts::new());
+        let after = Coverage::merge(Some(&before), first.advance_coverage(Some(&before), imported.clone()));
         let applies_at = |area: &str, hour| {
             first.deletion_applies(Some(&after), self::area(area), date(2026, 11, 10).at(hour, 0, 0, 0))
         };
         assert!(!applies_at("201", 9) && applies_at("201", 10) && applies_at("818", 9));
-        let again = first.advance_coverage(Some(&after), loaded);
+        let again = first.advance_coverage(Some(&after), imported);
         assert_eq!(again.source(area("201")), after.source(area("201")), "a reimport must not advance the date");
     }
 
@@ -190,7 +192,7 @@ mod tests {
         let gap = |areas: &[&str], first| Objection::Gap {
             areas: areas.iter().map(|text| area(text)).collect(),
             current_through: date(2026, 11, 9),
-            first: date(2026, 11, first),
+            first_change: date(2026, 11, first),
         };
         assert_eq!(timeline_for(&["201", "818"], 11).gaps(Some(&before)), [gap(&["201", "818"], 11)]);
         assert_eq!(timeline_for(&["201", "202"], 12).gaps(Some(&before)), [gap(&["201"], 12)]);
@@ -207,8 +209,11 @@ mod tests {
             Timeline::new(&areas_scope(&["201"]), &all_lists)
         };
         assert_eq!(lists(&[12, 10, 11]).gaps(Some(&before)), []);
-        let gap =
-            Objection::Gap { areas: vec![area("201")], current_through: date(2026, 11, 10), first: date(2026, 11, 12) };
+        let gap = Objection::Gap {
+            areas: vec![area("201")],
+            current_through: date(2026, 11, 10),
+            first_change: date(2026, 11, 12),
+        };
         assert_eq!(lists(&[12, 10]).gaps(Some(&before)), [gap]);
     }
 }

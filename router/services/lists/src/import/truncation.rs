@@ -1,4 +1,7 @@
-//! Detects sorted full lists that were truncated at a line boundary.
+//! Detects sorted full lists that were truncated at a line ending.
+//!
+//! In a North American number, the exchange is the 3 digits after the area code and the line is the last 4. A block
+//! holds the numbers of one exchange.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -112,7 +115,7 @@ fn area_ends(blocks: &[(BlockId, Block)]) -> impl Iterator<Item = AreaEnd> {
 }
 
 impl AreaEnd {
-    /// How many numbers of its area code come after it in these blocks.
+    /// Counts the numbers in `blocks` that follow this one within its area code.
     fn count_after(&self, blocks: &[(BlockId, Block)]) -> u64 {
         let later = blocks.iter().filter(|(id, _)| (self.block..=self.last_possible).contains(id));
         let count = |(id, lines): &(BlockId, Block)| {

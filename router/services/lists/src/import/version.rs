@@ -7,7 +7,7 @@ use dnc_cluster::{SharedCluster, WriteError, can_serve};
 use dnc_core::catalog::{CatalogRejection, Change, Decision};
 use dnc_core::command::ShardCommand;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
-use dnc_core::registry::{Content, Coverage, Registry, Version, VersionState};
+use dnc_core::registry::{ContentSummary, Coverage, Registry, Version, VersionState};
 use dnc_meta_client::ProposeError;
 use futures::{FutureExt, StreamExt};
 use tokio::time::Instant;
@@ -16,7 +16,7 @@ use tracing::{info, warn};
 use super::error::Error;
 use crate::import::ImportOptions;
 
-/// The timeout for a proposal to the meta group.
+/// The timeout for a proposal to the meta group, which stores the catalog (cluster metadata).
 pub const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for this router's catalog to include a committed change.
 pub const CATALOG_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ pub struct StagingVersion {
     /// The versions that this one is based on, parent first.
     pub ancestry: Vec<VersionId>,
     /// The parent version's content, if there is a parent.
-    pub parent: Option<Content>,
+    pub parent: Option<ContentSummary>,
     /// The unique ID of the import.
     pub import_id: u128,
 }
@@ -61,7 +61,7 @@ impl StagingVersion {
         }
         // An import that is still running would have timed out by now.
         let max_age_ms = options.stage_s * 1_000 + CLOCK_SKEW_GRACE_MS;
-        discard_abandoned(cluster, registry, |version| version.begun_ms.saturating_add(max_age_ms) < now_ms()).await;
+        discard_abandoned(cluster, registry, |version| version.started_ms.saturating_add(max_age_ms) < now_ms()).await;
         let (version, parent, revision) = match create_version(cluster, registry.id, import_id).await {
             Err(Error::Rejected(CatalogRejection::Full(_))) => {
                 // An import cannot activate a version whose parent is no longer active.
@@ -97,11 +97,11 @@ impl StagingVersion {
     }
 
     /// Marks the version as complete in the catalog, without activating it. Discards it on failure.
-    pub async fn seal(&self, cluster: &SharedCluster, content: Content) -> Result<(), Error> {
+    pub async fn seal(&self, cluster: &SharedCluster, content: ContentSummary) -> Result<(), Error> {
         let change = Change::SealVersion { registry: self.registry, version: self.version, content };
         let result = match cluster.propose(&change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Done { .. }) => return Ok(()),
-            Ok(Decision::Refused(error)) => Err(Error::Rejected(error)),
+            Ok(Decision::Rejected(error)) => Err(Error::Rejected(error)),
             Ok(_) => Err(Error::Unexpected),
             Err(_) => Err(Error::MetaUnavailable),
         };
@@ -119,7 +119,7 @@ impl StagingVersion {
         };
         let result = match cluster.propose(&change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Done { revision }) => Ok(revision),
-            Ok(Decision::Refused(error)) => Err(Error::Rejected(error)),
+            Ok(Decision::Rejected(error)) => Err(Error::Rejected(error)),
             Ok(_) => Err(Error::Unexpected),
             Err(ProposeError::Rejected(_)) => Err(Error::MetaUnavailable),
             Err(ProposeError::TimedOut { .. }) => return self.resolve_activation(cluster).await,
@@ -154,7 +154,7 @@ impl StagingVersion {
                 drop_from_shards(cluster, self.registry, self.version).await;
                 Err(Error::MetaUnavailable)
             }
-            Ok(Decision::Refused(CatalogRejection::IsActive)) => {
+            Ok(Decision::Rejected(CatalogRejection::IsActive)) => {
                 let caught_up = cluster
                     .wait_for(CATALOG_WAIT_TIMEOUT, |catalog| {
                         let registry = catalog.registries.get(&self.registry);
@@ -209,11 +209,11 @@ async fn create_version(
     registry: RegistryId,
     import_id: u128,
 ) -> Result<(VersionId, Option<VersionId>, u64), Error> {
-    let change = Change::BeginVersion { registry, load: import_id, now_ms: now_ms() };
+    let change = Change::BeginVersion { registry, import_id, now_ms: now_ms() };
     for _ in 0..MAX_START_ATTEMPTS {
         match cluster.propose(&change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Version { id, parent, revision }) => return Ok((id, parent, revision)),
-            Ok(Decision::Refused(error)) => return Err(Error::Rejected(error)),
+            Ok(Decision::Rejected(error)) => return Err(Error::Rejected(error)),
             Ok(_) => return Err(Error::Unexpected),
             Err(error) => warn!(%registry, %error, "failed to start version"),
         }

@@ -7,7 +7,7 @@ use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
 use dnc_core::catalog::{CatalogRejection, Change, Decision, NewRegistry};
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RegistryId, ShardId, TenantId};
-use dnc_core::place::Jurisdiction;
+use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::registry::{MAX_LIST_AGE_DAYS, Registry, RegistryKind, SealedKey, Settings, check_name, prune_waivers};
 use dnc_keyring::secrets::SecretError;
@@ -67,13 +67,14 @@ impl Registries {
         Ok(created)
     }
 
-    /// Rejects a type or settings that voters of an earlier release would not understand.
+    /// Rejects line type registries and subscription settings below feature level 5, because metadata servers of an
+    /// earlier release would not understand them.
     async fn check_feature_level(&self, uses_new_feature: bool) -> Result<(), CatalogRejection> {
-        let needed = dnc_core::release::TENANT_ISOLATION;
+        let needed = dnc_core::release::LEVEL_5;
         if !uses_new_feature || self.cluster.reaches_level(needed).await {
             return Ok(());
         }
-        Err(CatalogRejection::LevelTooLow { now: self.cluster.snapshot().catalog.level, needed })
+        Err(CatalogRejection::LevelTooLow { current: self.cluster.snapshot().catalog.level, needed })
     }
 
     /// Updates the specified settings. With `replace`, also resets the others to their defaults.
@@ -155,8 +156,8 @@ impl Registries {
         let shards = snapshot.catalog.shard_map.shards();
         futures::stream::iter((0..shards).map(ShardId))
             .map(|shard| async move {
-                match self.cluster.query(shard, &ShardQuery::Live, deadline).await {
-                    Ok(QueryResponse::Live(counts)) => {
+                match self.cluster.query(shard, &ShardQuery::ActiveCounts, deadline).await {
+                    Ok(QueryResponse::ActiveCounts(counts)) => {
                         Ok(counts.iter().filter(|(id, ..)| *id == registry).map(|(_, _, count)| count).sum::<u64>())
                     }
                     Ok(_) => Err(Error::Unexpected),

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use dnc_core::area::Area;
 use dnc_core::catalog::Catalog;
-use dnc_core::place::summarize_areas;
-use dnc_core::registry::{Coverage, Registry, RegistryKind, Source};
+use dnc_core::jurisdiction::summarize_areas;
+use dnc_core::registry::{Coverage, Registry, RegistryKind, SourceFile};
 use dnc_core::view::{ListAvailability, RegistryCoverage};
 use dnc_diagnostic::{Diagnostic, reason};
 use jiff::civil::Date;
@@ -43,7 +43,7 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<Diagno
     if !uncovered.is_empty() {
         let reason = match (RegistryCoverage::from_registry(registry).availability, registry.kind) {
             (ListAvailability::Disabled, _) => reason!("registry_disabled", registry = name, areas = uncovered),
-            // It cannot be waived, because tenants require a federal list themselves.
+            // A federal gap cannot be waived, because each tenant's own settings require a federal list.
             (_, RegistryKind::Federal) => reason!("federal_coverage_gap", registry = name, areas = uncovered),
             _ => reason!("coverage_gap", registry = name, areas = uncovered),
         };
@@ -64,7 +64,7 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<Diagno
 
 /// A note that names the expired part of a list, if there is one.
 fn expired_note(registry: &Registry, coverage: &Coverage, today: Date) -> Option<Diagnostic> {
-    let is_expired = |source: &Source| source.age_days(today) > i64::from(registry.settings.max_age_days);
+    let is_expired = |source: &SourceFile| source.age_days(today) > i64::from(registry.settings.max_age_days);
     let numbers = match coverage {
         Coverage::Everywhere(source) => is_expired(source).then(|| "the numbers that it covers".to_owned()),
         Coverage::Areas(areas) => {

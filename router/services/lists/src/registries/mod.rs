@@ -1,7 +1,7 @@
 //! Creates, reads, updates and retires registries. A registry is a named Do-Not-Call list with its settings.
 //!
-//! The meta group commits each change, which is acknowledged once it is in effect on all shards. `settings` parses the
-//! settings in a request. Providers' API keys are encrypted before they leave this process.
+//! Each change is committed to the catalog (cluster metadata), and acknowledged once it is in effect on all shards.
+//! `settings` parses the settings in a request. Providers' API keys are encrypted before they are stored there.
 
 mod change;
 pub mod gaps;

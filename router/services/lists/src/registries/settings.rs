@@ -1,11 +1,14 @@
 //! Validates the registry settings in a request and merges them into existing settings. Every error names the invalid
 //! field. No I/O.
+//!
+//! `guard` limits how much an import may shrink or grow the list, `reading` has the parser options, `sync_adds` makes
+//! downloads add to the list instead of replacing it, and `waivers` are area codes that the registry need not cover.
 
 use dnc_core::exemption::RelationshipMonths;
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::place::{Jurisdiction, Regions};
+use dnc_core::jurisdiction::{Jurisdiction, Regions};
 use dnc_core::registry::{
-    FetchSettings, Guard, ParseSettings, RegistryKind, Schedule as StoredSchedule, Settings, Subscription,
+    ChangeLimits, FetchSettings, ParseSettings, RegistryKind, Schedule as StoredSchedule, Settings, SubscriptionAccount,
 };
 use dnc_core::tenant::AreaSet;
 use dnc_files::Mapping;
@@ -53,7 +56,7 @@ pub fn merge(base: &Settings, requested: &v1::RegistrySettings, kind: RegistryKi
         enabled: requested.enabled.unwrap_or(base.enabled),
         max_age_days: bounded("max_age_days", requested.max_age_days, base.max_age_days, 1, max_age_limit(kind))?,
         keep_versions: bounded("keep_versions", requested.keep_versions, base.keep_versions, 1, MAX_KEEP_VERSIONS)?,
-        guard: Guard {
+        guard: ChangeLimits {
             shrink_percent: percent("guard.shrink_percent", requested.shrink, base.guard.shrink_percent, 100)?,
             growth_percent: percent(
                 "guard.growth_percent",
@@ -83,7 +86,7 @@ pub fn merge(base: &Settings, requested: &v1::RegistrySettings, kind: RegistryKi
         rate_limit: bounded("rate_limit", requested.rate_limit, base.rate_limit, 1, MAX_RATE_LIMIT)?,
         sync_adds: check_sync_adds(requested.sync_adds.unwrap_or(base.sync_adds), kind)?,
         waivers: base.waivers.clone(),
-        subscription: Subscription {
+        subscription: SubscriptionAccount {
             account: merge_text("subscription_account", &requested.subscription_account, &base.subscription.account)?,
             accessed_by: merge_text("accessed_by", &requested.accessed_by, &base.subscription.accessed_by)?,
             campaign: merge_text("campaign", &requested.campaign, &base.subscription.campaign)?,
@@ -216,7 +219,7 @@ fn parse_covers(text: &str, kind: RegistryKind, settings: &Settings) -> Result<A
     let parts: Vec<&str> = text.split(',').collect();
     let regions = Regions::parse(&parts, kind, settings).and_then(|regions| regions.check_jurisdiction(kind, settings));
     let regions = regions.map_err(|error| invalid(error.to_string()).with_code("invalid_area"))?;
-    Ok(if regions.whole_jurisdiction { AreaSet::All } else { AreaSet::These(regions.areas) })
+    Ok(if regions.whole_jurisdiction { AreaSet::All } else { AreaSet::Only(regions.areas) })
 }
 
 /// Serializes a mapping so that equal mappings have equal text.

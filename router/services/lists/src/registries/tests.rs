@@ -1,4 +1,8 @@
 //! Tests of registry operations against an in-memory cluster with fault injection.
+//!
+//! An edition is a registry's resource version; an update with edition 0 is unconditional. A barrier confirms a catalog
+//! change on all shards. A waiver releases a registry from covering some area codes. `secrets(7)` has a fixed
+//! encryption key.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +10,7 @@ use dnc_clock as clock;
 use dnc_cluster::testing::{FakeCluster, ProposalLoss};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
 use dnc_core::registry::{
-    Content, Coverage, LoadReport, MAX_LIST_AGE_DAYS, RegistryKind, Settings, Source, VersionState,
+    ContentSummary, Coverage, ImportReport, MAX_LIST_AGE_DAYS, RegistryKind, Settings, SourceFile, VersionState,
 };
 use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
 use dnc_optouts::suppress::{Addition, Suppressions};
@@ -233,7 +237,7 @@ async fn retire_is_idempotent_and_blocks_updates() {
 #[tokio::test]
 async fn retire_fails_if_opt_outs_cannot_be_counted() {
     let fake = FakeCluster::bootstrapped();
-    fake.lose_queries();
+    fake.fail_queries();
     let registries = service(&fake);
     let error = registries.retire("internal").await.expect_err("the count should fail");
     assert_eq!(error.kind(), FailureKind::Unavailable);
@@ -243,7 +247,7 @@ async fn retire_fails_if_opt_outs_cannot_be_counted() {
 #[tokio::test]
 async fn unconfirmed_change_is_reported_and_confirmed_on_retry() {
     let fake = FakeCluster::bootstrapped();
-    fake.lose_barriers();
+    fake.fail_barriers();
     let registries = service(&fake);
     let error = registries.create(create_request("tx", "state")).await.expect_err("the barrier should fail");
     assert!(error.to_string().contains("decided") && error.kind() == FailureKind::Unavailable, "{error}");
@@ -255,20 +259,25 @@ async fn unconfirmed_change_is_reported_and_confirmed_on_retry() {
 
 /// Activates a version that covers one area.
 fn activate_list(fake: &FakeCluster, registry: RegistryId, area: &str) {
-    let Decision::Version { id: version, .. } = fake.change(Change::BeginVersion { registry, load: 1, now_ms: 5 })
+    let Decision::Version { id: version, .. } = fake.change(Change::BeginVersion { registry, import_id: 1, now_ms: 5 })
     else {
         panic!("expected a new version");
     };
-    let source =
-        Source { list_date: clock::now().today, file: "x.txt".into(), sha256: [1; 32], numbers: 5, changed: None };
-    let content = Content {
+    let source = SourceFile {
+        list_date: clock::now().today,
+        file: "x.txt".into(),
+        sha256: [1; 32],
+        numbers: 5,
+        last_change: None,
+    };
+    let content = ContentSummary {
         coverage: Coverage::Areas([(area.parse().expect("valid area code"), source)].into()),
         numbers: 5,
         by_area: Default::default(),
         checksum: 0,
         additions: Default::default(),
         unconfirmed: BTreeSet::new(),
-        report: LoadReport::default(),
+        report: ImportReport::default(),
     };
     fake.change(Change::SealVersion { registry, version, content });
     fake.change(Change::Activate { registry, version, from: None, now_ms: 9 });
@@ -294,7 +303,7 @@ async fn the_note_on_an_expired_list_names_only_the_expired_area_codes() {
     let current = areas.values().next().expect("a source").clone();
     areas.insert(
         "214".parse().expect("valid area code"),
-        Source { list_date: jiff::civil::date(2020, 1, 1), ..current },
+        SourceFile { list_date: jiff::civil::date(2020, 1, 1), ..current },
     );
     let notes = dnc_api::messages::legacy_notes(&gaps::notes(&registry, &[], today)).concat();
     assert!(notes.contains("2020-01-01: numbers in 214 are UNKNOWN"), "{notes}");

@@ -1,17 +1,17 @@
-//! Parses the waivers in a request. A waiver records, with a mandatory reason, that a registry need not cover certain
-//! area codes, states or countries.
+//! Parses the waivers in a request. A waiver records, with a mandatory justification (`because` in the API), that a
+//! registry need not cover certain area codes, states or countries.
 
 use std::collections::BTreeSet;
 
 use dnc_core::failure::InvalidField;
-use dnc_core::place::Regions;
+use dnc_core::jurisdiction::Regions;
 use dnc_core::registry::{MAX_WAIVERS, RegistryKind, Settings, Waiver};
 use dnc_core::tenant::AreaSet;
 use dnc_proto::v1;
 
 /// The request field that errors refer to.
 const FIELD: &str = "waivers";
-const MAX_REASON_BYTES: usize = 256;
+const MAX_JUSTIFICATION_BYTES: usize = 256;
 
 /// Parses and validates a registry's waivers, dropping duplicate and empty ones.
 pub fn parse(requested: &[v1::Waiver], kind: RegistryKind, settings: &Settings) -> Result<Vec<Waiver>, InvalidField> {
@@ -36,14 +36,14 @@ pub fn parse(requested: &[v1::Waiver], kind: RegistryKind, settings: &Settings) 
 }
 
 fn parse_one(requested: &v1::Waiver, kind: RegistryKind, settings: &Settings) -> Result<Waiver, InvalidField> {
-    let reason = requested.because.trim();
-    if reason.is_empty() {
+    let justification = requested.because.trim();
+    if justification.is_empty() {
         return Err(InvalidField::new(
             FIELD,
             "a reason is required, because a waiver lets numbers be CLEAR although this registry does not cover them",
         ));
     }
-    InvalidField::check_len(FIELD, reason, MAX_REASON_BYTES)?;
+    InvalidField::check_len(FIELD, justification, MAX_JUSTIFICATION_BYTES)?;
     let parse_areas = |names: &[String]| match Regions::parse(names, kind, settings) {
         Ok(regions) => Ok(regions.areas),
         Err(error) => Err(InvalidField::new(FIELD, error.to_string()).with_code("invalid_area")),
@@ -51,19 +51,19 @@ fn parse_one(requested: &v1::Waiver, kind: RegistryKind, settings: &Settings) ->
     let (areas, except) = (parse_areas(&requested.areas)?, parse_areas(&requested.except)?);
     let (areas, except) = match (requested.all, areas.is_empty()) {
         (true, true) => (AreaSet::All, except),
-        (false, false) => (AreaSet::These(&areas - &except), BTreeSet::new()),
+        (false, false) => (AreaSet::Only(&areas - &except), BTreeSet::new()),
         _ => return Err(InvalidField::new(FIELD, "specify either all area codes or a list of them")),
     };
-    Ok(Waiver { areas, except, because: reason.into() })
+    Ok(Waiver { areas, except, justification: justification.into() })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn waiver(areas: &[&str], reason: &str) -> v1::Waiver {
+    fn waiver(areas: &[&str], justification: &str) -> v1::Waiver {
         let areas = areas.iter().map(|area| area.to_string()).collect();
-        v1::Waiver { all: false, areas, except: Vec::new(), because: reason.into() }
+        v1::Waiver { all: false, areas, except: Vec::new(), because: justification.into() }
     }
 
     #[test]
@@ -72,7 +72,7 @@ mod tests {
             |requested: v1::Waiver| parse(&[requested.clone(), requested], RegistryKind::State, &Settings::default());
         let parsed = parse_duplicated(waiver(&["201", "+44", "tx"], " no calls ")).expect("valid waiver");
         let [parsed] = parsed.as_slice() else { panic!("duplicates should be dropped") };
-        assert_eq!(parsed.because, "no calls");
+        assert_eq!(parsed.justification, "no calls");
         for (area, is_waived) in [("201", true), ("+44", true), ("512", true), ("202", false)] {
             assert_eq!(parsed.contains(area.parse().expect("valid area code")), is_waived, "{area}");
         }

@@ -7,7 +7,7 @@ use dnc_clock::{now_ms, today};
 use dnc_cluster::{SharedCluster, commit};
 use dnc_core::catalog::{Catalog, Change};
 use dnc_core::registry::{Coverage, ExpiryNotice};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use jiff::civil::Date;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -45,29 +45,27 @@ pub fn list_ages(catalog: &Catalog, today: Date) -> Vec<ListAge> {
                 Coverage::Areas(areas) => areas.values().map(|source| source.age_days(today)).collect(),
             };
             let oldest = days.iter().copied().max()?;
-            let areas = days.iter().filter(|days| max_age - **days <= WARN_DAYS).count();
+            let expiring_areas = days.iter().filter(|days| max_age - **days <= WARN_DAYS).count();
             Some(ListAge {
                 registry: registry.name.clone(),
                 days: oldest,
                 expires_in_days: max_age - oldest,
-                expiring_areas: areas,
+                expiring_areas,
             })
         })
         .collect()
 }
 
-/// Announces a list that expires soon or has expired, unless that was done today.
+/// Records an expiry notice in the catalog for a list that expires soon or has expired, unless that was done today.
+/// Notices need feature level 5.
 async fn announce_expiry(cluster: &SharedCluster, catalog: &Catalog, age: &ListAge, today: Date) {
     let Some(registry) = catalog.registry_named(&age.registry).filter(|registry| registry.kind.can_expire()) else {
         return;
     };
     let Some(version) = registry.active.filter(|_| age.expires_in_days <= NOTICE_DAYS) else { return };
     let notice = ExpiryNotice { version, days_left: age.expires_in_days, today, at_ms: now_ms(), revision: 0 };
-    if catalog.level >= TENANT_ISOLATION
-        && cluster.knows_time()
-        && !notice.is_duplicate_of(registry.sync.expiry.as_ref())
-    {
-        let change = Change::NoteExpiry { registry: registry.id, notice };
+    if catalog.level >= LEVEL_5 && cluster.knows_time() && !notice.is_duplicate_of(registry.sync.expiry.as_ref()) {
+        let change = Change::RecordExpiryNotice { registry: registry.id, notice };
         if let Err(error) = commit::propose(cluster, &change, commit::deadline()).await {
             warn!(why = %error, registry = registry.name, "failed to announce an expiring list; retrying");
         }
@@ -113,7 +111,7 @@ pub async fn monitor_ages(cluster: SharedCluster, stop: CancellationToken) {
 mod tests {
     use dnc_cluster::testing::FakeCluster;
     use dnc_core::catalog::{Change, Decision};
-    use dnc_core::registry::{Content, LoadReport, Source};
+    use dnc_core::registry::{ContentSummary, ImportReport, SourceFile};
     use jiff::civil::date;
 
     use super::*;
@@ -124,27 +122,29 @@ mod tests {
         let catalog = fake.snapshot().catalog.clone();
         assert_eq!(list_ages(&catalog, date(2026, 11, 21)), []);
         let registry = catalog.registry_named("federal").expect("registry exists").id;
-        let Decision::Version { id, .. } = fake.change(Change::BeginVersion { registry, load: 1, now_ms: 1 }) else {
+        let Decision::Version { id, .. } = fake.change(Change::BeginVersion { registry, import_id: 1, now_ms: 1 })
+        else {
             panic!("expected a new version");
         };
-        let source = |list_date| Source { list_date, file: "x".into(), sha256: [1; 32], numbers: 1, changed: None };
+        let source =
+            |list_date| SourceFile { list_date, file: "x".into(), sha256: [1; 32], numbers: 1, last_change: None };
         let areas = [("201", date(2026, 10, 21)), ("202", date(2026, 11, 20))];
         let areas = areas.map(|(area, day)| (area.parse().expect("valid area code"), source(day)));
         let coverage = Coverage::Areas(BTreeMap::from(areas));
-        let content = Content {
+        let content = ContentSummary {
             coverage,
             numbers: 2,
             by_area: BTreeMap::new(),
             checksum: 0,
             additions: Default::default(),
             unconfirmed: std::collections::BTreeSet::new(),
-            report: LoadReport::default(),
+            report: ImportReport::default(),
         };
         fake.change(Change::SealVersion { registry, version: id, content });
         fake.change(Change::Activate { registry, version: id, from: None, now_ms: 1 });
         let catalog = fake.snapshot().catalog.clone();
-        let age = |days, expires_in_days, areas| {
-            vec![ListAge { registry: "federal".into(), days, expires_in_days, expiring_areas: areas }]
+        let age = |days, expires_in_days, expiring_areas| {
+            vec![ListAge { registry: "federal".into(), days, expires_in_days, expiring_areas }]
         };
         assert_eq!(list_ages(&catalog, date(2026, 11, 10)), age(20, 11, 0));
         assert_eq!(list_ages(&catalog, date(2026, 11, 16)), age(26, 5, 1));

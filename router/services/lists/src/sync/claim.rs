@@ -42,8 +42,8 @@ impl SyncClaim {
         router: String,
         clock: fn() -> u64,
     ) -> Result<Self, Error> {
-        let (mut lease, since_ms) = (Lease::new(LEASE_DURATION), clock());
-        let claim = Claim { sync: sync_id, router, since_ms, until_ms: since_ms + millis(LEASE_DURATION) };
+        let (mut lease, started_ms) = (Lease::new(LEASE_DURATION), clock());
+        let claim = Claim { sync: sync_id, router, started_ms, expires_ms: started_ms + millis(LEASE_DURATION) };
         lease.acquire(propose(&cluster, registry, &claim)).await.map_err(|error| match error {
             Error::Rejected(CatalogRejection::Syncing(router)) => Error::AlreadySyncing(router),
             error => error,
@@ -53,7 +53,7 @@ impl SyncClaim {
 
     /// Returns when the sync started, in Unix milliseconds.
     pub fn started_ms(&self) -> u64 {
-        self.claim.since_ms
+        self.claim.started_ms
     }
 
     /// Renews the claim until it is lost, and then returns the reason.
@@ -61,7 +61,7 @@ impl SyncClaim {
         let mut delay = RENEW_INTERVAL;
         loop {
             sleep(delay.min(self.lease.time_left())).await;
-            self.claim.until_ms = (self.clock)() + millis(LEASE_DURATION);
+            self.claim.expires_ms = (self.clock)() + millis(LEASE_DURATION);
             delay = match self.lease.renew(propose(&self.cluster, self.registry, &self.claim)).await {
                 Ok(()) => RENEW_INTERVAL,
                 Err(RenewError::Expired) => return "the meta group did not renew this router's claim in time".into(),
@@ -77,7 +77,7 @@ impl SyncClaim {
 async fn propose(cluster: &SharedCluster, registry: RegistryId, claim: &Claim) -> Result<(), Error> {
     match cluster.propose(&Change::ClaimSync { registry, claim: claim.clone() }, PROPOSE_TIMEOUT).await {
         Ok(Decision::Done { .. }) => Ok(()),
-        Ok(Decision::Refused(error)) => Err(Error::Rejected(error)),
+        Ok(Decision::Rejected(error)) => Err(Error::Rejected(error)),
         Ok(_) => Err(Error::Unexpected),
         Err(_) => Err(Error::Unconfirmed),
     }
@@ -125,10 +125,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn unrenewed_claim_is_abandoned_before_it_expires() {
         let fake = FakeCluster::bootstrapped();
-        let mut lease = claim(&fake, 1, || 1_000).await.expect("the claim is free");
+        let mut sync_claim = claim(&fake, 1, || 1_000).await.expect("the claim is free");
         fake.lose_proposals(|change| matches!(change, Change::ClaimSync { .. }).then_some(ProposalLoss::Request));
         let start = Instant::now();
-        let reason = lease.keep_alive().await;
+        let reason = sync_claim.keep_alive().await;
         assert!(reason.contains("in time"), "{reason}");
         assert!(start.elapsed() < LEASE_DURATION, "{:?}", start.elapsed());
     }
@@ -136,8 +136,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn claim_is_renewed_indefinitely() {
         let fake = FakeCluster::bootstrapped();
-        let mut lease = claim(&fake, 1, || 1_000).await.expect("the claim is free");
-        let result = tokio::time::timeout(Duration::from_secs(600), lease.keep_alive()).await;
+        let mut sync_claim = claim(&fake, 1, || 1_000).await.expect("the claim is free");
+        let result = tokio::time::timeout(Duration::from_secs(600), sync_claim.keep_alive()).await;
         assert!(result.is_err(), "{result:?}");
     }
 }

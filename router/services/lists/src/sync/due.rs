@@ -3,7 +3,7 @@
 
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::RegistryId;
-use dnc_core::registry::{Claim, Outcome, Registry, SyncRecord, Trigger};
+use dnc_core::registry::{Claim, Registry, SyncOutcome, SyncRecord, SyncTrigger};
 
 use crate::schedule::Schedule;
 
@@ -29,7 +29,7 @@ fn actions_for(registry: &Registry, now_ms: u64) -> Vec<DueAction> {
         return actions;
     }
     if let Some(claim) = &registry.sync.claim {
-        if now_ms < claim.until_ms {
+        if now_ms < claim.expires_ms {
             return actions;
         }
         actions.push(DueAction::RecordAbandoned(registry.id, abandoned_record(claim, now_ms)));
@@ -55,9 +55,9 @@ pub fn next_scheduled(registry: &Registry, now_ms: u64) -> Option<u64> {
 }
 
 /// Returns when a registry is next due after a sync: at its scheduled time, or earlier if the sync failed.
-pub fn next_after_sync(registry: &Registry, outcome: Outcome, retry_ms: u64, now_ms: u64) -> Option<u64> {
+pub fn next_after_sync(registry: &Registry, outcome: SyncOutcome, retry_ms: u64, now_ms: u64) -> Option<u64> {
     let next = next_scheduled(registry, now_ms)?;
-    Some(if outcome == Outcome::Failed { next.min(now_ms + retry_ms) } else { next })
+    Some(if outcome == SyncOutcome::Failed { next.min(now_ms + retry_ms) } else { next })
 }
 
 /// Builds the history record of a sync whose claim expired.
@@ -65,10 +65,10 @@ fn abandoned_record(claim: &Claim, now_ms: u64) -> SyncRecord {
     SyncRecord {
         sync: claim.sync,
         // The actual trigger was lost with the router. A scheduled sync is still due, and will run again.
-        trigger: Trigger::Schedule,
-        started_ms: claim.since_ms,
+        trigger: SyncTrigger::Schedule,
+        started_ms: claim.started_ms,
         completed_ms: now_ms,
-        outcome: Outcome::Failed,
+        outcome: SyncOutcome::Failed,
         version: None,
         added: 0,
         removed: 0,
@@ -131,14 +131,14 @@ mod tests {
         let fake = FakeCluster::bootstrapped();
         let id = configure(&fake, scheduled_settings());
         fake.change(Change::ScheduleSync { registry: id, next_ms: DUE_MS });
-        let claim = Claim { sync: 7, router: "r1:1".into(), since_ms: DUE_MS, until_ms: DUE_MS + 60_000 };
+        let claim = Claim { sync: 7, router: "r1:1".into(), started_ms: DUE_MS, expires_ms: DUE_MS + 60_000 };
         fake.change(Change::ClaimSync { registry: id, claim });
         assert_eq!(actions_at(&fake, DUE_MS + 59_999), []);
         let actions = actions_at(&fake, DUE_MS + 60_000);
         let [DueAction::RecordAbandoned(abandoned, record), DueAction::Sync(due)] = &actions[..] else {
             panic!("expected RecordAbandoned and Sync: {actions:?}");
         };
-        assert_eq!((*abandoned, *due, record.sync, record.outcome), (id, id, 7, Outcome::Failed));
+        assert_eq!((*abandoned, *due, record.sync, record.outcome), (id, id, 7, SyncOutcome::Failed));
         assert!(record.message.contains("r1:1"), "{}", record.message);
     }
 
@@ -158,8 +158,8 @@ mod tests {
         let id = configure(&fake, scheduled_settings());
         let registry = fake.snapshot().catalog.registries[&id].clone();
         let hour = 3_600_000;
-        assert_eq!(next_after_sync(&registry, Outcome::Done, hour, DUE_MS), Some(DUE_MS + DAY_MS));
-        assert_eq!(next_after_sync(&registry, Outcome::Failed, hour, DUE_MS), Some(DUE_MS + hour));
-        assert_eq!(next_after_sync(&registry, Outcome::Failed, hour, DUE_MS + DAY_MS - 1), Some(DUE_MS + DAY_MS));
+        assert_eq!(next_after_sync(&registry, SyncOutcome::Done, hour, DUE_MS), Some(DUE_MS + DAY_MS));
+        assert_eq!(next_after_sync(&registry, SyncOutcome::Failed, hour, DUE_MS), Some(DUE_MS + hour));
+        assert_eq!(next_after_sync(&registry, SyncOutcome::Failed, hour, DUE_MS + DAY_MS - 1), Some(DUE_MS + DAY_MS));
     }
 }

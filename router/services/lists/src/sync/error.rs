@@ -30,11 +30,11 @@ pub enum Error {
     AlreadySyncing(String),
     /// All of this router's sync slots are in use.
     #[error("too many syncs are running on this router (limit: {max}); try again later")]
-    TooMany {
+    TooManySyncs {
         /// The limit on concurrent syncs.
         max: usize,
     },
-    /// The meta group rejected this router's claim (lease) on the sync.
+    /// The meta group, which stores the cluster's catalog, rejected this router's claim (lease) on the sync.
     #[error("{0}")]
     Rejected(CatalogRejection),
     /// The claim may or may not have been committed.
@@ -75,7 +75,7 @@ impl Failure for Error {
             | Error::AlreadySyncing(_)
             | Error::Rejected(_) => FailureKind::Precondition,
             Error::NoLookupUrl(_) | Error::KeyUnavailable(_) => FailureKind::Precondition,
-            Error::TooMany { .. } | Error::RateLimited(_) => FailureKind::Exhausted,
+            Error::TooManySyncs { .. } | Error::RateLimited(_) => FailureKind::Exhausted,
             Error::Unconfirmed | Error::ShuttingDown | Error::ProviderUnavailable(_) => FailureKind::Unavailable,
             Error::Unexpected => FailureKind::Internal,
         }
@@ -96,7 +96,7 @@ impl Diagnose for Error {
             Self::OptOutRegistry(..) => reason!("not_for_registry_type"),
             Self::Inactive(registry) => reason!("registry_inactive", registry),
             Self::AlreadySyncing(router) => reason!("sync_in_progress", router),
-            Self::TooMany { max: limit } => reason!("too_many_jobs", limit),
+            Self::TooManySyncs { max: limit } => reason!("too_many_jobs", limit),
             Self::Rejected(error) => error.reason(),
             Self::Unconfirmed => reason!("outcome_unknown"),
             Self::Unexpected => reason!("internal"),

@@ -53,7 +53,7 @@ pub enum LocalStatus {
 
 impl LookupResult {
     /// Returns whether the provider and the local list agree, or `None` if the local list has no result.
-    pub fn agree(&self) -> Option<bool> {
+    pub fn results_agree(&self) -> Option<bool> {
         match self.local {
             LocalStatus::Listed => Some(self.provider_listed),
             LocalStatus::NotListed => Some(!self.provider_listed),
@@ -92,8 +92,8 @@ impl Syncs {
         let fetch = fetch.ok_or_else(|| Error::NoLookupUrl(name.clone()))?;
         let key = fetch.key.as_ref().map(|key| self.secrets.open(registry.id, key)).transpose();
         let key = key.map_err(|error| Error::KeyUnavailable(error.to_string()))?;
-        let deadline = Instant::now() + self.options.sync.lookup();
-        if !self.rate_limit(&registry).wait_until(deadline).await {
+        let deadline = Instant::now() + self.options.sync.lookup_timeout();
+        if !self.rate_limit(&registry).wait_with_deadline(deadline).await {
             return Err(Error::RateLimited(name));
         }
         let url =
@@ -218,9 +218,9 @@ mod tests {
             provider_listed,
             local,
         };
-        assert_eq!(result(true, LocalStatus::Listed).agree(), Some(true));
-        assert_eq!(result(true, LocalStatus::NotListed).agree(), Some(false));
-        assert_eq!(result(false, LocalStatus::NotListed).agree(), Some(true));
-        assert_eq!(result(false, LocalStatus::NotCovered).agree(), None);
+        assert_eq!(result(true, LocalStatus::Listed).results_agree(), Some(true));
+        assert_eq!(result(true, LocalStatus::NotListed).results_agree(), Some(false));
+        assert_eq!(result(false, LocalStatus::NotListed).results_agree(), Some(true));
+        assert_eq!(result(false, LocalStatus::NotCovered).results_agree(), None);
     }
 }

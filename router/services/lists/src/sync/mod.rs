@@ -33,7 +33,7 @@ use dnc_clock as clock;
 use dnc_cluster::{SharedCluster, actor};
 use dnc_core::catalog::Change;
 use dnc_core::ids::RegistryId;
-use dnc_core::registry::{Outcome, Registry, RegistryKind, SyncRecord, Trigger};
+use dnc_core::registry::{Registry, RegistryKind, SyncOutcome, SyncRecord, SyncTrigger};
 use dnc_keyring::secrets::Secrets;
 use dnc_remote::RateLimit;
 use parking_lot::Mutex;
@@ -73,7 +73,7 @@ pub struct Syncs {
     options: Arc<Options>,
     secrets: Secrets,
     /// This router's listen address, for display only.
-    router: Arc<str>,
+    router_address: Arc<str>,
     clock: fn() -> u64,
     shared: Arc<SharedState>,
     slots: Arc<Semaphore>,
@@ -136,8 +136,8 @@ impl Syncs {
         stop: CancellationToken,
     ) -> Self {
         let slots = Arc::new(Semaphore::new(options.sync.max_at_once));
-        let (router, clock, shared) = (Arc::from("unnamed"), clock::now_ms as fn() -> u64, Arc::default());
-        Self { cluster, imports, options, secrets, router, clock, shared, slots, stop }
+        let (router_address, clock, shared) = (Arc::from("unnamed"), clock::now_ms as fn() -> u64, Arc::default());
+        Self { cluster, imports, options, secrets, router_address, clock, shared, slots, stop }
     }
 
     /// Replaces the secrets that decrypt providers' API keys.
@@ -146,9 +146,9 @@ impl Syncs {
         Self { secrets, ..self }
     }
 
-    /// Sets the address that identifies this router in its claims.
-    pub fn with_address(self, router: &str) -> Self {
-        Self { router: router.into(), ..self }
+    /// Sets the address that identifies this router in its claims (leases on syncs).
+    pub fn with_address(self, router_address: &str) -> Self {
+        Self { router_address: router_address.into(), ..self }
     }
 
     /// Calls [`Self::tick`] periodically until shutdown.
@@ -174,7 +174,7 @@ impl Syncs {
                     if let Some(registry) =
                         snapshot.catalog.registries.get(&id).filter(|_| self.options.sync.by_schedule)
                     {
-                        match self.spawn_sync(registry, Trigger::Schedule).await {
+                        match self.spawn_sync(registry, SyncTrigger::Schedule).await {
                             Ok(_) | Err(Error::AlreadySyncing(_)) => {}
                             Err(error) => debug!(registry = registry.name, %error, "failed to start scheduled sync"),
                         }
@@ -192,7 +192,7 @@ impl Syncs {
     /// Starts a sync of a registry, identified by ID or name.
     pub async fn start(&self, registry: &str) -> Result<SyncHandle, Error> {
         let registry = self.find_registry(registry).await?;
-        self.spawn_sync(&registry, Trigger::Request).await
+        self.spawn_sync(&registry, SyncTrigger::Request).await
     }
 
     /// Starts a sync of every registry of type `kind` that has a source, optionally only in one jurisdiction.
@@ -209,7 +209,7 @@ impl Syncs {
         });
         let mut started = Vec::new();
         for registry in matching {
-            started.push((registry.name.clone(), self.spawn_sync(registry, Trigger::Request).await));
+            started.push((registry.name.clone(), self.spawn_sync(registry, SyncTrigger::Request).await));
         }
         if started.is_empty() {
             let region = jurisdiction.map_or_else(String::new, |region| format!(" for {region}"));
@@ -223,14 +223,14 @@ impl Syncs {
         let claim = registry.sync.claim_at((self.clock)())?;
         let local = self.shared.running.lock().get(&registry.id).cloned();
         let progress = local.filter(|(sync_id, _)| *sync_id == claim.sync).map(|(_, handle)| handle.get());
-        Some(SyncStatus { sync_id: claim.sync, router: claim.router.clone(), started_ms: claim.since_ms, progress })
+        Some(SyncStatus { sync_id: claim.sync, router: claim.router.clone(), started_ms: claim.started_ms, progress })
     }
 
     /// Waits for a sync's history record. Returns `None` after `timeout`, which is capped at 10 seconds.
-    pub async fn wait(&self, started: &SyncHandle, timeout: Duration) -> Option<SyncRecord> {
+    pub async fn wait(&self, handle: &SyncHandle, timeout: Duration) -> Option<SyncRecord> {
         let record = |catalog: &dnc_core::catalog::Catalog| {
-            let history = &catalog.registries.get(&started.registry)?.sync.history;
-            history.iter().find(|record| record.sync == started.sync_id).cloned()
+            let history = &catalog.registries.get(&handle.registry)?.sync.history;
+            history.iter().find(|record| record.sync == handle.sync_id).cloned()
         };
         let snapshot = self.cluster.wait_for(timeout.min(MAX_WAIT), |catalog| record(catalog).is_some()).await;
         record(&snapshot.ok()?.catalog)
@@ -252,7 +252,7 @@ impl Syncs {
     }
 
     /// Claims a registry and spawns its sync.
-    async fn spawn_sync(&self, registry: &Registry, trigger: Trigger) -> Result<SyncHandle, Error> {
+    async fn spawn_sync(&self, registry: &Registry, trigger: SyncTrigger) -> Result<SyncHandle, Error> {
         let name = || registry.name.clone();
         if registry.kind.is_internal() {
             return Err(Error::OptOutRegistry(name()));
@@ -267,23 +267,24 @@ impl Syncs {
             return Err(Error::ShuttingDown);
         }
         let max = self.options.sync.max_at_once;
-        let permit = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| Error::TooMany { max })?;
+        let permit = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| Error::TooManySyncs { max })?;
         let sync_id = Uuid::now_v7().as_u128();
         let cluster = self.cluster.clone();
-        let claim = SyncClaim::acquire(cluster, registry.id, sync_id, self.router.to_string(), self.clock).await?;
+        let claim =
+            SyncClaim::acquire(cluster, registry.id, sync_id, self.router_address.to_string(), self.clock).await?;
         let progress = ProgressHandle::default();
         self.shared.running.lock().insert(registry.id, (sync_id, progress.clone()));
         let guard = RunningGuard { shared: Arc::clone(&self.shared), registry: registry.id, _permit: permit };
         info!(registry = registry.name, trigger = trigger.as_str(), "sync started");
         let (syncs, registry) = (self.clone(), registry.clone());
-        let started = SyncHandle { registry: registry.id, name: registry.name.clone(), sync_id };
+        let handle = SyncHandle { registry: registry.id, name: registry.name.clone(), sync_id };
         tokio::spawn(actor::inherit(async move {
             let started_ms = claim.started_ms();
             let result = syncs.run_sync(&registry, claim, &progress).await;
             syncs.record_result(&registry, sync_id, trigger, started_ms, result).await;
             drop(guard);
         }));
-        Ok(started)
+        Ok(handle)
     }
 
     /// Runs a sync until it finishes, loses its claim or times out, or the router shuts down.
@@ -329,17 +330,17 @@ impl Syncs {
         &self,
         registry: &Registry,
         sync_id: u128,
-        trigger: Trigger,
+        trigger: SyncTrigger,
         started_ms: u64,
         result: SyncResult,
     ) {
         let now_ms = (self.clock)();
         telemetry::record_sync(result.outcome.as_str());
         match result.outcome {
-            Outcome::Failed | Outcome::Held => {
+            SyncOutcome::Failed | SyncOutcome::Held => {
                 warn!(registry = registry.name, outcome = result.outcome.as_str(), why = result.message, "sync ended");
             }
-            Outcome::Done | Outcome::Skipped => {
+            SyncOutcome::Done | SyncOutcome::Skipped => {
                 info!(registry = registry.name, outcome = result.outcome.as_str(), "sync ended");
             }
         }
@@ -349,7 +350,7 @@ impl Syncs {
         let stopping = self.stop.is_cancelled();
         // A sync that is interrupted by shutdown stays due, so another router takes it over immediately.
         let next_ms = match trigger {
-            Trigger::Schedule if !stopping || result.outcome != Outcome::Failed => {
+            SyncTrigger::Schedule if !stopping || result.outcome != SyncOutcome::Failed => {
                 due::next_after_sync(current, result.outcome, retry_ms, now_ms)
             }
             _ => None,
@@ -390,12 +391,12 @@ impl SyncResult {
     /// If the sync failed, replaces its message with the reason that it was aborted.
     fn with_abort_reason(self, reason: &str) -> Self {
         match self.outcome {
-            Outcome::Failed => Self { message: format!("{reason}; the previous list remains active"), ..self },
+            SyncOutcome::Failed => Self { message: format!("{reason}; the previous list remains active"), ..self },
             _ => self,
         }
     }
 
-    fn into_record(self, sync_id: u128, trigger: Trigger, started_ms: u64, completed_ms: u64) -> SyncRecord {
+    fn into_record(self, sync_id: u128, trigger: SyncTrigger, started_ms: u64, completed_ms: u64) -> SyncRecord {
         let SyncResult { outcome, version, added, removed, unchanged, message } = self;
         SyncRecord {
             sync: sync_id,

@@ -13,7 +13,7 @@ pub struct ProgressHandle(Arc<Mutex<SyncProgress>>);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncProgress {
     /// The current phase.
-    pub phase: Phase,
+    pub phase: SyncPhase,
     /// The completed work, in the phase's unit: bytes, batches or shards.
     pub done: u64,
     /// The phase's total work, or 0 if unknown.
@@ -22,7 +22,7 @@ pub struct SyncProgress {
 
 /// A stage of a sync.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Phase {
+pub enum SyncPhase {
     /// Listing the source's files.
     #[default]
     Listing,
@@ -41,7 +41,7 @@ impl ProgressHandle {
     }
 
     /// Starts a phase with `total` units of work, or 0 if unknown.
-    pub fn start_phase(&self, phase: Phase, total: u64) {
+    pub fn start_phase(&self, phase: SyncPhase, total: u64) {
         *self.0.lock() = SyncProgress { phase, done: 0, total };
     }
 
@@ -52,24 +52,24 @@ impl ProgressHandle {
 
     /// Copies the progress of the sync's import.
     pub fn set_from_import(&self, progress: &v1::ImportProgress) {
-        let phase = Phase::Importing(progress.phase());
+        let phase = SyncPhase::Importing(progress.phase());
         *self.0.lock() = SyncProgress { phase, done: progress.done, total: progress.total };
     }
 }
 
-// === impl Phase ===
+// === impl SyncPhase ===
 
-impl Phase {
+impl SyncPhase {
     /// Returns the name used in API responses.
     pub fn as_str(self) -> &'static str {
         match self {
-            Phase::Listing => "listing",
-            Phase::Fetching => "fetching",
-            Phase::Importing(v1::ImportPhase::Reading) => "reading",
-            Phase::Importing(v1::ImportPhase::Staging) => "staging",
-            Phase::Importing(v1::ImportPhase::Sealing) => "sealing",
-            Phase::Importing(v1::ImportPhase::Activating) => "activating",
-            Phase::Importing(_) => "loading",
+            SyncPhase::Listing => "listing",
+            SyncPhase::Fetching => "fetching",
+            SyncPhase::Importing(v1::ImportPhase::Reading) => "reading",
+            SyncPhase::Importing(v1::ImportPhase::Staging) => "staging",
+            SyncPhase::Importing(v1::ImportPhase::Sealing) => "sealing",
+            SyncPhase::Importing(v1::ImportPhase::Activating) => "activating",
+            SyncPhase::Importing(_) => "loading",
         }
     }
 }

@@ -1,5 +1,6 @@
-//! Runs one sync: lists the source's files, finds the new ones, downloads them and imports them. A failed step leaves
-//! the active list unchanged.
+//! Runs one sync: lists the source's files, finds the new ones, downloads them and imports them.
+//!
+//! A sync can run several imports. Each is atomic, and a later failure does not undo an earlier one.
 
 use std::io::{Seek, SeekFrom};
 use std::path::Path;
@@ -7,7 +8,7 @@ use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
 use dnc_core::ids::VersionId;
-use dnc_core::registry::{Outcome, Registry, RegistryKind};
+use dnc_core::registry::{Registry, RegistryKind, SyncOutcome};
 use dnc_files::parse_list_name;
 use dnc_proto::v1;
 use dnc_remote::{Location, RateLimit, SourceError, SyncOptions};
@@ -19,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::cache::FileInfoCache;
-use super::progress::{Phase, ProgressHandle};
+use super::progress::{ProgressHandle, SyncPhase};
 use super::retry;
 use super::select::{FetchContext, SelectedFiles, find_imported};
 use super::series::{ImportHistory, group_into_series};
@@ -64,7 +65,7 @@ pub struct SyncRun<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncResult {
     /// Whether the sync succeeded, failed, was skipped or was held for review.
-    pub outcome: Outcome,
+    pub outcome: SyncOutcome,
     /// The last version that the sync activated, if any.
     pub version: Option<VersionId>,
     /// How many numbers were added.
@@ -106,10 +107,10 @@ impl SyncRun<'_> {
         let mut summary = SyncResult::skipped();
         if let Err(error) = self.try_run(registry, url, key, &mut summary).await {
             summary.outcome = match &error {
-                SyncRunError::Import { cause: import::Error::Held { .. }, .. } => Outcome::Held,
+                SyncRunError::Import { cause: import::Error::Held { .. }, .. } => SyncOutcome::Held,
                 // The version is active, so the sync succeeded. The message reports the failed propagation.
-                SyncRunError::Import { cause: import::Error::NotPropagated { .. }, .. } => Outcome::Done,
-                _ => Outcome::Failed,
+                SyncRunError::Import { cause: import::Error::NotPropagated { .. }, .. } => SyncOutcome::Done,
+                _ => SyncOutcome::Failed,
             };
             summary.message = format!("{location}: {error}");
         }
@@ -126,18 +127,19 @@ impl SyncRun<'_> {
     ) -> Result<(), SyncRunError> {
         let today = dnc_clock::today();
         let source = Source::open(url, key, today, self.options, self.rate_limit)?;
-        self.progress.start_phase(Phase::Listing, 0);
+        self.progress.start_phase(SyncPhase::Listing, 0);
         let remote_files = self.with_retries(|| source.list(self.started_ms).boxed()).await?;
         let remote_count = remote_files.len();
         let candidates = group_into_series(remote_files, &ImportHistory::new(registry));
         let context = FetchContext { source: &source, url, registry };
         let areas = self.select_files(&context, candidates.areas).await?;
-        // Series without an area in their names are parts of one list.
+        // A series is the successive issues of one list. Those without an area code in their names are imported
+        // together.
         let others = SelectedFiles::merge(self.select_files(&context, candidates.others).await?);
-        let files = others.len() + areas.iter().map(SelectedFiles::len).sum::<usize>();
-        if files > self.max_files {
+        let file_count = others.len() + areas.iter().map(SelectedFiles::len).sum::<usize>();
+        if file_count > self.max_files {
             let max = self.max_files;
-            return Err(SourceError::permanent(format!("too many files to load: {files} (limit: {max})")).into());
+            return Err(SourceError::permanent(format!("too many files to load: {file_count} (limit: {max})")).into());
         }
         // Import full lists before change lists, and files that name their area separately from those that do not.
         let (others_have_changes, mut full, mut changes) = (!others.changes.is_empty(), Vec::new(), Vec::new());
@@ -163,7 +165,7 @@ impl SyncRun<'_> {
                 self.import_files(registry, files, summary).await?;
             }
         }
-        if summary.outcome == Outcome::Skipped {
+        if summary.outcome == SyncOutcome::Skipped {
             summary.message = match existing_version {
                 Some(version) if registry.active == Some(version) => format!("version {version} is up to date"),
                 Some(version) => {
@@ -185,17 +187,17 @@ impl SyncRun<'_> {
     ) -> Result<(), SyncRunError> {
         let file_names: Vec<String> = files.iter().map(|file| file.name.clone()).collect();
         let file_names = match &file_names[..] {
-            [first_files, rest @ ..] if !rest.is_empty() => format!("{first_files} and {} more", rest.len()),
+            [first_name, rest @ ..] if !rest.is_empty() => format!("{first_name} and {} more", rest.len()),
             names => names.join(", "),
         };
         let import_error = |error| SyncRunError::Import { files: file_names.clone(), cause: error };
-        let reading = &registry.settings.reading;
-        let declared = |file: &SpooledList| parse_list_name(reading.names.as_ref(), &file.name);
+        let parse_settings = &registry.settings.reading;
+        let declared = |file: &SpooledList| parse_list_name(parse_settings.names.as_ref(), &file.name);
         let undated = files.iter().filter(|file| declared(file).list_date.is_none());
         let list_date =
             undated.filter_map(|file| file.list_date).min().map_or_else(String::new, |date| date.to_string());
         // Files that declare no areas use the registry's `covers` setting, or else the active version's coverage.
-        let undeclared = reading.covers.is_none() && files.iter().any(|file| declared(file).areas.is_empty());
+        let undeclared = parse_settings.covers.is_none() && files.iter().any(|file| declared(file).areas.is_empty());
         let (everywhere, covers) =
             if undeclared { ImportHistory::new(registry).declared_coverage() } else { (false, Vec::new()) };
         let inherits_coverage = everywhere || !covers.is_empty();
@@ -217,18 +219,19 @@ impl SyncRun<'_> {
         }
         let outcome = match self.run_import(header.clone(), first_files).await? {
             Err(import::Error::Coverage(_)) if inherits_coverage && requires_coverage(registry.kind) => {
-                let undeclared = v1::ImportHeader { covers: Vec::new(), covers_everywhere: false, ..header };
+                let header_without_coverage =
+                    v1::ImportHeader { covers: Vec::new(), covers_everywhere: false, ..header };
                 for file in &mut retry_files {
                     file.file.seek(SeekFrom::Start(0)).map_err(|error| import_error(error.into()))?;
                 }
-                self.run_import(undeclared, retry_files).await?
+                self.run_import(header_without_coverage, retry_files).await?
             }
             other => other,
         };
         match outcome {
             Ok(result) => {
                 info!(registry = registry.name, version = result.version, "list fetched and loaded");
-                summary.outcome = Outcome::Done;
+                summary.outcome = SyncOutcome::Done;
                 summary.version = Some(VersionId(result.version));
                 summary.added += result.added;
                 summary.removed += result.dropped;
@@ -266,7 +269,7 @@ impl SyncRun<'_> {
         }
         let (sender, events) = mpsc::channel(MAX_QUEUED_EVENTS);
         let mut events = Some(events);
-        let mut run = self.imports.run_files(slot, header, files, Progress::new(sender)).boxed();
+        let mut run = self.imports.run_downloaded(slot, header, files, Progress::new(sender)).boxed();
         loop {
             tokio::select! {
                 outcome = &mut run => return Ok(outcome),
@@ -335,11 +338,18 @@ async fn next_event<T>(events: &mut Option<mpsc::Receiver<T>>) -> Option<T> {
 
 impl SyncResult {
     fn skipped() -> Self {
-        Self { outcome: Outcome::Skipped, version: None, added: 0, removed: 0, unchanged: 0, message: String::new() }
+        Self {
+            outcome: SyncOutcome::Skipped,
+            version: None,
+            added: 0,
+            removed: 0,
+            unchanged: 0,
+            message: String::new(),
+        }
     }
 
     /// Creates the result of a sync that failed before contacting the source.
     pub fn failed(message: impl Into<String>) -> Self {
-        Self { outcome: Outcome::Failed, message: message.into(), ..Self::skipped() }
+        Self { outcome: SyncOutcome::Failed, message: message.into(), ..Self::skipped() }
     }
 }

@@ -9,7 +9,7 @@ use futures::FutureExt;
 
 use super::cache::FileInfo;
 use super::download::Download;
-use super::progress::Phase;
+use super::progress::SyncPhase;
 use super::run::{SyncRun, SyncRunError};
 use super::series::{ImportHistory, Series};
 use super::source::{FetchOutcome, RemoteFile, Source};
@@ -165,7 +165,7 @@ impl SyncRun<'_> {
         etag: Option<&str>,
         bytes_used: u64,
     ) -> Result<FetchOutcome, SyncRunError> {
-        self.progress.start_phase(Phase::Fetching, remote.bytes.unwrap_or(0));
+        self.progress.start_phase(SyncPhase::Fetching, remote.bytes.unwrap_or(0));
         let max_bytes = self.max_bytes.saturating_sub(bytes_used);
         let attempt = || {
             let fetch = async {

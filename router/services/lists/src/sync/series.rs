@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::area::Area;
 use dnc_core::ids::VersionId;
-use dnc_core::registry::{Coverage, Registry, Source};
+use dnc_core::registry::{Coverage, Registry, SourceFile};
 use dnc_files::{NamePattern, parse_list_name};
 use jiff::civil::Date;
 use sha2::{Digest, Sha256};
@@ -127,8 +127,8 @@ impl<'a> ImportHistory<'a> {
 
     fn find_version(&self, hashes: &[[u8; 32]], is_candidate: impl Fn(VersionId) -> bool) -> Option<VersionId> {
         let versions = self.registry.versions.values().filter(|version| is_candidate(version.id)).rev();
-        let mut sealed = versions.filter_map(|version| Some((version.id, version.content()?)));
-        sealed.find(|(_, content)| built_from(hashes, &content.coverage)).map(|(id, _)| id)
+        let mut complete_versions = versions.filter_map(|version| Some((version.id, version.content()?)));
+        complete_versions.find(|(_, content)| built_from(hashes, &content.coverage)).map(|(id, _)| id)
     }
 
     /// Returns whether a file is older than the active data for `area`, or certainly part of it. A file that was
@@ -155,7 +155,7 @@ impl<'a> ImportHistory<'a> {
     }
 }
 
-fn sources(coverage: Option<&Coverage>) -> Box<dyn Iterator<Item = &Source> + '_> {
+fn sources(coverage: Option<&Coverage>) -> Box<dyn Iterator<Item = &SourceFile> + '_> {
     match coverage {
         None => Box::new(std::iter::empty()),
         Some(Coverage::Everywhere(source)) => Box::new(std::iter::once(source)),
@@ -178,7 +178,7 @@ fn built_from(hashes: &[[u8; 32]], coverage: &Coverage) -> bool {
 mod tests {
     use dnc_cluster::testing::FakeCluster;
     use dnc_core::catalog::{Change, Decision};
-    use dnc_core::registry::{Content, LoadReport};
+    use dnc_core::registry::{ContentSummary, ImportReport};
     use jiff::civil::date;
 
     use super::*;
@@ -193,26 +193,33 @@ mod tests {
         }
     }
 
-    fn source(file: &str, hash: u8) -> Source {
-        Source { list_date: date(2026, 11, 9), file: file.into(), sha256: [hash; 32], numbers: 1, changed: None }
+    fn source(file: &str, hash: u8) -> SourceFile {
+        SourceFile {
+            list_date: date(2026, 11, 9),
+            file: file.into(),
+            sha256: [hash; 32],
+            numbers: 1,
+            last_change: None,
+        }
     }
 
-    fn areas(parts: &[(&str, Source)]) -> Coverage {
+    fn areas(parts: &[(&str, SourceFile)]) -> Coverage {
         Coverage::Areas(
             parts.iter().map(|(area, source)| (area.parse().expect("valid area code"), source.clone())).collect(),
         )
     }
 
-    /// Seals a new version of `federal`, and activates it if `active` is set.
+    /// Adds a complete version to `federal`, and activates it if `active` is set.
     fn add_version(fake: &FakeCluster, coverage: Coverage, active: bool) -> VersionId {
         let registry = fake.snapshot().catalog.registry_named("federal").expect("registry exists").clone();
-        let load = registry.versions.len() as u128;
-        let Decision::Version { id, .. } = fake.change(Change::BeginVersion { registry: registry.id, load, now_ms: 1 })
+        let import_id = registry.versions.len() as u128;
+        let Decision::Version { id, .. } =
+            fake.change(Change::BeginVersion { registry: registry.id, import_id, now_ms: 1 })
         else {
             panic!("expected a new version");
         };
-        let (by_area, report) = (BTreeMap::new(), LoadReport::default());
-        let content = Content {
+        let (by_area, report) = (BTreeMap::new(), ImportReport::default());
+        let content = ContentSummary {
             coverage,
             numbers: 1,
             by_area,
@@ -314,7 +321,7 @@ mod tests {
     fn files_are_recognized_by_individual_or_combined_hash() {
         let fake = FakeCluster::bootstrapped();
         let joined: [u8; 32] = Sha256::new().chain_update([7; 32]).chain_update([8; 32]).finalize().into();
-        let both = Source { sha256: joined, ..source("c; d", 0) };
+        let both = SourceFile { sha256: joined, ..source("c; d", 0) };
         let id = add_version(&fake, areas(&[("201", source("a", 1)), ("202", source("b", 2)), ("203", both)]), true);
         let registry = federal(&fake);
         let history = ImportHistory::new(&registry);

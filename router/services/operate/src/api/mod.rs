@@ -1,4 +1,4 @@
-//! The gRPC and REST API of cluster operations and findings.
+//! The gRPC and REST API of cluster operations and findings (the issues that `dnc doctor` reports).
 
 mod operations;
 mod rest;

@@ -1,4 +1,7 @@
 //! RPC handlers for cluster administration and findings (the issues that `dnc doctor` reports).
+//!
+//! The cluster status lists its problems separately, so its findings omit them. A principal without a tenant has
+//! cluster-wide access.
 
 use std::sync::Arc;
 
@@ -69,7 +72,7 @@ impl OperateApi {
     }
 
     pub(crate) async fn apply_plan(&self, _: &Call, request: v1::ApplyPlanRequest) -> Result<v1::PlanStarted> {
-        Ok(self.admin.apply(request).await?)
+        Ok(self.admin.rebalance(request).await?)
     }
 
     pub(crate) async fn drain_node(&self, _: &Call, request: v1::DrainNodeRequest) -> Result<v1::PlanStarted> {
@@ -129,7 +132,7 @@ impl OperateApi {
     }
 
     pub(crate) async fn get_upgrade(&self, _: &Call, _: v1::GetUpgradeRequest) -> Result<v1::ClusterUpgrade> {
-        Ok(self.admin.upgrade().await)
+        Ok(self.admin.upgrade_status().await)
     }
 
     pub(crate) async fn hold_level(&self, _: &Call, request: v1::HoldLevelRequest) -> Result<v1::ClusterUpgrade> {

@@ -1,11 +1,14 @@
-//! Findings about registries and their lists.
+//! Findings (issues that need attention) about registries and their lists.
+//!
+//! A *held* version awaits review instead of being activated. A *waiver* is a recorded decision that a registry need
+//! not cover some area codes.
 
 use std::ops::RangeInclusive;
 
 use dnc_core::area::Area;
 use dnc_core::ids::TenantId;
-use dnc_core::place::Jurisdiction;
-use dnc_core::registry::{Coverage, Outcome, Registry, RegistryKind, StateList};
+use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::registry::{Coverage, Registry, RegistryKind, StateList, SyncOutcome};
 use dnc_core::view::{ListAvailability, RegistryCoverage};
 use dnc_diagnostic::reason;
 use dnc_lists::registries::gaps;
@@ -132,7 +135,7 @@ fn coverage_gap(
         (RegistryKind::Federal, _) => (Critical, uncovered),
         _ => (Warning, uncovered),
     };
-    let (code, state, fix) = match coverage.availability {
+    let (reason, state, fix) = match coverage.availability {
         ListAvailability::Disabled => (
             reason!("registry_disabled", registry = name, areas),
             "is disabled",
@@ -154,14 +157,14 @@ fn coverage_gap(
     } else {
         "the numbers that it covered".into()
     };
-    Some(Finding::new(severity, code, format!("registry {name} {state}: {numbers} are UNKNOWN"), fix))
+    Some(Finding::new(severity, reason, format!("registry {name} {state}: {numbers} are UNKNOWN"), fix))
 }
 
 fn held_version(registry: &Registry) -> Option<Finding> {
     let newest = registry.versions.values().rfind(|version| version.content().is_some())?;
     // A version that passes its safety checks is briefly preloading before activation. It is not held for review.
-    let is_loading =
-        registry.preloading == Some(newest.id) && registry.sync.last().is_none_or(|last| last.outcome != Outcome::Held);
+    let is_loading = registry.preloading == Some(newest.id)
+        && registry.sync.last().is_none_or(|last| last.outcome != SyncOutcome::Held);
     (newest.activated_ms == 0 && registry.active != Some(newest.id) && !is_loading).then(|| {
         let (name, version) = (&registry.name, newest.id);
         let message = format!(
@@ -179,7 +182,7 @@ fn held_version(registry: &Registry) -> Option<Finding> {
 
 fn failed_sync(registry: &Registry) -> Option<Finding> {
     let name = &registry.name;
-    registry.sync.last().filter(|last| last.outcome == Outcome::Failed && registry.is_in_use()).map(|last| {
+    registry.sync.last().filter(|last| last.outcome == SyncOutcome::Failed && registry.is_in_use()).map(|last| {
         let message =
             format!("the last load of registry {name} failed at {}", dnc_clock::format_rfc3339(last.completed_ms));
         Finding::new(
@@ -195,7 +198,7 @@ fn active_waiver(registry: &Registry) -> Option<Finding> {
     let (name, waiver) = (&registry.name, registry.settings.waivers.first()?);
     let message = format!(
         "registry {name} has a waiver ({}): numbers in the waived area codes can be CLEAR without its list",
-        waiver.because
+        waiver.justification
     );
     Some(Finding::new(
         Warning,

@@ -1,4 +1,8 @@
-//! Findings about the cluster, its certificates, the audit archive and backups. Only cluster-wide keys see the details.
+//! Findings (issues that need attention) about the cluster, its certificates, the audit archive and backups. Only
+//! cluster-wide keys see the details.
+//!
+//! A *predecessor* is a lost cluster that this one replaces. The settings `audit.place` and `backup.place` are storage
+//! locations.
 
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
@@ -15,12 +19,12 @@ const MAX_ARCHIVE_LAG_MS: i64 = 600_000;
 
 pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
     let problem = |problem: &v1::ClusterProblem| {
-        let (severity, code) = match problem.severity.as_str() {
+        let (severity, reason) = match problem.severity.as_str() {
             "down" => (Critical, reason!("cluster_down", cause = problem.code)),
             "degraded" => (Critical, reason!("cluster_degraded", cause = problem.code)),
             _ => (Info, reason!("cluster_notice", cause = problem.code)),
         };
-        Finding::new(severity, code, &problem.what, &problem.advice)
+        Finding::new(severity, reason, &problem.what, &problem.advice)
     };
     let mut findings: Vec<Finding> =
         unknown_predecessor(inputs).into_iter().chain(inputs.problems.iter().map(problem)).collect();
@@ -50,7 +54,7 @@ fn unknown_predecessor(inputs: &FindingInputs<'_>) -> Option<Finding> {
 
 fn certificate_expiry(member: &v1::ClusterMember, now_ms: u64) -> Option<Finding> {
     let expires_ms = u64::try_from(member.certificate_ends_at.as_ref()?.seconds).ok()? * 1_000;
-    let (severity, code, verb) = match expires_ms.checked_sub(now_ms) {
+    let (severity, reason, verb) = match expires_ms.checked_sub(now_ms) {
         None => (Critical, reason!("certificate_expired", address = member.address), "expired"),
         Some(..CERTIFICATE_NOTICE_MS) => (
             Warning,
@@ -69,7 +73,7 @@ fn certificate_expiry(member: &v1::ClusterMember, now_ms: u64) -> Option<Finding
         member.address,
         dnc_clock::format_rfc3339(expires_ms)
     );
-    Some(Finding::new(severity, code, message, "renew tls.cert; if the cluster issues it, check that process's log"))
+    Some(Finding::new(severity, reason, message, "renew tls.cert; if the cluster issues it, check that process's log"))
 }
 
 fn archive_finding(status: &v1::AuditStatus, now_ms: u64) -> Option<Finding> {

@@ -1,7 +1,7 @@
-//! Findings about calling hours and line types.
+//! Findings (issues that need attention) about calling hours and line types (wireless or landline).
 
 use dnc_core::ids::TenantId;
-use dnc_core::policy::Mode;
+use dnc_core::policy::PolicyMode;
 use dnc_core::registry::{Registry, RegistryKind};
 use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
 use dnc_diagnostic::reason;
@@ -34,13 +34,19 @@ pub fn expired_line_types(inputs: &FindingInputs<'_>, registry: &Registry) -> Op
 /// Reports tenants that do not enforce calling hours while a closure (a temporary ban on calls to a jurisdiction) is
 /// current or upcoming. `tenant_filter` limits the result to one tenant.
 pub fn unenforced_closures(inputs: &FindingInputs<'_>, tenant_filter: Option<TenantId>) -> Vec<Finding> {
-    let global =
-        inputs.catalog.tenants.get(&DEFAULT_TENANT_ID).map_or(&[][..], |item| &item.options.global_rules.closures);
+    let global = inputs
+        .catalog
+        .tenants
+        .get(&DEFAULT_TENANT_ID)
+        .map_or(&[][..], |default_tenant| &default_tenant.options.global_rules.closures);
     let finding = |tenant: &Tenant| {
-        let settings = Some(&tenant.options.policies).filter(|item| item.hours != Mode::Enforce)?;
+        let settings = Some(&tenant.options.policies).filter(|policies| policies.hours != PolicyMode::Enforce)?;
         let is_current = |end: jiff::Timestamp| jiff::tz::Offset::UTC.to_datetime(end).date() >= inputs.today;
-        let jurisdiction =
-            global.iter().chain(&settings.rules.closures).find(|item| item.end.is_none_or(is_current))?.place;
+        let jurisdiction = global
+            .iter()
+            .chain(&settings.rules.closures)
+            .find(|closure| closure.end.is_none_or(is_current))?
+            .jurisdiction;
         let message = format!(
             "the closure of {jurisdiction} blocks no call of tenant {}, which does not enforce calling hours",
             tenant.name
@@ -56,6 +62,6 @@ pub fn unenforced_closures(inputs: &FindingInputs<'_>, tenant_filter: Option<Ten
         .tenants
         .values()
         .filter(|tenant| tenant_filter.is_none_or(|id| id == tenant.id))
-        .filter_map(|item| finding(item))
+        .filter_map(|tenant| finding(tenant))
         .collect()
 }

@@ -1,4 +1,7 @@
-//! Findings about tenants: their settings, rollouts, webhooks and API keys.
+//! Findings (issues that need attention) about tenants: their settings, rollouts, webhooks and API keys.
+//!
+//! A *rollout* enforces a registry gradually at the *gate*, the endpoint that allows or denies calls. A *parked* event
+//! was set aside because the webhook's receiver rejects it.
 
 use dnc_core::access::{KeyRecord, Permission, Principal};
 use dnc_core::ids::TenantId;
@@ -100,13 +103,13 @@ fn expiring_keys(keys: Vec<&KeyRecord>, now_ms: u64) -> Vec<Finding> {
 
 fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Vec<Finding> {
     let (name, mut findings) = (&webhook.name, Vec::new());
-    let mut add = |applies: bool, severity, code, description: String, fix: String| {
-        findings.extend(applies.then(|| Finding::new(severity, code, format!("webhook {name} {description}"), fix)));
+    let mut add = |applies: bool, severity, reason, description: String, fix: String| {
+        findings.extend(applies.then(|| Finding::new(severity, reason, format!("webhook {name} {description}"), fix)));
     };
     let parse_ms = |time: &str| dnc_optouts::suppress::parse_time("time", time).ok();
     let log_hint = format!("see why with dnc webhook log {name}{tenant_flag}");
     let description = format!("has been failing since {}: its events are not delivered", webhook.failing_since);
-    let (code, fix) = if matches!(&*webhook.problem_code, "no_router" | "cannot_start") {
+    let (reason, fix) = if matches!(&*webhook.problem_code, "no_router" | "cannot_start") {
         (
             reason!("webhook_stalled", webhook = name),
             format!("no router runs its delivery; see why with dnc webhook list{tenant_flag}"),
@@ -114,7 +117,7 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
     } else {
         (reason!("webhook_failing", webhook = name), format!("{log_hint}, and fix the receiver"))
     };
-    add(webhook.state == "failing", Critical, code, description, fix);
+    add(webhook.state == "failing", Critical, reason, description, fix);
     let resume = format!("resume it: dnc webhook resume {name}{tenant_flag}");
     let (severity, description, fix) = if webhook.problem_code == "gave_up" {
         (Critical, "was paused after failing for a day", format!("{log_hint}, fix the receiver, and {resume}"))

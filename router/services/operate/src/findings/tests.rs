@@ -1,8 +1,8 @@
-use dnc_cluster::testing::{FakeCluster, activate};
+use dnc_cluster::testing::{FakeCluster, activate_empty_federal_list};
 use dnc_core::access::{ApiKey, KeyRecord, Role};
 use dnc_core::catalog::Change;
 use dnc_core::ids::RegistryId;
-use dnc_core::registry::{Coverage, RegistryKind, Source, VersionState};
+use dnc_core::registry::{Coverage, RegistryKind, SourceFile, VersionState};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use jiff::ToSpan;
 
@@ -11,13 +11,13 @@ use super::*;
 const NOW_MS: u64 = 100 * DAY_MS;
 
 fn catalog_with_list() -> Catalog {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     fake.create_tenant("acme");
     let mut catalog = fake.snapshot().catalog.clone();
     let federal = catalog.registries.get_mut(&RegistryId(1)).expect("federal");
     assert_eq!(federal.kind, RegistryKind::Federal);
     federal.settings.jurisdiction = "US".into();
-    activate(&mut catalog);
+    activate_empty_federal_list(&mut catalog);
     catalog
 }
 
@@ -43,13 +43,13 @@ fn codes(inputs: &FindingInputs<'_>, tenant: Option<u32>, role: Role) -> Vec<Str
 #[test]
 fn list_warns_in_its_last_week_and_is_critical_once_expired() {
     let (catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
-    let after = |days: i64| {
+    let first_code_after_days = |days: i64| {
         let later = FindingInputs { today: dnc_clock::today() + days.days(), ..inputs(&catalog, &backup) };
         codes(&later, None, Role::Admin).swap_remove(0)
     };
     let expected =
         ["warning state_list_missing", "warning list_expiring", "warning list_expiring", "critical list_expired"];
-    assert_eq!([23, 24, 31, 32].map(after), expected);
+    assert_eq!([23, 24, 31, 32].map(first_code_after_days), expected);
 }
 
 #[test]
@@ -66,15 +66,15 @@ fn an_expired_area_code_does_not_hide_the_next_one_to_expire() {
     let (mut catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
     let dated = |area: &str, age: i64| {
         let list_date = dnc_clock::today() - age.days();
-        let source = Source { list_date, file: "x.txt".into(), sha256: [0; 32], numbers: 0, changed: None };
+        let source = SourceFile { list_date, file: "x.txt".into(), sha256: [0; 32], numbers: 0, last_change: None };
         (area.parse::<dnc_core::area::Area>().expect("an area"), source)
     };
     let federal = catalog.registries.get_mut(&RegistryId(1)).expect("federal");
     let version = federal.versions.values_mut().next_back().expect("a version");
-    let VersionState::Sealed(content) = &mut version.state else { panic!("not sealed") };
+    let VersionState::Sealed(content) = &mut version.state else { panic!("the version should be complete") };
     content.coverage = Coverage::Areas([dated("212", 0), dated("213", 31), dated("312", 33)].into());
     let findings = list(&inputs(&catalog, &backup), &Principal::admin("tests")).findings;
-    let ages: Vec<&str> = findings
+    let messages: Vec<&str> = findings
         .iter()
         .filter(|finding| finding.code.starts_with("list_expir"))
         .map(|finding| finding.message.as_str())
@@ -83,13 +83,16 @@ fn an_expired_area_code_does_not_hide_the_next_one_to_expire() {
         "the list in registry federal expired 2 days ago: numbers in 312 are UNKNOWN",
         "the list in registry federal expires at the end of today (UTC): numbers in 213 will be UNKNOWN",
     ];
-    assert_eq!(ages, expected);
+    assert_eq!(messages, expected);
 }
 
 #[test]
 fn missing_list_and_lagging_backup_are_critical() {
-    let (empty, behind) = (FakeCluster::upgraded().snapshot().catalog.clone(), backup_with_lag(61_000));
-    assert_eq!(codes(&inputs(&empty, &behind), None, Role::Reader), ["critical backup_lag", "critical list_missing"]);
+    let (empty, lagging_backup) = (FakeCluster::at_latest_level().snapshot().catalog.clone(), backup_with_lag(61_000));
+    assert_eq!(
+        codes(&inputs(&empty, &lagging_backup), None, Role::Reader),
+        ["critical backup_lag", "critical list_missing"]
+    );
     assert!(
         codes(&inputs(&catalog_with_list(), &BackupStatus::default()), None, Role::Reader)
             .contains(&"warning backup_off".into())
@@ -121,13 +124,13 @@ fn findings_are_filtered_by_tenant_and_permission() {
     let all = FindingInputs { problems: &problems, webhooks: &webhooks, ..inputs(&catalog, &backup) };
     assert_eq!(codes(&all, Some(2), Role::Admin), ["critical cluster_down", "warning key_expiring"]);
     assert_eq!(codes(&all, Some(2), Role::Compliance), ["critical cluster_down"]);
-    let own = [
+    let default_tenant_codes = [
         "critical cluster_down",
         "critical webhook_failing",
         "warning state_list_missing",
         "warning rollout_not_enforced",
     ];
-    assert_eq!(codes(&all, Some(1), Role::Admin), own);
+    assert_eq!(codes(&all, Some(1), Role::Admin), default_tenant_codes);
     assert_eq!(codes(&all, None, Role::Admin).len(), 6);
     let principal = Principal { tenant: Some(TenantId(2)), ..Principal::admin("tests") };
     assert!(!format!("{:?}", list(&all, &principal)).contains("10.0.0.3"));

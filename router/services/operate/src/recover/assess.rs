@@ -1,5 +1,8 @@
 //! Determines which shards without a quorum can restart from a surviving replica and which nodes must be abandoned, and
 //! builds the preview for the operator. Does no I/O.
+//!
+//! In the API, `gone` means lost, `refused` lists the unrecoverable shards, and a replica is "left" if it still runs
+//! but was not chosen as the survivor.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,8 +72,8 @@ impl Assessment {
         assessment
     }
 
-    /// Returns the recoverable shards.
-    pub fn shards(&self) -> BTreeSet<ShardId> {
+    /// The shards that have a surviving replica to restart from.
+    pub fn recoverable_shards(&self) -> BTreeSet<ShardId> {
         self.survivors.iter().map(|survivor| survivor.shard).collect()
     }
 
@@ -87,7 +90,7 @@ impl Assessment {
 
     /// Builds the preview that the operator sees before confirming.
     pub fn preview(&self, snapshot: &ClusterSnapshot) -> v1::RecoveryPreview {
-        let (shards, blocker) = (self.shards(), self.blocker());
+        let (shards, blocker) = (self.recoverable_shards(), self.blocker());
         let has_quorum = |shard: &ShardStatus| {
             !shards.contains(&shard.id) && self.unrecoverable.iter().all(|other| other.shard != shard.id.0)
         };
@@ -164,7 +167,7 @@ fn log_state(replica: &wire::Replica) -> ReplicaLogState {
         last: replica.last.map(position),
         applied: replica.applied.map(position),
         voters: voters.map(|set| set.nodes.iter().copied().collect()).collect(),
-        voters_at: group.and_then(|group| group.membership_at).map(position),
+        membership_position: group.and_then(|group| group.membership_at).map(position),
         generation: replica.generation,
     }
 }
@@ -231,7 +234,7 @@ mod tests {
 
     fn assess_with(reports: impl FnOnce(FakeReports) -> FakeReports) -> (Assessment, v1::RecoveryPreview) {
         let catalog = five_node_catalog();
-        let reports = reports(FakeReports::healthy(&catalog).with_down(1).with_down(2));
+        let reports = reports(FakeReports::healthy(&catalog).with_node_down(1).with_node_down(2));
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
         let assessment = Assessment::new(&snapshot);
         let preview = assessment.preview(&snapshot);
@@ -251,7 +254,7 @@ mod tests {
     #[test]
     fn undecided_shard_on_lost_nodes_blocks_recovery() {
         let (assessment, preview) = assess_with(|reports| reports.without_replica(5, 1));
-        assert_eq!(assessment.shards(), [ShardId(0)].into());
+        assert_eq!(assessment.recoverable_shards(), [ShardId(0)].into());
         assert!(assessment.blocker().is_some_and(|message| message.contains("shard-1")));
         assert_eq!((preview.confirm.as_str(), preview.refused[0].shard), ("", 1));
         assert!(preview.warnings.iter().any(|warning| warning.contains("not yet known")));
@@ -259,7 +262,7 @@ mod tests {
 
     #[test]
     fn preview_warns_of_shard_without_survivor() {
-        let (assessment, preview) = assess_with(|reports| reports.with_down(5));
+        let (assessment, preview) = assess_with(|reports| reports.with_node_down(5));
         assert!(assessment.blocker().is_none());
         assert_eq!(assessment.lost_nodes, [1, 2].into(), "node 5 should not be abandoned: it may return with its data");
         assert_eq!(preview.confirm, "shard-0,node-1,node-2");

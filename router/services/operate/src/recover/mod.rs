@@ -1,7 +1,9 @@
 //! Unsafe recovery of shards that have permanently lost their quorum: each restarts from one surviving replica.
 //!
-//! The decision logic is pure and lives in `dnc_core::moving::recover`. [`assess`] previews the data loss, and the
-//! operator must confirm it by listing the affected shards and nodes.
+//! The decision logic is in `dnc_core::moving::recover`. [`assess`] previews the data loss, and the operator must
+//! confirm it by listing the affected shards and nodes.
+//!
+//! In the API, `gone` lists the lost nodes, `refused` the unrecoverable shards, and `why` is a reason.
 
 mod assess;
 
@@ -45,9 +47,9 @@ impl ClusterAdmin {
 
     /// Restarts each shard from one surviving replica. The request must list exactly the recoverable shards and the
     /// lost nodes.
-    pub async fn recover(&self, params: v1::RecoverShardsRequest) -> Result<v1::Recovery, Error> {
-        let id = request_id_or_new(&params.request_id)?;
-        let reason = params.why.trim().to_owned();
+    pub async fn recover(&self, request: v1::RecoverShardsRequest) -> Result<v1::Recovery, Error> {
+        let id = request_id_or_new(&request.request_id)?;
+        let reason = request.why.trim().to_owned();
         if reason.is_empty() || reason.chars().count() > MAX_REASON_CHARS {
             return Err(InvalidField::new(
                 "why",
@@ -56,11 +58,11 @@ impl ClusterAdmin {
             .into());
         }
         let confirmed = Confirmation {
-            shards: params.shards.iter().copied().map(ShardId).collect(),
-            lost_nodes: params.gone.iter().copied().collect(),
+            shards: request.shards.iter().copied().map(ShardId).collect(),
+            lost_nodes: request.gone.iter().copied().collect(),
         };
         let find_recovery = |snapshot: &dnc_meta_client::CatalogSnapshot| {
-            snapshot.catalog.recoveries.past.iter().find(|past| past.id == id).map(to_proto)
+            snapshot.catalog.recoveries.past.iter().find(|recovery| recovery.id == id).map(to_proto)
         };
         if let Some(recovery) = find_recovery(&self.cluster.snapshot()) {
             return Ok(recovery);
@@ -81,7 +83,8 @@ impl ClusterAdmin {
 // === impl NodeReports ===
 
 impl NodeReports {
-    /// Returns the current assessment if it matches `confirmed` exactly and no undecided shard blocks the recovery.
+    /// Returns the current assessment if it matches `confirmed` exactly, unless the lost nodes also host a shard that
+    /// may or may not be recoverable.
     fn assess_confirmed(&self, confirmed: &Confirmation) -> Result<Assessment, Error> {
         let assessment = Assessment::new(&self.snapshot());
         if assessment.survivors.is_empty() {
@@ -94,7 +97,7 @@ impl NodeReports {
         if let Some(blocker) = assessment.blocker() {
             return Err(Error::Precondition(blocker));
         }
-        let shards = assessment.shards();
+        let shards = assessment.recoverable_shards();
         let mismatched_field = match () {
             () if confirmed.shards != shards => "shards",
             () if confirmed.lost_nodes != assessment.lost_nodes => "gone",
@@ -137,10 +140,10 @@ mod tests {
     use super::*;
 
     /// Creates a cluster with all shards on nodes 1, 2 and 3, in which the nodes in `down` do not respond.
-    fn cluster_with_down(down: &[NodeId]) -> (FakeCluster, ClusterAdmin) {
+    fn cluster_with_nodes_down(down: &[NodeId]) -> (FakeCluster, ClusterAdmin) {
         let fake = FakeCluster::bootstrapped();
         let reports = FakeReports::healthy(&fake.snapshot().catalog);
-        fake.set_replicas(down.iter().fold(reports, |reports, node| reports.with_down(*node)).nodes);
+        fake.set_replicas(down.iter().fold(reports, |reports, node| reports.with_node_down(*node)).nodes);
         (fake.clone(), ClusterAdmin::new(fake.into()))
     }
 
@@ -155,7 +158,7 @@ mod tests {
 
     #[tokio::test]
     async fn preview_reports_survivors_and_data_loss_without_changes() {
-        let (fake, admin) = cluster_with_down(&[2, 3]);
+        let (fake, admin) = cluster_with_nodes_down(&[2, 3]);
         let before = fake.snapshot().catalog.clone();
         let preview = admin.preview_recovery().await.expect("a preview");
         assert_eq!((preview.shards.len(), preview.confirm.as_str()), (SHARDS as usize, "shard-0..15,node-2,node-3"));
@@ -169,20 +172,21 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn confirmed_recovery_is_idempotent_and_recorded_in_history() {
-        let (fake, admin) = cluster_with_down(&[2, 3]);
+        let (fake, admin) = cluster_with_nodes_down(&[2, 3]);
         let recovery = admin.recover(recover_request(0..SHARDS)).await.expect("the recovery should succeed");
         assert_eq!((recovery.gone.as_slice(), recovery.shards.len()), (&[2, 3][..], SHARDS as usize));
         let catalog = fake.snapshot().catalog.clone();
         assert_eq!((catalog.shard_map.replicas(ShardId(4)), catalog.node_mode(2)), (&[1][..], NodeMode::Lost));
         assert_eq!(admin.recover(recover_request(0..SHARDS)).await.expect("the retry should succeed"), recovery);
         assert_eq!(admin.history().await.recoveries, [recovery]);
-        // The survivor has not switched to the new generation yet. That must not cause another recovery.
+        // The survivor has not switched to the shard's new generation (its Raft group after the recovery) yet. That
+        // must not cause another recovery.
         assert!(admin.preview_recovery().await.expect("a preview").shards.is_empty());
     }
 
     #[tokio::test(start_paused = true)]
     async fn recovery_requires_exact_confirmation_and_lost_quorum() {
-        let (fake, admin) = cluster_with_down(&[2, 3]);
+        let (fake, admin) = cluster_with_nodes_down(&[2, 3]);
         let before = fake.snapshot().catalog.clone();
         for shards in [0..0, 0..3, 0..SHARDS + 1] {
             let error = admin.recover(recover_request(shards)).await.expect_err("the shards do not match");
@@ -200,13 +204,13 @@ mod tests {
         let blank_reason = v1::RecoverShardsRequest { why: " ".into(), ..recover_request(0..SHARDS) };
         assert_eq!(admin.recover(blank_reason).await.expect_err("no reason").kind(), FailureKind::Invalid);
         assert_eq!(fake.snapshot().catalog, before);
-        let (_, admin) = cluster_with_down(&[3]);
+        let (_, admin) = cluster_with_nodes_down(&[3]);
         let error = admin.recover(recover_request([0])).await.expect_err("the shard has a quorum");
         assert!(
             error.kind() == FailureKind::Precondition && error.to_string().contains("dnc cluster replace"),
             "{error}"
         );
-        let (_, admin) = cluster_with_down(&[1, 2, 3]);
+        let (_, admin) = cluster_with_nodes_down(&[1, 2, 3]);
         let error = admin.recover(recover_request([0])).await.expect_err("no replica survives");
         assert!(error.to_string().contains("dnc backup restore"), "{error}");
         let preview = admin.preview_recovery().await.expect("a preview");

@@ -42,7 +42,7 @@ impl Service for OptOutsApi {
 
     fn tasks(&self, context: &Context) -> Vec<Task> {
         vec![
-            Box::pin(crate::sweep::run(context.cluster.clone(), dnc_clock::process(), context.stop.clone())),
+            Box::pin(crate::sweep::run(context.cluster.clone(), dnc_clock::process_clock(), context.stop.clone())),
             Box::pin(crate::rules::update_metrics(context.cluster.cache().clone(), context.stop.clone())),
         ]
     }

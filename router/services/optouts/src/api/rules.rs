@@ -1,4 +1,5 @@
-//! RPC handlers for rules, the patterns that block every matching number.
+//! RPC handlers for rules, the patterns that block every matching number. A rule without a tenant is global, and
+//! removing it requires cluster-wide access.
 
 use std::sync::Arc;
 

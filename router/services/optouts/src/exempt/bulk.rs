@@ -5,7 +5,7 @@ use dnc_cluster::can_serve;
 use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
 use dnc_core::catalog::{CatalogRejection, Change};
 use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
-use dnc_core::exemption::{Exemption, SUPERSEDED};
+use dnc_core::exemption::{Exemption, SUPERSEDED_REASON};
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::{ParseRequestIdError, RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::{Exemptions, Grant, parse_grant};
 use crate::suppress::bulk::{check_count, check_items};
 use crate::suppress::{
-    BulkItemResult, BulkWriteResult, Error, Outcome, commands, ids, parse_number, request_id_or_new,
+    BulkItemOutcome, BulkItemResult, BulkWriteResult, Error, commands, ids, parse_number, request_id_or_new,
 };
 use crate::telemetry;
 
@@ -41,13 +41,13 @@ impl Exemptions {
     pub async fn grant_bulk(
         &self,
         tenant: TenantId,
-        bulk: BulkGrantExemptionsRequest,
+        request: BulkGrantExemptionsRequest,
     ) -> Result<BulkWriteResult, Error> {
         let deadline = Instant::now() + self.timeout;
-        let write_id = request_id_or_new(&bulk.request_id)?;
-        InvalidField::require("source", &bulk.source, MAX_TEXT_BYTES)?;
-        check_count("items", bulk.items.len())?;
-        self.check_level(&bulk.items).await?;
+        let request_id = request_id_or_new(&request.request_id)?;
+        InvalidField::require("source", &request.source, MAX_TEXT_BYTES)?;
+        check_count("items", request.items.len())?;
+        self.check_feature_level(&request.items).await?;
         let parse = |(position, mut grant): (usize, Grant)| {
             if !grant.request_id.is_empty() {
                 return Err(InvalidField::new("request_id", "must not be set on an item; set it on the bulk request"));
@@ -59,20 +59,20 @@ impl Exemptions {
                 ));
             }
             if grant.source.is_empty() {
-                grant.source.clone_from(&bulk.source);
+                grant.source.clone_from(&request.source);
             }
-            let (number, exemption) = parse_grant(grant, ids::for_item(tenant, write_id, position), tenant)?;
+            let (number, exemption) = parse_grant(grant, ids::for_item(tenant, request_id, position), tenant)?;
             Ok((number, exemption.id, exemption))
         };
-        let items = bulk.items.into_iter().enumerate().map(parse).collect();
+        let items = request.items.into_iter().enumerate().map(parse).collect();
         let size = |exemption: &Exemption| ENTRY_OVERHEAD_BYTES + exemption.details.len();
         let command = |batch: &[PendingItem<Exemption>]| ShardCommand::GrantMany {
             grants: batch.iter().map(|item| (item.number, item.exemption.clone())).collect(),
-            restore_withdrawn: bulk.restore_withdrawn,
+            restore_withdrawn: request.restore_withdrawn,
         };
-        let result = self.write_many(tenant, write_id, items, size, command, deadline).await?;
+        let result = self.write_many(tenant, request_id, items, size, command, deadline).await?;
         record_outcomes("grant", &result);
-        let recorded = self.record_import_date(tenant, &bulk.source).await;
+        let recorded = self.record_import_date(tenant, &request.source).await;
         recorded.map_err(|error| Error::ImportStopped {
             reason: format!("failed to record the import date: {error}"),
             imported: result.acknowledged(),
@@ -80,22 +80,23 @@ impl Exemptions {
         Ok(result)
     }
 
-    /// Revokes exemptions in bulk, by ID.
+    /// Revokes exemptions in bulk, by ID. With `left_out`, they are withdrawn because their source's file omits them,
+    /// and the removal has no request ID. With `corrected` too, a later file may grant them again.
     pub async fn revoke_bulk(
         &self,
         tenant: TenantId,
-        bulk: BulkRevokeExemptionsRequest,
+        request: BulkRevokeExemptionsRequest,
     ) -> Result<BulkWriteResult, Error> {
         let deadline = Instant::now() + self.timeout;
-        InvalidField::require("reason", &bulk.reason, MAX_TEXT_BYTES)?;
-        InvalidField::check_len("revoked_by", &bulk.revoked_by, MAX_ID_BYTES)?;
-        let write_id = request_id_or_new(&bulk.request_id)?;
-        check_count("items", bulk.items.len())?;
-        let items = bulk.items.iter().map(parse_revocation).collect();
+        InvalidField::require("reason", &request.reason, MAX_TEXT_BYTES)?;
+        InvalidField::check_len("revoked_by", &request.revoked_by, MAX_ID_BYTES)?;
+        let request_id = request_id_or_new(&request.request_id)?;
+        check_count("items", request.items.len())?;
+        let items = request.items.iter().map(parse_revocation).collect();
         let removal = Removal {
-            request: (!bulk.left_out).then_some(write_id),
-            reason: if bulk.left_out && bulk.corrected { SUPERSEDED.into() } else { bulk.reason },
-            removed_by: bulk.revoked_by,
+            request: (!request.left_out).then_some(request_id),
+            reason: if request.left_out && request.corrected { SUPERSEDED_REASON.into() } else { request.reason },
+            removed_by: request.revoked_by,
             removed_ms: clock::now_ms(),
         };
         let command = |batch: &[PendingItem<()>]| ShardCommand::RevokeMany {
@@ -103,12 +104,13 @@ impl Exemptions {
             exemptions: batch.iter().map(|item| (item.number, item.id)).collect(),
             removal: removal.clone(),
         };
-        let result = self.write_many(tenant, write_id, items, |_| ENTRY_OVERHEAD_BYTES, command, deadline).await?;
+        let result = self.write_many(tenant, request_id, items, |_| ENTRY_OVERHEAD_BYTES, command, deadline).await?;
         record_outcomes("revoke", &result);
         Ok(result)
     }
 
-    /// Records that a source with a maximum age was imported today.
+    /// Records that a source (the system that supplies exemptions) was imported today, if it has a maximum age. The
+    /// tenant's `edition` (resource version) detects concurrent changes.
     async fn record_import_date(&self, tenant: TenantId, source: &str) -> Result<(), ChangeError> {
         let (deadline, today, mut snapshot) = (commit::deadline(), clock::today(), self.cluster.snapshot());
         for _ in 0..=MAX_CONFLICT_RETRIES {
@@ -129,11 +131,12 @@ impl Exemptions {
         Err(ChangeError::Rejected(CatalogRejection::ConcurrentChange))
     }
 
-    /// Writes the items to their shards, up to a few hundred per command, and collects each item's outcome.
+    /// Writes the items to their shards, up to a few hundred per command, and collects each item's outcome. Writes
+    /// nothing if any item is malformed.
     async fn write_many<T>(
         &self,
         tenant: TenantId,
-        write_id: RequestId,
+        request_id: RequestId,
         parsed: Vec<ParsedItem<T>>,
         size: impl Fn(&T) -> usize,
         command: impl Fn(&[PendingItem<T>]) -> ShardCommand,
@@ -148,7 +151,7 @@ impl Exemptions {
         let item = |(position, (number, id, exemption))| PendingItem { position, number, id, exemption };
         let items: Vec<PendingItem<T>> = parsed.into_iter().flatten().enumerate().map(item).collect();
         let initial_result =
-            |item: &PendingItem<T>| BulkItemResult::new(Outcome::Unknown, Some(item.id), Some(item.number));
+            |item: &PendingItem<T>| BulkItemResult::new(BulkItemOutcome::Unknown, Some(item.id), Some(item.number));
         let mut results: Vec<BulkItemResult> = items.iter().map(initial_result).collect();
         let shards = snapshot.catalog.shard_map.shards();
         let shard_of = |item: &PendingItem<T>| ShardId(item.number.block().shard(shards));
@@ -166,25 +169,25 @@ impl Exemptions {
                     for (position, outcome) in positions.into_iter().zip(outcomes) {
                         let result = &mut results[position];
                         match outcome {
-                            Ok(id) => (result.outcome, result.id) = (Outcome::Acknowledged, Some(id)),
+                            Ok(id) => (result.outcome, result.id) = (BulkItemOutcome::Acknowledged, Some(id)),
                             Err(error) => {
-                                result.kept = u64::from(is_superseded(&error));
-                                result.outcome = Outcome::Rejected(error.diagnostic());
+                                result.kept = u64::from(is_outdated(&error));
+                                result.outcome = BulkItemOutcome::Rejected(error.diagnostic());
                             }
                         }
                     }
                     continue;
                 }
-                Ok(ShardReply::Revoked { .. }) => Outcome::Acknowledged,
-                Ok(ShardReply::Refused(error)) => Outcome::Rejected(error.diagnostic()),
-                Ok(_) => Outcome::Unknown,
+                Ok(ShardReply::Revoked { .. }) => BulkItemOutcome::Acknowledged,
+                Ok(ShardReply::Rejected(error)) => BulkItemOutcome::Rejected(error.diagnostic()),
+                Ok(_) => BulkItemOutcome::Unknown,
                 Err(error) => error.into(),
             };
             for position in positions {
                 results[position].outcome = batch_outcome.clone();
             }
         }
-        Ok(BulkWriteResult { request_id: write_id, items: results, notes: Default::default() })
+        Ok(BulkWriteResult { request_id, items: results, notes: Default::default() })
     }
 }
 
@@ -195,7 +198,7 @@ fn parse_revocation(item: &NamedExemption) -> ParsedItem<()> {
 }
 
 /// Returns `true` if a grant was rejected because of an event later than its purchase, inquiry or consent.
-fn is_superseded(rejection: &ShardRejection) -> bool {
+fn is_outdated(rejection: &ShardRejection) -> bool {
     use ShardRejection::{EntryRemoved, NewerExemption, OptedOut, Revoked, Withdrawn};
     matches!(rejection, OptedOut(_) | Revoked(_) | NewerExemption(_) | EntryRemoved | Withdrawn { .. })
 }

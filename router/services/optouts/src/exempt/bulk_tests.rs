@@ -1,19 +1,21 @@
 //! Tests of bulk exemption writes and searches against a fake cluster.
+//!
+//! In the API, `ground` is an exemption's basis, and `source` is the system that supplied it.
 
 use dnc_cluster::testing::{FakeCluster, WriteMode};
 use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
 use dnc_proto::v1::{BulkGrantExemptionsRequest, BulkRevokeExemptionsRequest, NamedExemption, SearchExemptionsRequest};
 
 use super::*;
-use crate::suppress::{BulkWriteResult, Error as BulkError, Outcome};
+use crate::suppress::{BulkItemOutcome, BulkWriteResult, Error as BulkError};
 
 fn new_service(fake: &FakeCluster) -> Exemptions {
     Exemptions::new(fake.shared(), Duration::from_secs(5))
 }
 
-fn customer(number: u32) -> Grant {
+fn customer(index: u32) -> Grant {
     Grant {
-        phone_number: format!("201{:07}", 5_550_000 + number * 10_007),
+        phone_number: format!("201{:07}", 5_550_000 + index * 10_007),
         ground: "purchase".into(),
         since: "2026-01-31".into(),
         granted_by: "crm".into(),
@@ -25,7 +27,7 @@ fn bulk_request(items: Vec<Grant>) -> BulkGrantExemptionsRequest {
     BulkGrantExemptionsRequest { items, source: "shop".into(), ..BulkGrantExemptionsRequest::default() }
 }
 
-fn outcomes(result: &BulkWriteResult) -> Vec<&Outcome> {
+fn outcomes(result: &BulkWriteResult) -> Vec<&BulkItemOutcome> {
     result.items.iter().map(|item| &item.outcome).collect()
 }
 
@@ -39,7 +41,7 @@ async fn reimport_neither_duplicates_grants_nor_undoes_revocations() {
     let manual = Revocation { phone_number: customer(7).phone_number, reason: "asked".into(), ..Default::default() };
     service.revoke(TENANT, manual).await.expect("revoked");
     let again = service.grant_bulk(TENANT, customers()).await.expect("a bulk result");
-    assert!(matches!(again.items[7].outcome, Outcome::Rejected(_)), "{:?}", again.items[7]);
+    assert!(matches!(again.items[7].outcome, BulkItemOutcome::Rejected(_)), "{:?}", again.items[7]);
     assert_eq!(again.acknowledged(), 39);
     assert_eq!(again.items[8].id, first.items[8].id, "the existing exemption should be returned");
 }
@@ -55,7 +57,7 @@ async fn malformed_item_or_missing_source_rejects_the_request() {
         Grant { request_id: "0123456789abcdef0123456789abcdef".into(), ..customer(4) },
     ];
     let error = service.grant_bulk(TENANT, bulk_request(items)).await.expect_err("malformed");
-    let BulkError::Malformed(item_errors) = error else { panic!("{error}") };
+    let BulkError::InvalidItems(item_errors) = error else { panic!("{error}") };
     let fields: Vec<_> = item_errors.iter().map(|item| (item.position, item.error.field)).collect();
     assert_eq!(fields, [(1, "since"), (2, "force"), (3, "request_id")]);
     let no_source = BulkGrantExemptionsRequest { source: " ".into(), ..bulk_request(vec![customer(1)]) };
@@ -71,7 +73,7 @@ async fn unconfirmed_items_have_unknown_outcome() {
     let service = new_service(&fake);
     fake.set_write_mode(WriteMode::Fail);
     let result = service.grant_bulk(TENANT, bulk_request(vec![customer(1), customer(2)])).await.expect("a bulk result");
-    assert_eq!(outcomes(&result), [&Outcome::Unknown, &Outcome::Unknown]);
+    assert_eq!(outcomes(&result), [&BulkItemOutcome::Unknown, &BulkItemOutcome::Unknown]);
 }
 
 #[tokio::test]
@@ -97,7 +99,7 @@ async fn search_pages_through_exemptions_in_number_order() {
     assert_eq!(service.search(TENANT, &inquiries).await.expect("a page").exemptions.len(), 1);
     assert!(service.search(TenantId(7), &inquiries).await.expect("a page").exemptions.is_empty());
 
-    // An exemption that is withdrawn because a file omits it can be granted again.
+    // Below feature level 5, an exemption that is withdrawn because a file omits it (`left_out`) can be granted again.
     let to_item = |exemption: &v1::Exemption| NamedExemption {
         phone_number: exemption.phone_number.clone(),
         exemption_id: exemption.exemption_id.clone(),

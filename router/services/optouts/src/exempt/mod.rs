@@ -22,7 +22,7 @@ use dnc_core::ids::{ParseRequestIdError, RequestId, ShardId, TenantId};
 use dnc_core::log_key::LogKey;
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_core::scope_name;
 use dnc_core::suppression::{self, MAX_TEXT_BYTES};
 use dnc_diagnostic::{Diagnose, Reason, reason};
@@ -228,10 +228,11 @@ impl Exemptions {
         result
     }
 
-    /// Returns the names of the tenants that have an exemption for `number`. Empty if the shard cannot be queried.
+    /// Returns the names of the tenants that have an exemption for `number`. Empty if the shard cannot be queried, or
+    /// below feature level 5, which added the query.
     pub async fn exempt_tenants(&self, number: PhoneNumber) -> Vec<String> {
         let (snapshot, deadline) = (self.cluster.snapshot(), Instant::now() + self.timeout);
-        let Some(shard) = self.shard(number).ok().filter(|_| snapshot.catalog.level >= TENANT_ISOLATION) else {
+        let Some(shard) = self.shard(number).ok().filter(|_| snapshot.catalog.level >= LEVEL_5) else {
             return Vec::new();
         };
         let Ok(QueryResponse::Tenants(ids)) =
@@ -242,7 +243,8 @@ impl Exemptions {
         ids.iter().filter_map(|id| snapshot.catalog.tenants.get(id)).map(|tenant| tenant.name.clone()).collect()
     }
 
-    /// Returns all exemptions of a number in the order granted, including revoked and expired ones.
+    /// Returns the exemptions of a number in the order granted, including as many revoked and expired ones as fit in
+    /// the shard's response.
     pub async fn list(&self, tenant: TenantId, phone_number: &str) -> Result<(PhoneNumber, Vec<v1::Exemption>), Error> {
         let deadline = Instant::now() + self.timeout;
         let number = parse_number(phone_number)?;
@@ -256,16 +258,16 @@ impl Exemptions {
 
     async fn try_grant(&self, tenant: TenantId, grant: Grant) -> Result<v1::Exemption, Error> {
         let deadline = Instant::now() + self.timeout;
-        let write_id = request_id_or_new(&grant.request_id)?;
-        self.check_level([&grant]).await?;
+        let request_id = request_id_or_new(&grant.request_id)?;
+        self.check_feature_level([&grant]).await?;
         let (may_be_retry, force) = (!grant.request_id.is_empty(), grant.force);
-        let (number, exemption) = parse_grant(grant, write_id, tenant)?;
+        let (number, exemption) = parse_grant(grant, request_id, tenant)?;
         let shard = self.shard(number)?;
         let command = ShardCommand::Grant { number, exemption: exemption.clone(), force };
-        let ShardReply::Granted { id } = self.write(shard, write_id, &command, deadline).await? else {
+        let ShardReply::Granted { id } = self.write(shard, request_id, &command, deadline).await? else {
             return Err(Error::Unexpected);
         };
-        self.log(number, write_id, "exemption granted");
+        self.log(number, request_id, "exemption granted");
         if may_be_retry {
             // If this is a retry, return the exemption that the first attempt stored.
             let exemptions = self.query_exemptions(tenant, number, shard, deadline).await.unwrap_or_default();
@@ -276,15 +278,16 @@ impl Exemptions {
         Ok(exemption_to_proto(number, Exemption { id, ..exemption }, None))
     }
 
-    /// Nodes of an earlier release cannot store express consent, and would apply a brand's exemption to every brand.
-    async fn check_level(&self, grants: impl IntoIterator<Item = &Grant>) -> Result<(), InvalidField> {
+    /// Rejects brands and express consent below feature level 5. Nodes of an earlier release cannot store express
+    /// consent, and would apply a brand's exemption to every brand.
+    async fn check_feature_level(&self, grants: impl IntoIterator<Item = &Grant>) -> Result<(), InvalidField> {
         let needs_level = |grant: &Grant| !grant.brand.is_empty() || grant.ground == Basis::ExpressConsent.as_str();
         let any_needs_level = grants.into_iter().any(needs_level);
-        if !any_needs_level || self.cluster.reaches_level(TENANT_ISOLATION).await {
+        if !any_needs_level || self.cluster.reaches_level(LEVEL_5).await {
             return Ok(());
         }
         let message = format!(
-            "a brand or express consent needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows the remaining steps"
+            "a brand or express consent needs feature level {LEVEL_5}; `dnc cluster upgrade` shows the remaining steps"
         );
         Err(InvalidField::new("ground", message))
     }
@@ -293,23 +296,23 @@ impl Exemptions {
         let deadline = Instant::now() + self.timeout;
         InvalidField::require("reason", &revocation.reason, MAX_TEXT_BYTES)?;
         InvalidField::check_len("revoked_by", &revocation.revoked_by, MAX_ID_BYTES)?;
-        let write_id = request_id_or_new(&revocation.request_id)?;
+        let request_id = request_id_or_new(&revocation.request_id)?;
         let number = parse_number(&revocation.phone_number)?;
         let exemptions = parse_exemption_ids(&revocation.exemption_ids)?;
         let shard = self.shard(number)?;
         let removal = suppression::Removal {
-            request: Some(write_id),
+            request: Some(request_id),
             reason: revocation.reason,
             removed_by: revocation.revoked_by,
             removed_ms: clock::now_ms(),
         };
         // Write the revocation even if no exemption is active, so that an earlier purchase, inquiry or consent cannot
         // be granted later.
-        let command = ShardCommand::Revoke { request: write_id, number, tenant, exemptions, removal };
-        let ShardReply::Revoked { removed: revoked } = self.write(shard, write_id, &command, deadline).await? else {
+        let command = ShardCommand::Revoke { request: request_id, number, tenant, exemptions, removal };
+        let ShardReply::Revoked { removed: revoked } = self.write(shard, request_id, &command, deadline).await? else {
             return Err(Error::Unexpected);
         };
-        self.log(number, write_id, "exemptions revoked");
+        self.log(number, request_id, "exemptions revoked");
         Ok(RevokeResult { revoked, number })
     }
 
@@ -344,19 +347,21 @@ impl Exemptions {
         check_restored(&self.cluster.snapshot().catalog)?;
         self.limiter.record_single_write();
         match self.cluster.write(shard, command, deadline).await {
-            Ok(ShardReply::Refused(error)) => Err(Error::Rejected(error)),
+            Ok(ShardReply::Rejected(error)) => Err(Error::Rejected(error)),
             Ok(reply) => Ok(reply),
             Err(error @ (WriteError::NoLeader(_) | WriteError::NotAccepting { .. } | WriteError::NotPlaced)) => {
                 Err(Error::NotApplied { reason: error.to_string(), request_id })
             }
-            Err(WriteError::Unknown(_) | WriteError::BadReply(_)) => Err(Error::OutcomeUnknown { request_id }),
+            Err(WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_)) => {
+                Err(Error::OutcomeUnknown { request_id })
+            }
         }
     }
 
-    fn log(&self, number: PhoneNumber, write_id: RequestId, event: &'static str) {
+    fn log(&self, number: PhoneNumber, request_id: RequestId, event: &'static str) {
         let snapshot = self.cluster.snapshot();
         let number = snapshot.catalog.bootstrap.as_ref().map(|config| LogKey(config.log_key).pseudonym(number));
-        tracing::info!(number, write = %write_id, "{event}");
+        tracing::info!(number, write = %request_id, "{event}");
     }
 }
 

@@ -9,13 +9,14 @@ use dnc_proto::v1::{SearchExemptionsRequest, SearchExemptionsResponse};
 
 use super::{Exemptions, exemption_to_proto, parse_basis};
 use crate::suppress::page::{PageRequest, shards_for_range};
-use crate::suppress::prefix::{self, Range};
+use crate::suppress::prefix::{self, NumberRange};
 use crate::suppress::{Error, parse_number};
 
 // === impl Exemptions ===
 
 impl Exemptions {
-    /// Returns one page of the tenant's exemptions that match the request.
+    /// Returns one page of the tenant's exemptions that match the request. Its `ground` is the basis, and `ended`
+    /// selects revoked and expired exemptions instead of active ones.
     pub async fn search(
         &self,
         tenant: TenantId,
@@ -33,17 +34,9 @@ impl Exemptions {
         let searches: Vec<_> = number_ranges(request)?
             .into_iter()
             .map(|(first, last)| {
-                let (source, ended) = (source.clone(), request.ended);
-                let search = ExemptionSearch {
-                    tenant,
-                    first,
-                    last,
-                    source,
-                    ground: basis,
-                    ended,
-                    after: None,
-                    limit: MAX_PAGE_SIZE,
-                };
+                let (source, revoked) = (source.clone(), request.ended);
+                let search =
+                    ExemptionSearch { tenant, first, last, source, basis, revoked, after: None, limit: MAX_PAGE_SIZE };
                 (search, shards_for_range(first, last, shard_count))
             })
             .collect();
@@ -56,7 +49,7 @@ impl Exemptions {
 }
 
 /// Returns the ranges of numbers selected by the request's `number` or `prefix`.
-fn number_ranges(request: &SearchExemptionsRequest) -> Result<Vec<Range>, InvalidField> {
+fn number_ranges(request: &SearchExemptionsRequest) -> Result<Vec<NumberRange>, InvalidField> {
     match (request.number.as_str(), request.prefix.as_str()) {
         ("", "") => Ok(vec![(0, u64::MAX)]),
         ("", prefix) => prefix::ranges(prefix),

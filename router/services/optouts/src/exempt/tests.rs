@@ -1,4 +1,5 @@
-//! Tests of single-number exemption operations against a fake cluster.
+//! Tests of single-number exemption operations against a fake cluster. In the API, `ground` is an exemption's basis,
+//! and `since` is the date of the purchase, inquiry or consent.
 
 use super::*;
 use dnc_cluster::testing::{FakeCluster, WriteMode};
@@ -88,9 +89,9 @@ async fn invalid_fields_are_rejected_without_writing() {
     assert!(
         matches!(service.revoke(TENANT, no_reason).await, Err(Error::Invalid(invalid)) if invalid.field == "reason")
     );
-    let bad_id = Revocation { exemption_ids: vec!["7".into()], ..revocation() };
+    let invalid_id = Revocation { exemption_ids: vec!["7".into()], ..revocation() };
     assert!(
-        matches!(service.revoke(TENANT, bad_id).await, Err(Error::Invalid(invalid)) if invalid.field == "exemption_ids")
+        matches!(service.revoke(TENANT, invalid_id).await, Err(Error::Invalid(invalid)) if invalid.field == "exemption_ids")
     );
     assert!(fake.written().is_empty());
 }

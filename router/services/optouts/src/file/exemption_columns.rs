@@ -1,5 +1,7 @@
 //! Classifies the columns of an exemption file by their header names alone. The user must explicitly map or ignore an
 //! unknown column, because it could restrict who may be called.
+//!
+//! An exemption's *basis* (`ground` in the API) is a purchase, an inquiry or consent.
 
 use anyhow::{Result, bail, ensure};
 use dnc_core::exemption::Basis;
@@ -22,7 +24,7 @@ const PHONE_NAMES: [&str; 9] = [
     "cellphone",
 ];
 /// Columns that cannot restrict who may be called. An export's own ID and time are replaced on import.
-const HARMLESS_NAMES: &str = "exemptionid grantedat rejectedbecause id name firstname lastname fullname middlename salutation title \
+const IGNORABLE_NAMES: &str = "exemptionid grantedat rejectedbecause id name firstname lastname fullname middlename salutation title \
     email emailaddress company companyname address address1 address2 street streetaddress city zip zipcode postalcode \
     number orderid ordernumber invoicenumber accountid accountnumber accountname amount total ordertotal totalspent product";
 
@@ -90,7 +92,7 @@ pub fn classify(names: &[String], options: &ReadOptions) -> Result<Vec<Column>> 
     let has_address =
         normalized.iter().any(|name| ["city", "zip", "postalcode"].iter().any(|part| name.ends_with(part)));
     let brands = normalized.iter().filter(|name| BRAND_NAMES.contains(&name.as_str()) && !is_ignored(name));
-    let brands = brands.count();
+    let brand_count = brands.count();
     let is_consent = |column: Column| match column {
         Column::Date(basis) => basis.is_consent(),
         Column::Since => options.defaults.ground.ends_with("consent"),
@@ -104,8 +106,8 @@ pub fn classify(names: &[String], options: &ReadOptions) -> Result<Vec<Column>> 
         match Column::from_name(key) {
             _ if is_ignored(key) => columns.push(Column::Ignored),
             _ if phones.contains(&key.as_str()) => columns.push(Column::Phone),
-            _ if brands == 0 && COMPANY_NAMES.contains(&key.as_str()) && may_have_consent => unknown.push(name),
-            _ if brands == 0 && COMPANY_NAMES.contains(&key.as_str()) => columns.push(Column::Company),
+            _ if brand_count == 0 && COMPANY_NAMES.contains(&key.as_str()) && may_have_consent => unknown.push(name),
+            _ if brand_count == 0 && COMPANY_NAMES.contains(&key.as_str()) => columns.push(Column::Company),
             Some(column) => columns.push(column),
             None if has_address && ["state", "billingstate", "shippingstate"].contains(&key.as_str()) => {
                 columns.push(Column::Ignored)
@@ -114,7 +116,7 @@ pub fn classify(names: &[String], options: &ReadOptions) -> Result<Vec<Column>> 
         }
     }
     // Any file with an unknown column may hold consent: that column may be its date.
-    let (reason, advice) = match brands {
+    let (reason, advice) = match brand_count {
         0 => (
             reason!("unknown_columns_without_brand", columns = unknown),
             ". If a column names the seller, read it as the brand instead, or each exemption counts for every brand",
@@ -139,14 +141,14 @@ pub fn classify(names: &[String], options: &ReadOptions) -> Result<Vec<Column>> 
         bail!(reason!("duplicate_column").message(format!("column {:?} appears twice", names[index])));
     }
     ensure!(
-        brands <= 1,
+        brand_count <= 1,
         reason!("several_brand_columns")
             .message("the file has more than one brand or seller column; ignore the others")
     );
-    let (has_since, bases) =
+    let (has_since, basis_count) =
         (count(|column| matches!(column, Column::Since)) > 0, count(|column| matches!(column, Column::Basis)));
     ensure!(
-        bases <= 1,
+        basis_count <= 1,
         reason!("duplicate_column").message("the file has both a basis and a ground column; delete one")
     );
     ensure!(
@@ -156,7 +158,7 @@ pub fn classify(names: &[String], options: &ReadOptions) -> Result<Vec<Column>> 
         )
     );
     ensure!(
-        has_since || (bases == 0 && options.defaults.ground.is_empty()),
+        has_since || (basis_count == 0 && options.defaults.ground.is_empty()),
         reason!("basis_without_date_column").message(
             "a basis or a basis column needs a since column; purchase_date, inquiry_date and consent_date imply \
          their own basis"
@@ -171,13 +173,13 @@ impl Column {
     fn from_name(name: &str) -> Option<Self> {
         let strip_prefixes =
             |prefixes: &[&str]| prefixes.iter().find_map(|prefix| name.strip_prefix(*prefix)).unwrap_or(name);
-        let is_harmless = HARMLESS_NAMES
+        let is_ignorable = IGNORABLE_NAMES
             .split(' ')
             .any(|known| known == strip_prefixes(&["customer", "contact", "billing", "shipping"]));
         Some(match strip_prefixes(&["last", "latest", "mostrecent"]) {
             "purchasedate" | "orderdate" => Self::Date(Basis::Purchase),
             "inquirydate" => Self::Date(Basis::Inquiry),
-            "consentdate" | "writtenconsentdate" => Self::Date(Basis::Consent),
+            "consentdate" | "writtenconsentdate" => Self::Date(Basis::WrittenConsent),
             "expressconsentdate" => Self::Date(Basis::ExpressConsent),
             _ => match name {
                 "" => Self::Unnamed,
@@ -193,7 +195,7 @@ impl Column {
                 "notes" => Self::Field("notes", |grant| &mut grant.notes),
                 "grantedby" => Self::Field("granted by", |grant| &mut grant.granted_by),
                 "source" => Self::Field("source", |grant| &mut grant.source),
-                _ if is_harmless => Self::Ignored,
+                _ if is_ignorable => Self::Ignored,
                 _ => return None,
             },
         })
@@ -205,7 +207,7 @@ impl Column {
             Self::Phone => "phone number",
             Self::Date(Basis::Purchase) => "purchase date",
             Self::Date(Basis::Inquiry) => "inquiry date",
-            Self::Date(Basis::Consent) => "consent date",
+            Self::Date(Basis::WrittenConsent) => "consent date",
             Self::Date(Basis::ExpressConsent) => "express consent date",
             Self::Since => "date",
             Self::Basis => "basis",

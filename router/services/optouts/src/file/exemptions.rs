@@ -1,5 +1,8 @@
 //! Parses an exemption file. Anything unrecognized rejects the whole file, because a row that was meant to block a
 //! number must not exempt it.
+//!
+//! An exemption's *basis* (`ground` in the API) is a purchase, an inquiry or consent, and its *source* is the system
+//! that supplied it. A file that *replaces* a source withdraws the source's exemptions that it omits.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek};
@@ -326,7 +329,7 @@ fn parse_line(
 // === impl Layout ===
 
 impl Layout {
-    /// Converts a phone cell for the API, which assumes North America if there is no country code.
+    /// Converts a phone cell for the API, which assumes North America (country code 1) if there is no country code.
     fn number(&self, cell: &str) -> Option<String> {
         match self.options.default_country {
             1 => Some(original(cell).to_owned()),

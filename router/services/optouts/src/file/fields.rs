@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Result, bail};
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::place::Jurisdiction;
+use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::spreadsheet::original;
 use dnc_files::{Dates, LineError, is_placeholder_date, plain_name};
 
-use super::opt_outs::Line;
+use super::opt_outs::NumberRow;
 use super::{ColumnMapping, MAX_DATES};
-use crate::suppress::{Addition, parse_requested_at, read_addition};
+use crate::suppress::{Addition, parse_addition, parse_requested_at};
 
 /// Each field, its canonical name, and the aliases that CRMs and dialers use for it. A name such as `Date` or `Created`
 /// is not a request date: it may be when the contact was created, and too early a date would keep exemptions that the
@@ -85,7 +85,7 @@ pub struct FieldMapper {
     seen_dates: BTreeMap<String, u64>,
     truncated: u64,
     /// The headers of the columns whose first cell is a date.
-    starting_with_date: BTreeSet<String>,
+    date_like_columns: BTreeSet<String>,
     /// The count of US numbers minus the count of all others.
     us_majority: i64,
 }
@@ -120,19 +120,19 @@ impl FieldMapper {
             headers,
             seen_dates,
             truncated: 0,
-            starting_with_date: BTreeSet::new(),
+            date_like_columns: BTreeSet::new(),
             us_majority: 0,
         })
     }
 
     /// The field that a column is stored as.
-    pub fn meaning(&self, column: &str) -> Option<&'static str> {
+    pub fn field_name(&self, column: &str) -> Option<&'static str> {
         let (field, _) = self.columns.get(&plain_name(column)).filter(|(_, kind)| *kind != MatchKind::FlagOrDate)?;
         FIELD_NAMES.iter().find(|(candidate, ..)| candidate == field).map(|(_, canonical, _)| *canonical)
     }
 
     /// Builds the opt-out request for a line. An unparsable request date never prevents the opt-out.
-    pub fn to_request(&self, line: &Line) -> Addition {
+    pub fn to_request(&self, line: &NumberRow) -> Addition {
         let mut request = Addition { phone_number: line.phone_number(), ..self.defaults.clone() };
         let cells = self.cells(line);
         for (field, (kind, text)) in &cells {
@@ -171,7 +171,7 @@ impl FieldMapper {
     }
 
     /// Collects first-pass statistics from a line, and returns its validation error, if any.
-    pub(super) fn scan_line(&mut self, line: &Line) -> Option<String> {
+    pub(super) fn scan_line(&mut self, line: &NumberRow) -> Option<String> {
         let jurisdiction = line.number.ok().and_then(|number| Jurisdiction::for_area(number.area()).first());
         self.us_majority +=
             if jurisdiction.is_some_and(|jurisdiction| jurisdiction.country().to_string() == "US") { 1 } else { -1 };
@@ -179,7 +179,7 @@ impl FieldMapper {
             if !self.headers.contains(name) {
                 self.headers.insert(name.clone());
                 if matches!(self.dates.timestamp(text), Ok(_) | Err(LineError::DayOrMonth)) {
-                    self.starting_with_date.insert(name.clone());
+                    self.date_like_columns.insert(name.clone());
                 }
             }
         }
@@ -199,9 +199,9 @@ impl FieldMapper {
     }
 
     /// Returns the error with which the cluster would reject the line's cells, if any.
-    pub(super) fn validation_error(&self, line: &Line) -> Option<String> {
+    pub(super) fn validation_error(&self, line: &NumberRow) -> Option<String> {
         let cells = Some(self.cells(line)).filter(|cells| !cells.is_empty())?;
-        let error = read_addition(self.to_request(line), RequestId(0), TenantId(0), self.now_ms).err()?;
+        let error = parse_addition(self.to_request(line), RequestId(0), TenantId(0), self.now_ms).err()?;
         // An invalid file-wide default is not this line's error.
         let is_from_line =
             FIELD_NAMES.iter().any(|(field, canonical, _)| *canonical == error.field && cells.contains_key(field));
@@ -242,7 +242,7 @@ impl FieldMapper {
         }
         let is_date = |name: &&String| {
             let has_date_name = ["date", "time", "created"].iter().any(|word| plain_name(name).contains(word));
-            self.meaning(name).is_none() && (has_date_name || self.starting_with_date.contains(*name))
+            self.field_name(name).is_none() && (has_date_name || self.date_like_columns.contains(*name))
         };
         let has_date = !self.seen_dates.is_empty() || !self.defaults.requested_at.is_empty();
         if let Some(name) = self.headers.iter().find(is_date).filter(|_| !has_date) {
@@ -254,7 +254,7 @@ impl FieldMapper {
     }
 
     /// Returns the best-matching non-empty cell of a line for each field.
-    fn cells<'a>(&self, line: &'a Line) -> BTreeMap<Field, (MatchKind, &'a str)> {
+    fn cells<'a>(&self, line: &'a NumberRow) -> BTreeMap<Field, (MatchKind, &'a str)> {
         let mut cells: BTreeMap<Field, (MatchKind, &str)> = BTreeMap::new();
         for (field, kind, text) in self.matched_cells(line) {
             if cells.get(&field).is_none_or(|(other, _)| kind < *other) {
@@ -264,8 +264,9 @@ impl FieldMapper {
         cells
     }
 
-    /// Each cell of a line that has a value for a field.
-    fn matched_cells<'a>(&self, line: &'a Line) -> impl Iterator<Item = (Field, MatchKind, &'a str)> {
+    /// Each cell of a line that has a value for a field. In a flag-or-date column, a cell with fewer than 4 digits is a
+    /// flag.
+    fn matched_cells<'a>(&self, line: &'a NumberRow) -> impl Iterator<Item = (Field, MatchKind, &'a str)> {
         line.cells.iter().filter(|(name, text)| !name.is_empty() && !text.is_empty()).filter_map(|(name, text)| {
             let &(field, kind) = self.columns.get(&plain_name(name))?;
             let is_flag = kind == MatchKind::FlagOrDate && text.bytes().filter(u8::is_ascii_digit).count() < 4;
@@ -275,7 +276,7 @@ impl FieldMapper {
     }
 
     /// Returns the line's request date from the explicitly mapped column, or else from all matching columns.
-    fn request_dates<'a>(&self, line: &'a Line) -> Vec<&'a str> {
+    fn request_dates<'a>(&self, line: &'a NumberRow) -> Vec<&'a str> {
         let dates = || self.matched_cells(line).filter(|(field, ..)| *field == Field::RequestedAt);
         let is_mapped = dates().any(|(_, kind, _)| kind == MatchKind::Mapped);
         let dates = dates().filter(|(_, kind, _)| !is_mapped || *kind == MatchKind::Mapped);
@@ -284,7 +285,7 @@ impl FieldMapper {
 
     /// Returns the line's latest request date, because that revokes the most exemptions. `Err` has the text of an
     /// unparsable date.
-    fn latest_request_date<'a>(&self, line: &'a Line) -> Result<String, &'a str> {
+    fn latest_request_date<'a>(&self, line: &'a NumberRow) -> Result<String, &'a str> {
         let later = |latest: String, text| Ok(latest.max(self.request_date(text).ok_or(text)?));
         self.request_dates(line).into_iter().try_fold(String::new(), later)
     }

@@ -11,12 +11,12 @@ use dnc_files::{FileRow, LineError, ListFileError, Options, ReadAs};
 use super::{FieldMapper, MAX_REPORTED_LINES, RejectTable};
 
 /// One number of a file, or a row that should have one.
-pub struct Line {
+pub struct NumberRow {
     /// The 1-based line on which the row starts.
     pub line: u64,
     /// The parsed number, or the reason that the row has none.
     pub number: Result<PhoneNumber, RowNumberError>,
-    /// The cells of its row, with the names of their columns.
+    /// The cells of the row, as (column name, text).
     pub cells: Arc<Vec<(String, String)>>,
 }
 
@@ -44,19 +44,19 @@ pub struct ScanReport {
     pub max_row_bytes: usize,
     /// Each column's name and meaning.
     pub columns: Vec<(String, String)>,
-    /// How each table was read.
+    /// A description of the detected format of each table in the file.
     pub read_as: Vec<String>,
     /// Warnings about values that will be stored differently from how they appear in the file.
     pub warnings: Vec<Diagnostic>,
 }
 
-impl Line {
+impl NumberRow {
     /// The number in E.164 format; empty if it is invalid.
     pub fn phone_number(&self) -> String {
         self.number.map_or_else(|_| String::new(), |number| number.to_string())
     }
 
-    /// Adds its row to a table of rejected rows.
+    /// Adds the row to a table of rejected rows.
     pub fn reject(&self, table: &mut RejectTable, reason: &str) {
         table.add(self.cells.iter().map(|(name, cell)| (name.as_str(), cell.as_str())), reason);
     }
@@ -67,15 +67,16 @@ pub fn read(
     name: &str,
     input: impl Read + Seek,
     options: &Options,
-    on_line: &mut dyn FnMut(Line) -> Result<()>,
+    on_line: &mut dyn FnMut(NumberRow) -> Result<()>,
 ) -> Result<Vec<ReadAs>> {
     let mut failure = None;
     let mut on_row = |row: FileRow<'_>| -> Result<(), &'static str> {
         let cells: Arc<Vec<_>> = Arc::new(row.cells.into_iter().map(|(name, cell)| (name.to_owned(), cell)).collect());
         let numbers = row.numbers.iter().map(|number| Ok(PhoneNumber::from_u64_strict(number.to_u64())?));
         let mut numbers = numbers.chain(row.bad.map(|error| Err(error.into())));
-        failure =
-            numbers.try_for_each(|number| on_line(Line { line: row.line, number, cells: Arc::clone(&cells) })).err();
+        failure = numbers
+            .try_for_each(|number| on_line(NumberRow { line: row.line, number, cells: Arc::clone(&cells) }))
+            .err();
         if failure.is_some() { Err("reading was stopped") } else { Ok(()) }
     };
     let tables = dnc_files::rows(name, input, options, &mut on_row);
@@ -96,7 +97,7 @@ pub fn scan(
     input: impl Read + Seek,
     options: &Options,
     mut fields: Option<&mut FieldMapper>,
-    reject: &mut dyn FnMut(&Line, &str) -> Result<()>,
+    reject: &mut dyn FnMut(&NumberRow, &str) -> Result<()>,
 ) -> Result<ScanReport> {
     let mut report = ScanReport::default();
     let tables = read(name, input, options, &mut |line| {
@@ -116,7 +117,7 @@ pub fn scan(
     })?;
     report.read_as = tables.iter().map(ReadAs::to_string).filter(|text| !text.is_empty()).collect();
     for (name, meaning) in tables.into_iter().flat_map(|table| table.meanings) {
-        let meaning = match fields.as_ref().and_then(|fields| fields.meaning(&name)) {
+        let meaning = match fields.as_ref().and_then(|fields| fields.field_name(&name)) {
             _ if !meaning.is_empty() => meaning,
             Some(field) => format!("stored as {field}"),
             None => "not used".into(),
@@ -163,7 +164,7 @@ mod tests {
     /// January 15, 2027.
     const NOW_MS: u64 = 1_800_000_000_000;
 
-    fn lines(text: &str) -> Result<Vec<Line>> {
+    fn lines(text: &str) -> Result<Vec<NumberRow>> {
         let mut lines = Vec::new();
         read("numbers.csv", Cursor::new(text), &Options::default(), &mut |line| {
             lines.push(line);

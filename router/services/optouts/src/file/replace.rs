@@ -21,7 +21,7 @@ const REVOKE_BATCH_SIZE: usize = 5_000;
 /// The maximum number of sources listed in a warning.
 const MAX_LISTED_SOURCES: usize = 5;
 
-/// A number, a basis and a brand: a source has one exemption for each.
+/// A number, a basis (`ground` in the API) and a brand: a source has one exemption for each.
 type GrantKey = (PhoneNumber, Basis, Box<str>);
 /// The file's date for each exemption.
 type FileDates = HashMap<GrantKey, Date>;
@@ -154,7 +154,8 @@ impl Withdrawals {
         self.retained.len() as u64
     }
 
-    /// Returns a warning if the file looks wrong or incomplete, or the source name looks wrong.
+    /// Returns a warning if the file withdraws at least 10% of the source's exemptions or doubles them, or if the
+    /// source name may be misspelled.
     pub async fn safety_warning(&self, store: &impl ExemptionStore, source: &str) -> Result<Option<String>> {
         if self.active == 0 { unknown_source_warning(store, source).await } else { Ok(self.size_warning()) }
     }
@@ -173,7 +174,8 @@ impl Withdrawals {
         })
     }
 
-    /// Withdraws the exemptions and returns their count.
+    /// Withdraws the exemptions and returns their count. `left_out` distinguishes a withdrawal from a manual
+    /// revocation.
     pub async fn apply(self, store: &impl ExemptionStore, source: &str, revoked_by: &str) -> Result<u64> {
         let (corrected, withdrawn): (Vec<_>, Vec<_>) =
             self.to_withdraw.iter().cloned().partition(|exemption| self.corrected.contains(&exemption.exemption_id));

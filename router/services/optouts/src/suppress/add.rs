@@ -4,7 +4,7 @@ use dnc_clock::now_ms;
 use dnc_core::command::{self, ShardCommand, ShardReply};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 
@@ -60,9 +60,10 @@ impl Suppressions {
         writable_registry(&*self.await_registries(&[registry]).await?, tenant, registry).map(drop)
     }
 
-    /// A warning if a request date was given and the cluster cannot store it yet.
+    /// A warning if the date of the consumer's request was given, but the cluster is below feature level 5 and cannot
+    /// store it.
     pub(super) async fn date_warning(&self, has_date: bool) -> Option<Diagnostic> {
-        (has_date && !self.cluster.reaches_level(TENANT_ISOLATION).await).then(|| {
+        (has_date && !self.cluster.reaches_level(LEVEL_5).await).then(|| {
             reason!("request_date_not_stored").message(
                 "the request date was not stored, because the cluster's upgrade is not finalized; the opt-out is \
              dated today",

@@ -19,7 +19,7 @@ pub struct PendingEntry {
 
 /// The outcome of writing one item.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum BulkItemOutcome {
     /// The write is durable.
     Acknowledged,
     /// The write was rejected, and a retry will not help.
@@ -34,23 +34,23 @@ pub enum Outcome {
 #[derive(Debug, Default)]
 pub struct WriteSummary {
     /// Each item's position and outcome, in no particular order.
-    pub outcomes: Vec<(u64, Outcome)>,
+    pub outcomes: Vec<(u64, BulkItemOutcome)>,
     /// How many entries did not exist before.
     pub added: u64,
     /// The position of each item that revoked exemptions of its number, and how many it revoked.
     pub exemptions_ended: Vec<(u64, u64)>,
 }
 
-// === impl Outcome ===
+// === impl BulkItemOutcome ===
 
-impl From<WriteError> for Outcome {
+impl From<WriteError> for BulkItemOutcome {
     /// Returns the outcome for every item of a command that failed with `error`.
     fn from(error: WriteError) -> Self {
         match error {
             WriteError::NoLeader(_) | WriteError::NotAccepting { .. } | WriteError::NotPlaced => {
-                Outcome::NotApplied(error.to_string())
+                BulkItemOutcome::NotApplied(error.to_string())
             }
-            WriteError::Unknown(_) | WriteError::BadReply(_) => Outcome::Unknown,
+            WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_) => BulkItemOutcome::Unknown,
         }
     }
 }
@@ -96,7 +96,7 @@ impl Suppressions {
         let mut pending = vec![batch];
         while let Some(mut batch) = pending.pop() {
             if Instant::now() >= deadline {
-                let outcome = Outcome::NotApplied("timed out before the write started".into());
+                let outcome = BulkItemOutcome::NotApplied("timed out before the write started".into());
                 summary.outcomes.extend(batch.into_iter().map(|item| (item.position, outcome.clone())));
                 continue;
             }
@@ -111,15 +111,15 @@ impl Suppressions {
                         |id| batch.iter().find(|item| item.addition.suppression.id == id).map(|item| item.position);
                     let ended = exemptions_ended.into_iter().filter_map(|(id, ended)| Some((position_of(id)?, ended)));
                     summary.exemptions_ended.extend(ended);
-                    Outcome::Acknowledged
+                    BulkItemOutcome::Acknowledged
                 }
-                Ok(ShardReply::Refused(_)) if batch.len() > 1 => {
+                Ok(ShardReply::Rejected(_)) if batch.len() > 1 => {
                     let rest = batch.split_off(batch.len() / 2);
                     pending.extend([rest, batch]);
                     continue;
                 }
-                Ok(ShardReply::Refused(error)) => Outcome::Rejected(error.diagnostic()),
-                Ok(_) => Outcome::Unknown,
+                Ok(ShardReply::Rejected(error)) => BulkItemOutcome::Rejected(error.diagnostic()),
+                Ok(_) => BulkItemOutcome::Unknown,
                 Err(error) => error.into(),
             };
             summary.outcomes.extend(batch.iter().map(|item| (item.position, outcome.clone())));
@@ -128,7 +128,7 @@ impl Suppressions {
     }
 }
 
-impl Outcome {
+impl BulkItemOutcome {
     /// Returns the reason that the item was not acknowledged, or `None` if it was.
     pub fn diagnostic(&self) -> Option<Diagnostic> {
         Some(match self {

@@ -16,8 +16,8 @@ use tokio::time::Instant;
 
 use super::batch::PendingEntry;
 use super::remove::{EntrySelector, RemovalReason, removal_cutoff};
-use super::target::{Target, internal_registry, name_or_default, shard_for, writable_registry};
-use super::{Bulk, BulkRemoval, Error, ItemError, Outcome, Suppressions, entry, ids, scopes};
+use super::target::{RequestTarget, internal_registry, name_or_default, shard_for, writable_registry};
+use super::{Bulk, BulkItemOutcome, BulkRemoval, Error, ItemError, Suppressions, entry, ids, scopes};
 use crate::telemetry;
 
 /// The maximum number of items in one request.
@@ -32,7 +32,7 @@ pub struct BulkWriteResult {
     pub request_id: RequestId,
     /// One result per item, in request order.
     pub items: Vec<BulkItemResult>,
-    /// Warnings about the scopes of added entries.
+    /// Warnings about the scopes and request dates of added entries.
     pub notes: BTreeSet<Diagnostic>,
 }
 
@@ -40,14 +40,15 @@ pub struct BulkWriteResult {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BulkItemResult {
     /// Whether the item was applied.
-    pub outcome: Outcome,
+    pub outcome: BulkItemOutcome,
     /// The ID of the opt-out or exemption. `None` for opt-out removals and malformed items.
     pub id: Option<RequestId>,
     /// The phone number. `None` if the item is malformed.
     pub number: Option<PhoneNumber>,
     /// How many entries were removed.
     pub removed: u64,
-    /// How many entries were kept because they are newer than the request.
+    /// How many entries a removal kept because they are newer than the request. For an exemption grant: 1 if it was
+    /// rejected because of a later event.
     pub kept: u64,
     /// How many of the number's exemptions the opt-out revoked.
     pub exemptions_ended: u64,
@@ -57,12 +58,12 @@ pub struct BulkItemResult {
 
 impl BulkItemResult {
     /// Creates a result with all counts at 0.
-    pub fn new(outcome: Outcome, id: Option<RequestId>, number: Option<PhoneNumber>) -> BulkItemResult {
+    pub fn new(outcome: BulkItemOutcome, id: Option<RequestId>, number: Option<PhoneNumber>) -> BulkItemResult {
         BulkItemResult { outcome, id, number, removed: 0, kept: 0, exemptions_ended: 0 }
     }
 
     fn malformed(error: &InvalidField) -> BulkItemResult {
-        BulkItemResult::new(Outcome::Rejected(error.diagnostic()), None, None)
+        BulkItemResult::new(BulkItemOutcome::Rejected(error.diagnostic()), None, None)
     }
 }
 
@@ -70,12 +71,12 @@ impl BulkItemResult {
 
 impl Suppressions {
     /// Adds opt-outs for many numbers.
-    pub async fn add_bulk(&self, tenant: TenantId, bulk: Bulk) -> Result<BulkWriteResult, Error> {
+    pub async fn add_bulk(&self, tenant: TenantId, request: Bulk) -> Result<BulkWriteResult, Error> {
         let deadline = Instant::now() + self.timeout;
-        let request_id = entry::request_id_or_new(&bulk.request_id)?;
-        check_count("items", bulk.items.len())?;
+        let request_id = entry::request_id_or_new(&request.request_id)?;
+        check_count("items", request.items.len())?;
         let names: BTreeSet<String> =
-            bulk.items.iter().map(|item| name_or_default(&item.registry).to_owned()).collect();
+            request.items.iter().map(|item| name_or_default(&item.registry).to_owned()).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let snapshot = self.await_registries(&names).await?;
         // A restore in progress is not an item's error. Fail the whole request, so that the client retries.
@@ -84,9 +85,9 @@ impl Suppressions {
         }
 
         let (now, mut notes) = (now_ms(), BTreeSet::new());
-        let mut results = Vec::with_capacity(bulk.items.len());
-        let (mut items, mut errors) = (Vec::with_capacity(bulk.items.len()), Vec::new());
-        for (position, addition) in bulk.items.into_iter().enumerate() {
+        let mut results = Vec::with_capacity(request.items.len());
+        let (mut items, mut errors) = (Vec::with_capacity(request.items.len()), Vec::new());
+        for (position, addition) in request.items.into_iter().enumerate() {
             let parse = || -> Result<command::Addition, InvalidField> {
                 if !addition.request_id.is_empty() {
                     return Err(InvalidField::new(
@@ -104,7 +105,7 @@ impl Suppressions {
                 Ok(mut addition) => {
                     notes.extend(scopes::normalize(&snapshot.catalog, &mut addition.suppression));
                     let (id, number) = (addition.suppression.id, addition.number);
-                    results.push(BulkItemResult::new(Outcome::Unknown, Some(id), Some(number)));
+                    results.push(BulkItemResult::new(BulkItemOutcome::Unknown, Some(id), Some(number)));
                     items.push(PendingEntry { position: position as u64, addition });
                 }
                 Err(error) => {
@@ -113,13 +114,13 @@ impl Suppressions {
                 }
             }
         }
-        if !errors.is_empty() && !bulk.partial {
-            return Err(Error::Malformed(errors));
+        if !errors.is_empty() && !request.partial {
+            return Err(Error::InvalidItems(errors));
         }
         notes
             .extend(self.date_warning(items.iter().any(|item| item.addition.suppression.requested_ms.is_some())).await);
         let summary = self.write_items(tenant, request_id, items, deadline).await;
-        let index = |position: u64| usize::try_from(position).expect("a position");
+        let index = |position: u64| usize::try_from(position).expect("positions come from usize indexes");
         for (position, outcome) in summary.outcomes {
             results[index(position)].outcome = outcome;
         }
@@ -133,23 +134,28 @@ impl Suppressions {
     }
 
     /// Removes the entries of many numbers.
-    pub async fn remove_bulk(&self, tenant: TenantId, bulk: BulkRemoval) -> Result<BulkWriteResult, Error> {
+    pub async fn remove_bulk(&self, tenant: TenantId, request: BulkRemoval) -> Result<BulkWriteResult, Error> {
         let deadline = Instant::now() + self.timeout;
-        let reason = RemovalReason::new(bulk.reason, bulk.removed_by)?;
-        let request_id = entry::request_id_or_new(&bulk.request_id)?;
+        let reason = RemovalReason::new(request.reason, request.removed_by)?;
+        let request_id = entry::request_id_or_new(&request.request_id)?;
         let selector = EntrySelector::AddedUntil(
-            removal_cutoff(&bulk.request_id, request_id, now_ms(), self.cluster.snapshot().catalog.restored.as_ref())?,
-            scopes::removal_filter(&self.cluster.snapshot().catalog, tenant, &bulk.scope)?,
+            removal_cutoff(
+                &request.request_id,
+                request_id,
+                now_ms(),
+                self.cluster.snapshot().catalog.restored.as_ref(),
+            )?,
+            scopes::removal_filter(&self.cluster.snapshot().catalog, tenant, &request.scope)?,
         );
-        check_count("phone_numbers", bulk.phone_numbers.len())?;
-        let name = name_or_default(&bulk.registry);
+        check_count("phone_numbers", request.phone_numbers.len())?;
+        let name = name_or_default(&request.registry);
         let snapshot = self.await_registries(&[name]).await?;
         let registry = internal_registry(&snapshot, tenant, name)?;
 
-        let numbers: Vec<_> = bulk.phone_numbers.iter().map(|text| entry::parse_number(text)).collect();
-        check_items(&numbers, bulk.partial)?;
+        let numbers: Vec<_> = request.phone_numbers.iter().map(|text| entry::parse_number(text)).collect();
+        check_items(&numbers, request.partial)?;
         let removals = numbers.into_iter().enumerate().map(|(position, number)| {
-            let target = number.map(|number| Target {
+            let target = number.map(|number| RequestTarget {
                 number,
                 registry: registry.id,
                 registry_name: registry.name.clone(),
@@ -161,7 +167,7 @@ impl Suppressions {
             async move {
                 match target {
                     Ok(target) => self.remove_item(tenant, &target, selector, reason).await,
-                    Err(reason) => BulkItemResult::malformed(&reason),
+                    Err(error) => BulkItemResult::malformed(&error),
                 }
             }
         });
@@ -182,7 +188,7 @@ impl Suppressions {
     async fn remove_item(
         &self,
         tenant: TenantId,
-        target: &Target,
+        target: &RequestTarget,
         selector: EntrySelector,
         reason: &RemovalReason,
     ) -> BulkItemResult {
@@ -197,10 +203,12 @@ impl Suppressions {
         let number = Some(target.number);
         let item = |outcome| BulkItemResult::new(outcome, None, number);
         match result {
-            Ok(result) => BulkItemResult { removed: result.removed, kept: result.kept, ..item(Outcome::Acknowledged) },
-            Err(Error::NotApplied { reason, .. }) => item(Outcome::NotApplied(reason)),
-            Err(Error::OutcomeUnknown { .. } | Error::Unexpected) => item(Outcome::Unknown),
-            Err(reason) => item(Outcome::Rejected(reason.diagnostic())),
+            Ok(result) => {
+                BulkItemResult { removed: result.removed, kept: result.kept, ..item(BulkItemOutcome::Acknowledged) }
+            }
+            Err(Error::NotApplied { reason, .. }) => item(BulkItemOutcome::NotApplied(reason)),
+            Err(Error::OutcomeUnknown { .. } | Error::Unexpected) => item(BulkItemOutcome::Unknown),
+            Err(error) => item(BulkItemOutcome::Rejected(error.diagnostic())),
         }
     }
 }
@@ -210,7 +218,7 @@ impl Suppressions {
 impl BulkWriteResult {
     /// Returns how many items were acknowledged.
     pub fn acknowledged(&self) -> u64 {
-        self.items.iter().filter(|item| item.outcome == Outcome::Acknowledged).count() as u64
+        self.items.iter().filter(|item| item.outcome == BulkItemOutcome::Acknowledged).count() as u64
     }
 
     /// Counts the outcomes in metrics and the log.
@@ -218,12 +226,12 @@ impl BulkWriteResult {
         let mut unacknowledged = 0_u64;
         for item in &self.items {
             let label = match item.outcome {
-                Outcome::Acknowledged => "done",
-                Outcome::Rejected(_) => "refused",
-                Outcome::NotApplied(_) => "unavailable",
-                Outcome::Unknown => "unknown",
+                BulkItemOutcome::Acknowledged => "done",
+                BulkItemOutcome::Rejected(_) => "refused",
+                BulkItemOutcome::NotApplied(_) => "unavailable",
+                BulkItemOutcome::Unknown => "unknown",
             };
-            unacknowledged += u64::from(item.outcome != Outcome::Acknowledged);
+            unacknowledged += u64::from(item.outcome != BulkItemOutcome::Acknowledged);
             telemetry::count_suppression(op, label);
         }
         tracing::info!(op, write = %self.request_id, items = self.items.len(), not_done = unacknowledged, "bulk opt-out request finished");
@@ -236,7 +244,7 @@ pub fn check_items<T>(items: &[Result<T, InvalidField>], partial: bool) -> Resul
         parsed.as_ref().err().map(|error| ItemError { position, error: error.clone() })
     };
     let errors: Vec<ItemError> = items.iter().enumerate().filter_map(to_error).collect();
-    if errors.is_empty() || partial { Ok(()) } else { Err(Error::Malformed(errors)) }
+    if errors.is_empty() || partial { Ok(()) } else { Err(Error::InvalidItems(errors)) }
 }
 
 /// Fails unless a request has 1 to [`MAX_BULK_ITEMS`] items.

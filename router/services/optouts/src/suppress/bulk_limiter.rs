@@ -30,8 +30,8 @@ const DEADLINE_MARGIN: Duration = Duration::from_secs(3);
 #[derive(Clone)]
 pub struct BulkLimiter {
     permits: Arc<Semaphore>,
-    /// A tenant's commands queue here first, so that other tenants never wait behind more than [`MAX_IN_FLIGHT`] of its
-    /// entries.
+    /// A tenant's commands queue here first, so that at most [`MAX_IN_FLIGHT`] of its entries hold or wait for the
+    /// shared permits.
     tenant_permits: Arc<Semaphore>,
     by_tenant: Arc<Mutex<HashMap<TenantId, Arc<Semaphore>>>>,
     throttle_lock: Arc<Semaphore>,

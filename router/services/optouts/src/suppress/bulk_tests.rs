@@ -1,4 +1,5 @@
-//! Tests of bulk opt-out writes against a fake cluster.
+//! Tests of bulk opt-out writes against a fake cluster of 16 shards. A tenant can have 64 entries per number and
+//! registry.
 
 use std::time::Duration;
 
@@ -24,10 +25,10 @@ fn bulk_request(items: Vec<Addition>) -> Bulk {
 }
 
 fn acknowledged(result: &BulkWriteResult) -> usize {
-    result.items.iter().filter(|item| item.outcome == Outcome::Acknowledged).count()
+    result.items.iter().filter(|item| item.outcome == BulkItemOutcome::Acknowledged).count()
 }
 
-/// Generates `count` distinct numbers, spread over many blocks and therefore over the shards.
+/// Generates `count` distinct numbers, spread over many exchanges and therefore over the shards.
 fn numbers(count: usize) -> impl Iterator<Item = String> {
     (0..count).map(|index| format!("201{:03}{:04}", 222 + index % 700 / 100 * 100 + index % 78, index))
 }
@@ -100,8 +101,8 @@ async fn malformed_items_fail_the_request_unless_partial() {
         Addition { registry: "federal".into(), ..item("2015550102") },
         Addition { request_id: REQUEST_ID.into(), ..item("2015550103") },
     ];
-    let Err(Error::Malformed(errors)) = service.add_bulk(TENANT, bulk_request(items.clone())).await else {
-        panic!("expected a Malformed error");
+    let Err(Error::InvalidItems(errors)) = service.add_bulk(TENANT, bulk_request(items.clone())).await else {
+        panic!("expected an InvalidItems error");
     };
     let errors: Vec<_> = errors.into_iter().map(|item_error| (item_error.position, item_error.error.field)).collect();
     assert_eq!(errors, [(1, "phone_number"), (2, "expires_at"), (3, "registry"), (4, "request_id")]);
@@ -109,22 +110,22 @@ async fn malformed_items_fail_the_request_unless_partial() {
     let result =
         service.add_bulk(TENANT, Bulk { partial: true, ..bulk_request(items) }).await.expect("a partial result");
     assert_eq!(acknowledged(&result), 1);
-    assert!(result.items[1..].iter().all(|item| matches!(item.outcome, Outcome::Rejected(_))));
+    assert!(result.items[1..].iter().all(|item| matches!(item.outcome, BulkItemOutcome::Rejected(_))));
 }
 
 #[tokio::test]
 async fn rejected_entry_does_not_fail_its_batch() {
     let fake = FakeCluster::bootstrapped();
     let service = new_service(&fake);
-    let full = vec![item("2015550100"); 64];
+    let items_up_to_limit = vec![item("2015550100"); 64];
     let filled = service
-        .add_bulk(TENANT, Bulk { request_id: String::new(), ..bulk_request(full) })
+        .add_bulk(TENANT, Bulk { request_id: String::new(), ..bulk_request(items_up_to_limit) })
         .await
         .expect("a bulk result");
     assert_eq!(acknowledged(&filled), 64);
-    let items = (100..120).map(|line| item(format!("2015550{line}"))).collect();
+    let items = (100..120).map(|suffix| item(format!("2015550{suffix}"))).collect();
     let result = service.add_bulk(TENANT, bulk_request(items)).await.expect("a bulk result");
-    assert!(matches!(&result.items[0].outcome, Outcome::Rejected(error) if error.message.contains("64")));
+    assert!(matches!(&result.items[0].outcome, BulkItemOutcome::Rejected(error) if error.message.contains("64")));
     assert_eq!(acknowledged(&result), 19);
 }
 
@@ -134,7 +135,7 @@ async fn unconfirmed_items_are_unknown_and_can_be_retried() {
     let service = new_service(&fake);
     fake.set_write_mode(WriteMode::Fail);
     let result = service.add_bulk(TENANT, bulk_request(numbers(20).map(item).collect())).await.expect("a bulk result");
-    assert!(result.items.iter().all(|item| item.outcome == Outcome::Unknown));
+    assert!(result.items.iter().all(|item| item.outcome == BulkItemOutcome::Unknown));
     assert_eq!(result.request_id.to_string(), REQUEST_ID);
     fake.set_write_mode(WriteMode::Normal);
     let result = service.add_bulk(TENANT, bulk_request(numbers(20).map(item).collect())).await.expect("a bulk result");
@@ -146,7 +147,7 @@ async fn items_not_started_by_the_deadline_are_not_applied() {
     let fake = FakeCluster::bootstrapped();
     let service = new_service(&fake).with_timeout(Duration::ZERO);
     let result = service.add_bulk(TENANT, bulk_request(numbers(20).map(item).collect())).await.expect("a bulk result");
-    assert!(result.items.iter().all(|item| matches!(item.outcome, Outcome::NotApplied(_))));
+    assert!(result.items.iter().all(|item| matches!(item.outcome, BulkItemOutcome::NotApplied(_))));
     assert!(fake.written().is_empty());
 }
 
@@ -162,7 +163,7 @@ async fn bulk_removal_reports_each_number_and_keeps_newer_entries() {
         ..BulkRemoval::default()
     };
     assert!(
-        matches!(service.remove_bulk(TENANT, removal.clone()).await, Err(Error::Malformed(errors)) if errors.len() == 1)
+        matches!(service.remove_bulk(TENANT, removal.clone()).await, Err(Error::InvalidItems(errors)) if errors.len() == 1)
     );
     let removal = BulkRemoval { partial: true, ..removal };
     // The timestamp in this request ID is older than the entries.
@@ -174,7 +175,7 @@ async fn bulk_removal_reports_each_number_and_keeps_newer_entries() {
     );
     let result = service.remove_bulk(TENANT, removal).await.expect("a bulk result");
     assert_eq!(result.items.iter().map(|item| item.removed).collect::<Vec<_>>(), [2, 0, 0, 1]);
-    assert!(matches!(result.items[2].outcome, Outcome::Rejected(_)));
+    assert!(matches!(result.items[2].outcome, BulkItemOutcome::Rejected(_)));
     let no_reason = BulkRemoval { phone_numbers: vec!["2015550100".into()], ..BulkRemoval::default() };
     assert!(
         matches!(service.remove_bulk(TENANT, no_reason).await, Err(Error::Invalid(error)) if error.field == "reason")

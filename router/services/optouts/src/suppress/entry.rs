@@ -217,8 +217,10 @@ mod tests {
         ] {
             assert_eq!(parse_scope(text), Ok(expected));
         }
-        for bad in ["brand", "brand ", "brand  ", "planet earth", "brand a\nb", &format!("brand {}", "x".repeat(129))] {
-            assert_eq!(parse_scope(bad).expect_err(bad).field, "scope");
+        for invalid in
+            ["brand", "brand ", "brand  ", "planet earth", "brand a\nb", &format!("brand {}", "x".repeat(129))]
+        {
+            assert_eq!(parse_scope(invalid).expect_err(invalid).field, "scope");
         }
     }
 
@@ -275,8 +277,8 @@ mod tests {
         assert_eq!(parse("2020-03-04"), Ok("2020-03-04T00:00:00Z".into()));
         assert_eq!(parse("2020-03-04T09:00:00-05:00"), Ok("2020-03-04T14:00:00Z".into()));
         assert_eq!(parse("2026-06-02"), Ok(format_time(now)));
-        for bad in ["2026-06-03", "3/4/2020", "1970-01-01", "1900-01-01"] {
-            assert_eq!(parse(bad).expect_err(bad).field, "requested_at");
+        for invalid in ["2026-06-03", "3/4/2020", "1970-01-01", "1900-01-01"] {
+            assert_eq!(parse(invalid).expect_err(invalid).field, "requested_at");
         }
     }
 

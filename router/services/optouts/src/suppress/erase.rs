@@ -1,7 +1,8 @@
 //! Erases the personal data stored for a phone number. The timestamps of past opt-outs and exemptions remain, as does
 //! the data needed to keep the number from being called.
 //!
-//! The response lists each kind of retained data with one of the explanations below.
+//! The response's `rests` lists each kind of retained data (`ErasureRest`), with one of the explanations below as its
+//! `why`.
 
 use dnc_cluster::commit;
 use dnc_core::catalog::{CatalogRejection, Change};
@@ -37,19 +38,19 @@ const DISK_NOTE: &str = "deleted data stays on disk until the nodes next compact
 
 impl Suppressions {
     /// Erases a tenant's personal data for one number. A dry run only reports the effect.
-    pub async fn erase(&self, tenant: TenantId, erasure: Erasure) -> Result<v1::EraseNumberResponse, Error> {
-        let result = self.try_erase(tenant, erasure).await;
+    pub async fn erase(&self, tenant: TenantId, request: Erasure) -> Result<v1::EraseNumberResponse, Error> {
+        let result = self.try_erase(tenant, request).await;
         telemetry::count_suppression("erase", outcome_label(&result));
         result
     }
 
-    async fn try_erase(&self, tenant: TenantId, erasure: Erasure) -> Result<v1::EraseNumberResponse, Error> {
+    async fn try_erase(&self, tenant: TenantId, request: Erasure) -> Result<v1::EraseNumberResponse, Error> {
         let deadline = Instant::now() + self.timeout;
-        let number = entry::parse_number(&erasure.phone_number)?;
+        let number = entry::parse_number(&request.phone_number)?;
         let snapshot = self.await_registries(&[]).await?;
-        let (level, needed) = (snapshot.catalog.level, erasure::LEVEL);
+        let (level, needed) = (snapshot.catalog.level, erasure::ERASURE_LEVEL);
         if level < needed {
-            return Err(Error::LevelTooLow(CatalogRejection::LevelTooLow { now: level, needed }));
+            return Err(Error::LevelTooLow(CatalogRejection::LevelTooLow { current: level, needed }));
         }
         // Read through the meta group's log, so that a router with an outdated catalog cannot miss a legal hold.
         let (_, snapshot) =
@@ -58,19 +59,19 @@ impl Suppressions {
             return Err(Error::LegalHold);
         }
         let request_id = new_request_id();
-        let command = ShardCommand::Erase { number, tenant, dry_run: erasure.dry_run };
+        let command = ShardCommand::Erase { number, tenant, dry_run: request.dry_run };
         let erased = match self.write_to(shard_for(&snapshot, number), request_id, &command, deadline).await {
             Ok(ShardReply::Erased(erased)) => erased,
             Ok(_) => return Err(Error::Unexpected),
             Err(Error::OutcomeUnknown { .. }) => return Err(Error::Unconfirmed),
             Err(error) => return Err(error),
         };
-        if !erasure.dry_run {
+        if !request.dry_run {
             tracing::info!(number = self.pseudonym(number), write = %request_id, "number erased");
         }
         let results = self.cluster.check(&[number], &CallScope::tenant(tenant), "", deadline).await;
         let evaluation = results.evaluations.get(0).map(|evaluation| evaluation.evaluation().clone());
-        Ok(erase_response(number, erasure.dry_run, &erased, evaluation.as_ref(), snapshot.catalog.audit.log.is_some()))
+        Ok(erase_response(number, request.dry_run, &erased, evaluation.as_ref(), snapshot.catalog.audit.log.is_some()))
     }
 }
 
@@ -88,9 +89,9 @@ fn erase_response(
         why: note.into(),
     };
     let counts = [
-        ("opt_out", erased.standing_opt_outs, OPT_OUT_NOTE),
-        ("exemption", erased.standing_exemptions, EXEMPTION_NOTE),
-        ("past", erased.past, HISTORY_NOTE),
+        ("opt_out", erased.active_opt_outs, OPT_OUT_NOTE),
+        ("exemption", erased.active_exemptions, EXEMPTION_NOTE),
+        ("past", erased.inactive_entries, HISTORY_NOTE),
     ];
     let counts = counts.into_iter().filter(|(_, count, _)| *count > 0);
     let mut retained: Vec<_> = counts.map(|(kind, count, note)| retained_item(kind, count, "", note)).collect();

@@ -21,10 +21,10 @@ pub enum Error {
         .0.len(),
         .0.first().map_or(0, |fault| fault.position)
     )]
-    Malformed(Vec<ItemError>),
+    InvalidItems(Vec<ItemError>),
     /// An uploaded file that cannot be applied; nothing was written.
     #[error("{0}")]
-    File(Diagnostic),
+    InvalidFile(Diagnostic),
     /// The registry does not exist, or belongs to another tenant.
     #[error("no registry has this name")]
     UnknownRegistry,
@@ -91,7 +91,7 @@ pub enum Error {
     Busy(usize),
     /// A line of an import cannot be parsed.
     #[error("line {line}: {detail}; {imported} earlier entries were imported, and it is safe to import them again")]
-    BadLine {
+    InvalidLine {
         /// The 1-based line number.
         line: u64,
         /// A description of the error. It never quotes the line's content.
@@ -129,13 +129,17 @@ pub struct ItemError {
 impl Failure for Error {
     fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) | Error::Malformed(_) | Error::File(_) | Error::BadLine { .. } => FailureKind::Invalid,
+            Error::Invalid(_) | Error::InvalidItems(_) | Error::InvalidFile(_) | Error::InvalidLine { .. } => {
+                FailureKind::Invalid
+            }
             Error::UnknownRegistry => FailureKind::NotFound,
             Error::ImportedRegistry(_)
             | Error::RegistryInactive(_)
             | Error::SeveralScopes(_)
             | Error::LevelTooLow(_) => FailureKind::Precondition,
-            Error::Rejected(ShardRejection::WrongShard | ShardRejection::BadBatch(_) | ShardRejection::BadRun)
+            Error::Rejected(
+                ShardRejection::WrongShard | ShardRejection::InvalidBatchSize(_) | ShardRejection::InvalidBlocks,
+            )
             | Error::Unexpected => FailureKind::Internal,
             Error::Rejected(_) | Error::LegalHold => FailureKind::Precondition,
             Error::HoldCheckFailed(error) => error.kind(),
@@ -168,12 +172,12 @@ impl Diagnose for Error {
             Self::NotRestored => reason!("awaiting_restore"),
             Self::Query(..) => reason!("shard_unavailable"),
             Self::Unexpected => reason!("internal"),
-            Self::Malformed(errors) => reason!(
+            Self::InvalidItems(errors) => reason!(
                 "invalid_items",
                 count = errors.len(),
                 cause = errors.first().map(|item| item.error.reason().code).unwrap_or_default()
             ),
-            Self::File(error) => error.reason(),
+            Self::InvalidFile(error) => error.reason(),
             Self::UnknownRegistry => reason!("registry_not_found"),
             Self::ImportedRegistry(..) => reason!("not_for_registry_type"),
             Self::RegistryInactive(..) => reason!("registry_inactive"),
@@ -184,7 +188,7 @@ impl Diagnose for Error {
             Self::HoldCheckFailed(..) => reason!("meta_unavailable"),
             Self::Restoring => reason!("restore_in_progress"),
             Self::Busy(limit) => reason!("too_many_jobs", limit),
-            Self::BadLine { line, imported: applied, .. } => reason!("invalid_export_line", line, applied),
+            Self::InvalidLine { line, imported: applied, .. } => reason!("invalid_export_line", line, applied),
             Self::ImportStopped { imported: applied, .. } => reason!("import_stopped", applied),
             Self::ExportIncomplete(..) => reason!("export_incomplete"),
         }

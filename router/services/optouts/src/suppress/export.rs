@@ -28,7 +28,7 @@ const BUFFERED_CHUNKS: usize = 4;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for a whole export.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(4 * 3_600);
-/// The number of entries requested at a time, across all shards.
+/// The approximate number of entries requested at a time, across all shards.
 const FETCH_ENTRIES: usize = 8_192;
 
 /// A running export.
@@ -103,7 +103,7 @@ impl Suppressions {
     fn scan_all(&self, tenant: TenantId, registry: Option<RegistryId>, shard_count: u32) -> ShardMerger {
         let index = SearchIndex::Number { first: 0, last: u64::MAX };
         let shards = shards_for_index(&index, shard_count);
-        let search = SuppressionSearch { tenant, by: index, registry, after: None, limit: MAX_PAGE_SIZE };
+        let search = SuppressionSearch { tenant, index, registry, after: None, limit: MAX_PAGE_SIZE };
         ShardMerger::new(self.cluster.clone(), search, None, shards, FETCH_ENTRIES, self.timeout, None)
     }
 }

@@ -99,7 +99,8 @@ impl ExportReader {
         ExportReader { format, columns: Vec::new(), delimiter: b',' }
     }
 
-    /// Parses one record. Returns `None` for the CSV header. Errors never quote the record's content.
+    /// Parses one record. Returns `None` for the CSV header, which may start with a UTF-8 byte order mark. Errors never
+    /// quote the record's content.
     pub fn read(&mut self, record: &[u8]) -> Result<Option<Suppression>, String> {
         let entry: Suppression = match self.format {
             Format::Csv if self.columns.is_empty() => {
@@ -320,20 +321,20 @@ mod tests {
         assert_eq!(reader.read(b"phone_number;added_at;reason;suppression_id\r\n"), Ok(None));
         let line = [b"12015550100;2026-12-20T00:00:00Z;Zo\xeb;".as_slice(), id.as_bytes()].concat();
         assert_eq!(reader.read(&line).expect("an entry").expect("an entry").reason, "Zo\u{eb}");
-        for bad in [
+        for invalid in [
             "phone_number,reason",
             "phone,added_at,suppression_id",
             "phone_number,phone_number,added_at,suppression_id",
         ] {
-            assert!(ExportReader::new(Format::Csv).read(bad.as_bytes()).is_err(), "{bad}");
+            assert!(ExportReader::new(Format::Csv).read(invalid.as_bytes()).is_err(), "{invalid}");
         }
     }
 
     #[test]
     fn invalid_record_is_rejected_without_quoting_it() {
         for format in [Format::Csv, Format::JsonLines] {
-            for bad in [&b"2015550100"[..], b"\"2015550100", b"{\"phone\":\"2015550100\"}", b"\xff2015550100"] {
-                let error = ExportReader::new(format).read(bad).expect_err("invalid record");
+            for invalid in [&b"2015550100"[..], b"\"2015550100", b"{\"phone\":\"2015550100\"}", b"\xff2015550100"] {
+                let error = ExportReader::new(format).read(invalid).expect_err("invalid record");
                 assert!(!error.contains("2015550100"), "{error}");
             }
         }

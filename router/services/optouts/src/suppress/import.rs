@@ -3,6 +3,9 @@
 //!
 //! Entries are written as they arrive, several thousand at a time. An invalid line stops the import without a rollback,
 //! because extra opt-outs do no harm. The whole file can be sent again, since existing entries are recognized by ID.
+//!
+//! In the response, `refused` counts the entries that a shard rejected, and `ended` the expired ones, which are
+//! skipped.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -16,7 +19,7 @@ use futures::{Stream, StreamExt};
 use prost::bytes::Bytes;
 use tokio::time::{Instant, timeout};
 
-use super::batch::{Outcome, PendingEntry};
+use super::batch::{BulkItemOutcome, PendingEntry};
 use super::records::{RecordSplitter, RecordTooLongError};
 use super::target::{name_or_default, writable_registry};
 use super::{Error, ExportReader, Format, ImportSummary, Suppressions, export_format, new_request_id};
@@ -196,9 +199,9 @@ impl ImportJob<'_> {
         let mut rejected = Vec::new();
         for (line, outcome) in written.outcomes {
             match outcome {
-                Outcome::Acknowledged => acknowledged += 1,
-                Outcome::Rejected(error) => rejected.push((line, error)),
-                Outcome::NotApplied(_) | Outcome::Unknown => unconfirmed += 1,
+                BulkItemOutcome::Acknowledged => acknowledged += 1,
+                BulkItemOutcome::Rejected(error) => rejected.push((line, error)),
+                BulkItemOutcome::NotApplied(_) | BulkItemOutcome::Unknown => unconfirmed += 1,
             }
         }
         rejected.sort_unstable();
@@ -227,7 +230,7 @@ impl ImportJob<'_> {
     }
 
     fn line_error(&self, line: u64, detail: impl Into<String>) -> Error {
-        Error::BadLine { line, detail: detail.into(), imported: self.imported_count() }
+        Error::InvalidLine { line, detail: detail.into(), imported: self.imported_count() }
     }
 
     fn field_error(&self, line: u64, error: &InvalidField) -> Error {

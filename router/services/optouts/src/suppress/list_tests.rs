@@ -1,4 +1,6 @@
-//! Tests of searching, exporting and importing opt-outs across all shards of a fake cluster.
+//! Tests of searching, exporting and importing opt-outs across the 16 shards of a fake cluster.
+//!
+//! In an import's summary, `refused` counts rejected entries, and `ended` counts expired ones.
 
 use std::time::Duration;
 
@@ -31,7 +33,7 @@ async fn service_with_entries(fake: &FakeCluster, count: usize) -> Suppressions 
     let service = new_service(fake);
     let items = (0..count).map(item).collect();
     let result = service.add_bulk(TENANT, Bulk { items, ..Bulk::default() }).await.expect("added");
-    assert!(result.items.iter().all(|item| item.outcome == Outcome::Acknowledged));
+    assert!(result.items.iter().all(|item| item.outcome == BulkItemOutcome::Acknowledged));
     service
 }
 
@@ -154,7 +156,7 @@ async fn invalid_search_is_rejected_with_field_name() {
 async fn unresponsive_shard_returns_an_error_instead_of_a_partial_page() {
     let fake = FakeCluster::bootstrapped();
     let service = service_with_entries(&fake, 20).await;
-    fake.lose_queries_after(10);
+    fake.fail_queries_after(10);
     let error = service.search(TENANT, &SearchRequest::default()).await.expect_err("a shard does not respond");
     assert_eq!(dnc_core::failure::Failure::kind(&error), FailureKind::Unavailable);
 }
@@ -169,9 +171,9 @@ async fn import_text(
     service: &Suppressions,
     format: Format,
     text: &[u8],
-    chunk: usize,
+    chunk_size: usize,
 ) -> Result<ImportSummary, Error> {
-    let chunks: Vec<_> = text.chunks(chunk).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
+    let chunks: Vec<_> = text.chunks(chunk_size).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
     service.import(TENANT, format, "", futures::stream::iter(chunks)).await
 }
 
@@ -215,7 +217,7 @@ async fn interrupted_export_ends_with_an_error() {
         let items = items(from).collect();
         service.add_bulk(TENANT, Bulk { items, ..Bulk::default() }).await.expect("added");
     }
-    fake.lose_queries_after(16);
+    fake.fail_queries_after(16);
     let export = service.export(TENANT, Format::JsonLines, "").await.expect("the export should start");
     let chunks: Vec<_> = export.into_stream().collect().await;
     assert!(matches!(chunks.last(), Some(Err(Error::ExportIncomplete(_)))));
@@ -236,11 +238,11 @@ async fn import_error_has_line_number_but_not_content() {
     ];
     for (text, expected) in cases {
         let error = import_text(&service, Format::JsonLines, text.as_bytes(), 50).await.expect_err("invalid line");
-        assert!(matches!(&error, Error::BadLine { line, .. } if *line == expected), "{error}");
+        assert!(matches!(&error, Error::InvalidLine { line, .. } if *line == expected), "{error}");
         assert!(!error.to_string().contains("2015550100"), "{error}");
     }
     let error = import_text(&service, Format::Csv, b"phone\n2015550100\n", 50).await.expect_err("invalid header");
-    assert!(matches!(&error, Error::BadLine { line: 1, .. }), "{error}");
+    assert!(matches!(&error, Error::InvalidLine { line: 1, .. }), "{error}");
 }
 
 #[tokio::test]

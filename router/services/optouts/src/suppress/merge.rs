@@ -36,15 +36,15 @@ pub trait SortedSearch: Clone + Send + Sync + 'static {
 }
 
 /// Yields the results of one search from several shards in sorted order.
-pub struct ShardMerger<L: SortedSearch = SuppressionSearch> {
+pub struct ShardMerger<S: SortedSearch = SuppressionSearch> {
     cluster: SharedCluster,
-    search: L,
+    search: S,
     /// The number of entries requested from a shard per query.
     page_size: u32,
     /// The deadline for the whole search. If `None`, each round of queries gets `timeout`.
     deadline: Option<Instant>,
     timeout: Duration,
-    cursors: Vec<ShardCursor<L::Item>>,
+    cursors: Vec<ShardCursor<S::Item>>,
     /// A min-heap of the non-empty cursors, as (first sort key, cursor index).
     heads: BinaryHeap<Reverse<(Vec<u8>, usize)>>,
     /// The indexes of the cursors that are empty but whose shards may have more entries.
@@ -52,19 +52,19 @@ pub struct ShardMerger<L: SortedSearch = SuppressionSearch> {
 }
 
 /// One shard's buffered entries, and the key after which its next page starts.
-struct ShardCursor<F> {
+struct ShardCursor<T> {
     shard: ShardId,
-    entries: VecDeque<F>,
+    entries: VecDeque<T>,
     after: Option<Vec<u8>>,
 }
 
 // === impl ShardMerger ===
 
-impl<L: SortedSearch> ShardMerger<L> {
+impl<S: SortedSearch> ShardMerger<S> {
     /// Starts a merge after the sort key `after`. `expected` is roughly how many entries will be consumed.
     pub fn new(
         cluster: SharedCluster,
-        search: L,
+        search: S,
         after: Option<Vec<u8>>,
         shards: Vec<ShardId>,
         expected: usize,
@@ -85,7 +85,7 @@ impl<L: SortedSearch> ShardMerger<L> {
     }
 
     /// Returns the next entry in sort order across all shards.
-    pub async fn next(&mut self) -> Result<Option<L::Item>, Error> {
+    pub async fn next(&mut self) -> Result<Option<S::Item>, Error> {
         self.refill().await?;
         let Some(Reverse((_, index))) = self.heads.pop() else {
             return Ok(None);
@@ -93,7 +93,7 @@ impl<L: SortedSearch> ShardMerger<L> {
         let cursor = &mut self.cursors[index];
         let entry = cursor.entries.pop_front().ok_or(Error::Unexpected)?;
         match cursor.entries.front() {
-            Some(head) => self.heads.push(Reverse((L::sort_key(head).clone(), index))),
+            Some(head) => self.heads.push(Reverse((S::sort_key(head).clone(), index))),
             None if cursor.after.is_some() => self.to_refill.push(index),
             None => {}
         }
@@ -125,21 +125,21 @@ impl<L: SortedSearch> ShardMerger<L> {
             .map(|(index, shard, query)| async move { (index, cluster.query(shard, &query, deadline).await) })
             .buffer_unordered(MAX_CONCURRENT_QUERIES);
         while let Some((index, response)) = responses.next().await {
-            let (entries, more) = L::parse_response(response?).ok_or(Error::Unexpected)?;
+            let (entries, more) = S::parse_response(response?).ok_or(Error::Unexpected)?;
             let cursor = &mut self.cursors[index];
-            let last = entries.last().map(|entry| L::sort_key(entry).clone());
+            let last = entries.last().map(|entry| S::sort_key(entry).clone());
             // Reject out-of-order results, which could cause skipped or duplicate entries.
-            let is_sorted = entries.is_sorted_by(|previous, next| L::sort_key(previous) < L::sort_key(next));
+            let is_sorted = entries.is_sorted_by(|previous, next| S::sort_key(previous) < S::sort_key(next));
             let follows_last_page = entries
                 .first()
-                .is_none_or(|first| cursor.after.as_ref().is_none_or(|after| after < L::sort_key(first)));
+                .is_none_or(|first| cursor.after.as_ref().is_none_or(|after| after < S::sort_key(first)));
             if !is_sorted || !follows_last_page || (more && last.is_none()) {
                 return Err(Error::Unexpected);
             }
             cursor.after = last.filter(|_| more);
             cursor.entries = entries.into();
             if let Some(head) = cursor.entries.front() {
-                self.heads.push(Reverse((L::sort_key(head).clone(), index)));
+                self.heads.push(Reverse((S::sort_key(head).clone(), index)));
             }
         }
         Ok(())

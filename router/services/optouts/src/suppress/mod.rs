@@ -1,9 +1,10 @@
-//! Adds, removes and searches opt-outs (called suppressions in the API), the entries of internal DNC registries.
+//! Adds, removes and searches opt-outs (called suppressions in the API), the entries of internal DNC registries. An
+//! entry can originate from the consumer or from the company.
 //!
-//! A successful response means that the write is on a quorum of the number's shard, so no later check returns CLEAR in
-//! spite of the opt-out. If the outcome of a write is unknown, the error includes the request ID, and a retry with that
-//! ID is idempotent. Every operation is scoped to one tenant, which can access only its own entries. Another tenant's
-//! registry appears not to exist.
+//! An acknowledged write is on a quorum of the number's shard, so no later check returns CLEAR in spite of the opt-out.
+//! If the outcome of a write is unknown, the error includes the request ID, and a retry with that ID is idempotent.
+//! Every operation is scoped to one tenant, which can access only its own entries. Another tenant's registry appears
+//! not to exist.
 //!
 //! Start at `add` for one number, or `bulk` for many. `entry` parses request fields, `remove` selects the entries to
 //! remove, and `erase` deletes personal data. `search` (one `page` at a time) and `export` read through `merge`, which
@@ -40,16 +41,16 @@ use dnc_core::ids::{RequestId, TenantId};
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::CheckCounters;
-use dnc_cluster::shares::{Account, Permit, Shares};
+use dnc_cluster::shares::{Account, FairSemaphore, Permit};
 
-pub use self::batch::Outcome;
+pub use self::batch::BulkItemOutcome;
 pub use self::bulk::{BulkItemResult, BulkWriteResult};
 pub use self::bulk_limiter::BulkLimiter;
 pub use self::entry::{
     entry_to_proto, format_scope, format_time, parse_expiry, parse_number, parse_scope, parse_time, removal_to_proto,
     request_id_or_new,
 };
-pub(crate) use self::entry::{parse_addition as read_addition, parse_requested_at};
+pub(crate) use self::entry::{parse_addition, parse_requested_at};
 pub use self::error::{Error, ItemError};
 pub use self::export_format::{ExportReader, Format, parse_entry as read_entry};
 pub use self::import::MAX_CHUNK_BYTES;
@@ -67,9 +68,9 @@ pub use dnc_proto::v1::{
 pub const DEFAULT_REGISTRY: &str = "internal";
 
 /// How long to wait for a registry that another router may have just created.
-const REGISTRY_WAIT: Duration = Duration::from_millis(300);
+const REGISTRY_WAIT_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The maximum number of concurrent exports and imports.
+/// The maximum number of concurrent exports and imports on one router, across all tenants.
 const MAX_STREAMS: usize = 8;
 
 /// Adds, removes and finds opt-outs.
@@ -79,7 +80,7 @@ pub struct Suppressions {
     /// The time limit for each request.
     timeout: Duration,
     /// Concurrency slots for exports and imports, shared among the tenants.
-    streams: Arc<Shares>,
+    streams: Arc<FairSemaphore>,
     limiter: BulkLimiter,
     counters: CheckCounters,
 }
@@ -89,7 +90,7 @@ pub struct Suppressions {
 impl Suppressions {
     /// Creates the service. `timeout` limits each request.
     pub fn new(cluster: SharedCluster, timeout: Duration) -> Self {
-        let streams = Shares::new(MAX_STREAMS);
+        let streams = FairSemaphore::new(MAX_STREAMS);
         Self { cluster, timeout, streams, limiter: BulkLimiter::default(), counters: CheckCounters::default() }
     }
 

@@ -28,7 +28,7 @@ pub struct PageRequest<'a> {
 }
 
 /// A page of results and the cursor for the next page, which is empty on the last page.
-pub type ResultPage<F> = (Vec<F>, String);
+pub type ResultPage<T> = (Vec<T>, String);
 
 // === impl PageRequest ===
 
@@ -43,21 +43,21 @@ impl<'a> PageRequest<'a> {
         Ok(Self { page_size, cursor, deadline: Instant::now() + timeout })
     }
 
-    /// Fills a page by running `searches` in order, each on its own shards. The returned cursor is valid only for
-    /// requests with the same `criteria`.
-    pub async fn fetch<L: SortedSearch>(
+    /// Fills a page by running `searches` in order, each on its own shards. The returned cursor is signed with the
+    /// cluster's HMAC key (`log_key`), and is valid only for requests with the same `criteria`.
+    pub async fn fetch<S: SortedSearch>(
         self,
         cluster: &SharedCluster,
         criteria: &impl Serialize,
-        searches: Vec<(L, Vec<ShardId>)>,
-    ) -> Result<ResultPage<L::Item>, Error> {
+        searches: Vec<(S, Vec<ShardId>)>,
+    ) -> Result<ResultPage<S::Item>, Error> {
         let key = cluster.snapshot().catalog.bootstrap.as_ref().ok_or(Error::NotReady)?.log_key;
         let criteria = codec::encode(criteria);
         let resume_from = match self.cursor {
             "" => None,
             text => Some(Cursor::decode(text, &key, &criteria)?),
         };
-        let first_range = resume_from.as_ref().map_or(0, |cursor| usize::from(cursor.range));
+        let first_range = resume_from.as_ref().map_or(0, |cursor| usize::from(cursor.range_index));
         let mut page = Vec::new();
         let mut last: Option<Cursor> = None;
         for (index, (search, shards)) in searches.into_iter().enumerate().skip(first_range) {
@@ -71,8 +71,8 @@ impl<'a> PageRequest<'a> {
                 if page.len() == self.page_size {
                     return Ok((page, last.map_or_else(String::new, |last| last.encode(&key, &criteria))));
                 }
-                let range = u8::try_from(index).map_err(|_| Error::Unexpected)?;
-                last = Some(Cursor { range, sort_key: L::sort_key(&entry).clone() });
+                let range_index = u8::try_from(index).map_err(|_| Error::Unexpected)?;
+                last = Some(Cursor { range_index, sort_key: S::sort_key(&entry).clone() });
                 page.push(entry);
             }
         }

@@ -9,10 +9,10 @@ const MAX_NUMBER_DIGITS: u32 = 15;
 const NANP_DIGITS: u32 = 11;
 
 /// A range of numbers, both ends inclusive.
-pub type Range = (u64, u64);
+pub type NumberRange = (u64, u64);
 
 /// Returns the ranges of numbers that start with `prefix`, in ascending order: one range per possible number length.
-pub fn ranges(prefix: &str) -> Result<Vec<Range>, InvalidField> {
+pub fn ranges(prefix: &str) -> Result<Vec<NumberRange>, InvalidField> {
     let invalid = |detail: &str| InvalidField::new("prefix", detail);
     let (international, digits) = match prefix.strip_prefix('+') {
         Some(digits) => (true, digits),
@@ -68,10 +68,10 @@ mod tests {
 
     #[test]
     fn invalid_prefix_is_rejected() {
-        for bad in
+        for invalid in
             ["", "+", "12", "20", "+44", "0201", "20a", "201-555", "120155501001", "20155501001", "+4412345678901234"]
         {
-            assert_eq!(ranges(bad).expect_err(bad).field, "prefix");
+            assert_eq!(ranges(invalid).expect_err(invalid).field, "prefix");
         }
     }
 }

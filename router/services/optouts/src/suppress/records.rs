@@ -85,11 +85,11 @@ fn strip_cr(record: &[u8]) -> &[u8] {
 mod tests {
     use super::*;
 
-    fn split_all(format: Format, text: &str, chunk: usize) -> Vec<(u64, String)> {
+    fn split_all(format: Format, text: &str, chunk_size: usize) -> Vec<(u64, String)> {
         let mut splitter = RecordSplitter::new(format);
         let mut output = Vec::new();
         let mut collect = |line, record: &[u8]| output.push((line, String::from_utf8(record.to_vec()).expect("text")));
-        for chunk in text.as_bytes().chunks(chunk) {
+        for chunk in text.as_bytes().chunks(chunk_size) {
             splitter.push(chunk);
             while let Some((line, record)) = splitter.next_record().expect("a record within the limit") {
                 collect(line, record);

@@ -13,13 +13,13 @@ use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::{ParseRequestIdError, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::past::PastQuery;
+use dnc_core::number_history::HistoryQuery;
 use dnc_core::query::{MAX_PAGE_SIZE, QueryResponse, SearchIndex, ShardQuery, SuppressionSearch};
-use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::release::LEVEL_5;
 use dnc_core::suppression::{self, MAX_TEXT_BYTES, Scope, Suppression};
 use dnc_proto::v1;
 
-use super::target::Target;
+use super::target::RequestTarget;
 use super::{Error, Removal, Suppressions, entry, ids, outcome_label, scopes};
 use crate::telemetry;
 
@@ -168,35 +168,35 @@ impl From<RemoveResult> for v1::RemoveSuppressionResponse {
 
 impl Suppressions {
     /// Removes entries of a number.
-    pub async fn remove(&self, tenant: TenantId, removal: Removal) -> Result<RemoveResult, Error> {
-        let result = self.try_remove(tenant, removal).await;
+    pub async fn remove(&self, tenant: TenantId, request: Removal) -> Result<RemoveResult, Error> {
+        let result = self.try_remove(tenant, request).await;
         telemetry::count_suppression("remove", outcome_label(&result));
         self.counters.add_suppressions(tenant, 0, result.as_ref().map_or(0, |removed| removed.removed));
         result
     }
 
-    async fn try_remove(&self, tenant: TenantId, removal: Removal) -> Result<RemoveResult, Error> {
-        let reason = RemovalReason::new(removal.reason, removal.removed_by)?;
-        let request_id = entry::request_id_or_new(&removal.request_id)?;
-        let selector = match parse_entry_ids(&removal.entry_ids)? {
+    async fn try_remove(&self, tenant: TenantId, request: Removal) -> Result<RemoveResult, Error> {
+        let reason = RemovalReason::new(request.reason, request.removed_by)?;
+        let request_id = entry::request_id_or_new(&request.request_id)?;
+        let selector = match parse_entry_ids(&request.entry_ids)? {
             entries if entries.is_empty() => EntrySelector::AddedUntil(
                 removal_cutoff(
-                    &removal.request_id,
+                    &request.request_id,
                     request_id,
                     now_ms(),
                     self.cluster.snapshot().catalog.restored.as_ref(),
                 )?,
-                scopes::removal_filter(&self.cluster.snapshot().catalog, tenant, &removal.scope)?,
+                scopes::removal_filter(&self.cluster.snapshot().catalog, tenant, &request.scope)?,
             ),
-            _ if !removal.scope.is_empty() => {
+            _ if !request.scope.is_empty() => {
                 return Err(InvalidField::new("scope", "cannot be combined with entry_ids")
                     .with_code("conflicting_fields")
                     .into());
             }
             entries => EntrySelector::ById(entries),
         };
-        let number = entry::parse_number(&removal.phone_number)?;
-        let target = self.resolve_target(tenant, number, &removal.registry, request_id).await?;
+        let number = entry::parse_number(&request.phone_number)?;
+        let target = self.resolve_target(tenant, number, &request.registry, request_id).await?;
         self.remove_entries(tenant, &target, selector, &reason).await
     }
 
@@ -204,7 +204,7 @@ impl Suppressions {
     pub(super) async fn remove_entries(
         &self,
         tenant: TenantId,
-        target: &Target,
+        target: &RequestTarget,
         selector: EntrySelector,
         details: &RemovalReason,
     ) -> Result<RemoveResult, Error> {
@@ -251,30 +251,36 @@ impl Suppressions {
         Ok(RemoveResult { removed, kept, number: target.number, registry: target.registry_name.clone() })
     }
 
-    /// In a restored cluster: the count of entries that this request has already removed.
-    async fn removed_in_backup(&self, tenant: TenantId, target: &Target) -> Result<u64, Error> {
+    /// In a restored cluster, returns how many entries this request has already removed. Returns 0 below feature level
+    /// 5, which added the history query.
+    async fn removed_in_backup(&self, tenant: TenantId, target: &RequestTarget) -> Result<u64, Error> {
         let snapshot = self.cluster.snapshot();
-        if snapshot.catalog.restored.is_none() || snapshot.catalog.level < TENANT_ISOLATION {
+        if snapshot.catalog.restored.is_none() || snapshot.catalog.level < LEVEL_5 {
             return Ok(0);
         }
-        let query = ShardQuery::Past(PastQuery { tenant, numbers: vec![target.number], versions: Vec::new() });
+        let query =
+            ShardQuery::NumberHistory(HistoryQuery { tenant, numbers: vec![target.number], versions: Vec::new() });
         let response = self.cluster.query(target.shard, &query, target.deadline).await;
-        let QueryResponse::Past(page) =
+        let QueryResponse::NumberHistory(page) =
             response.map_err(|error| Error::NotApplied { reason: error.to_string(), request_id: target.request_id })?
         else {
             return Err(Error::Unexpected);
         };
         let removals =
-            page.numbers.iter().flat_map(|past| &past.opt_outs).filter_map(|(_, _, removal)| removal.as_ref());
+            page.numbers.iter().flat_map(|history| &history.opt_outs).filter_map(|(_, _, removal)| removal.as_ref());
         Ok(removals.filter(|removal| removal.request == Some(target.request_id)).count() as u64)
     }
 
     /// Queries the tenant's active entries for the target's number and registry.
-    pub(super) async fn active_entries(&self, tenant: TenantId, target: &Target) -> Result<Vec<Suppression>, Error> {
+    pub(super) async fn active_entries(
+        &self,
+        tenant: TenantId,
+        target: &RequestTarget,
+    ) -> Result<Vec<Suppression>, Error> {
         let number = target.number.to_u64();
         let search = SuppressionSearch {
             tenant,
-            by: SearchIndex::Number { first: number, last: number },
+            index: SearchIndex::Number { first: number, last: number },
             registry: Some(target.registry),
             after: None,
             limit: MAX_PAGE_SIZE,

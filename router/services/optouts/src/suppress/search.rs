@@ -94,7 +94,7 @@ impl Suppressions {
         let shard_count = snapshot.catalog.shard_map.shards();
         let search = |index: &SearchIndex| SuppressionSearch {
             tenant,
-            by: index.clone(),
+            index: index.clone(),
             registry,
             after: None,
             limit: MAX_PAGE_SIZE,

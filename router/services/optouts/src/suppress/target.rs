@@ -13,10 +13,10 @@ use dnc_meta_client::CatalogSnapshot;
 use tokio::time::Instant;
 use tracing::info;
 
-use super::{DEFAULT_REGISTRY, Error, REGISTRY_WAIT, Suppressions};
+use super::{DEFAULT_REGISTRY, Error, REGISTRY_WAIT_TIMEOUT, Suppressions};
 
 /// The resolved destination of a request for one number, with the request's ID and deadline.
-pub struct Target {
+pub struct RequestTarget {
     pub number: PhoneNumber,
     pub registry: RegistryId,
     pub registry_name: String,
@@ -83,7 +83,7 @@ impl Suppressions {
         let has_registry =
             |catalog: &Catalog, name| catalog.registry_named(name).or_else(|| staged_registry(catalog, name)).is_some();
         let is_ready = |catalog: &Catalog| can_serve(catalog) && names.iter().all(|name| has_registry(catalog, name));
-        let snapshot = match self.cluster.wait_for(REGISTRY_WAIT, is_ready).await {
+        let snapshot = match self.cluster.wait_for(REGISTRY_WAIT_TIMEOUT, is_ready).await {
             Ok(snapshot) => snapshot,
             Err(_) => self.cluster.snapshot(),
         };
@@ -97,7 +97,7 @@ impl Suppressions {
         number: PhoneNumber,
         registry: &str,
         request_id: RequestId,
-    ) -> Result<Target, Error> {
+    ) -> Result<RequestTarget, Error> {
         self.resolve_target_with(internal_registry, tenant, number, registry, request_id).await
     }
 
@@ -109,12 +109,12 @@ impl Suppressions {
         number: PhoneNumber,
         registry: &str,
         request_id: RequestId,
-    ) -> Result<Target, Error> {
+    ) -> Result<RequestTarget, Error> {
         let deadline = Instant::now() + self.timeout;
         let name = name_or_default(registry);
         let snapshot = self.await_registries(&[name]).await?;
         let resolved = find(&snapshot, tenant, name)?;
-        Ok(Target {
+        Ok(RequestTarget {
             number,
             registry: resolved.id,
             registry_name: resolved.name.clone(),
@@ -124,7 +124,7 @@ impl Suppressions {
         })
     }
 
-    pub(super) async fn write(&self, target: &Target, command: &ShardCommand) -> Result<ShardReply, Error> {
+    pub(super) async fn write(&self, target: &RequestTarget, command: &ShardCommand) -> Result<ShardReply, Error> {
         self.write_to(target.shard, target.request_id, command, target.deadline).await
     }
 
@@ -137,12 +137,14 @@ impl Suppressions {
     ) -> Result<ShardReply, Error> {
         self.limiter.record_single_write();
         match self.cluster.write(shard, command, deadline).await {
-            Ok(ShardReply::Refused(error)) => Err(Error::Rejected(error)),
+            Ok(ShardReply::Rejected(error)) => Err(Error::Rejected(error)),
             Ok(reply) => Ok(reply),
             Err(error @ (WriteError::NoLeader(_) | WriteError::NotAccepting { .. } | WriteError::NotPlaced)) => {
                 Err(Error::NotApplied { reason: error.to_string(), request_id })
             }
-            Err(WriteError::Unknown(_) | WriteError::BadReply(_)) => Err(Error::OutcomeUnknown { request_id }),
+            Err(WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_)) => {
+                Err(Error::OutcomeUnknown { request_id })
+            }
         }
     }
 
@@ -152,7 +154,7 @@ impl Suppressions {
         snapshot.catalog.bootstrap.as_ref().map(|config| LogKey(config.log_key).pseudonym(number))
     }
 
-    pub(super) fn log(&self, target: &Target, event: &'static str) {
+    pub(super) fn log(&self, target: &RequestTarget, event: &'static str) {
         info!(
             number = self.pseudonym(target.number),
             registry = target.registry_name,

@@ -1,4 +1,4 @@
-//! Tests of single-number opt-out operations against a fake cluster.
+//! Tests of single-number opt-out operations against a fake cluster of 16 shards.
 
 use dnc_cluster::testing::{FakeCluster, WriteMode};
 use dnc_core::command::{self, ShardCommand};
@@ -26,7 +26,8 @@ fn new_service(fake: &FakeCluster) -> Suppressions {
     Suppressions::new(fake.shared(), Duration::from_secs(5))
 }
 
-/// A version 7 UUID with an old timestamp, and a version 4 UUID, which has no timestamp.
+/// A version 7 UUID with an old timestamp, and a version 4 UUID, which has no timestamp. The timestamp starts at bit
+/// 80, the version at bit 76 and the variant at bit 62.
 const OLD_ID: &str = "0123456789ab7def8123456789abcdef";
 const UNTIMED_ID: &str = "0123456789ab4def8123456789abcdef";
 
@@ -111,8 +112,10 @@ async fn removal_requires_a_scope_if_several_exist() {
     for scope in ["brand a", "brand b"] {
         service.add(TENANT, Addition { scope: scope.into(), ..addition() }).await.expect("added");
     }
-    let listed = Removal { entry_ids: vec![OLD_ID.into()], ..removal_in("brand a") };
-    assert!(matches!(service.remove(TENANT, listed).await, Err(Error::Invalid(error)) if error.field == "scope"));
+    let by_id_and_scope = Removal { entry_ids: vec![OLD_ID.into()], ..removal_in("brand a") };
+    assert!(
+        matches!(service.remove(TENANT, by_id_and_scope).await, Err(Error::Invalid(error)) if error.field == "scope")
+    );
     assert_eq!(service.remove(TENANT, removal_in("all")).await.expect("removed").removed, 2);
 }
 
@@ -239,7 +242,7 @@ async fn removal_keeps_other_tenants_entries() {
 
 #[tokio::test]
 async fn a_legal_hold_rejects_erasure_before_anything_is_written() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     let policy = dnc_core::audit::TenantAuditPolicy { hold: Some("demand letter".into()), ..Default::default() };
     fake.change(dnc_core::catalog::Change::SetAuditPolicy { tenant: TENANT, edition: 1, policy });
     for dry_run in [true, false] {

@@ -1,4 +1,7 @@
 //! Converts tenants and API keys to protobuf messages.
+//!
+//! In the API, `holds` is a tenant's subscriptions, `declines` are the registries that it has chosen not to use, and
+//! `edition` is its resource version. A key's state is `live` (active), `ended` (expired) or `revoked`.
 
 use std::sync::Arc;
 
@@ -29,7 +32,7 @@ pub fn tenant(catalog: &Catalog, tenant: &Tenant) -> v1::Tenant {
                 let registry = catalog.registries.get(id);
                 let areas = match areas {
                     AreaSet::All => None,
-                    AreaSet::These(areas) => Some(area_names(areas)),
+                    AreaSet::Only(areas) => Some(area_names(areas)),
                 };
                 v1::RegistryAreas {
                     registry: registry.map_or_else(|| id.to_string(), |registry| registry.name.clone()),
@@ -45,7 +48,7 @@ pub fn tenant(catalog: &Catalog, tenant: &Tenant) -> v1::Tenant {
         name: tenant.name.clone(),
         holds: Some(match &tenant.terms.subscriptions {
             Subscriptions::Everything => v1::Holds { everything: true, registries: Vec::new() },
-            Subscriptions::These(registries) => v1::Holds { everything: false, registries: registry_areas(registries) },
+            Subscriptions::Only(registries) => v1::Holds { everything: false, registries: registry_areas(registries) },
         }),
         requires: Some(v1::Requires {
             federal: Some(tenant.terms.requires.federal),

@@ -25,7 +25,7 @@ pub struct TenantsApi {
     pub tenants: Tenants,
     /// API keys.
     pub keys: ApiKeys,
-    /// Gradual enforcement at the gate.
+    /// Reports on the gradual enforcement of registries on live calls.
     pub rollouts: Rollouts,
     /// For the warning about a misspelled exemption source.
     pub exemptions: Exemptions,

@@ -13,7 +13,7 @@ impl TenantsApi {
         tenant: TenantId,
         request: v1::GetHoursRequest,
     ) -> Result<v1::CallingHours> {
-        let current = self.tenants.find(tenant)?;
+        let current = self.tenants.get_by_id(tenant)?;
         Ok(policies::hours(&current.snapshot.view, current.tenant(), &request, dnc_clock::timestamp())?)
     }
 
@@ -23,7 +23,7 @@ impl TenantsApi {
         tenant: TenantId,
         _: v1::GetPoliciesRequest,
     ) -> Result<v1::Policies> {
-        Ok(policies_to_proto(&self.tenants.find(tenant)?))
+        Ok(policies_to_proto(&self.tenants.get_by_id(tenant)?))
     }
 
     pub(crate) async fn patch_policies(

@@ -1,5 +1,8 @@
 //! API handlers for a tenant's settings. The operations for individual settings are implemented as patches of the same
 //! resource.
+//!
+//! In the API, `edition` is the resource version, `holds` is the tenant's subscriptions, `keep_held` adds to them
+//! instead of replacing them, and `declines` are the registries that it has chosen not to use.
 
 use dnc_api::{Call, Result};
 use dnc_core::failure::InvalidField;
@@ -18,7 +21,7 @@ impl TenantsApi {
         tenant: TenantId,
         _: v1::GetTenantSettingsRequest,
     ) -> Result<v1::TenantSettings> {
-        Ok(settings_to_proto(&self.tenants.find(tenant)?))
+        Ok(settings_to_proto(&self.tenants.get_by_id(tenant)?))
     }
 
     pub(crate) async fn patch_tenant_settings(

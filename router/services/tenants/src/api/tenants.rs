@@ -1,4 +1,4 @@
-//! API handlers for tenants, and for their rollouts and API keys.
+//! API handlers for tenants, their API keys, and their rollouts (the gradual enforcement of registries).
 
 use dnc_api::{Call, Result};
 use dnc_core::ids::TenantId;
@@ -13,11 +13,11 @@ impl TenantsApi {
     }
 
     pub(crate) async fn get_tenant(&self, _: &Call, request: v1::GetTenantRequest) -> Result<v1::Tenant> {
-        Ok(tenant_to_proto(&self.tenants.get(&request.name).await?))
+        Ok(tenant_to_proto(&self.tenants.get_by_name(&request.name).await?))
     }
 
     pub(crate) async fn list_tenants(&self, _: &Call, _: v1::ListTenantsRequest) -> Result<v1::ListTenantsResponse> {
-        Ok(messages::tenants(&self.tenants.list().catalog))
+        Ok(messages::tenants(&self.tenants.catalog_snapshot().catalog))
     }
 
     pub(crate) async fn update_tenant(&self, call: &Call, request: v1::UpdateTenantRequest) -> Result<v1::Tenant> {
@@ -30,7 +30,7 @@ impl TenantsApi {
         tenant: TenantId,
         request: v1::GetRolloutRequest,
     ) -> Result<v1::Rollout> {
-        Ok(self.rollouts.show(tenant, request).await?)
+        Ok(self.rollouts.report(tenant, request).await?)
     }
 
     pub(crate) async fn create_key(

@@ -27,7 +27,7 @@ fn matching_built_in(rule: &HoursRule, today: Date) -> Option<HoursRule> {
     let sources = Rulebook::for_tenant(&view, DEFAULT_TENANT_ID).sources().into_iter();
     let built_in = sources.filter(|(source, _)| *source == RuleSource::BuiltIn).flat_map(|(_, rules)| &rules.hours);
     let matching = built_in.filter(|other| {
-        (other.place, other.automated_only) == (rule.place, rule.automated_only) && other.effective <= day
+        (other.jurisdiction, other.automated_only) == (rule.jurisdiction, rule.automated_only) && other.effective <= day
     });
     matching.max_by_key(|other| other.effective).cloned()
 }

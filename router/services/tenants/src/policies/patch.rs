@@ -1,9 +1,12 @@
 //! Validates and applies a patch to the calling hours and consent policies.
+//!
+//! A closure is a blackout period without calls to a jurisdiction (`place` in the API). Global rules apply to all
+//! tenants.
 
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::policy::{
-    CallProfile, Closure, Consent, ConsentRule, CustomRules, HoursRule, LineType, Mode, Purpose, Technology, Window,
-    parse_jurisdiction,
+    CallProfile, Closure, Consent, ConsentRule, HoursRule, LineType, PolicyMode, PolicyRules, Purpose, Technology,
+    Window, parse_jurisdiction,
 };
 use dnc_core::scope_name::{self, DeclaredNames};
 use dnc_core::tenant::TenantOptions;
@@ -18,7 +21,7 @@ use super::content_id;
 const MAX_TENANT_RULES: usize = 100;
 const MAX_GLOBAL_RULES: usize = 300;
 const MAX_TEXT_BYTES: usize = 256;
-/// How long a closure (a period without calls to a jurisdiction) is retained after it ends.
+/// How long a closure is retained after it ends.
 const CLOSURE_RETENTION: SignedDuration = SignedDuration::from_hours(90 * 24);
 
 /// Returns `options` with the patch applied. For a global patch, they must be the default tenant's options.
@@ -43,7 +46,7 @@ pub fn apply(
     for (field, text, mode) in
         [("hours", &patch.hours, &mut settings.hours), ("consent", &patch.consent, &mut settings.consent)]
     {
-        *mode = if text.is_empty() { *mode } else { Mode::parse(field, text)? };
+        *mode = if text.is_empty() { *mode } else { PolicyMode::parse(field, text)? };
     }
     for v1::CallDefaults { campaign, channel, purpose, technology } in &patch.defaults {
         let profile = CallProfile::parse(channel, purpose, technology)?;
@@ -82,7 +85,7 @@ pub fn apply(
     Ok(options)
 }
 
-fn change_rules(rules: &mut CustomRules, patch: &v1::PoliciesPatch, now: Timestamp) -> Result<(), InvalidField> {
+fn change_rules(rules: &mut PolicyRules, patch: &v1::PoliciesPatch, now: Timestamp) -> Result<(), InvalidField> {
     // Unknown IDs are ignored, so that a retry succeeds.
     rules.hours.retain(|rule| !patch.remove.contains(&content_id(rule)));
     rules.consent.retain(|rule| !patch.remove.contains(&content_id(rule)));
@@ -103,7 +106,8 @@ fn change_rules(rules: &mut CustomRules, patch: &v1::PoliciesPatch, now: Timesta
             new.holidays = new.holidays.or(old.holidays);
         }
         rules.hours.retain(|old| {
-            (old.place, old.automated_only, old.effective) != (new.place, new.automated_only, new.effective)
+            (old.jurisdiction, old.automated_only, old.effective)
+                != (new.jurisdiction, new.automated_only, new.effective)
         });
         rules.hours.push(new);
     }
@@ -118,7 +122,8 @@ fn change_rules(rules: &mut CustomRules, patch: &v1::PoliciesPatch, now: Timesta
         let new = parse_closure(input, now)?;
         // The start defaults to now, so a retry has a later start than the original.
         let is_duplicate = |old: &Closure| {
-            (old.place, old.end, &old.reason) == (new.place, new.end, &new.reason) && old.start <= new.start
+            (old.jurisdiction, old.end, &old.reason) == (new.jurisdiction, new.end, &new.reason)
+                && old.start <= new.start
         };
         if !rules.closures.iter().any(is_duplicate) {
             rules.closures.push(new);
@@ -131,7 +136,7 @@ fn parse_hours_rule(rule: &v1::HoursRule, default_date: Date) -> Result<HoursRul
     let optional = |field, text: &str| (!text.is_empty()).then(|| Window::parse(field, text)).transpose();
     let weekdays = Window::parse("weekdays", &rule.weekdays)?;
     Ok(HoursRule {
-        place: parse_jurisdiction("place", &rule.place)?,
+        jurisdiction: parse_jurisdiction("place", &rule.place)?,
         effective: Some(parse_effective_date(&rule.effective, default_date)?),
         automated_only: rule.automated_only,
         weekdays,
@@ -169,7 +174,7 @@ fn parse_closure(input: &v1::Closure, now: Timestamp) -> Result<Closure, Invalid
         return Err(InvalidField::new("end", "must be after the start, and in the future"));
     }
     Ok(Closure {
-        place: parse_jurisdiction("place", &input.place)?,
+        jurisdiction: parse_jurisdiction("place", &input.place)?,
         start,
         end,
         reason: parse_text("reason", &input.reason)?,
@@ -197,7 +202,7 @@ fn parse_text(field: &'static str, text: &str) -> Result<String, InvalidField> {
 mod tests {
     use super::*;
 
-    fn at(text: &str) -> Timestamp {
+    fn timestamp(text: &str) -> Timestamp {
         text.parse().unwrap()
     }
 
@@ -215,10 +220,13 @@ mod tests {
     #[test]
     fn a_closure_is_widened_to_whole_minutes_added_once_and_removed_by_its_id() {
         let patch = closure_patch("", "2026-09-02T00:00:01Z");
-        let once = apply(TenantOptions::default(), &patch, at("2026-09-01T10:00:59Z")).unwrap();
+        let once = apply(TenantOptions::default(), &patch, timestamp("2026-09-01T10:00:59Z")).unwrap();
         let closure = &once.policies.rules.closures[0];
-        assert_eq!((closure.start, closure.end), (at("2026-09-01T10:00:00Z"), Some(at("2026-09-02T00:01:00Z"))));
-        let later = at("2026-09-01T10:01:02Z");
+        assert_eq!(
+            (closure.start, closure.end),
+            (timestamp("2026-09-01T10:00:00Z"), Some(timestamp("2026-09-02T00:01:00Z")))
+        );
+        let later = timestamp("2026-09-01T10:01:02Z");
         assert_eq!(apply(once.clone(), &patch, later).unwrap(), once);
         let removal = v1::PoliciesPatch { remove: vec![content_id(closure)], ..Default::default() };
         assert_eq!(apply(once.clone(), &removal, later).unwrap(), TenantOptions::default());
@@ -233,7 +241,8 @@ mod tests {
             ..Default::default()
         };
         let patch = v1::PoliciesPatch { add_hours_rules: vec![rule], global: true, ..Default::default() };
-        let new = &apply(TenantOptions::default(), &patch, at("2026-09-01T10:00:00Z")).unwrap().global_rules.hours[0];
+        let new =
+            &apply(TenantOptions::default(), &patch, timestamp("2026-09-01T10:00:00Z")).unwrap().global_rules.hours[0];
         assert_eq!((new.saturday, new.sunday, new.holidays), (new.weekdays, Window::CLOSED, Some(Window::CLOSED)));
     }
 
@@ -253,7 +262,10 @@ mod tests {
             ("start", closure_patch("2026-09-02 10:00", "")),
             ("end", closure_patch("2025-09-01T00:00:00Z", "2025-09-02T00:00:00Z")),
         ] {
-            assert_eq!(apply(TenantOptions::default(), &patch, at("2026-09-01T10:00:00Z")).unwrap_err().field, field);
+            assert_eq!(
+                apply(TenantOptions::default(), &patch, timestamp("2026-09-01T10:00:00Z")).unwrap_err().field,
+                field
+            );
         }
     }
 }

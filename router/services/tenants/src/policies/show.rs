@@ -1,8 +1,9 @@
-//! Policies and calling hours as API messages.
+//! Converts policies and calling hours to API messages. A closure is a blackout period without calls to a jurisdiction
+//! (`place` in the API).
 
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
-use dnc_core::policy::{Address, CallProfile, HoursRule, LocationId, Mode, RuleSource, Rulebook};
+use dnc_core::policy::{Address, CallProfile, HoursRule, LocationId, PolicyMode, RuleSource, Rulebook};
 use dnc_core::registry::RegistryKind;
 use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
 use dnc_core::view::{View, ViewRegistry};
@@ -33,7 +34,7 @@ pub fn hours(
     let location =
         Address::parse(&request.state, &request.zip, &request.time_zone)?.locate(LocationId::for_number(number));
     let rulebook = Rulebook::for_tenant(view, tenant.id);
-    let hours = dnc_read::policy::hours(rulebook, tenant.options.policies.hours, &location, technology, at);
+    let hours = dnc_read::policy::evaluate_hours(rulebook, tenant.options.policies.hours, &location, technology, at);
     Ok(v1::CallingHours { window: rulebook.weekly_window(&location, technology, at), ..hours })
 }
 
@@ -68,7 +69,7 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
         response.hours_rules.extend(rules.hours.iter().map(|rule| v1::HoursRule {
             id: unless_built_in(content_id(rule)),
             source: name.into(),
-            place: rule.place.into(),
+            place: rule.jurisdiction.into(),
             effective: or_empty(rule.effective),
             automated_only: rule.automated_only,
             weekdays: rule.weekdays.to_string(),
@@ -90,7 +91,7 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
         response.closures.extend(rules.closures.iter().map(|closure| v1::Closure {
             id: content_id(closure),
             source: name.into(),
-            place: closure.place.into(),
+            place: closure.jurisdiction.into(),
             start: closure.start.to_string(),
             end: or_empty(closure.end),
             reason: closure.reason.clone(),
@@ -101,7 +102,7 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
 
 fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
     let (settings, mut notes) = (&tenant.options.policies, Vec::new());
-    if settings.hours != Mode::Enforce
+    if settings.hours != PolicyMode::Enforce
         && Rulebook::for_tenant(view, tenant.id).sources().iter().any(|(_, rules)| !rules.closures.is_empty())
     {
         notes.push(
@@ -110,23 +111,32 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
         );
     }
     let global = view.tenant(DEFAULT_TENANT_ID).into_iter().flat_map(|tenant| &tenant.options.global_rules.hours);
-    for (rule, law) in global.filter_map(|rule| Some((rule, super::matching_built_in(rule, today)?))) {
-        let windows = |it: &HoursRule| {
-            [it.weekdays, it.saturday, it.sunday, it.holidays.map_or(it.weekdays, |day| day.intersection(it.weekdays))]
+    for (rule, built_in) in global.filter_map(|rule| Some((rule, super::matching_built_in(rule, today)?))) {
+        let windows = |hours_rule: &HoursRule| {
+            [
+                hours_rule.weekdays,
+                hours_rule.saturday,
+                hours_rule.sunday,
+                hours_rule.holidays.map_or(hours_rule.weekdays, |day| day.intersection(hours_rule.weekdays)),
+            ]
         };
-        if windows(rule).into_iter().zip(windows(&law)).any(|(custom, law)| custom.intersection(law) != custom) {
+        if windows(rule)
+            .into_iter()
+            .zip(windows(&built_in))
+            .any(|(custom, built_in)| custom.intersection(built_in) != custom)
+        {
             notes.push(
-                reason!("rule_allows_forbidden_calls", rule = content_id(rule), place = rule.place.to_string())
+                reason!("rule_allows_forbidden_calls", rule = content_id(rule), place = rule.jurisdiction.to_string())
                     .message(format!(
                         "WARNING: the global rule {} allows calls in {} that {} forbids",
                         content_id(rule),
-                        rule.place,
-                        law.citation
+                        rule.jurisdiction,
+                        built_in.citation
                     )),
             );
         }
     }
-    if settings.consent == Mode::Off {
+    if settings.consent == PolicyMode::Off {
         return notes;
     }
     if settings.defaults.technology.is_none() {
@@ -141,7 +151,10 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
     };
     let lacks = |kind: &RegistryKind| {
         let RegistryKind::LineType(file) = *kind else { return false };
-        !view.registries.iter().any(|it| it.kind == *kind && is_current(it, file.max_age_days(it.max_age_days)))
+        !view
+            .registries
+            .iter()
+            .any(|registry| registry.kind == *kind && is_current(registry, file.max_age_days(registry.max_age_days)))
     };
     let missing: Vec<_> = RegistryKind::ALL.into_iter().filter(lacks).map(RegistryKind::as_str).collect();
     if !missing.is_empty() {

@@ -31,10 +31,10 @@ pub struct Claims {
 pub enum TokenTenants {
     /// The token has a cluster-wide role.
     All,
-    /// One of these. Names that no tenant has are ignored, because a claim can also list other groups.
+    /// The tenant names in the token. Unknown names are ignored, because a claim can also list other groups.
     OneOf(Vec<String>),
     /// The token names no tenant, and no fallback is configured.
-    Unnamed,
+    Unspecified,
 }
 
 impl TokenTenants {
@@ -43,8 +43,8 @@ impl TokenTenants {
         let names = match self {
             Self::All => return Ok(None),
             _ if catalog.bootstrap.is_none() => return Err(TokenError::NotReady),
-            Self::Unnamed if catalog.tenants.len() > 1 => return Err(TokenError::NoTenant),
-            Self::Unnamed => return Ok(Some(DEFAULT_TENANT_ID)),
+            Self::Unspecified if catalog.tenants.len() > 1 => return Err(TokenError::NoTenant),
+            Self::Unspecified => return Ok(Some(DEFAULT_TENANT_ID)),
             Self::OneOf(names) => names,
         };
         let tenants: Vec<_> = names.iter().filter_map(|name| catalog.tenant_named(name)).collect();
@@ -66,7 +66,7 @@ impl TokenTenants {
         match self {
             Self::All => false,
             Self::OneOf(names) => names.len() > 1,
-            Self::Unnamed => true,
+            Self::Unspecified => true,
         }
     }
 }
@@ -107,7 +107,8 @@ impl Claims {
         Some(name.unwrap_or("nameless").to_owned())
     }
 
-    /// Whether it reports an event, such as a logout (RFC 8417). Such a token has the issuer and audience of an access token.
+    /// Whether the token reports an event, such as a logout (RFC 8417). Such a token has the issuer and audience of an
+    /// access token.
     pub fn is_event(&self) -> bool {
         self.others.get("events").is_some_and(Value::is_object)
     }
@@ -138,11 +139,11 @@ impl Claims {
         if self.find(&options.role_claim).is_some_and(Value::is_string) && !options.role_map.contains_key(names[0]) {
             names = names[0].split_whitespace().collect();
         }
-        // A claim also lists the roles of other services.
+        // Unknown names are skipped, because the claim can also list the roles of other services.
         let role =
             |name| if options.role_map.is_empty() { parse_role(name) } else { parse_role(options.role_map.get(name)?) };
         let (cluster_wide, tenant_roles): (Vec<_>, Vec<_>) =
-            names.into_iter().filter_map(role).partition(|(_, is_wide)| *is_wide);
+            names.into_iter().filter_map(role).partition(|(_, is_cluster_wide)| *is_cluster_wide);
         let (roles, tenants) = match self.names(&options.tenant_claim) {
             Some(_) if tenant_roles.is_empty() && !cluster_wide.is_empty() => return Err(TokenError::ConflictingScope),
             Some(names) => {
@@ -151,7 +152,7 @@ impl Claims {
                 (tenant_roles, TokenTenants::OneOf(names.into_iter().map(str::to_owned).collect()))
             }
             None if !cluster_wide.is_empty() => (cluster_wide, TokenTenants::All),
-            None if options.fallback_tenant.is_empty() => (tenant_roles, TokenTenants::Unnamed),
+            None if options.fallback_tenant.is_empty() => (tenant_roles, TokenTenants::Unspecified),
             None => (tenant_roles, TokenTenants::OneOf(vec![options.fallback_tenant.clone()])),
         };
         Ok((roles.into_iter().map(|(role, _)| role).collect(), tenants))

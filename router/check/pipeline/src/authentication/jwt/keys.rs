@@ -166,8 +166,8 @@ impl PublicKeys {
             |new: &PublicKey| previous.iter().find(|key| (&key.id, &key.material) == (&new.id, &new.material)).cloned();
         let keys = set.keys.into_iter().take(MAX_KEYS).filter_map(PublicKey::from_jwk);
         let keys: Vec<_> = keys.map(|key| existing(&key).unwrap_or_else(|| Arc::new(key))).collect();
-        let has_changed =
-            keys.len() != previous.len() || keys.iter().zip(&previous).any(|(one, other)| !Arc::ptr_eq(one, other));
+        let has_changed = keys.len() != previous.len()
+            || keys.iter().zip(&previous).any(|(new_key, old_key)| !Arc::ptr_eq(new_key, old_key));
         if has_changed {
             info!(keys = keys.len(), "JWKS loaded");
         }
@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn reload_keeps_unchanged_keys_and_drops_removed_ones() {
-        let (a, b) = (Signer::new("a"), Signer::new("b"));
+        let (a, b) = (Signer::with_key_id("a"), Signer::with_key_id("b"));
         let keys = PublicKeys::empty();
         assert_eq!(keys.find(Some("a")).err(), Some(TokenError::NotReady));
         keys.replace(&testing::jwks(&[&a, &b])).expect("a valid JWKS");
@@ -269,7 +269,7 @@ mod tests {
 
     #[test]
     fn ignores_unsupported_keys() {
-        let signer = Signer::new("a");
+        let signer = Signer::with_key_id("a");
         let accepts = |name: &str, value: &str| {
             let mut key = signer.public_jwk();
             key[name] = value.into();
@@ -296,7 +296,7 @@ mod tests {
     async fn fetch_returns_keys_and_rejects_oversized_body() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));
-        let set = testing::jwks(&[&Signer::new("a")]);
+        let set = testing::jwks(&[&Signer::with_key_id("a")]);
         let served = set.clone();
         let app = axum::Router::new()
             .route("/keys", axum::routing::get(async move || served))

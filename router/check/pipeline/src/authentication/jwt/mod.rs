@@ -25,7 +25,7 @@ pub use self::claims::TokenTenants;
 use self::claims::{Claims, parse_role};
 pub use self::keys::{JwksError, PublicKey, PublicKeys};
 use self::oidc::Provider;
-pub use self::oidc::{Credentials, Endpoints, Grant, SignIn, SignInError};
+pub use self::oidc::{Credentials, Endpoints, Grant, OidcClient, SignInError};
 pub use super::identity::Identity;
 
 /// The allowed clock skew. A token is accepted this long before `nbf` and after `exp`.
@@ -93,7 +93,7 @@ pub struct Token {
 /// Why a token was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// It is not a JWT, or lacks a required claim.
+    /// The credential is not a JWT, or lacks a required claim.
     #[error("invalid token: expected a JWT that is signed with RS256 or ES256 and has an `exp` claim")]
     Malformed,
     /// This router has not loaded the signing keys or the catalog yet.
@@ -133,7 +133,7 @@ pub enum TokenError {
     /// The token has several tenants, and the request does not select one of them.
     #[error("this token is for several tenants; the header x-dnc-tenant must name one of them")]
     SeveralTenants,
-    /// It is not an access token.
+    /// The token reports an event, such as a logout, and is not an access token.
     #[error("this is a logout or security event token; send an access token")]
     SecurityEvent,
 }
@@ -193,9 +193,9 @@ impl TokenVerifier {
         Self { options, keys, provider: Provider::default() }
     }
 
-    /// Sign-in with OpenID Connect, if it is configured.
-    pub fn sign_in(&self) -> Option<SignIn<'_>> {
-        (!self.options.client_id.is_empty()).then_some(SignIn(self))
+    /// Returns the OpenID Connect client, if sign-in is configured.
+    pub fn oidc_client(&self) -> Option<OidcClient<'_>> {
+        (!self.options.client_id.is_empty()).then_some(OidcClient(self))
     }
 
     /// Whether a credential should be treated as a JWT. API keys never contain a dot.
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn token_yields_subject_role_tenants_and_expiry() {
-        let signer = Signer::new("a");
+        let signer = Signer::with_key_id("a");
         let verifier = testing::verifier(&[&signer]);
         let verify =
             |overrides| verifier.verify(signer.sign(&claims(overrides)).as_bytes(), NOW_MS).expect("a valid token");
@@ -271,14 +271,14 @@ mod tests {
             (token.tenants, token.expires_ms),
             (TokenTenants::OneOf(vec!["acme".into()]), NOW_MS + 60_000 + LEEWAY_MS)
         );
-        assert_eq!(verify(json!({})).tenants, TokenTenants::Unnamed, "a missing tenant claim is not cluster-wide");
+        assert_eq!(verify(json!({})).tenants, TokenTenants::Unspecified, "a missing tenant claim is not cluster-wide");
         let token = verify(json!({"dnc_role": ["staff", "whole-cluster:admin"]}));
         assert_eq!((token.role, token.tenants), (Role::Admin, TokenTenants::All));
     }
 
     #[test]
     fn parses_common_role_and_tenant_claim_formats() {
-        let signer = Signer::new("a");
+        let signer = Signer::with_key_id("a");
         let mut verifier = testing::verifier(&[&signer]);
         let verify =
             |verifier: &TokenVerifier, overrides| verifier.verify(signer.sign(&claims(overrides)).as_bytes(), NOW_MS);
@@ -315,7 +315,7 @@ mod tests {
 
     #[test]
     fn only_a_token_that_was_issued_to_the_console_has_a_user() {
-        let signer = Signer::new("a");
+        let signer = Signer::with_key_id("a");
         let mut verifier = testing::verifier(&[&signer]);
         let user = |verifier: &TokenVerifier, overrides| {
             verifier.verify(signer.sign(&claims(overrides)).as_bytes(), NOW_MS).expect("a valid token").user
@@ -332,7 +332,7 @@ mod tests {
 
     #[test]
     fn exp_and_nbf_allow_for_clock_skew() {
-        let signer = Signer::new("a");
+        let signer = Signer::with_key_id("a");
         let verifier = testing::verifier(&[&signer]);
         let now = NOW_MS / 1_000;
         for (overrides, expected) in [
@@ -345,19 +345,22 @@ mod tests {
             (json!({"exp": "soon"}), Some(TokenError::Malformed)),
             (json!({"exp": null}), Some(TokenError::Malformed)),
         ] {
-            let outcome = verifier.verify(signer.sign(&claims(overrides.clone())).as_bytes(), NOW_MS);
-            assert_eq!(outcome.err(), expected, "{overrides}");
+            let result = verifier.verify(signer.sign(&claims(overrides.clone())).as_bytes(), NOW_MS);
+            assert_eq!(result.err(), expected, "{overrides}");
         }
     }
 
     #[test]
     fn rejects_forged_tampered_and_unsigned_tokens() {
-        let (signer, unknown_signer) = (Signer::new("a"), Signer::new("b"));
+        let (signer, unknown_signer) = (Signer::with_key_id("a"), Signer::with_key_id("b"));
         let verifier = testing::verifier(&[&signer]);
         let valid = signer.sign(&claims(json!({})));
         assert_eq!(rejection(&verifier, &unknown_signer.sign(&claims(json!({})))), TokenError::UnknownSigner);
         // A different key with the same key ID.
-        assert_eq!(rejection(&verifier, &Signer::new("a").sign(&claims(json!({})))), TokenError::InvalidSignature);
+        assert_eq!(
+            rejection(&verifier, &Signer::with_key_id("a").sign(&claims(json!({})))),
+            TokenError::InvalidSignature
+        );
         let admin = testing::encode(&claims(json!({"dnc_role": "whole-cluster:admin"})));
         let parts: Vec<&str> = valid.split('.').collect();
         assert_eq!(rejection(&verifier, &format!("{}.{admin}.{}", parts[0], parts[2])), TokenError::InvalidSignature);
@@ -380,7 +383,7 @@ mod tests {
 
     #[test]
     fn rejects_wrong_issuer_audience_or_role() {
-        let signer = Signer::new("a");
+        let signer = Signer::with_key_id("a");
         let verifier = testing::verifier(&[&signer]);
         for (overrides, expected) in [
             (json!({"iss": "another"}), TokenError::WrongIssuerOrAudience),

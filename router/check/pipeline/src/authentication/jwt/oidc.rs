@@ -1,7 +1,8 @@
-//! The router's part in the console's sign-in: OpenID Connect, authorization code flow with PKCE.
+//! The router's part in the web console's sign-in: OpenID Connect, authorization code flow with PKCE.
 //!
-//! The browser makes the verifier and the state, and keeps the tokens. The router only relays requests to the endpoints of the
-//! configured issuer, so the console connects to nothing but the router, and a client secret stays on the server. It stores no session.
+//! The browser generates the PKCE verifier and the `state`, and keeps the tokens. The router only relays requests to
+//! the configured issuer, so the console's scripts call only the router, and a client secret stays on the server. The
+//! router stores no session.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use super::{TokenError, TokenVerifier};
 
 /// How long the provider's metadata is reused.
 const METADATA_TTL: Duration = Duration::from_secs(300);
-/// Concurrent requests to the provider. Clients need no key to cause them.
+/// Limits concurrent requests to the provider, which unauthenticated clients can trigger.
 const MAX_REQUESTS: usize = 64;
 /// The characters of a provider's error that are passed on.
 const MAX_ERROR_CHARS: usize = 300;
@@ -34,15 +35,15 @@ pub(super) struct Provider {
     requests: Semaphore,
 }
 
-/// The operations of a sign-in.
-pub struct SignIn<'a>(pub(super) &'a TokenVerifier);
+/// Calls the identity provider on behalf of the console.
+pub struct OidcClient<'a>(pub(super) &'a TokenVerifier);
 
 /// The URLs and parameters that a browser needs to sign in and out.
 #[derive(Debug)]
 pub struct Endpoints {
     /// The provider's sign-in page.
     pub authorization: String,
-    /// The query parameters for that page, except those that the browser makes.
+    /// The query parameters for that page, except those that the browser generates.
     pub parameters: BTreeMap<String, String>,
     /// The provider's sign-out page, if it has one.
     pub end_session: Option<String>,
@@ -69,9 +70,9 @@ pub struct Credentials {
     pub token: String,
     /// The token's remaining lifetime in seconds.
     pub expires_in_s: u64,
-    /// For renewal.
+    /// Lets the browser renew `token`.
     pub refresh_token: Option<String>,
-    /// For sign-out.
+    /// Identifies the session to the provider at sign-out.
     pub id_token: Option<String>,
 }
 
@@ -123,9 +124,9 @@ impl Default for Provider {
     }
 }
 
-// === impl SignIn ===
+// === impl OidcClient ===
 
-impl SignIn<'_> {
+impl OidcClient<'_> {
     /// Where the browser goes to sign in and out.
     pub async fn endpoints(&self) -> Result<Endpoints, SignInError> {
         let (metadata, options) = (self.metadata().await?, &self.0.options);
@@ -199,7 +200,7 @@ impl SignIn<'_> {
         Ok(metadata)
     }
 
-    /// Sends a form as the console's client.
+    /// Posts a form with the console's OAuth client ID, and its secret if there is one.
     async fn post(&self, metadata: &Metadata, url: &str, fields: Vec<(&str, &str)>) -> Result<Vec<u8>, SignInError> {
         let (id, secret) = (self.0.options.client_id.as_str(), self.client_secret().await?);
         let (mut request, mut fields) = (self.client().await?.post(url), fields);
@@ -242,7 +243,7 @@ impl SignIn<'_> {
         client.map_err(|error| provider_error(error_chain(&error)))
     }
 
-    /// Read for each request, so that it can be rotated without a restart.
+    /// Reads the secret on each call, so that it can be rotated without a restart.
     async fn client_secret(&self) -> Result<Option<String>, SignInError> {
         let file = &self.0.options.client_secret_file;
         if file.as_os_str().is_empty() {
@@ -320,8 +321,8 @@ mod tests {
 
     #[test]
     fn uses_id_token_only_if_access_token_is_not_for_this_api() {
-        let signer = Signer::new("a");
-        let tokens = testing::verifier(&[&signer]);
+        let signer = Signer::with_key_id("a");
+        let verifier = testing::verifier(&[&signer]);
         let sign = |aud, role| signer.sign(&json!({"iss": "login", "aud": aud, "exp": 1_300, "dnc_role": role}));
         let select = |access_token: &str, id_token: &str| {
             let response = TokenResponse {
@@ -329,7 +330,7 @@ mod tests {
                 refresh_token: None,
                 id_token: Some(id_token.into()),
             };
-            SignIn(&tokens)
+            OidcClient(&verifier)
                 .select_token(response, 1_000_000)
                 .map(|credentials| (credentials.token, credentials.expires_in_s))
         };

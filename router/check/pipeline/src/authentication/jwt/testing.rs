@@ -16,7 +16,7 @@ pub const RSA_TOKEN: &str = "eyJhbGciOiJSUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6InJzYSJ
 
 /// A token issuer with one ES256 key.
 pub struct Signer {
-    id: String,
+    key_id: String,
     pair: EcdsaKeyPair,
 }
 
@@ -50,24 +50,24 @@ pub fn encode(part: &Value) -> String {
 // === impl Signer ===
 
 impl Signer {
-    /// Generates a key with this key ID.
-    pub fn new(id: &str) -> Self {
+    /// Generates a random key, whose `kid` is `key_id`.
+    pub fn with_key_id(key_id: &str) -> Self {
         let (rng, algorithm) = (SystemRandom::new(), &ECDSA_P256_SHA256_FIXED_SIGNING);
         let pair = EcdsaKeyPair::generate_pkcs8(algorithm, &rng).expect("a key");
         let pair = EcdsaKeyPair::from_pkcs8(algorithm, pair.as_ref(), &rng).expect("a generated key is valid");
-        Self { id: id.into(), pair }
+        Self { key_id: key_id.into(), pair }
     }
 
     /// Returns the public key as a JWK.
     pub fn public_jwk(&self) -> Value {
         let (x, y) = self.pair.public_key().as_ref()[1..].split_at(32);
         let text = |part| BASE64_URL_SAFE_NO_PAD.encode(part);
-        json!({"kty": "EC", "crv": "P-256", "kid": self.id, "x": text(x), "y": text(y)})
+        json!({"kty": "EC", "crv": "P-256", "kid": self.key_id, "x": text(x), "y": text(y)})
     }
 
     /// Returns a signed token with these claims.
     pub fn sign(&self, claims: &Value) -> String {
-        let header = json!({"alg": "ES256", "typ": "JWT", "kid": self.id});
+        let header = json!({"alg": "ES256", "typ": "JWT", "kid": self.key_id});
         let message = format!("{}.{}", encode(&header), encode(claims));
         let signature = self.pair.sign(&SystemRandom::new(), message.as_bytes()).expect("signed");
         format!("{message}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature))

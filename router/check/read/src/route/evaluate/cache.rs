@@ -1,5 +1,5 @@
-//! Caches evaluations for one catalog view and one day. For each tenant, the numbers of an area code that are on the
-//! same lists share an entry.
+//! Caches evaluations for one day and one view (the active lists, tenants and rules at one catalog revision). For each
+//! tenant, the numbers of an area code that are on the same lists share an entry.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ pub(super) struct CacheEntries {
 pub(super) struct CacheKey {
     pub(super) tenant: TenantId,
     /// A mask of the registries that list the number. Bit 0 is the view's first registry.
-    pub(super) lists: u64,
+    pub(super) list_mask: u64,
 }
 
 /// For each area code, the index of its cached evaluation, or [`NO_ENTRY`].
@@ -123,23 +123,23 @@ impl<'a> CacheReader<'a> {
 
     /// Returns the cache index for this list mask and area code, or [`NO_ENTRY`].
     #[inline]
-    pub(super) fn index_of(&mut self, lists: u64, area: Area) -> u32 {
+    pub(super) fn index_of(&mut self, list_mask: u64, area: Area) -> u32 {
         let area = usize::from(area.to_u16());
-        match self.direct.get(lists as usize).map_or(NO_ENTRY, |page| page[area]) {
-            NO_ENTRY => self.find_page(lists).map_or(NO_ENTRY, |page| page[area]),
+        match self.direct.get(list_mask as usize).map_or(NO_ENTRY, |page| page[area]) {
+            NO_ENTRY => self.find_page(list_mask).map_or(NO_ENTRY, |page| page[area]),
             index => index,
         }
     }
 
     /// Finds the page for a list mask, and remembers it for later lookups.
-    fn find_page(&mut self, lists: u64) -> Option<&'a AreaTable> {
-        if let Some((_, page)) = self.others.iter().find(|(mask, _)| *mask == lists) {
+    fn find_page(&mut self, list_mask: u64) -> Option<&'a AreaTable> {
+        if let Some((_, page)) = self.others.iter().find(|(mask, _)| *mask == list_mask) {
             return Some(page);
         }
-        let page = &*self.entries.pages.get(&CacheKey { tenant: self.tenant, lists })?.0;
-        match self.direct.get_mut(lists as usize) {
+        let page = &*self.entries.pages.get(&CacheKey { tenant: self.tenant, list_mask })?.0;
+        match self.direct.get_mut(list_mask as usize) {
             Some(slot) => *slot = page,
-            None => self.others.push((lists, page)),
+            None => self.others.push((list_mask, page)),
         }
         Some(page)
     }

@@ -5,7 +5,7 @@ use dnc_core::bits::Bits;
 use dnc_core::codec;
 use dnc_core::exemption::{Basis, Exemption};
 use dnc_core::ids::{RegistryId, RequestId, ShardId, VersionId};
-use dnc_core::registry::{Coverage, RegistryKind, Settings, Source};
+use dnc_core::registry::{Coverage, RegistryKind, Settings, SourceFile};
 use dnc_core::rule::{Pattern, Rule};
 use dnc_core::suppression::{Origin, Scope};
 use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, Subscriptions, Tenant};
@@ -33,8 +33,8 @@ fn area(text: &str) -> Area {
     text.parse().expect("an area")
 }
 
-fn source(file: &str, list_date: Date) -> Source {
-    Source { list_date, file: file.into(), sha256: [7; 32], numbers: 3, changed: None }
+fn source(file: &str, list_date: Date) -> SourceFile {
+    SourceFile { list_date, file: file.into(), sha256: [7; 32], numbers: 3, last_change: None }
 }
 
 fn registry(id: RegistryId, kind: RegistryKind, coverage: Option<Coverage>) -> ViewRegistry {
@@ -48,7 +48,7 @@ fn view() -> Arc<View> {
     let federal = [("201", source("a", date(2026, 11, 9))), ("202", source("b", date(2026, 1, 9)))];
     let federal = Coverage::Areas(federal.map(|(code, source)| (area(code), source)).into());
     let state = Coverage::Areas([(area("201"), source("c", date(2026, 11, 1)))].into());
-    let small = Subscriptions::These(BTreeMap::from([(FEDERAL, AreaSet::These([area("201")].into()))]));
+    let small = Subscriptions::Only(BTreeMap::from([(FEDERAL, AreaSet::Only([area("201")].into()))]));
     let rule = Rule {
         id: RequestId(7),
         pattern: Pattern::parse("prefix", "201777").expect("a pattern"),
@@ -84,7 +84,7 @@ fn consent(tenant: TenantId) -> Exemption {
     Exemption {
         id: RequestId(8),
         tenant,
-        basis: Basis::Consent,
+        basis: Basis::WrittenConsent,
         since: date(2026, 1, 1),
         expires_ms: None,
         granted_ms: 0,
@@ -109,14 +109,14 @@ fn any_case() -> impl Strategy<Value = NumberCase> {
     let rare_tenant =
         || prop_oneof![8 => Just(None), 1 => Just(Some(DEFAULT_TENANT_ID)), 1 => Just(Some(SMALL_TENANT))];
     let lists = (any::<bool>(), any::<bool>(), any::<bool>(), proptest::bool::weighted(0.1));
-    (block, 0..10_000u64, lists, rare_tenant(), rare_tenant()).prop_map(|(block, line, lists, opted_out, exempt)| {
-        NumberCase {
-            number: PhoneNumber::from_u64(block * 10_000 + line).expect("a number"),
+    (block, 0..10_000u64, lists, rare_tenant(), rare_tenant()).prop_map(
+        |(block, last_digits, lists, opted_out, exempt)| NumberCase {
+            number: PhoneNumber::from_u64(block * 10_000 + last_digits).expect("a number"),
             lists: vec![lists.0, lists.1, lists.2, lists.3],
             opted_out,
             exempt,
-        }
-    })
+        },
+    )
 }
 
 fn findings(case: &NumberCase) -> Findings {
@@ -135,11 +135,11 @@ struct ShardNumbers<'a> {
 }
 
 impl<'a> ShardNumbers<'a> {
-    fn new(case: &'a [NumberCase], first: u32) -> ShardNumbers<'a> {
+    fn new(cases: &'a [NumberCase], first_position: u32) -> ShardNumbers<'a> {
         ShardNumbers {
-            cases: case,
-            numbers: case.iter().map(|case| case.number).collect(),
-            positions: (first..).take(case.len()).collect(),
+            cases,
+            numbers: cases.iter().map(|case| case.number).collect(),
+            positions: (first_position..).take(cases.len()).collect(),
         }
     }
 
@@ -148,9 +148,10 @@ impl<'a> ShardNumbers<'a> {
         ShardRead::new(ShardId(4), 0, hosts, &self.numbers, &self.positions)
     }
 
-    /// A shard read for which 2 of 3 replicas have returned these cases.
+    /// A shard read for which 2 of 3 replicas have returned these cases. On the wire, `standing` is the replica's Raft
+    /// status, `live_hits` are opt-outs, and `at` is a number's index.
     fn completed_read(&self) -> ShardRead<'_> {
-        let at = |at: usize| u32::try_from(at).expect("fits in u32");
+        let to_u32 = |index: usize| u32::try_from(index).expect("fits in u32");
         let hits = || self.cases.iter().enumerate();
         let response = wire::ShardAnswer {
             shard: 4,
@@ -163,12 +164,12 @@ impl<'a> ShardNumbers<'a> {
             has_view: true,
             live_hits: hits()
                 .filter_map(|(index, case)| {
-                    Some(wire::LiveHit { at: at(index), finding: codec::encode(&opt_out(case.opted_out?)) })
+                    Some(wire::LiveHit { at: to_u32(index), finding: codec::encode(&opt_out(case.opted_out?)) })
                 })
                 .collect(),
             exempt_hits: hits()
                 .filter_map(|(index, case)| {
-                    Some(wire::ExemptHit { at: at(index), exemption: codec::encode(&consent(case.exempt?)) })
+                    Some(wire::ExemptHit { at: to_u32(index), exemption: codec::encode(&consent(case.exempt?)) })
                 })
                 .collect(),
             ..wire::ShardAnswer::default()
@@ -176,7 +177,7 @@ impl<'a> ShardNumbers<'a> {
         let count = self.cases.len();
         let listed = (0..LISTS.len()).map(|list| wire::Listed {
             registry: LISTS[list].0,
-            numbers: Bits::from_fn(count, |at| self.cases[at].lists[list]).into_bytes(),
+            numbers: Bits::from_fn(count, |index| self.cases[index].lists[list]).into_bytes(),
         });
         let lists = ListBitmaps::parse(listed.collect(), count).expect("a bit for each number");
         let mut read = self.pending_read();
@@ -234,5 +235,5 @@ fn areas_of_one_list_share_an_evaluation() {
         evaluate_all(cases.len(), &scope, &cache, &[shard.completed_read()], CheckTime { today: TODAY, ms: 5 });
     let verdicts: Vec<Verdict> = result.distinct().iter().map(|result| result.verdict()).collect();
     assert_eq!(verdicts, [Verdict::Clear, Verdict::Listed]);
-    assert_eq!((0..4).map(|at| result.index_of(at)).collect::<Vec<_>>(), [Some(0), Some(1), Some(0), Some(1)]);
+    assert_eq!((0..4).map(|index| result.index_of(index)).collect::<Vec<_>>(), [Some(0), Some(1), Some(0), Some(1)]);
 }

@@ -7,7 +7,7 @@ use crate::route::node_response::ListBitmaps;
 
 /// A number outside the shard read, followed by the 2 numbers in it.
 fn numbers() -> [PhoneNumber; 3] {
-    [0, 100, 101].map(|line| PhoneNumber::from_u64(12_015_550_000 + line).expect("a number"))
+    [0, 100, 101].map(|last_digits| PhoneNumber::from_u64(12_015_550_000 + last_digits).expect("a number"))
 }
 
 fn new_read(numbers: &[PhoneNumber]) -> ShardRead<'_> {
@@ -20,22 +20,22 @@ fn listed() -> ListedSlice {
     ListBitmaps::parse(vec![listed], 3).expect("three bits").slice_from(1)
 }
 
-fn response(index: u64, has_view: bool, has_opt_out: bool) -> wire::ShardAnswer {
+fn response(last_log_index: u64, has_list_versions: bool, has_opt_out: bool) -> wire::ShardAnswer {
     let suppression = Suppression::new(RequestId(1), TenantId(1), Origin::Consumer, 0);
     let finding = OptOutFinding::new(RegistryId(2), &suppression);
     wire::ShardAnswer {
         shard: 4,
         standing: Some(wire::Standing {
-            last: Some(wire::LogPosition { term: 1, index }),
+            last: Some(wire::LogPosition { term: 1, index: last_log_index }),
             membership_at: Some(wire::LogPosition { term: 1, index: 0 }),
             membership: vec![wire::VoterSet { nodes: vec![1, 2, 3] }],
-            barrier: index,
+            barrier: last_log_index,
             leader: 1,
             applied: None,
             leased: false,
             generation: 0,
         }),
-        has_view,
+        has_view: has_list_versions,
         live_hits: if has_opt_out { vec![wire::LiveHit { at: 1, finding: codec::encode(&finding) }] } else { vec![] },
         ..Default::default()
     }
@@ -75,7 +75,8 @@ fn opt_out_removal_applied_on_one_replica_is_visible() {
     }
 }
 
-/// A response with these last and applied log indices, and optionally an exemption for the first number.
+/// A response with these last and applied log indices in its Raft status (`standing`), and optionally an exemption for
+/// the first number.
 fn exemption_response(last: u64, applied: u64, has_exemption: bool) -> wire::ShardAnswer {
     let mut message = response(last, true, false);
     let status = message.standing.as_mut().expect("a replica status");
@@ -107,8 +108,12 @@ fn lagging_replica_does_not_hide_an_exemption() {
             read.add(*node, exemption_response(*last, *applied, *has_exemption), listed()).expect("a valid response");
         }
         assert!(read.is_done(true));
-        let own = read.findings().expect("a quorum responded").per_number;
-        assert_eq!(own.get(&0).is_some_and(|findings| !findings.exemptions.is_empty()), expected, "{responses:?}");
+        let per_number = read.findings().expect("a quorum responded").per_number;
+        assert_eq!(
+            per_number.get(&0).is_some_and(|findings| !findings.exemptions.is_empty()),
+            expected,
+            "{responses:?}"
+        );
     }
 }
 

@@ -21,9 +21,9 @@ use self::model::Model;
 const MAX_CHARS: usize = 8_192;
 /// Minimum model scores, in order: for an opt-out, for a review, and for a review if the reply has a word that is
 /// common in opt-outs.
-const CERTAIN_SCORE: f32 = 0.95;
-const POSSIBLE_SCORE: f32 = 0.3;
-const UNLIKELY_SCORE: f32 = 0.1;
+const MIN_OPT_OUT_SCORE: f32 = 0.95;
+const MIN_REVIEW_SCORE: f32 = 0.3;
+const MIN_PLAUSIBLE_SCORE: f32 = 0.1;
 /// Separates clauses in normalized text. Unlike a period, it is a regex word character.
 const BREAK: &str = "_";
 /// Emoji that may mean "stop".
@@ -49,7 +49,18 @@ pub enum ReplyIntent {
     OptOut,
 }
 
-/// One regex for each section of `patterns.txt`, which describes them.
+/// One regex for each section of `patterns.txt`. The less obvious ones:
+///
+/// - `reaction`: the prefix of a quoted message, such as "Liked".
+/// - `footer`: the business's own opt-out instructions, quoted back.
+/// - `threat`: opt-outs that look negated or limited.
+/// - `request`, `invitation`, `callback`: a request for no contact, for contact, and for a phone call.
+/// - `everyday`: keywords that often mean something else in a longer message.
+/// - `limit`, `pause`, `lasting`: a request is limited to a time or channel, is clearly temporary, or is permanent.
+/// - `hedge`: phrases that may withdraw the request or make it a question.
+/// - `hint`: phrases that are not requests but need a review.
+/// - `refusal`, `mention`: negative wording, and words that are common in opt-outs. A high model score needs both to
+///   count as an opt-out.
 struct Patterns {
     reaction: Regex,
     footer: Regex,
@@ -169,11 +180,13 @@ pub fn classify(text: &str) -> ReplyIntent {
     let is_lasting = has(&patterns.lasting, &body);
     let is_mentioned = has(&patterns.mention, &rest);
     // A harmless phrase, such as "don't stop", misleads the model, so it is left out unless the model is certain.
-    let score = Some(MODEL.score(&body)).filter(|score| *score >= CERTAIN_SCORE).unwrap_or_else(|| MODEL.score(&rest));
-    let is_certain = score >= CERTAIN_SCORE && is_mentioned && is_refusal && rest == body;
-    let is_possible = score >= if is_mentioned { UNLIKELY_SCORE } else { POSSIBLE_SCORE } && !rest.is_empty();
+    let score =
+        Some(MODEL.score(&body)).filter(|score| *score >= MIN_OPT_OUT_SCORE).unwrap_or_else(|| MODEL.score(&rest));
+    let is_certain = score >= MIN_OPT_OUT_SCORE && is_mentioned && is_refusal && rest == body;
+    let is_possible = score >= if is_mentioned { MIN_PLAUSIBLE_SCORE } else { MIN_REVIEW_SCORE } && !rest.is_empty();
     // An everyday keyword is clear as part of a request, as in "We moved away last year, remove my number".
-    let is_keyword = keyword.is_some_and(|is_clear| is_clear || (is_request && !is_limited && score >= POSSIBLE_SCORE));
+    let is_keyword =
+        keyword.is_some_and(|is_clear| is_clear || (is_request && !is_limited && score >= MIN_REVIEW_SCORE));
     let is_ambiguous = has(&patterns.hint, &rest)
         || (is_hedged && has(&patterns.keyword, &body))
         || (is_quoting && !body.contains(char::is_alphanumeric))
@@ -191,7 +204,7 @@ pub fn classify(text: &str) -> ReplyIntent {
             ReplyIntent::Other
         }
         () if (is_request || is_certain) && (is_limited || is_invited || is_hedged) => ReplyIntent::Review,
-        () if is_request && !is_short && score < UNLIKELY_SCORE => ReplyIntent::Review,
+        () if is_request && !is_short && score < MIN_PLAUSIBLE_SCORE => ReplyIntent::Review,
         () if is_request || is_certain => ReplyIntent::OptOut,
         () if is_ambiguous || (is_possible && (is_refusal || !is_invited)) => ReplyIntent::Review,
         () => ReplyIntent::Other,

@@ -1,4 +1,5 @@
-//! Scores text replies that no pattern covers, using logistic regression over words, word pairs and character n-grams.
+//! Scores how likely an SMS reply is to be an opt-out, using logistic regression over words, word pairs and character
+//! n-grams.
 
 use std::collections::HashMap;
 
@@ -16,7 +17,7 @@ pub struct Model {
     weights: Vec<f32>,
 }
 
-/// The distinct features of a normalized text, which is ASCII.
+/// Returns the distinct features of a normalized text, which is ASCII. The empty feature is the bias term.
 fn features(text: &str) -> Vec<String> {
     let words: Vec<&str> = text.split(' ').collect();
     let mut features = vec![String::new()];
@@ -42,8 +43,8 @@ impl Model {
         };
         let mut examples: Vec<(u64, Vec<usize>, bool)> = examples
             .map(|(text, is_opt_out)| {
-                let order = xxhash_rust::xxh3::xxh3_64(text.as_bytes());
-                (order, features(&text).into_iter().map(&mut intern).collect(), is_opt_out)
+                let shuffle_key = xxhash_rust::xxh3::xxh3_64(text.as_bytes());
+                (shuffle_key, features(&text).into_iter().map(&mut intern).collect(), is_opt_out)
             })
             .collect();
         examples.sort_unstable();
@@ -64,8 +65,8 @@ impl Model {
         self.probability(&feature_ids, all_features.len())
     }
 
-    fn probability(&self, feature_ids: &[usize], count: usize) -> f32 {
+    fn probability(&self, feature_ids: &[usize], total_features: usize) -> f32 {
         let sum: f32 = feature_ids.iter().map(|i| self.weights[*i]).sum();
-        1.0 / (1.0 + (-sum / (count as f32).sqrt()).exp())
+        1.0 / (1.0 + (-sum / (total_features as f32).sqrt()).exp())
     }
 }

@@ -46,7 +46,7 @@ fn long_and_malformed_texts_are_classified() {
 }
 
 #[test]
-fn a_buttons_payload_is_an_opt_out_unless_it_is_an_everyday_word() {
+fn button_payload_is_an_opt_out_unless_it_is_an_everyday_word() {
     let classify_all = |parts: &[&str]| classify_parts(&parts.iter().map(ToString::to_string).collect::<Vec<_>>());
     let actual = [
         classify_all(&["Later", "STOP"]),
@@ -70,7 +70,7 @@ fn opt_outs_without_a_pattern_are_not_missed() {
 }
 
 #[test]
-fn the_senders_own_words_after_a_reaction_are_read() {
+fn opt_out_after_a_quoted_reaction_is_detected() {
     let texts = "Liked “Sale today” stop|Liked “Sale today” but I said \"stop\"|Liked \"Sale today\" now \"STOP\"|\
         Liked “Sale today on all of our… stop|Liked “Sale today\nSTOP|Loved “Our “best” sale” unsubscribe|Liked an image. Stop";
     assert!(

@@ -24,7 +24,7 @@ async fn send_reply(webhooks: &Webhooks, login: &str, id: u32, text: &str) -> Re
 
 #[tokio::test]
 async fn ambiguous_replies_beyond_16_add_a_single_opt_out() {
-    let webhooks = with_inbound(&FakeCluster::upgraded()).await;
+    let webhooks = with_inbound(&FakeCluster::at_latest_level()).await;
     for id in 0..18 {
         send_reply(&webhooks, "user:old", id, "wrong number").await.expect("accepted");
     }
@@ -35,7 +35,7 @@ async fn ambiguous_replies_beyond_16_add_a_single_opt_out() {
 
 #[tokio::test]
 async fn retried_update_keeps_old_secret_unless_overlap_is_zero() {
-    let webhooks = with_inbound(&FakeCluster::upgraded()).await;
+    let webhooks = with_inbound(&FakeCluster::at_latest_level()).await;
     for (overlap_s, is_old_valid) in [(None, true), (None, true), (Some(0), false)] {
         let request =
             v1::UpdateWebhookRequest { name: "sms".into(), secret: "user:new".into(), overlap_s, ..Default::default() };
@@ -47,16 +47,16 @@ async fn retried_update_keeps_old_secret_unless_overlap_is_zero() {
 
 #[tokio::test]
 async fn unknown_webhook_is_retryable_while_awaiting_restore() {
-    let fake = FakeCluster::upgraded();
+    let fake = FakeCluster::at_latest_level();
     let webhooks = loopback_webhooks(&fake);
-    assert!(matches!(send_reply(&webhooks, "user:old", 1, "STOP").await, Err(Error::NotSigned)));
+    assert!(matches!(send_reply(&webhooks, "user:old", 1, "STOP").await, Err(Error::InvalidSignature)));
     fake.change(Change::AwaitRestore { cluster: 7, clue: PredecessorClue::Archive });
     assert!(matches!(send_reply(&webhooks, "user:old", 1, "STOP").await, Err(Error::NotReady)));
 }
 
 #[tokio::test]
 async fn missing_secret_key_is_a_retryable_error() {
-    let webhooks = with_inbound(&FakeCluster::upgraded()).await.with_secrets(Secrets::default());
+    let webhooks = with_inbound(&FakeCluster::at_latest_level()).await.with_secrets(Secrets::default());
     let error = send_reply(&webhooks, "user:old", 1, "STOP").await.expect_err("not verified");
     assert_eq!(error.kind(), FailureKind::Unavailable, "{error}");
 }

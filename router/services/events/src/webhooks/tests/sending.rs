@@ -1,5 +1,8 @@
 //! Tests of outbound deliveries to failing targets and to VICIdial. Rejected events are parked (set aside and retried),
 //! and a resync resends all active opt-outs.
+//!
+//! Delivery state is stored in cells (versioned values in shard 0), and `edition` is a webhook's resource version.
+//! `publish` emits opt-out events for an area code and a range of the last 4 digits.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -54,7 +57,7 @@ async fn opt_out(webhooks: &Webhooks, number: &str) {
 #[tokio::test]
 async fn parking_overflow_keeps_delivering_and_triggers_a_resync() {
     let (fake, is_fixed, accepted) =
-        (FakeCluster::upgraded(), Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
+        (FakeCluster::at_latest_level(), Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
     let (fixed, bodies) = (Arc::clone(&is_fixed), Arc::clone(&accepted));
     let url = serve(move |body| {
         let is_accepted = !body.contains("+1201") || fixed.load(Ordering::SeqCst);
@@ -87,7 +90,7 @@ async fn create_idle_webhook(fake: &FakeCluster) -> Webhooks {
 
 #[tokio::test(start_paused = true)]
 async fn a_webhook_is_failing_while_no_router_has_the_secret_key() {
-    let (fake, started) = (FakeCluster::upgraded(), tokio::time::Instant::now());
+    let (fake, started) = (FakeCluster::at_latest_level(), tokio::time::Instant::now());
     let with_key = create_idle_webhook(&fake).await;
     let without_key = loopback_webhooks(&fake).with_secrets(Secrets::default());
     tokio::spawn(without_key.clone().run_dispatcher(CancellationToken::new()));
@@ -101,7 +104,7 @@ async fn a_webhook_is_failing_while_no_router_has_the_secret_key() {
 
 #[tokio::test(start_paused = true)]
 async fn a_webhook_is_failing_while_its_delivery_cannot_start() {
-    let (fake, started) = (FakeCluster::upgraded(), tokio::time::Instant::now());
+    let (fake, started) = (FakeCluster::at_latest_level(), tokio::time::Instant::now());
     let (webhooks, cluster) = (create_idle_webhook(&fake).await, fake.shared());
     let parked = CellName::Parked(webhooks.find(DEFAULT_TENANT_ID, "out").await.expect("found").id);
     assert_eq!(
@@ -119,12 +122,12 @@ async fn a_webhook_is_failing_while_its_delivery_cannot_start() {
 
 #[tokio::test]
 async fn webhook_is_paused_after_failing_for_a_day() {
-    let (fake, url) = (FakeCluster::upgraded(), serve(|_| (StatusCode::BAD_GATEWAY, String::new())).await);
+    let (fake, url) = (FakeCluster::at_latest_level(), serve(|_| (StatusCode::BAD_GATEWAY, String::new())).await);
     let (webhooks, cluster) = (loopback_webhooks(&fake), fake.shared());
     let request = v1::CreateWebhookRequest { name: "out".into(), url, ..Default::default() };
     webhooks.create(DEFAULT_TENANT_ID, request).await.expect("created");
     let webhook = webhooks.find(DEFAULT_TENANT_ID, "out").await.expect("found");
-    let failing = Some(OngoingFailure { edition: webhook.edition, since_ms: 1, why: "502".into() });
+    let failing = Some(OngoingFailure { edition: webhook.edition, since_ms: 1, reason: "502".into() });
     let mut deliveries = Deliveries::default();
     deliveries.progress.insert(webhook.id, DeliveryProgress { failing, ..DeliveryProgress::default() });
     assert_eq!(cells::compare_and_swap(&cluster, CellName::Deliveries, 0, &deliveries).await, Ok(true));
@@ -136,15 +139,15 @@ async fn webhook_is_paused_after_failing_for_a_day() {
 }
 
 #[tokio::test]
-async fn a_resync_that_cannot_read_is_failing_while_new_events_are_delivered() {
-    let (fake, url) = (FakeCluster::upgraded(), serve(|_| (StatusCode::OK, String::new())).await);
+async fn resync_read_error_is_reported_and_does_not_block_new_events() {
+    let (fake, url) = (FakeCluster::at_latest_level(), serve(|_| (StatusCode::OK, String::new())).await);
     let (webhooks, cluster) = (loopback_webhooks(&fake), fake.shared());
     let request = v1::CreateWebhookRequest { name: "out".into(), url, ..Default::default() };
     webhooks.create(DEFAULT_TENANT_ID, request).await.expect("created");
     webhooks.resync(DEFAULT_TENANT_ID, "out".into()).await.expect("started");
     let webhook = webhooks.find(DEFAULT_TENANT_ID, "out").await.expect("found");
     let Direction::Outbound(outbound) = &webhook.direction else { panic!("expected an outbound webhook") };
-    let resync = outbound.options.resync.map(|id| Resync { id, began_ms: 1, next_page: Some("unreadable".into()) });
+    let resync = outbound.options.resync.map(|id| Resync { id, started_ms: 1, next_page: Some("unreadable".into()) });
     let mut deliveries = Deliveries::default();
     deliveries.progress.insert(webhook.id, DeliveryProgress { resync, ..DeliveryProgress::default() });
     assert_eq!(cells::compare_and_swap(&cluster, CellName::Deliveries, 0, &deliveries).await, Ok(true));
@@ -158,7 +161,7 @@ async fn a_resync_that_cannot_read_is_failing_while_new_events_are_delivered() {
 
 #[tokio::test]
 async fn vicidial_error_with_status_200_is_retried_without_loss() {
-    let (fake, list) = (FakeCluster::upgraded(), Arc::new(Mutex::new(BTreeSet::new())));
+    let (fake, list) = (FakeCluster::at_latest_level(), Arc::new(Mutex::new(BTreeSet::new())));
     let numbers = Arc::clone(&list);
     let url = serve(move |body| {
         let form: HashMap<_, _> = form_urlencoded::parse(body.as_bytes()).into_owned().collect();

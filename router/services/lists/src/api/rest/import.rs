@@ -148,16 +148,16 @@ pub async fn import(
     Params(params): Params<ImportParams>,
     request: Request,
 ) -> Result<Json<v1::ImportResult>, Problem> {
-    let form = is_form(request.headers());
-    let header = params.to_header(if form { 0 } else { content_length(request.headers()) });
+    let is_multipart = is_form(request.headers());
+    let header = params.to_header(if is_multipart { 0 } else { content_length(request.headers()) });
     let name = params.file_name;
-    if !form && name.is_empty() {
-        return Err(Problem::missing(
+    if !is_multipart && name.is_empty() {
+        return Err(Problem::missing_field(
             "file_name",
             "file_name is required when the body is a single file, because the name can determine the list's coverage",
         ));
     }
-    let form = match form {
+    let form_or_body = match is_multipart {
         true => Ok(Multipart::from_request(request, &())
             .await
             .map_err(|_| Problem::malformed("the body is not a valid multipart form"))?),
@@ -172,7 +172,7 @@ pub async fn import(
     let task = async move { imports.run(slot, ReceiverStream::new(receiver), Progress::new(sender)).await };
     let task = tokio::spawn(actor::inherit(task).in_current_span());
     let forward = async {
-        let sent = match form {
+        let sent = match form_or_body {
             Ok(form) => send_form(&parts, header, form).await,
             Err(body) => send_body(&parts, header, name, body).await,
         };

@@ -1,4 +1,6 @@
 //! Converts REST request bodies to the RPC requests that create and update registries.
+//!
+//! `edition` is the resource version that an update expects; 0 makes the update unconditional.
 
 use dnc_core::failure::InvalidField;
 use dnc_proto::json::RegistryBody;
@@ -19,7 +21,8 @@ pub fn create_request(mut body: RegistryBody) -> Result<v1::CreateRegistryReques
     })
 }
 
-/// Builds an update request. Rejects the immutable fields `name`, `type` and `owner`.
+/// Builds an update request. Rejects the immutable fields `name`, `type` and `owner`. With `replace`, omitted settings
+/// are reset to their defaults.
 pub fn update_request(
     body: RegistryBody,
     registry: String,

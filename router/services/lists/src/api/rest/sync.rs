@@ -1,4 +1,5 @@
-//! The routes that start syncs. Their status depends on whether the syncs have finished.
+//! The routes that start syncs (list downloads). The HTTP status depends on whether the syncs have finished, in which
+//! case `ended` has each one's final record.
 
 use std::sync::Arc;
 

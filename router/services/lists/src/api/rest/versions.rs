@@ -67,7 +67,7 @@ pub async fn activate(
     path: Result<Path<(String, u64)>, PathRejection>,
     Params(params): Params<ActivateParams>,
 ) -> Result<Json<v1::ActivateVersionResponse>, Problem> {
-    let Path((id, version)) = path.map_err(|_| bad_path())?;
+    let Path((id, version)) = path.map_err(|_| invalid_path())?;
     let request =
         v1::ActivateVersionRequest { registry: find_registry(&call, &id)?.name, version, force: params.force };
     api.activate_version(&call, request).await.map(Json).map_err(parameter_problem)
@@ -92,7 +92,7 @@ pub async fn roll_back(
     path: Result<Path<String>, PathRejection>,
     Params(params): Params<RollBackParams>,
 ) -> Result<Json<v1::ActivateVersionResponse>, Problem> {
-    let Path(id) = path.map_err(|_| bad_path())?;
+    let Path(id) = path.map_err(|_| invalid_path())?;
     let request = v1::RollbackRegistryRequest { registry: find_registry(&call, &id)?.name, from: params.from };
     api.rollback_registry(&call, request).await.map(Json).map_err(parameter_problem)
 }
@@ -105,6 +105,6 @@ fn find_registry(call: &Call, id: &str) -> Result<Registry, Problem> {
     registry.cloned().ok_or_else(|| Problem::from_failure(&Error::UnknownRegistry))
 }
 
-fn bad_path() -> Problem {
+fn invalid_path() -> Problem {
     Problem::malformed("invalid path: the registry must be a name or an ID, and the version must be a number")
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use dnc_core::area::Area;
 use dnc_core::failure::InvalidField;
-use dnc_core::place::{self, Jurisdiction, RegionError, Regions};
+use dnc_core::jurisdiction::{self, Jurisdiction, RegionError, Regions};
 use dnc_core::registry::{Registry, RegistryKind};
 use dnc_core::tenant::AreaSet;
 use dnc_proto::v1;
@@ -72,7 +72,7 @@ impl Declaration {
         let regions = Regions::parse(&std::mem::take(&mut self.region_names), kind, settings).map_err(invalid)?;
         self.covers.extend(regions.areas);
         self.everywhere |= regions.whole_jurisdiction;
-        self.jurisdiction = place::jurisdiction(kind, settings);
+        self.jurisdiction = jurisdiction::official_jurisdiction(kind, settings);
         let must_declare = matches!(kind, RegistryKind::Federal | RegistryKind::State);
         if must_declare && self.jurisdiction.is_none() {
             if self.everywhere {
@@ -95,7 +95,7 @@ impl Declaration {
         let mut lists = lists.files.iter().flat_map(|file| &file.lists);
         match &self.default_coverage {
             Some(default_coverage) if !self.everywhere && self.covers.is_empty() => match default_coverage {
-                AreaSet::These(areas) if lists.any(|list| list.declared.areas.is_empty()) => {
+                AreaSet::Only(areas) if lists.any(|list| list.declared.areas.is_empty()) => {
                     Cow::Owned(Self { covers: areas.clone(), ..self.clone() })
                 }
                 AreaSet::All if lists.all(|list| list.declared.areas.is_empty()) => {

@@ -44,24 +44,24 @@ pub fn lists(files: Vec<(&str, Vec<FileSummary>)>) -> ParsedLists {
 }
 
 /// Returns the scope of one list for `areas`, dated the day before `TODAY`.
-pub fn areas_scope(areas: &[&str]) -> Scope {
+pub fn areas_scope(areas: &[&str]) -> ImportScope {
     let dated = single_list(areas, Some(date(2026, 11, 20)));
     resolve(RegistryKind::Federal, &declaration("", &[], false), &dated).expect("the file declares its coverage")
 }
 
-pub fn resolve(kind: RegistryKind, declaration: &Declaration, lists: &ParsedLists) -> Result<Scope, Error> {
-    Scope::resolve(kind, declaration, lists, &mut Vec::new())
+pub fn resolve(kind: RegistryKind, declaration: &Declaration, lists: &ParsedLists) -> Result<ImportScope, Error> {
+    ImportScope::resolve(kind, declaration, lists, &mut Vec::new())
 }
 
-fn oldest_date(scope: &Scope) -> Option<Date> {
+fn oldest_date(scope: &ImportScope) -> Option<Date> {
     scope.coverage(&AreaCounts::new()).oldest_list_date()
 }
 
-/// Returns a change list for `areas`, with changes from 08:00 to 09:00 on the date `first`.
-pub fn change_list(areas: &[&str], list_date: Option<Date>, first: Date) -> ParsedLists {
+/// Returns a change list for `areas`, with changes from 08:00 to 09:00 on `change_date`.
+pub fn change_list(areas: &[&str], list_date: Option<Date>, change_date: Date) -> ParsedLists {
     let mut list = list("c.txt", areas, list_date);
     list.kind = ListKind::Changes;
-    list.times = Some(Times { earliest: first.at(8, 0, 0, 0), latest: first.at(9, 0, 0, 0), utc: false });
+    list.times = Some(Times { earliest: change_date.at(8, 0, 0, 0), latest: change_date.at(9, 0, 0, 0), utc: false });
     ParsedLists { entries: Entries::Changes(Latest::default()), ..lists(vec![("c.txt", vec![list])]) }
 }
 
@@ -118,7 +118,7 @@ fn older_date_wins_and_future_date_is_rejected() {
     let lists = single_list(&["201"], Some(date(2026, 10, 1)));
     for (given, expected) in [("2026-11-09", date(2026, 10, 1)), ("2026-09-09", date(2026, 9, 9))] {
         let mut notes = Vec::new();
-        let scope = Scope::resolve(RegistryKind::Federal, &declaration(given, &[], false), &lists, &mut notes);
+        let scope = ImportScope::resolve(RegistryKind::Federal, &declaration(given, &[], false), &lists, &mut notes);
         assert_eq!(oldest_date(&scope.expect("valid scope")), Some(expected));
         assert!(notes[0].message.contains(&expected.to_string()) && notes[0].message.contains(given), "{notes:?}");
     }
@@ -153,26 +153,27 @@ fn change_list_requires_matching_full_list() {
         resolve(RegistryKind::Litigation, &declared, lists)
             .and_then(|scope| scope.check_compatible(ListKind::Changes, false, before))
     };
-    let loaded = resolve(RegistryKind::Federal, &declared, &single_list(&["201"], dated(11, 9))).expect("valid scope");
-    let loaded = loaded.coverage(&AreaCounts::new());
-    let first = date(2026, 11, 9);
-    assert!(check(&change_list(&["201"], dated(11, 10), first), Some(&loaded)).is_ok());
-    assert!(check(&change_list(&["201"], dated(11, 9), first), Some(&loaded)).is_ok());
-    assert!(matches!(check(&change_list(&[], dated(11, 10), first), Some(&loaded)), Err(Error::Coverage(_))));
+    let active = resolve(RegistryKind::Federal, &declared, &single_list(&["201"], dated(11, 9))).expect("valid scope");
+    let active = active.coverage(&AreaCounts::new());
+    let change_date = date(2026, 11, 9);
+    assert!(check(&change_list(&["201"], dated(11, 10), change_date), Some(&active)).is_ok());
+    assert!(check(&change_list(&["201"], dated(11, 9), change_date), Some(&active)).is_ok());
+    assert!(matches!(check(&change_list(&[], dated(11, 10), change_date), Some(&active)), Err(Error::Coverage(_))));
     for (lists, before) in [
-        (change_list(&["201"], dated(11, 10), first), None),
-        (change_list(&["201", "202"], dated(11, 10), first), Some(&loaded)),
+        (change_list(&["201"], dated(11, 10), change_date), None),
+        (change_list(&["201", "202"], dated(11, 10), change_date), Some(&active)),
     ] {
         assert!(matches!(check(&lists, before), Err(Error::Incompatible(_))));
     }
     let all = resolve(RegistryKind::Litigation, &declared, &single_list(&[], dated(11, 9)))
         .expect("valid scope")
         .coverage(&AreaCounts::new());
-    assert!(check(&change_list(&["201"], dated(11, 10), first), Some(&all)).is_err());
+    assert!(check(&change_list(&["201"], dated(11, 10), change_date), Some(&all)).is_err());
     let everything = declaration("2026-11-10", &[], true);
-    let scope = resolve(RegistryKind::Litigation, &everything, &change_list(&[], None, first)).expect("valid scope");
+    let scope =
+        resolve(RegistryKind::Litigation, &everything, &change_list(&[], None, change_date)).expect("valid scope");
     assert!(scope.check_compatible(ListKind::Changes, false, Some(&all)).is_ok());
-    assert!(scope.check_compatible(ListKind::Changes, false, Some(&loaded)).is_err());
+    assert!(scope.check_compatible(ListKind::Changes, false, Some(&active)).is_err());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::registry::Source;
+use dnc_core::registry::SourceFile;
 use jiff::SignedDuration;
 use jiff::civil::{Date, date};
 use proptest::prelude::*;
@@ -22,8 +22,8 @@ enum Upload {
     Changes(BTreeSet<u8>),
 }
 
-/// The publisher's list for one area: its initial line numbers, and those that are toggled (added or deleted) on each
-/// later day.
+/// The publisher's list for one area code: its initial lines (the last digits of phone numbers), and those that are
+/// toggled (added or deleted) on each later day.
 #[derive(Clone, Debug)]
 struct ListHistory {
     initial: BTreeSet<u8>,
@@ -92,7 +92,7 @@ async fn check_uploads(history: ListHistory, uploads: Vec<Upload>) -> Result<(),
         else {
             continue;
         };
-        let source: &Source = content.coverage.source("201".parse().expect("valid area code")).expect("covered");
+        let source: &SourceFile = content.coverage.source("201".parse().expect("valid area code")).expect("covered");
         let day = (0..=DAYS).find(|day| date_of(*day) == source.list_date).expect("the list date is a simulated day");
         let listed = numbers(&fake, "federal");
         for line in history.lines_on(day) {

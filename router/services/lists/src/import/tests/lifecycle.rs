@@ -1,7 +1,10 @@
 //! Tests of the list version lifecycle: change lists, safety checks, manual activation, rollback and pruning. A version
 //! that fails a safety check is held: stored, but not activated.
+//!
+//! In results, `objections` are the failed checks, `stopped` marks area codes over the shrink or growth limit, and
+//! `passed_over` counts skipped deletions. The last argument of `activate` is `force`.
 
-use dnc_core::registry::{Coverage, Objection, Outcome, Registry};
+use dnc_core::registry::{Coverage, Objection, Registry, SyncOutcome};
 use prost::bytes::Bytes;
 
 use super::*;
@@ -170,7 +173,7 @@ async fn excessive_shrinkage_is_held_until_forced() {
     let held = registry(&fake);
     assert_eq!((held.active, held.preloading), (Some(before), None));
     assert_eq!(numbers(&fake, "federal").len(), 200);
-    assert_eq!(held.sync.last().expect("recorded").outcome, Outcome::Held);
+    assert_eq!(held.sync.last().expect("recorded").outcome, SyncOutcome::Held);
     let details = error.details().expect("details");
     assert_eq!((details.held_version, details.stopped.len(), details.objections.len()), (version.0, 2, 2));
     assert_eq!((details.stopped[0].before, details.stopped[0].after, details.stopped[0].dropped), (200, 100, 100));
@@ -309,7 +312,7 @@ async fn history_records_every_import_and_errors_locate_bad_lines() {
     assert_eq!((details.bad_lines[0].file.as_str(), details.bad_lines[0].line), (FILE, 2));
     let registry = registry(&fake);
     let outcomes: Vec<_> = registry.sync.history.iter().map(|record| (record.trigger, record.outcome)).collect();
-    assert_eq!(outcomes, [(Trigger::Import, Outcome::Done), (Trigger::Import, Outcome::Failed)]);
+    assert_eq!(outcomes, [(SyncTrigger::Import, SyncOutcome::Done), (SyncTrigger::Import, SyncOutcome::Failed)]);
     assert_eq!((registry.sync.history[0].added, registry.sync.history[0].version), (1, registry.active));
 }
 
@@ -352,8 +355,8 @@ async fn synced_files_are_imported_like_uploads() {
     let file = spool.finish(FILE.into()).expect("data is stored");
     let (sender, _events) = mpsc::channel(10);
     let slot = imports.try_acquire_slot().expect("a slot should be free");
-    let result = imports.run_files(slot, header(), vec![file], Progress::new(sender)).await.expect("imported");
+    let result = imports.run_downloaded(slot, header(), vec![file], Progress::new(sender)).await.expect("imported");
     assert_eq!(result.numbers, 1);
-    assert!(registry(&fake).sync.history.is_empty(), "run_files must not record history");
+    assert!(registry(&fake).sync.history.is_empty(), "recording history is left to the sync");
     assert!(matches!(registry(&fake).active_version().expect("active").1.coverage, Coverage::Areas(_)));
 }

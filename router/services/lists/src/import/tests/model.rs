@@ -11,16 +11,17 @@ use crate::import::prune;
 #[derive(Clone, Debug)]
 enum Operation {
     /// Imports full lists: the line numbers for each index into `AREAS`.
-    Load(BTreeMap<u8, BTreeSet<u8>>),
+    ImportFull(BTreeMap<u8, BTreeSet<u8>>),
     /// Imports a change list of `(area index, line number, is addition)`, in order.
-    Change(Vec<(u8, u8, bool)>),
+    ImportChanges(Vec<(u8, u8, bool)>),
     Rollback,
     Prune,
 }
 
 const AREAS: [&str; 3] = ["201", "414", "818"];
 
-/// Builds a 10-digit number. Lines are spread over 3 blocks, so that each shard has only some of them.
+/// Builds a 10-digit number that ends in `line`. Lines are spread over 3 exchanges, so that each shard has only some of
+/// them.
 fn digits(area: u8, line: u8) -> String {
     format!("{}55{}01{:02}", AREAS[usize::from(area)], line % 3, line)
 }
@@ -29,8 +30,8 @@ fn any_operation() -> impl Strategy<Value = Operation> {
     let lines = proptest::collection::btree_set(0u8..30, 1..12);
     let change = (0u8..3, 0u8..30, any::<bool>());
     prop_oneof![
-        3 => proptest::collection::btree_map(0u8..3, lines, 1..4).prop_map(Operation::Load),
-        3 => proptest::collection::vec(change, 1..12).prop_map(Operation::Change),
+        3 => proptest::collection::btree_map(0u8..3, lines, 1..4).prop_map(Operation::ImportFull),
+        3 => proptest::collection::vec(change, 1..12).prop_map(Operation::ImportChanges),
         1 => Just(Operation::Rollback),
         1 => Just(Operation::Prune),
     ]
@@ -62,7 +63,7 @@ async fn check_against_model(operations: Vec<Operation>) -> Result<(), TestCaseE
     for (minute, operation) in operations.into_iter().enumerate() {
         let (mut areas, mut set) = model.current();
         match operation {
-            Operation::Load(lists) => {
+            Operation::ImportFull(lists) => {
                 let names = lists.keys().map(|area| format!("2026-11-9_{}_x.txt", AREAS[usize::from(*area)]));
                 let names: Vec<String> = names.collect();
                 let texts = lists.iter().map(|(area, lines)| {
@@ -80,8 +81,8 @@ async fn check_against_model(operations: Vec<Operation>) -> Result<(), TestCaseE
                 areas.extend(lists.keys());
                 model.activate(result.version, areas, set);
             }
-            Operation::Change(changes) => {
-                let snapshot = changes.iter().all(|(area, ..)| areas.contains(area));
+            Operation::ImportChanges(changes) => {
+                let all_areas_covered = changes.iter().all(|(area, ..)| areas.contains(area));
                 let line = |(second, (area, line, add)): (usize, &(u8, u8, bool))| {
                     let day = today();
                     format!(
@@ -96,7 +97,7 @@ async fn check_against_model(operations: Vec<Operation>) -> Result<(), TestCaseE
                 // A file with only deletions is accepted only if its format is specified as a change list.
                 let header = v1::ImportHeader { covers, format: "change".into(), ..forced_header() };
                 let (outcome, _) = run_parts(&imports, parts(header, &[("changes.txt", &text)])).await;
-                if !snapshot {
+                if !all_areas_covered {
                     prop_assert!(matches!(outcome, Err(Error::Incompatible(_))));
                     continue;
                 }

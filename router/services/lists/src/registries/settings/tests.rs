@@ -39,7 +39,7 @@ fn only_specified_fields_change() {
     let changed = apply(&base, &patch).expect("valid settings");
     assert!(!changed.enabled);
     assert_eq!((changed.max_age_days, changed.keep_versions, changed.rate_limit), (28, 5, 2));
-    assert_eq!(changed.guard, Guard { shrink_percent: Some(5), growth_percent: None });
+    assert_eq!(changed.guard, ChangeLimits { shrink_percent: Some(5), growth_percent: None });
     assert_eq!(changed.exemption_months, RelationshipMonths { purchase: 12, inquiry: 3 });
     let canonical = concat!(
         r#"{"layout":{"delimited":{"delimiter":"|","quoted":false}},"skip_lines":0,"#,
@@ -75,7 +75,7 @@ fn covers_and_file_names_can_be_set_and_cleared() {
         assert!(changed.reading.names.is_some_and(|names| names.as_str() == "tx_{date}"));
     }
     let some = apply(&texas, &patch("512, 214")).expect("valid settings");
-    assert!(matches!(&some.reading.covers, Some(AreaSet::These(areas)) if areas.len() == 2));
+    assert!(matches!(&some.reading.covers, Some(AreaSet::Only(areas)) if areas.len() == 2));
     let cleared = Patch { covers: Some(String::new()), file_names: Some(String::new()), ..Patch::default() };
     assert_eq!(apply(&some, &cleared).expect("valid settings"), texas);
 }

@@ -9,7 +9,7 @@ mod local;
 mod s3;
 mod sftp;
 
-use dnc_remote::{Location, NOT_ALLOWED, RetryHint, SourceError};
+use dnc_remote::{LOCATION_NOT_ALLOWED, Location, RetryHint, SourceError};
 use dnc_remote::{RateLimit, SyncOptions};
 use jiff::civil::Date;
 
@@ -70,17 +70,17 @@ impl Source {
         key: Option<&str>,
         today: Date,
         options: &SyncOptions,
-        limit: &RateLimit,
+        rate_limit: &RateLimit,
     ) -> Result<Self, SourceError> {
         let location = Location::parse(url).map_err(|error| SourceError::permanent(error.to_string()))?;
         if !options.allows(&location) {
-            return Err(SourceError::permanent(NOT_ALLOWED));
+            return Err(SourceError::permanent(LOCATION_NOT_ALLOWED));
         }
         Ok(match location.scheme() {
             "file" => Source::Local(local::LocalSource::new(&location, options)?),
-            "s3" => Source::S3(s3::S3Source::new(&location, key, options, limit)?),
-            "sftp" => Source::Sftp(sftp::SftpSource::new(&location, key, options, limit)?),
-            _ => Source::Http(http::HttpSource::new(&location, key, today, options, limit)?),
+            "s3" => Source::S3(s3::S3Source::new(&location, key, options, rate_limit)?),
+            "sftp" => Source::Sftp(sftp::SftpSource::new(&location, key, options, rate_limit)?),
+            _ => Source::Http(http::HttpSource::new(&location, key, today, options, rate_limit)?),
         })
     }
 

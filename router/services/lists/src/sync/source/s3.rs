@@ -1,6 +1,6 @@
 //! List files in an S3 bucket.
 
-use dnc_remote::{RateLimit, SyncOptions, bucket, bucket_error};
+use dnc_remote::{RateLimit, SyncOptions, bucket_error, open_bucket};
 use futures::{StreamExt, TryStreamExt};
 use opendal::Operator;
 use opendal::options::{ListOptions, ReaderOptions};
@@ -23,7 +23,7 @@ impl S3Source {
         options: &SyncOptions,
         rate_limit: &RateLimit,
     ) -> Result<Self, SourceError> {
-        Ok(Self { bucket: bucket(location, key, options, rate_limit)? })
+        Ok(Self { bucket: open_bucket(location, key, options, rate_limit)? })
     }
 
     /// Lists the files under the prefix.

@@ -114,8 +114,8 @@ impl SftpSource {
             credentials: Credentials::load(key, &options.sftp_key_file)?,
             known_hosts,
             settle_ms: options.settle_s * 1_000,
-            connect_timeout: options.connect(),
-            idle_timeout: options.idle(),
+            connect_timeout: options.connect_timeout(),
+            idle_timeout: options.idle_timeout(),
             rate_limit: rate_limit.clone(),
         })
     }

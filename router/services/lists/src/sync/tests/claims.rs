@@ -1,4 +1,6 @@
 //! Tests of sync scheduling, claims (a router's exclusive lease on a sync) and takeover after a failure.
+//!
+//! `never_ready` stalls a sync before activation, and `next_ms: 1` makes one overdue.
 
 use dnc_cluster::testing::ProposalLoss;
 use dnc_core::registry::{Claim, Schedule, VersionState};
@@ -46,7 +48,11 @@ async fn due_registry_is_synced_and_rescheduled() {
     assert_eq!(fixture.registry().sync.claim, None);
     fixture.syncs.tick(next_ms).await;
     let record = wait_for_record(&fixture).await;
-    assert_eq!((record.outcome, record.trigger, record.added), (Outcome::Done, Trigger::Schedule, 2), "{record:?}");
+    assert_eq!(
+        (record.outcome, record.trigger, record.added),
+        (SyncOutcome::Done, SyncTrigger::Schedule, 2),
+        "{record:?}"
+    );
     let registry = fixture.registry();
     assert_eq!(registry.sync.claim, None);
     assert!(registry.sync.next_ms.is_some_and(|next_ms| next_ms > now_ms));
@@ -66,20 +72,20 @@ async fn router_with_scheduling_disabled_does_not_claim() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn second_router_is_rejected_with_the_claim_holder() {
+async fn second_router_gets_an_error_that_names_the_claim_holder() {
     let dir = tempfile::tempdir().expect("temp dir");
     let first = setup(&dir);
     first.fake.never_ready();
     let url = format!("file://{}", dir.path().display());
     let second = Fixture::with_cluster(first.fake.clone(), &url, options());
     let second = second.syncs.with_address("r2:2");
-    let started = first.syncs.start("federal").await.expect("started");
+    let handle = first.syncs.start("federal").await.expect("started");
     let error = second.start("federal").await.expect_err("already syncing");
     assert!(matches!(&error, Error::AlreadySyncing(router) if router == "r1:1"), "{error}");
     let local = first.syncs.running(&first.registry()).expect("the sync is running");
-    assert_eq!((local.sync_id, local.router.as_str(), local.progress.is_some()), (started.sync_id, "r1:1", true));
+    assert_eq!((local.sync_id, local.router.as_str(), local.progress.is_some()), (handle.sync_id, "r1:1", true));
     let remote = second.running(&first.registry()).expect("the sync is running");
-    assert_eq!((remote.sync_id, remote.progress), (started.sync_id, None));
+    assert_eq!((remote.sync_id, remote.progress), (handle.sync_id, None));
 }
 
 #[tokio::test(start_paused = true)]
@@ -90,7 +96,7 @@ async fn a_router_that_loses_its_claim_stops_before_it_activates() {
     fixture.syncs.start("federal").await.expect("started");
     fixture.fake.lose_proposals(|change| matches!(change, Change::ClaimSync { .. }).then_some(ProposalLoss::Request));
     let record = wait_for_record(&fixture).await;
-    assert_eq!(record.outcome, Outcome::Failed);
+    assert_eq!(record.outcome, SyncOutcome::Failed);
     assert!(record.message.contains("claim"), "{}", record.message);
     let registry = fixture.registry();
     assert_eq!(registry.active, None);
@@ -108,7 +114,7 @@ async fn shutdown_aborts_the_sync_and_leaves_it_due() {
     fixture.syncs.tick(clock::now_ms()).await;
     fixture.syncs.stop.cancel();
     let record = wait_for_record(&fixture).await;
-    assert_eq!(record.outcome, Outcome::Failed);
+    assert_eq!(record.outcome, SyncOutcome::Failed);
     assert!(record.message.contains("shutting down"), "{}", record.message);
     let registry = fixture.registry();
     assert_eq!((registry.sync.next_ms, registry.active), (Some(1), None));
@@ -123,13 +129,13 @@ async fn abandoned_sync_is_recorded_and_taken_over() {
     let id = fixture.registry().id;
     fixture.fake.change(Change::ScheduleSync { registry: id, next_ms: 1 });
     let now_ms = clock::now_ms();
-    let claim = Claim { sync: 7, router: "gone:1".into(), since_ms: now_ms - 60_001, until_ms: now_ms - 1 };
+    let claim = Claim { sync: 7, router: "gone:1".into(), started_ms: now_ms - 60_001, expires_ms: now_ms - 1 };
     fixture.fake.change(Change::ClaimSync { registry: id, claim });
     fixture.syncs.tick(now_ms).await;
     let cluster = fixture.fake.shared();
     let snapshot = cluster.wait_for(MAX_WAIT, |catalog| catalog.registries[&id].sync.history.len() == 2);
     let snapshot = snapshot.await.expect("taken over");
     let outcomes: Vec<_> = snapshot.catalog.registries[&id].sync.history.iter().map(|record| record.outcome).collect();
-    assert_eq!(outcomes, [Outcome::Failed, Outcome::Done]);
+    assert_eq!(outcomes, [SyncOutcome::Failed, SyncOutcome::Done]);
     assert!(snapshot.catalog.registries[&id].sync.history[0].message.contains("gone:1"));
 }

@@ -15,7 +15,7 @@ async fn setup_synced(replies: Vec<Reply>) -> (Fixture, MockServer) {
     let server = MockServer::start([Reply::file(LIST)].into_iter().chain(replies)).await;
     let fixture = Fixture::new(&server.url(&path()), options()).with_key("the-key");
     let first = fixture.sync().await;
-    assert_eq!((first.outcome, first.added), (Outcome::Done, 2), "{first:?}");
+    assert_eq!((first.outcome, first.added), (SyncOutcome::Done, 2), "{first:?}");
     (fixture, server)
 }
 
@@ -24,7 +24,7 @@ async fn assert_sync_fails(replies: Vec<Reply>, expected: &str, requests: usize)
     let (fixture, server) = setup_synced(replies).await;
     let active = fixture.registry().active;
     let failed = fixture.sync().await;
-    assert_eq!(failed.outcome, Outcome::Failed, "{failed:?}");
+    assert_eq!(failed.outcome, SyncOutcome::Failed, "{failed:?}");
     let message = &failed.message;
     assert!(message.contains(expected), "{message}");
     assert!(message.contains(&format!("http://{}/lists/", server.address)), "{message}");
@@ -39,11 +39,11 @@ async fn sends_the_key_and_refetches_only_if_the_etag_changed() {
     let changed = Reply::with_headers("201,5550101\n", "ETag: \"two\"\r\n");
     let server = MockServer::start([tagged, Reply::status("304 Not Modified", ""), changed]).await;
     let fixture = Fixture::new(&server.url(&path()), options()).with_key("the-key");
-    assert_eq!(fixture.sync().await.outcome, Outcome::Done);
+    assert_eq!(fixture.sync().await.outcome, SyncOutcome::Done);
     let unchanged = fixture.sync().await;
-    assert_eq!(unchanged.outcome, Outcome::Skipped, "{unchanged:?}");
+    assert_eq!(unchanged.outcome, SyncOutcome::Skipped, "{unchanged:?}");
     let record = fixture.sync().await;
-    assert_eq!((record.outcome, record.removed, fixture.listed_count()), (Outcome::Done, 1, 1), "{record:?}");
+    assert_eq!((record.outcome, record.removed, fixture.listed_count()), (SyncOutcome::Done, 1, 1), "{record:?}");
     let requests = server.requests();
     assert!(requests.iter().all(|request| request.to_lowercase().contains("authorization: bearer the-key")));
     assert!(!requests[0].to_lowercase().contains("if-none-match"));
@@ -54,7 +54,7 @@ async fn sends_the_key_and_refetches_only_if_the_etag_changed() {
 async fn unchanged_list_without_etag_is_fetched_but_not_reimported() {
     let (fixture, server) = setup_synced(Vec::new()).await;
     let active = fixture.registry().active;
-    assert_eq!(fixture.sync().await.outcome, Outcome::Skipped);
+    assert_eq!(fixture.sync().await.outcome, SyncOutcome::Skipped);
     assert_eq!((fixture.registry().active, server.requests().len()), (active, 2));
 }
 
@@ -67,7 +67,7 @@ async fn transient_failures_are_retried() {
     ];
     let (fixture, server) = setup_synced(replies).await;
     let record = fixture.sync().await;
-    assert_eq!((record.outcome, record.removed), (Outcome::Done, 1), "{record:?}");
+    assert_eq!((record.outcome, record.removed), (SyncOutcome::Done, 1), "{record:?}");
     assert_eq!(server.requests().len(), 4);
 }
 
@@ -106,7 +106,7 @@ async fn retry_after_is_honored() {
     let busy = Reply::status("429 Too Many Requests", "Retry-After: 1\r\n");
     let (fixture, _server) = setup_synced(vec![busy, Reply::file("201,5550101\n")]).await;
     let start = Instant::now();
-    assert_eq!(fixture.sync().await.outcome, Outcome::Done);
+    assert_eq!(fixture.sync().await.outcome, SyncOutcome::Done);
     assert!(start.elapsed() >= Duration::from_secs(1));
 }
 
@@ -116,7 +116,7 @@ async fn redirects_are_limited_and_do_not_leak_the_key() {
     let redirect = |to: &str| Reply::status("302 Found", &format!("Location: {to}\r\n"));
     let (fixture, _server) = setup_synced(vec![redirect(&target.url(&format!("/{}", list_name("201"))))]).await;
     let record = fixture.sync().await;
-    assert_eq!((record.outcome, record.removed), (Outcome::Done, 1), "{record:?}");
+    assert_eq!((record.outcome, record.removed), (SyncOutcome::Done, 1), "{record:?}");
     let request = target.requests()[0].to_lowercase();
     assert!(!request.contains("the-key") && !request.contains("in-the-query"), "{request}");
     // A redirect loop.
@@ -143,9 +143,9 @@ async fn dated_url_uses_the_latest_day_with_a_file() {
     let registry = fixture.fake.snapshot().catalog.registry_named("people").expect("registry exists").clone();
     let settings = Settings { fetch: fixture.registry().settings.fetch, rate_limit: 1_000, ..registry.settings };
     fixture.fake.change(Change::UpdateRegistry { registry: registry.id, edition: registry.edition, settings });
-    let started = fixture.syncs.start("people").await.expect("started");
-    let record = fixture.syncs.wait(&started, MAX_WAIT).await.expect("the sync should finish");
-    assert_eq!((record.outcome, record.added), (Outcome::Done, 1), "{record:?}");
+    let handle = fixture.syncs.start("people").await.expect("started");
+    let record = fixture.syncs.wait(&handle, MAX_WAIT).await.expect("the sync should finish");
+    assert_eq!((record.outcome, record.added), (SyncOutcome::Done, 1), "{record:?}");
     let snapshot = fixture.fake.snapshot();
     let people = snapshot.catalog.registry_named("people").expect("registry exists");
     assert_eq!(people.active_version().expect("active").1.coverage.oldest_list_date(), Some(yesterday));
@@ -157,7 +157,7 @@ async fn undecryptable_key_fails_the_sync() {
     let fixture = Fixture::new(&server.url(&path()), options()).with_key("the-key");
     let fixture = Fixture { syncs: fixture.syncs.clone().with_secrets(Secrets::default()), ..fixture };
     let failed = fixture.sync().await;
-    assert_eq!(failed.outcome, Outcome::Failed);
+    assert_eq!(failed.outcome, SyncOutcome::Failed);
     assert!(failed.message.contains("key"), "{}", failed.message);
     assert_eq!(server.requests().len(), 0);
 }

@@ -1,6 +1,6 @@
 //! Tests of single-number lookups at a list's provider.
 
-use dnc_cluster::testing::{clear, listed, number};
+use dnc_cluster::testing::{clear_evaluation, listed_evaluation, number};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 
 use super::server::{MockServer, Reply};
@@ -15,7 +15,7 @@ async fn setup(reply: Reply) -> (Fixture, MockServer) {
     std::fs::write(dir.path().join(list_name("201")), LIST).expect("written");
     let server = MockServer::start([reply]).await;
     let fixture = Fixture::new(&format!("file://{}", dir.path().display()), options()).with_key("the-key");
-    assert_eq!(fixture.sync().await.outcome, Outcome::Done);
+    assert_eq!(fixture.sync().await.outcome, SyncOutcome::Done);
     fixture.update_fetch(|fetch| fetch.lookup_url = server.url("/one/{number}"));
     (fixture, server)
 }
@@ -24,15 +24,18 @@ async fn setup(reply: Reply) -> (Fixture, MockServer) {
 async fn lookup_compares_provider_and_local_results() {
     let (fixture, server) = setup(Reply::file(r#"{"listed": true}"#)).await;
     let lookup = |number: &'static str| fixture.syncs.lookup(DEFAULT_TENANT_ID, "federal", number);
-    fixture.fake.set_evaluation(number(NUMBER), listed("federal"));
+    fixture.fake.set_evaluation(number(NUMBER), listed_evaluation("federal"));
     let matching = lookup(NUMBER).await.expect("looked up");
-    assert_eq!((matching.provider_listed, matching.local, matching.agree()), (true, LocalStatus::Listed, Some(true)));
-    fixture.fake.set_evaluation(number(NUMBER), clear("federal"));
+    assert_eq!(
+        (matching.provider_listed, matching.local, matching.results_agree()),
+        (true, LocalStatus::Listed, Some(true))
+    );
+    fixture.fake.set_evaluation(number(NUMBER), clear_evaluation("federal"));
     let mismatch = lookup(NUMBER).await.expect("looked up");
-    assert_eq!((mismatch.local, mismatch.agree()), (LocalStatus::NotListed, Some(false)));
-    fixture.fake.set_evaluation(number("212-555-0100"), clear("other"));
+    assert_eq!((mismatch.local, mismatch.results_agree()), (LocalStatus::NotListed, Some(false)));
+    fixture.fake.set_evaluation(number("212-555-0100"), clear_evaluation("other"));
     let uncovered = lookup("212-555-0100").await.expect("looked up");
-    assert_eq!((uncovered.local, uncovered.agree()), (LocalStatus::NotCovered, None));
+    assert_eq!((uncovered.local, uncovered.results_agree()), (LocalStatus::NotCovered, None));
     let request = &server.requests()[0];
     assert!(request.starts_with("GET /one/12015550100 "), "{request}");
     assert!(request.to_lowercase().contains("authorization: bearer the-key"), "{request}");

@@ -74,7 +74,7 @@ impl Fixture {
         self.fake.snapshot().catalog.registry_named("federal").expect("registry exists").clone()
     }
 
-    /// Updates the fetch settings of the `federal` registry.
+    /// Updates the fetch settings of the `federal` registry. `edition` is its resource version.
     fn update_fetch(&self, change: impl FnOnce(&mut FetchSettings)) {
         let registry = self.registry();
         let empty = FetchSettings { url: String::new(), lookup_url: String::new(), key: None };
@@ -87,8 +87,8 @@ impl Fixture {
 
     /// Runs a sync to completion and returns its history record.
     async fn sync(&self) -> SyncRecord {
-        let started = self.syncs.start("federal").await.expect("started");
-        self.syncs.wait(&started, MAX_WAIT).await.expect("the sync should finish")
+        let handle = self.syncs.start("federal").await.expect("started");
+        self.syncs.wait(&handle, MAX_WAIT).await.expect("the sync should finish")
     }
 
     /// Counts the numbers in the active version.
@@ -103,22 +103,22 @@ async fn directory_files_are_imported_together_and_once() {
     let write = |name: &str, content: &str| std::fs::write(dir.path().join(name), content).expect("written");
     let fixture = Fixture::new(&format!("file://{}", dir.path().display()), options());
     let empty = fixture.sync().await;
-    assert_eq!((empty.outcome, empty.message.as_str()), (Outcome::Skipped, "the source has no list yet"));
+    assert_eq!((empty.outcome, empty.message.as_str()), (SyncOutcome::Skipped, "the source has no list yet"));
 
     write(&list_name("201"), LIST);
     write(&list_name("818"), "818,5550100\n");
     write("half.txt.part", "201,55501");
     let first = fixture.sync().await;
-    assert_eq!((first.outcome, first.added, first.removed), (Outcome::Done, 3, 0), "{first:?}");
-    assert_eq!((first.trigger, first.version), (Trigger::Request, fixture.registry().active));
+    assert_eq!((first.outcome, first.added, first.removed), (SyncOutcome::Done, 3, 0), "{first:?}");
+    assert_eq!((first.trigger, first.version), (SyncTrigger::Request, fixture.registry().active));
 
     let again = fixture.sync().await;
-    assert_eq!(again.outcome, Outcome::Skipped, "{again:?}");
+    assert_eq!(again.outcome, SyncOutcome::Skipped, "{again:?}");
     assert!(again.message.contains("is up to date"), "{}", again.message);
 
     write(&list_name("201"), "201,5550101\n");
     let changed = fixture.sync().await;
-    assert_eq!((changed.outcome, changed.removed, fixture.listed_count()), (Outcome::Done, 1, 2), "{changed:?}");
+    assert_eq!((changed.outcome, changed.removed, fixture.listed_count()), (SyncOutcome::Done, 1, 2), "{changed:?}");
 }
 
 #[tokio::test]
@@ -127,14 +127,14 @@ async fn invalid_list_keeps_active_version_and_reports_the_line() {
     let write = |content: &str| std::fs::write(dir.path().join(list_name("201")), content).expect("written");
     let fixture = Fixture::new(&format!("file://{}", dir.path().display()), options());
     write(LIST);
-    assert_eq!(fixture.sync().await.outcome, Outcome::Done);
+    assert_eq!(fixture.sync().await.outcome, SyncOutcome::Done);
     write("201,5550100\n201,555x1999\n");
     let bad = fixture.sync().await;
-    assert_eq!((bad.outcome, fixture.listed_count()), (Outcome::Failed, 2), "{bad:?}");
+    assert_eq!((bad.outcome, fixture.listed_count()), (SyncOutcome::Failed, 2), "{bad:?}");
     assert!(bad.message.contains("line 2") && !bad.message.contains("x1999"), "{}", bad.message);
     assert_eq!(fixture.registry().state_at(u64::MAX), dnc_core::registry::RegistryState::Error);
     write(LIST);
-    assert_eq!(fixture.sync().await.outcome, Outcome::Skipped);
+    assert_eq!(fixture.sync().await.outcome, SyncOutcome::Skipped);
 }
 
 #[tokio::test]
@@ -182,22 +182,22 @@ async fn change_lists_apply_in_order_and_a_gap_is_held() {
     write_changes(8, &[(103, 'A'), (104, 'A')]);
     write_changes(7, &[(104, 'D'), (105, 'A')]);
     let first = fixture.sync().await;
-    assert_eq!((first.outcome, fixture.listed_count()), (Outcome::Done, 5), "{first:?}");
+    assert_eq!((first.outcome, fixture.listed_count()), (SyncOutcome::Done, 5), "{first:?}");
     let again = fixture.sync().await;
-    assert_eq!(again.outcome, Outcome::Skipped, "{again:?}");
+    assert_eq!(again.outcome, SyncOutcome::Skipped, "{again:?}");
 
     write_changes(5, &[(100, 'D'), (107, 'A')]);
     let held = fixture.sync().await;
-    assert_eq!((held.outcome, fixture.listed_count()), (Outcome::Held, 5), "{held:?}");
+    assert_eq!((held.outcome, fixture.listed_count()), (SyncOutcome::Held, 5), "{held:?}");
     assert!(held.message.contains("a change list may be missing"), "{}", held.message);
-    assert_eq!(fixture.sync().await.outcome, Outcome::Skipped, "a held list must not be reimported");
+    assert_eq!(fixture.sync().await.outcome, SyncOutcome::Skipped, "a held list must not be reimported");
     write_changes(6, &[(106, 'A')]);
     let gap_filled = fixture.sync().await;
-    assert_eq!((gap_filled.outcome, fixture.listed_count()), (Outcome::Done, 6), "{gap_filled:?}");
+    assert_eq!((gap_filled.outcome, fixture.listed_count()), (SyncOutcome::Done, 6), "{gap_filled:?}");
 }
 
 #[tokio::test]
-async fn unrelated_files_are_merged_and_newer_dates_supersede() {
+async fn files_are_merged_and_only_the_newest_dated_one_is_used() {
     let dir = tempfile::tempdir().expect("temp dir");
     let write = |name: &str, content: &str| std::fs::write(dir.path().join(name), content).expect("written");
     let fixture = Fixture::new("file:///nowhere", options());
@@ -208,20 +208,20 @@ async fn unrelated_files_are_merged_and_newer_dates_supersede() {
     let settings = Settings { fetch: Some(fetch), rate_limit: 1_000, ..people().settings };
     fixture.fake.change(Change::UpdateRegistry { registry: people().id, edition: people().edition, settings });
     let sync = async || {
-        let started = fixture.syncs.start("people").await.expect("started");
-        fixture.syncs.wait(&started, MAX_WAIT).await.expect("the sync should finish")
+        let handle = fixture.syncs.start("people").await.expect("started");
+        fixture.syncs.wait(&handle, MAX_WAIT).await.expect("the sync should finish")
     };
     write("east.csv", "phone\n2015550100\n2015550101\n");
     write("west.csv", "phone\n2135550100\n2135550101\n2135550102\n");
     write("north-2026-11-02.csv", "phone\n2075550100\n2075550101\n");
     write("north-2026-11-09.csv", "phone\n2075550101\n2075550102\n");
     let first = sync().await;
-    assert_eq!((first.outcome, first.added), (Outcome::Done, 7), "{first:?}");
-    assert_eq!(sync().await.outcome, Outcome::Skipped);
+    assert_eq!((first.outcome, first.added), (SyncOutcome::Done, 7), "{first:?}");
+    assert_eq!(sync().await.outcome, SyncOutcome::Skipped);
     // The numbers of a deleted file stay listed until an operator forces the new version.
     std::fs::remove_file(dir.path().join("west.csv")).expect("removed");
     let held = sync().await;
-    assert_eq!((held.outcome, fixture.fake.numbers("people").len()), (Outcome::Held, 7), "{held:?}");
+    assert_eq!((held.outcome, fixture.fake.numbers("people").len()), (SyncOutcome::Held, 7), "{held:?}");
 }
 
 #[tokio::test]
@@ -235,7 +235,7 @@ async fn file_name_pattern_selects_the_newest_state_list() {
     let fetch = Some(FetchSettings { url, lookup_url: String::new(), key: None });
     let reading = dnc_core::registry::ParseSettings {
         names: Some("no call {date:%m%d%Y}".parse().expect("valid pattern")),
-        covers: Some(dnc_core::tenant::AreaSet::These(["214".parse().expect("valid area code")].into())),
+        covers: Some(dnc_core::tenant::AreaSet::Only(["214".parse().expect("valid area code")].into())),
         ..Default::default()
     };
     let settings = Settings { jurisdiction: "TX".into(), fetch, reading, rate_limit: 1_000, ..texas().settings };
@@ -243,9 +243,9 @@ async fn file_name_pattern_selects_the_newest_state_list() {
     let file_name = |days: i64| format!("no call {}.csv", days_ago(days).strftime("%m%d%Y"));
     write(file_name(100), "phone\n2145550100\n2145550101\n");
     write(file_name(9), "phone\n2145550101\n2145550102\n2145550103\n");
-    let started = fixture.syncs.start("tx").await.expect("started");
-    let record = fixture.syncs.wait(&started, MAX_WAIT).await.expect("the sync should finish");
-    assert_eq!((record.outcome, record.added), (Outcome::Done, 3), "expected only the newest file: {record:?}");
+    let handle = fixture.syncs.start("tx").await.expect("started");
+    let record = fixture.syncs.wait(&handle, MAX_WAIT).await.expect("the sync should finish");
+    assert_eq!((record.outcome, record.added), (SyncOutcome::Done, 3), "expected only the newest file: {record:?}");
     assert_eq!(texas().active_version().expect("active").1.coverage.oldest_list_date(), Some(days_ago(9)));
 }
 

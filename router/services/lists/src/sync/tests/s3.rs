@@ -40,9 +40,9 @@ async fn a_list_in_a_bucket_is_loaded_once() {
     let server = mock_bucket(LIST).await;
     let fixture = Fixture::new("s3://lists/federal", options_for(&server)).with_key("id:secret");
     let record = fixture.sync().await;
-    assert_eq!((record.outcome, record.added), (Outcome::Done, 2), "{record:?} {:?}", server.requests());
+    assert_eq!((record.outcome, record.added), (SyncOutcome::Done, 2), "{record:?} {:?}", server.requests());
     let again = fixture.sync().await;
-    assert_eq!(again.outcome, Outcome::Skipped, "{again:?}");
+    assert_eq!(again.outcome, SyncOutcome::Skipped, "{again:?}");
     let requests = server.requests();
     assert!(requests.iter().all(|request| request.contains("AWS4-HMAC-SHA256 Credential=id/")), "{requests:?}");
     assert!(requests.iter().all(|request| !request.contains("secret")), "{requests:?}");
@@ -55,7 +55,7 @@ async fn credential_errors_are_explained_without_the_secret() {
     let server = mock_bucket(LIST).await;
     let fixture = Fixture::new("s3://others/federal", options_for(&server)).with_key("id:secret");
     let failed = fixture.sync().await;
-    assert_eq!(failed.outcome, Outcome::Failed);
+    assert_eq!(failed.outcome, SyncOutcome::Failed);
     assert!(failed.message.contains("the key is wrong or missing"), "{}", failed.message);
     assert!(!failed.message.contains("secret"), "{}", failed.message);
     let malformed_key = Fixture::new("s3://lists/federal", options_for(&server)).with_key("secret");

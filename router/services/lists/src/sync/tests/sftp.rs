@@ -30,7 +30,8 @@ impl Drop for Sshd {
 impl Sshd {
     async fn start() -> Self {
         assert!(Path::new(SSHD).exists(), "{SSHD} is missing; install it with tools/setup.sh --tests");
-        // Not directly in /tmp: sshd rejects parent directories that others can write to, unless `StrictModes` is off.
+        // sshd rejects key files under a world-writable directory such as /tmp, so the configuration turns
+        // `StrictModes` off.
         let dir = tempfile::tempdir().expect("temp dir");
         for key in ["host", "user", "stranger"] {
             let status = Command::new("ssh-keygen")
@@ -97,14 +98,14 @@ async fn lists_are_fetched_from_a_real_server() {
     write("half.txt.filepart", "201,55");
     let fixture = Fixture::new(&server.url(), server.options("user", "known"));
     let record = fixture.sync().await;
-    assert_eq!((record.outcome, record.added), (Outcome::Done, 3), "{record:?}");
+    assert_eq!((record.outcome, record.added), (SyncOutcome::Done, 3), "{record:?}");
     let again = fixture.sync().await;
-    assert_eq!(again.outcome, Outcome::Skipped, "{again:?}");
+    assert_eq!(again.outcome, SyncOutcome::Skipped, "{again:?}");
     // A file that spans several SFTP packets.
     let large: String = (0..6_000).map(|line| format!("201,555{line:04}\n")).collect();
     write(&list_name("201"), &large);
     let more = fixture.sync().await;
-    assert_eq!((more.outcome, fixture.listed_count()), (Outcome::Done, 6_001), "{more:?}");
+    assert_eq!((more.outcome, fixture.listed_count()), (SyncOutcome::Done, 6_001), "{more:?}");
 }
 
 #[tokio::test]
@@ -116,16 +117,16 @@ async fn private_key_can_be_stored_in_the_registry() {
         Fixture::new(&server.url(), SyncOptions { sftp_key_file: String::new(), ..server.options("", "known") });
     let fixture = fixture.with_key(&key);
     let record = fixture.sync().await;
-    assert_eq!(record.outcome, Outcome::Done, "{record:?}");
+    assert_eq!(record.outcome, SyncOutcome::Done, "{record:?}");
 }
 
 #[tokio::test]
 async fn untrusted_user_and_host_keys_are_rejected() {
     let server = Sshd::start().await;
-    let expect_error = async |options: SyncOptions, expect_error: &str| {
+    let expect_error = async |options: SyncOptions, expected_message: &str| {
         let failed = Fixture::new(&server.url(), options).sync().await;
-        assert_eq!(failed.outcome, Outcome::Failed);
-        assert!(failed.message.contains(expect_error), "{}", failed.message);
+        assert_eq!(failed.outcome, SyncOutcome::Failed);
+        assert!(failed.message.contains(expected_message), "{}", failed.message);
     };
     expect_error(server.options("stranger", "known"), "rejected this user's key or password").await;
     expect_error(server.options("user", "nobody-known"), "not in the known hosts file").await;

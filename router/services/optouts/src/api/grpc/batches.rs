@@ -1,4 +1,5 @@
-//! gRPC handlers for bulk writes of opt-outs and exemptions.
+//! gRPC handlers for bulk writes of opt-outs and exemptions. `Call::attributed` sets a request's author to the
+//! signed-in user, if any.
 
 use dnc_api::{Call, Error, Result};
 use dnc_core::failure::InvalidField;
@@ -7,7 +8,7 @@ use dnc_diagnostic::Diagnostic;
 use dnc_proto::v1;
 
 use crate::OptOutsApi;
-use crate::suppress::{self, BulkItemResult, BulkWriteResult, Outcome, Suppressions};
+use crate::suppress::{self, BulkItemOutcome, BulkItemResult, BulkWriteResult, Suppressions};
 
 impl OptOutsApi {
     pub(crate) async fn bulk_add_suppressions(
@@ -52,20 +53,20 @@ impl OptOutsApi {
 
     /// Returns a handle that stops writing before the client's timeout, so that the client learns each item's outcome.
     fn suppressions_for(&self, call: &Call) -> Suppressions {
-        self.suppressions.with_timeout(dnc_pipeline::budget(call.timeout, call.settings.write_deadline))
+        self.suppressions.with_timeout(dnc_pipeline::time_budget(call.timeout, call.settings.write_timeout))
     }
 }
 
 /// Converts a bulk write's error, listing the positions of any malformed items.
 fn bulk_error(field: &'static str, error: suppress::Error) -> Error {
-    let suppress::Error::Malformed(item_errors) = &error else { return error.into() };
+    let suppress::Error::InvalidItems(item_errors) = &error else { return error.into() };
     // A gRPC status message has a length limit.
     let item_errors: Vec<String> =
         item_errors.iter().take(100).map(|item| format!("{field}[{}].{}", item.position, item.error)).collect();
     InvalidField::new(field, format!("{error}: {}", item_errors.join("; "))).with_code("invalid_items").into()
 }
 
-fn exemptions_response(response: BulkWriteResult) -> v1::BulkExemptionsResponse {
+fn exemptions_response(result: BulkWriteResult) -> v1::BulkExemptionsResponse {
     let to_proto = |item: BulkItemResult| {
         let (outcome, diagnostic) = outcome_to_proto(item.outcome);
         v1::ExemptionResult {
@@ -77,16 +78,16 @@ fn exemptions_response(response: BulkWriteResult) -> v1::BulkExemptionsResponse 
             kept: item.kept,
         }
     };
-    let request_id = response.request_id.to_string();
-    v1::BulkExemptionsResponse { request_id, results: response.items.into_iter().map(to_proto).collect() }
+    let request_id = result.request_id.to_string();
+    v1::BulkExemptionsResponse { request_id, results: result.items.into_iter().map(to_proto).collect() }
 }
 
-fn suppressions_response(response: BulkWriteResult) -> v1::BulkSuppressionsResponse {
+fn suppressions_response(result: BulkWriteResult) -> v1::BulkSuppressionsResponse {
     v1::BulkSuppressionsResponse {
-        request_id: response.request_id.to_string(),
-        results: response.items.into_iter().map(suppression_result).collect(),
-        notes: dnc_diagnostic::messages(&response.notes),
-        diagnostics: response.notes.into_iter().collect(),
+        request_id: result.request_id.to_string(),
+        results: result.items.into_iter().map(suppression_result).collect(),
+        notes: dnc_diagnostic::messages(&result.notes),
+        diagnostics: result.notes.into_iter().collect(),
     }
 }
 
@@ -104,12 +105,12 @@ fn suppression_result(item: BulkItemResult) -> v1::SuppressionResult {
     }
 }
 
-fn outcome_to_proto(outcome: Outcome) -> (v1::WriteOutcome, Option<Diagnostic>) {
+fn outcome_to_proto(outcome: BulkItemOutcome) -> (v1::WriteOutcome, Option<Diagnostic>) {
     let kind = match outcome {
-        Outcome::Acknowledged => v1::WriteOutcome::Acknowledged,
-        Outcome::Rejected(_) => v1::WriteOutcome::Refused,
-        Outcome::NotApplied(_) => v1::WriteOutcome::NotDone,
-        Outcome::Unknown => v1::WriteOutcome::Unknown,
+        BulkItemOutcome::Acknowledged => v1::WriteOutcome::Acknowledged,
+        BulkItemOutcome::Rejected(_) => v1::WriteOutcome::Refused,
+        BulkItemOutcome::NotApplied(_) => v1::WriteOutcome::NotDone,
+        BulkItemOutcome::Unknown => v1::WriteOutcome::Unknown,
     };
     (kind, outcome.diagnostic())
 }

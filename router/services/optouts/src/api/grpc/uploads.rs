@@ -1,4 +1,5 @@
-//! The RPCs of `UploadService`.
+//! gRPC handlers for uploads of opt-out, removal and exemption files. Each stream is a header followed by the file's
+//! chunks.
 
 use dnc_api::grpc::Requests;
 use dnc_api::{Call, Result, header_and_file};

@@ -1,4 +1,7 @@
 //! REST handlers for bulk writes of opt-outs and exemptions.
+//!
+//! In responses, `refused` means permanently rejected, `not_done` means not applied and safe to retry, and `unknown`
+//! means possibly applied.
 
 use std::sync::Arc;
 
@@ -18,7 +21,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::OptOutsApi;
-use crate::suppress::{BulkItemResult, BulkWriteResult, Error, Outcome};
+use crate::suppress::{BulkItemOutcome, BulkItemResult, BulkWriteResult, Error};
 
 /// The maximum number of malformed items listed in an error response. Its `detail` has the total.
 const MAX_ITEM_ERRORS: usize = 1_000;
@@ -197,7 +200,7 @@ async fn respond(
         BulkKind::Additions | BulkKind::Exemptions => format!("#/items/{position}/{}", error.field),
     };
     write.await.map(|write| build_response(&write, kind)).map_err(|error| match &error {
-        Error::Malformed(item_errors) => {
+        Error::InvalidItems(item_errors) => {
             let listed = item_errors.iter().take(MAX_ITEM_ERRORS);
             Problem::from_failure(&error)
                 .with_field_errors(listed.map(|item| (pointer(item.position, &item.error), &item.error)))
@@ -220,10 +223,10 @@ fn build_response(result: &BulkWriteResult, kind: BulkKind) -> (StatusCode, Json
     };
     for (position, item) in result.items.iter().enumerate() {
         let (outcome, count) = match &item.outcome {
-            Outcome::Acknowledged => ("acknowledged", &mut body.acknowledged),
-            Outcome::Rejected(_) => ("refused", &mut body.refused),
-            Outcome::NotApplied(_) => ("not_done", &mut body.not_done),
-            Outcome::Unknown => ("unknown", &mut body.unknown),
+            BulkItemOutcome::Acknowledged => ("acknowledged", &mut body.acknowledged),
+            BulkItemOutcome::Rejected(_) => ("refused", &mut body.refused),
+            BulkItemOutcome::NotApplied(_) => ("not_done", &mut body.not_done),
+            BulkItemOutcome::Unknown => ("unknown", &mut body.unknown),
         };
         *count += 1;
         body.results.push(item_outcome(position, item, outcome, kind));
@@ -240,7 +243,7 @@ fn item_outcome(position: usize, item: &BulkItemResult, outcome: &'static str, k
         suppression_id: item.id.filter(|_| kind != BulkKind::Exemptions).map(|id| id.to_string()),
         exemption_id: item.id.filter(|_| kind == BulkKind::Exemptions).map(|id| id.to_string()),
         phone_number: item.number.map(|number| number.to_string()),
-        removed: (kind == BulkKind::Removals && item.outcome == Outcome::Acknowledged).then_some(item.removed),
+        removed: (kind == BulkKind::Removals && item.outcome == BulkItemOutcome::Acknowledged).then_some(item.removed),
         kept: item.kept,
         exemptions_ended: item.exemptions_ended,
         error: diagnostic.as_ref().map(ToString::to_string),

@@ -1,4 +1,7 @@
-//! Uploads that grant exemptions, and may withdraw those that their source no longer has.
+//! Uploads that grant exemptions. With `replace`, an upload also withdraws the exemptions from the same source (such as
+//! a CRM) that the file omits.
+//!
+//! In the API, `ground` is an exemption's basis, and an item's `kept` is 1 if a later event outdates it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,14 +16,14 @@ use dnc_proto::v1::{
 use jiff::Zoned;
 
 use super::{
-    Content, MAX_BATCH_ROWS, MAX_REJECT_BYTES, UploadReport, UploadedFile, column_mappings, failure_reason,
+    MAX_BATCH_ROWS, MAX_REJECT_BYTES, SeekableContent, UploadReport, UploadedFile, column_mappings, failure_reason,
     read_blocking, send_with_retries, split_items,
 };
 use crate::exempt::{Exemptions, Grant};
 use crate::file::RejectTable;
 use crate::file::exemptions::{self, ExemptionFile, ExemptionRow, ReadOptions};
 use crate::file::replace::{self, ExemptionStore, Withdrawals};
-use crate::suppress::{Error, Outcome};
+use crate::suppress::{BulkItemOutcome, Error};
 
 /// File size limits, needed because all rows are kept in memory.
 const MAX_ROWS: u64 = 250_000;
@@ -59,7 +62,7 @@ impl ExemptionStore for TenantExemptions<'_> {
             anyhow!(failure_reason(error))
         })?;
         self.withdrawn.fetch_add(result.acknowledged(), Ordering::Relaxed);
-        Ok(result.items.iter().filter(|item| item.outcome != Outcome::Acknowledged).count())
+        Ok(result.items.iter().filter(|item| item.outcome != BulkItemOutcome::Acknowledged).count())
     }
 }
 
@@ -69,7 +72,7 @@ impl Exemptions {
         &self,
         tenant: TenantId,
         header: UploadExemptionsHeader,
-        file: UploadedFile<impl Content>,
+        file: UploadedFile<impl SeekableContent>,
     ) -> Result<UploadResult, Error> {
         let store = TenantExemptions { exemptions: self, tenant, withdrawn: AtomicU64::new(0) };
         let result = self.apply_file(&store, header, file).await;
@@ -80,7 +83,7 @@ impl Exemptions {
         &self,
         store: &TenantExemptions<'_>,
         header: UploadExemptionsHeader,
-        file: UploadedFile<impl Content>,
+        file: UploadedFile<impl SeekableContent>,
     ) -> Result<UploadResult, Error> {
         let options = read_options(&header, &file)?;
         let defaults = options.defaults.clone();
@@ -112,7 +115,7 @@ impl Exemptions {
             return Ok(report.finish());
         }
         if let Some(rejection) = rejection.filter(|_| !header.withdrawals_only) {
-            return Err(Error::File(withdrawals.rejection(&rejection)));
+            return Err(Error::InvalidFile(withdrawals.rejection(&rejection)));
         }
         // Withdraw before granting, so that the active exemptions never exceed those of either the old or the new file.
         withdrawals.apply(store, &header.source, &header.granted_by).await.map_err(interrupted)?;
@@ -153,7 +156,7 @@ impl Exemptions {
         };
         let result = send_with_retries(report.result.applied, || self.grant_bulk(tenant, request())).await?;
         for (row, item) in rows.iter().zip(result.items) {
-            let Outcome::Rejected(error) = item.outcome else {
+            let BulkItemOutcome::Rejected(error) = item.outcome else {
                 report.result.applied += 1;
                 continue;
             };
@@ -166,7 +169,7 @@ impl Exemptions {
 
 fn read_options(
     header: &UploadExemptionsHeader,
-    file: &UploadedFile<impl Content>,
+    file: &UploadedFile<impl SeekableContent>,
 ) -> Result<ReadOptions, InvalidField> {
     InvalidField::require("source", &header.source, MAX_TEXT_BYTES)?;
     InvalidField::require("granted_by", &header.granted_by, MAX_ID_BYTES)?;

@@ -14,7 +14,7 @@ use dnc_retry::RetryPolicy;
 use tokio::time::{Instant, sleep};
 
 use super::{MAX_REPORTED_LINES, RejectTable};
-use crate::suppress::{BulkWriteResult, Error, Outcome};
+use crate::suppress::{BulkItemOutcome, BulkWriteResult, Error};
 
 const MAX_BATCH_ROWS: usize = 5_000;
 /// How long a batch is retried.
@@ -23,14 +23,14 @@ const RETRY_POLICY: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(10
 const MAX_REJECT_BYTES: usize = 1 << 20;
 
 /// Content that a blocking thread can read twice.
-pub trait Content: Read + Seek + Send + 'static {}
+pub trait SeekableContent: Read + Seek + Send + 'static {}
 
-impl<R: Read + Seek + Send + 'static> Content for R {}
+impl<R: Read + Seek + Send + 'static> SeekableContent for R {}
 
 fn file_error(error: anyhow::Error) -> Error {
     let file_reason = error.downcast_ref::<dnc_files::ListFileError>().map(Diagnose::reason);
     let reason = file_reason.or_else(|| error.downcast_ref::<Diagnostic>().map(Diagnose::reason));
-    Error::File(reason.unwrap_or_else(|| reason!("file_unreadable")).message(format!("{error:#}")))
+    Error::InvalidFile(reason.unwrap_or_else(|| reason!("file_unreadable")).message(format!("{error:#}")))
 }
 
 async fn read_blocking<T: Send + 'static>(
@@ -44,7 +44,7 @@ fn failure_reason(error: Error) -> String {
     match error {
         Error::NotApplied { reason, .. } | Error::ImportStopped { reason, .. } => reason,
         Error::NotReady => "this router has not loaded the catalog yet".into(),
-        Error::Malformed(item_errors) => format!("a batch has {} invalid items", item_errors.len()),
+        Error::InvalidItems(item_errors) => format!("a batch has {} invalid items", item_errors.len()),
         Error::OutcomeUnknown { .. } | Error::Unconfirmed => {
             "a batch was not confirmed in time and may have been applied".into()
         }
@@ -72,13 +72,17 @@ where
                 });
             }
         };
-        if result.items.iter().any(|item| matches!(item.outcome, Outcome::Acknowledged | Outcome::Unknown)) {
+        if result
+            .items
+            .iter()
+            .any(|item| matches!(item.outcome, BulkItemOutcome::Acknowledged | BulkItemOutcome::Unknown))
+        {
             written = written.max(Some(result.acknowledged()));
         }
         let pending = result
             .items
             .iter()
-            .filter(|item| matches!(item.outcome, Outcome::NotApplied(_) | Outcome::Unknown))
+            .filter(|item| matches!(item.outcome, BulkItemOutcome::NotApplied(_) | BulkItemOutcome::Unknown))
             .count();
         if pending == 0 {
             return Ok(result);
@@ -152,7 +156,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_failure_of_a_later_batch_reports_how_much_was_applied() {
-        for failure in [not_applied, || Error::NotReady, || Error::Malformed(Vec::new()), || Error::UnknownRegistry] {
+        for failure in [not_applied, || Error::NotReady, || Error::InvalidItems(Vec::new()), || Error::UnknownRegistry]
+        {
             let message = send_with_retries(5_000, || ready(Err(failure()))).await.unwrap_err().to_string();
             assert!(message.contains("5000 entries were imported") && !message.contains("nothing was"), "{message}");
         }
@@ -162,7 +167,7 @@ mod tests {
     async fn a_failed_retry_counts_what_the_earlier_attempt_wrote() {
         let item =
             |outcome| BulkItemResult { outcome, id: None, number: None, removed: 0, kept: 0, exemptions_ended: 0 };
-        let items = vec![item(Outcome::Acknowledged), item(Outcome::Unknown)];
+        let items = vec![item(BulkItemOutcome::Acknowledged), item(BulkItemOutcome::Unknown)];
         let first = RefCell::new(Some(BulkWriteResult { request_id: RequestId(1), items, notes: Default::default() }));
         let error = send_with_retries(0, || ready(first.take().ok_or_else(not_applied))).await.unwrap_err();
         assert!(matches!(error, Error::ImportStopped { imported: 1, .. }), "{error}");

@@ -12,17 +12,20 @@ use dnc_proto::v1::{UploadRemovalsHeader, UploadResult, UploadSuppressionsHeader
 use tokio::sync::mpsc;
 
 use super::{
-    Content, MAX_BATCH_ROWS, MAX_REJECT_BYTES, UploadReport, UploadedFile, column_mappings, file_error, read_blocking,
-    send_with_retries,
+    MAX_BATCH_ROWS, MAX_REJECT_BYTES, SeekableContent, UploadReport, UploadedFile, column_mappings, file_error,
+    read_blocking, send_with_retries,
 };
-use crate::file::opt_outs::{self, Line};
+use crate::file::opt_outs::{self, NumberRow};
 use crate::file::{FieldMapper, RejectTable};
-use crate::suppress::{Addition, Bulk, BulkRemoval, BulkWriteResult, Error, Outcome, Suppressions, request_id_or_new};
+use crate::suppress::{
+    Addition, Bulk, BulkItemOutcome, BulkRemoval, BulkWriteResult, Error, Suppressions, request_id_or_new,
+};
 
 /// The maximum total size of the cells in a batch.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// The options shared by uploads of additions and removals.
+/// The options shared by uploads of additions and removals. `csv_column` selects the phone columns, and `partial` skips
+/// invalid rows instead of rejecting the file.
 struct UploadOptions {
     request_id: RequestId,
     csv_column: String,
@@ -36,7 +39,7 @@ impl Suppressions {
         &self,
         tenant: TenantId,
         header: UploadSuppressionsHeader,
-        file: UploadedFile<impl Content>,
+        file: UploadedFile<impl SeekableContent>,
     ) -> Result<UploadResult, Error> {
         let UploadSuppressionsHeader { csv_column, partial, dry_run, registry, reason, added_by, .. } = header;
         let UploadSuppressionsHeader { source, origin, scope, .. } = header;
@@ -50,7 +53,7 @@ impl Suppressions {
             FieldMapper::new(defaults, column_mappings(&header.column)?, dnc_clock::now_ms()).map_err(file_error)?;
         let options =
             UploadOptions { request_id: request_id_or_new(&header.request_id)?, csv_column, partial, dry_run };
-        let send = |fields: Option<&FieldMapper>, lines: &[Line], request_id| {
+        let send = |fields: Option<&FieldMapper>, lines: &[NumberRow], request_id| {
             let items = fields.iter().flat_map(|fields| lines.iter().map(|line| fields.to_request(line))).collect();
             self.add_bulk(tenant, Bulk { items, partial: true, request_id })
         };
@@ -62,7 +65,7 @@ impl Suppressions {
         &self,
         tenant: TenantId,
         header: UploadRemovalsHeader,
-        mut file: UploadedFile<impl Content>,
+        mut file: UploadedFile<impl SeekableContent>,
     ) -> Result<UploadResult, Error> {
         let UploadRemovalsHeader { csv_column, partial, dry_run, registry, reason, removed_by, scope, .. } = header;
         if !dry_run {
@@ -73,8 +76,8 @@ impl Suppressions {
         let defaults = BulkRemoval { registry, reason, removed_by, scope, partial: true, ..BulkRemoval::default() };
         let options =
             UploadOptions { request_id: request_id_or_new(&header.request_id)?, csv_column, partial, dry_run };
-        let send = |_: Option<&FieldMapper>, lines: &[Line], request_id| {
-            let phone_numbers = lines.iter().map(Line::phone_number).collect();
+        let send = |_: Option<&FieldMapper>, lines: &[NumberRow], request_id| {
+            let phone_numbers = lines.iter().map(NumberRow::phone_number).collect();
             self.remove_bulk(tenant, BulkRemoval { phone_numbers, request_id, ..defaults.clone() })
         };
         apply(file, options, None, send).await
@@ -82,15 +85,15 @@ impl Suppressions {
 }
 
 async fn apply<F: Future<Output = Result<BulkWriteResult, Error>>>(
-    mut file: UploadedFile<impl Content>,
+    mut file: UploadedFile<impl SeekableContent>,
     options: UploadOptions,
     mut fields: Option<FieldMapper>,
-    send: impl Fn(Option<&FieldMapper>, &[Line], String) -> F,
+    send: impl Fn(Option<&FieldMapper>, &[NumberRow], String) -> F,
 ) -> Result<UploadResult, Error> {
     file.read_options.csv_column = Some(options.csv_column).filter(|columns| !columns.is_empty());
     let (scan, rejects, fields, file) = read_blocking(move || {
         let mut rejects = RejectTable::new(MAX_REJECT_BYTES);
-        let mut reject = |line: &Line, error: &str| {
+        let mut reject = |line: &NumberRow, error: &str| {
             line.reject(&mut rejects, error);
             Ok(())
         };
@@ -100,7 +103,7 @@ async fn apply<F: Future<Output = Result<BulkWriteResult, Error>>>(
     })
     .await?;
     if let Some(error) = scan.error().filter(|_| !options.partial && !options.dry_run) {
-        return Err(Error::File(error));
+        return Err(Error::InvalidFile(error));
     }
     let mut report = UploadReport::new(
         scan.columns,
@@ -132,11 +135,11 @@ async fn apply<F: Future<Output = Result<BulkWriteResult, Error>>>(
 
 /// Sends the valid lines in batches. The same file always produces the same batches.
 fn read_batches(
-    file: UploadedFile<impl Content>,
+    file: UploadedFile<impl SeekableContent>,
     fields: Option<&FieldMapper>,
-    batches: &mpsc::Sender<Vec<Line>>,
+    batches: &mpsc::Sender<Vec<NumberRow>>,
 ) -> anyhow::Result<()> {
-    let send = |batch: Vec<Line>| batches.blocking_send(batch).map_err(|_| anyhow!("the upload was canceled"));
+    let send = |batch: Vec<NumberRow>| batches.blocking_send(batch).map_err(|_| anyhow!("the upload was canceled"));
     let (mut batch, mut bytes) = (Vec::new(), 0);
     opt_outs::read(&file.name, file.content, &file.read_options, &mut |line| {
         if line.number.is_err() || fields.is_some_and(|fields| fields.validation_error(&line).is_some()) {
@@ -157,7 +160,7 @@ fn read_batches(
     if batch.is_empty() { Ok(()) } else { send(batch) }
 }
 
-fn record_batch(report: &mut UploadReport, lines: &[Line], result: BulkWriteResult) {
+fn record_batch(report: &mut UploadReport, lines: &[NumberRow], result: BulkWriteResult) {
     for note in result.notes {
         if !report.result.diagnostics.contains(&note) {
             report.result.diagnostics.push(note);
@@ -166,7 +169,7 @@ fn record_batch(report: &mut UploadReport, lines: &[Line], result: BulkWriteResu
     for (line, item) in lines.iter().zip(result.items) {
         report.result.removed += item.removed;
         let error = match item.outcome {
-            Outcome::Rejected(error) => error,
+            BulkItemOutcome::Rejected(error) => error,
             _ if item.kept > 0 => reason!("newer_opt_out_kept")
                 .message("the number has an opt-out that is newer than this request, and it was kept"),
             _ => {

@@ -7,10 +7,10 @@ use super::*;
 use crate::import::areas::AreaCounts;
 use crate::import::error::Error;
 use crate::import::read::Entries;
-use crate::import::scope::Scope;
+use crate::import::scope::ImportScope;
 use crate::import::scope::tests::{list, lists};
 
-/// A registry without lists.
+/// Returns a registry without lists. `covers` is its default coverage.
 fn registry(kind: RegistryKind, jurisdiction: &str, covers: Option<AreaSet>) -> Registry {
     let fake = FakeCluster::bootstrapped();
     fake.create_registry("one", kind);
@@ -45,7 +45,7 @@ fn resolve_coverage(
     let mut lists = lists(vec![("a.txt", vec![list("a.txt", areas, None)])]);
     lists.entries = Entries::Full(blocks.into_sorted());
     let mut notes = Vec::new();
-    let scope = Scope::resolve(registry.kind, &declaration, &lists, &mut notes);
+    let scope = ImportScope::resolve(registry.kind, &declaration, &lists, &mut notes);
     match scope.map(|scope| scope.coverage(&AreaCounts::new())) {
         Ok(Coverage::Everywhere(_)) => Ok((None, dnc_diagnostic::messages(&notes))),
         Ok(Coverage::Areas(areas)) => Ok((Some(areas.len()), dnc_diagnostic::messages(&notes))),
@@ -127,7 +127,7 @@ fn registry_coverage_setting_is_the_default() {
         Ok((Some(1), Vec::new())),
         "the file overrides the default"
     );
-    let some = AreaSet::These(["214", "512"].map(|area| area.parse().expect("valid area code")).into());
+    let some = AreaSet::Only(["214", "512"].map(|area| area.parse().expect("valid area code")).into());
     let some = registry(RegistryKind::State, "TX", Some(some));
     assert_eq!(resolve_coverage(&some, &header_with(&[], false), &[], &[]), Ok((Some(2), Vec::new())));
     assert_eq!(resolve_coverage(&some, &header_with(&[], false), &["713"], &[]), Ok((Some(1), Vec::new())));

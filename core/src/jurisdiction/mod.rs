@@ -1,8 +1,8 @@
-//! Maps area codes and country calling codes ("areas") to jurisdictions ("places"): countries, states and provinces.
+//! Maps area codes and country calling codes ("areas") to jurisdictions: countries, states and provinces.
 //!
 //! `tools/areas.py` generates the table from a maintained source. An area code can be newer than the table, so a lookup
-//! has three results: known to be inside a jurisdiction, known to be outside it, or unknown. Any decision that leads to
-//! CLEAR requires the first.
+//! has three results: known to be inside a jurisdiction, known to be outside it, or unknown. A list that is declared to
+//! cover a whole jurisdiction covers only the areas known to be inside it.
 
 mod names;
 mod regions;
@@ -13,7 +13,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::regions::{RegionError, Regions, jurisdiction, summarize_areas};
+pub use self::regions::{RegionError, Regions, official_jurisdiction, summarize_areas};
 use self::table::TABLE;
 use crate::area::Area;
 use crate::registry::{RegistryKind, Settings};

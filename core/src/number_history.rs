@@ -13,7 +13,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// A query for the history of numbers in one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PastQuery {
+pub struct HistoryQuery {
     /// The tenant whose opt-outs and exemptions to return.
     pub tenant: TenantId,
     /// The numbers to look up.
@@ -22,14 +22,14 @@ pub struct PastQuery {
     pub versions: Vec<(RegistryId, VersionId)>,
 }
 
-/// The response to a [`PastQuery`].
+/// The response to a [`HistoryQuery`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PastPage {
+pub struct HistoryPage {
     /// The histories of a non-empty prefix of the queried numbers, in order.
     pub numbers: Vec<NumberHistory>,
     /// The queried versions that the shard no longer has.
     pub deleted: Vec<VersionId>,
-    /// The newest catalog revision that the shard knows to be in force.
+    /// The newest catalog revision that has been announced to the shard.
     pub revision: u64,
 }
 
@@ -46,7 +46,7 @@ pub struct NumberHistory {
 
 /// Returns the time from which a call counts as made after an opt-out request. Midnight UTC means that only the date is
 /// known. The request may have been made during a call on that date, so it takes effect at the end of that date in
-/// Hawaii.
+/// Hawaii (UTC-10), 34 hours later.
 pub fn request_effective_ms(requested_ms: u64) -> u64 {
     if requested_ms.is_multiple_of(24 * HOUR_MS) { requested_ms + 34 * HOUR_MS } else { requested_ms }
 }
@@ -66,14 +66,14 @@ impl NumberHistory {
     }
 
     /// Returns the opt-outs that had been requested by `at_ms` but were entered later.
-    pub fn pending(&self, at_ms: u64) -> Vec<OptOutFinding> {
+    pub fn pending_opt_outs(&self, at_ms: u64) -> Vec<OptOutFinding> {
         let was_requested =
             |opt_out: &Suppression| opt_out.requested_ms.is_some_and(|ms| request_effective_ms(ms) <= at_ms);
         self.opt_outs_at(at_ms, |opt_out| at_ms < opt_out.added_ms && was_requested(opt_out))
     }
 
-    /// The time of the last change.
-    pub fn latest_ms(&self) -> u64 {
+    /// Returns when an opt-out or exemption was last added or removed, in Unix milliseconds, or 0 if there are none.
+    pub fn last_changed_ms(&self) -> u64 {
         let opt_outs = self.opt_outs.iter().map(|(_, opt_out, removal)| (opt_out.added_ms, removal));
         let exemptions = self.exemptions.iter().map(|(exemption, removal)| (exemption.granted_ms, removal));
         let last = |(start_ms, end): (u64, &Option<Removal>)| {

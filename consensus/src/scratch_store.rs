@@ -7,18 +7,18 @@ use crate::config::StoreOptions;
 use crate::db::{Db, Record};
 use crate::error::StoreError;
 use crate::keyspace::{Epochs, Keyspace};
-use crate::machine::Transition;
+use crate::machine::ApplyTransaction;
 use crate::types::{GroupId, LogPosition};
 
-/// Creates standalone keyspaces that belong to no replica.
-pub struct Workbench {
+/// A RocksDB for temporary keyspaces (key-value states) that belong to no replica.
+pub struct ScratchStore {
     epochs: Epochs,
 }
 
-// === impl Workbench ===
+// === impl ScratchStore ===
 
-impl Workbench {
-    /// Opens a workbench that stores its keyspaces in `dir`, which must be empty.
+impl ScratchStore {
+    /// Opens the store in `dir`, which must be empty.
     pub fn open(dir: &Path) -> Result<Self, StoreError> {
         let db = Db::open(dir, &StoreOptions::default())?;
         Ok(Self { epochs: Epochs::new(Arc::new(db)) })
@@ -30,10 +30,10 @@ impl Workbench {
     }
 }
 
-impl<'a> Transition<'a> {
-    /// Creates a transition for applying one command to a [`Workbench`] keyspace. It does not store the applied
-    /// position.
-    pub fn on_workbench(group: GroupId, at: LogPosition, state: &'a Keyspace) -> Self {
-        Transition::new(group, at, state, (Record::Applied.key(group), Vec::new()))
+impl<'a> ApplyTransaction<'a> {
+    /// Creates a transaction for applying the command at log position `at` to a [`ScratchStore`] keyspace. It does not
+    /// store the applied position.
+    pub fn for_scratch_store(group: GroupId, at: LogPosition, state: &'a Keyspace) -> Self {
+        ApplyTransaction::new(group, at, state, (Record::Applied.key(group), Vec::new()))
     }
 }

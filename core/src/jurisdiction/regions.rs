@@ -26,12 +26,12 @@ pub enum RegionError {
     )]
     Unknown(String),
     /// The input is outside the registry's jurisdiction.
-    #[error("`{named}` is outside this registry's jurisdiction, {place}{hint}")]
+    #[error("`{input}` is outside this registry's jurisdiction, {jurisdiction}{hint}")]
     Outside {
         /// The rejected input.
-        named: String,
+        input: String,
         /// The registry's jurisdiction.
-        place: Jurisdiction,
+        jurisdiction: Jurisdiction,
         /// A message suffix that suggests the state a 2-letter code may have meant, or empty.
         hint: String,
     },
@@ -46,7 +46,7 @@ impl Regions {
     /// Parses area specifications for a registry. A 2-letter code is tried as a state first for a state registry (`IN`
     /// is Indiana), and as a country first otherwise (`IN` is India).
     pub fn parse<T: AsRef<str>>(texts: &[T], kind: RegistryKind, settings: &Settings) -> Result<Regions, RegionError> {
-        let allowed = jurisdiction(kind, settings);
+        let allowed = official_jurisdiction(kind, settings);
         let mut regions = Regions::default();
         for text in texts.iter().map(|text| text.as_ref().trim()) {
             if let Ok(area) = text.parse::<Area>() {
@@ -57,8 +57,8 @@ impl Regions {
                 parse_jurisdiction(text, kind).ok_or_else(|| RegionError::Unknown(text.chars().take(20).collect()))?;
             if let Some(allowed) = allowed.filter(|allowed| !requested.is_within(*allowed)) {
                 return Err(RegionError::Outside {
-                    named: text.into(),
-                    place: allowed,
+                    input: text.into(),
+                    jurisdiction: allowed,
                     hint: state_hint(text, requested),
                 });
             }
@@ -73,18 +73,18 @@ impl Regions {
 
     /// Rejects areas that are known to be outside the registry's jurisdiction.
     pub fn check_jurisdiction(self, kind: RegistryKind, settings: &Settings) -> Result<Regions, RegionError> {
-        let Some(place) = jurisdiction(kind, settings) else {
+        let Some(jurisdiction) = official_jurisdiction(kind, settings) else {
             return Ok(self);
         };
-        match self.areas.iter().find(|area| place.excludes(**area)) {
-            Some(area) => Err(RegionError::Outside { named: area.to_string(), place, hint: String::new() }),
+        match self.areas.iter().find(|area| jurisdiction.excludes(**area)) {
+            Some(area) => Err(RegionError::Outside { input: area.to_string(), jurisdiction, hint: String::new() }),
             None => Ok(self),
         }
     }
 }
 
 /// Returns the jurisdiction that a registry's lists are limited to. Only federal and state registries have one.
-pub fn jurisdiction(kind: RegistryKind, settings: &Settings) -> Option<Jurisdiction> {
+pub fn official_jurisdiction(kind: RegistryKind, settings: &Settings) -> Option<Jurisdiction> {
     let is_official = matches!(kind, RegistryKind::Federal | RegistryKind::State);
     Jurisdiction::for_registry(kind, settings).filter(|_| is_official)
 }
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn jurisdiction_expands_to_areas_and_registrys_own_is_whole() {
+    fn whole_jurisdiction_is_set_only_for_the_registrys_own() {
         let texas = parse(&["tx"], RegistryKind::State, "TX").unwrap();
         assert!(texas.whole_jurisdiction && texas.areas.is_superset(&areas(&["214", "512"])));
         let federal = parse(&["tx", "+1212", "201"], RegistryKind::Federal, "US").unwrap();

@@ -38,7 +38,7 @@ impl AuthWarnings {
         let tenant = crate::request::resolve_tenant(snapshot, tenant).ok();
         let address = address.map(|address| address.ip());
         let mut last_logged = self.0.lock();
-        if last_logged.get(&(tenant, address)).is_some_and(|at| at.elapsed() < WARN_INTERVAL) {
+        if last_logged.get(&(tenant, address)).is_some_and(|logged_at| logged_at.elapsed() < WARN_INTERVAL) {
             return;
         }
         if last_logged.len() >= MAX_CLIENTS {
