@@ -6,6 +6,7 @@
 
 mod bulk;
 mod cluster_id;
+mod deprecated;
 pub mod endpoint;
 pub mod json;
 mod node_check;
@@ -19,6 +20,7 @@ pub mod status;
 mod voter;
 
 pub use self::cluster_id::{ClusterId, ParseClusterIdError};
+pub use self::deprecated::*;
 pub use self::node_check::{MalformedCheckError, ShardCheck};
 pub use self::packed_request::PackedRequest;
 pub use self::prepared::{CheckResponseEncoder, PreparedResponse};

@@ -5,7 +5,7 @@
 //!
 //! This crate has the settings, the listeners and the list of services. `dnc_server` serves gRPC and REST,
 //! `dnc_pipeline` admits requests and checks numbers, and each crate in `services/` owns its operations. Start at
-//! [`run`]. The re-exports are released API.
+//! [`run`]. [`client`] is the released Rust client. The other re-exports serve the CLI and the simulator.
 
 mod integrations;
 mod options;
