@@ -231,7 +231,7 @@ groups:
           description: "A backup was due {{ $value | humanizeDuration }} ago."
           runbook_url: docs/runbooks/DncBackupOverdue.md
       - alert: DncDamagedAnswers
-        expr: sum by (namespace, instance) (dnc_node_damaged_answers_total) > 0
+        expr: sum by (namespace, instance) (dnc_node_damaged_answers_total) > 0 or sum by (namespace, instance) (dnc_node_damage_total) > 0
         labels: {severity: critical}
         annotations:
           summary: a node found corrupt data
