@@ -23,7 +23,7 @@ use crate::{connect, sanitize, user_error};
 
 /// The exit code for a proof or archive that fails verification.
 const EXIT_INVALID: u8 = 1;
-/// At most this much of a proof, key or checkpoint file is read.
+/// The size limit for a proof, key or checkpoint file.
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
 #[derive(clap::Args)]
@@ -73,10 +73,13 @@ pub fn parse_public_key(value: &str, role: KeyRole) -> Result<PublicKey, String>
 fn read_text(path: &Path) -> Result<String> {
     let read = || {
         let mut bytes = Vec::new();
-        std::io::Read::read_to_end(&mut std::io::Read::take(std::fs::File::open(path)?, MAX_FILE_BYTES), &mut bytes)
+        std::io::Read::read_to_end(&mut std::io::Read::take(std::fs::File::open(path)?, MAX_FILE_BYTES + 1), &mut bytes)
             .map(|_| bytes)
     };
     let bytes = read().with_context(|| format!("failed to read {}", path.display()))?;
+    if bytes.len() as u64 > MAX_FILE_BYTES {
+        bail!("{} is larger than the limit of {} MiB", path.display(), MAX_FILE_BYTES >> 20);
+    }
     Ok(normalize(&String::from_utf8_lossy(&bytes)))
 }
 
@@ -253,6 +256,13 @@ mod tests {
     use dnc_proof::note::SigningKey;
 
     use super::*;
+
+    #[test]
+    fn oversized_file_is_rejected_instead_of_truncated() {
+        let file = tempfile::NamedTempFile::new().expect("a temporary file");
+        file.as_file().set_len(MAX_FILE_BYTES + 1).expect("the file should grow");
+        assert!(read_text(file.path()).is_err_and(|error| error.to_string().contains("16 MiB")));
+    }
 
     #[test]
     fn checkpoint_reformatted_by_an_editor_still_verifies() {

@@ -67,7 +67,7 @@ async fn collect_bundle(client: &Client) -> Value {
         let syncs = section(client.list_syncs(&name, MAX_SYNCS).await);
         let request = ListVersionsRequest { registry: name.clone() };
         let versions = section(client.list_versions(request).await);
-        sections.insert(format!("registry {name}"), json!({ "syncs": syncs, "versions": versions }));
+        sections.insert(format!("registry {}", redact(&name)), json!({ "syncs": syncs, "versions": versions }));
     }
     sections.into()
 }
