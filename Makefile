@@ -142,7 +142,7 @@ test-deb-image: $(BUILD_SHIPPED) ## build and test the image that is made from t
 image: $(BUILD_SHIPPED) ## build the container image
 	DNC=$(SHIPPED) deploy/image/build.sh
 
-compose-up: image ## start a secured cluster of 10 containers with Prometheus, on loopback; stop it with `docker compose -f deploy/compose.yml down -v`
+compose-up: image ## start a secured cluster with Prometheus, on loopback; stop it with `docker compose -f deploy/compose.yml down -v`
 	DNC=$(SHIPPED) deploy/image/secrets.sh
 	docker compose --file deploy/compose.yml up --detach --wait
 

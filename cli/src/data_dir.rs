@@ -96,7 +96,7 @@ mod tests {
         let parent = tempfile::tempdir().unwrap();
         let path = parent.path().join("file");
         fs::write(&path, "").unwrap();
-        let error = format!("{:#}", DataDirLock::acquire(&path.join("folder")).unwrap_err());
+        let error = format!("{:#}", DataDirLock::acquire(&path.join("dir")).unwrap_err());
         assert!(error.contains(&path.display().to_string()), "{error}");
     }
 }

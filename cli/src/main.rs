@@ -65,8 +65,8 @@ fn main() -> ExitCode {
 #[cfg(feature = "planted-bugs")]
 #[allow(clippy::print_stderr, reason = "logging is not set up yet")]
 fn announce_planted_bugs() {
-    let bug = dnc_planted::chosen().map_or("none of them chosen", dnc_planted::Bug::name);
-    eprintln!("this binary holds planted bugs: {bug}");
+    let bug = dnc_planted::chosen().map_or("none enabled", dnc_planted::Bug::name);
+    eprintln!("this binary contains deliberate bugs: {bug}");
 }
 
 async fn run(command: Command) -> anyhow::Result<ExitCode> {

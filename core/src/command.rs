@@ -1,4 +1,4 @@
-//! The commands in a shard's Raft log, and their replies. A *suppression* is an opt-out, whoever requested it. A
+//! The commands in a shard's Raft log, and their replies. A *suppression* is an opt-out of any origin. A
 //! *block* is the 10,000 phone numbers that differ only in their last 4 digits.
 //!
 //! Routers create commands and nodes apply them. Commands are safe to retry: a duplicate is detected by its request ID,

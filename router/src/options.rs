@@ -78,7 +78,7 @@ pub struct Options {
     /// Tokens from the company's identity provider, which are accepted in addition to API keys.
     pub jwt: JwtOptions,
     /// The ID of the cluster that this router belongs to, from `dnc cluster status`. Any other cluster returns UNKNOWN until it is
-    /// restored or told to start fresh. Optional.
+    /// restored or an operator starts fresh. Optional.
     pub expected_cluster_id: String,
     /// For the temporary cluster of `dnc backup drill`: the router syncs no list and calls no webhook.
     #[serde(skip)]

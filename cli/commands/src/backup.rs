@@ -81,7 +81,7 @@ pub enum Command {
         #[command(flatten)]
         client_args: ClientArgs,
     },
-    /// Give up the data of the cluster that this one replaces, so that numbers can be CLEAR without a restore.
+    /// Abandon the data of the cluster that this one replaces, so that numbers can be CLEAR without a restore.
     ///
     /// That cluster's opt-outs no longer apply: people who asked not to be called become CLEAR.
     StartFresh {

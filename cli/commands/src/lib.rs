@@ -110,7 +110,7 @@ mod tests {
     fn rejection_shows_only_the_router_message() {
         let rejected = user_error(Status::not_found("there is no registry of this name").into());
         assert_eq!(rejected.to_string(), "there is no registry of this name");
-        let failed = user_error(Status::unavailable("nobody is there").into()).to_string();
-        assert!(failed.contains("unavailable") && failed.contains("nobody is there"), "{failed}");
+        let failed = user_error(Status::unavailable("connection refused").into()).to_string();
+        assert!(failed.contains("unavailable") && failed.contains("connection refused"), "{failed}");
     }
 }

@@ -99,7 +99,7 @@ enum Command {
         /// Generate a new secret for an outbound webhook.
         #[arg(long, group = "change", conflicts_with = "secret_file")]
         rotate: bool,
-        /// How long the old secret stays valid, such as 1h; 0s ends it at once. Default: 24h.
+        /// How long the old secret stays valid, such as 1h; 0s revokes it immediately. Default: 24h.
         #[arg(long, value_name = "DURATION")]
         overlap: Option<jiff::SignedDuration>,
         #[command(flatten)]
@@ -113,7 +113,7 @@ enum Command {
     },
     /// Show an outbound webhook's last 100 delivery attempts, and its parked events.
     Log(WebhookNameArgs),
-    /// Give up events that the target rejects, so that the later events of their numbers are sent.
+    /// Skip events that the target rejects, so that the later events of their numbers are sent.
     Skip {
         #[command(flatten)]
         webhook: WebhookNameArgs,

@@ -72,7 +72,7 @@ pub struct Flags {
     /// File with the keys that encrypt backups (`backup.key_file`).
     #[arg(long, value_name = "FILE", env = "DNC_BACKUP__KEY_FILE")]
     backup_key_file: Option<PathBuf>,
-    /// Return UNKNOWN if the data directory has another cluster, until it is restored or told to start fresh.
+    /// Return UNKNOWN if the data directory belongs to another cluster, until you restore it or start fresh.
     #[arg(long, value_name = "ID", env = "DNC_EXPECTED_CLUSTER_ID")]
     expected_cluster_id: Option<String>,
 }

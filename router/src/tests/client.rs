@@ -102,7 +102,7 @@ async fn errors_include_the_request_id() {
         let error = CheckServiceClient::new(channel.clone()).check(request).await.expect_err("an invalid number");
         assert_eq!(error.metadata().get("x-request-id").expect("an id"), "call-7");
         let unknown = v1::GetTenantRequest { name: "nobody".into() };
-        let error = TenantServiceClient::new(channel).get_tenant(unknown).await.expect_err("nobody");
+        let error = TenantServiceClient::new(channel).get_tenant(unknown).await.expect_err("unknown tenant");
         assert_eq!(error.metadata().get("x-request-id").expect("an id").len(), 36);
     }
 }
@@ -351,7 +351,7 @@ fn addresses_require_a_port() {
     for bad in ["", "ftp://host:1", "http://host", "host", "http://a b:1"] {
         assert!(matches!(Client::new([bad]), Err(Error::BadAddress(_))), "{bad}");
     }
-    for good in ["http://127.0.0.1:7400", "router:7400"] {
-        assert!(Client::new([good]).is_ok(), "{good}");
+    for valid in ["http://127.0.0.1:7400", "router:7400"] {
+        assert!(Client::new([valid]).is_ok(), "{valid}");
     }
 }

@@ -142,7 +142,7 @@ enum Command {
     Close {
         /// State (US-LA) or country (US).
         place: String,
-        /// Why, for the people whose calls it stops.
+        /// Reason, shown when a call is blocked.
         #[arg(long, value_name = "TEXT")]
         reason: String,
         /// Start, with its UTC offset, such as 2026-09-01T18:00:00-05:00 (default: now).

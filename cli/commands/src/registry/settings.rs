@@ -105,11 +105,11 @@ pub struct SettingFlags {
     campaign: Option<String>,
     /// Waive the registry's required coverage for these areas: 202, +44, tx or all. Numbers there can then be CLEAR
     /// without this registry. A waiver ends automatically when a list covers the area again.
-    #[arg(long, value_name = "AREAS", value_delimiter = ',', requires = "because")]
+    #[arg(long, value_name = "AREAS", value_delimiter = ',', requires = "waiver_reason")]
     waive: Vec<String>,
     /// Reason for the waiver.
     #[arg(long = "reason", visible_alias = "because", value_name = "REASON", requires = "waive")]
-    because: Option<String>,
+    waiver_reason: Option<String>,
     /// Remove the waivers for these areas, or `all`.
     #[arg(long, value_name = "AREAS", value_delimiter = ',')]
     unwaive: Vec<String>,
@@ -142,7 +142,7 @@ impl SettingFlags {
             waivers.clear();
         }
         waivers.iter_mut().for_each(|waiver| waiver.except.extend_from_slice(&self.unwaive));
-        if let Some(reason) = &self.because {
+        if let Some(reason) = &self.waiver_reason {
             let all = is_all(&self.waive);
             let areas = if all { Vec::new() } else { self.waive.clone() };
             waivers.push(Waiver { all, areas, except: Vec::new(), because: reason.clone() });
@@ -248,7 +248,7 @@ mod tests {
     fn waivers_accumulate_and_are_removed_by_area() {
         let flags = |waive: &[&str], unwaive: &[&str]| SettingFlags {
             waive: waive.iter().map(|area| area.to_string()).collect(),
-            because: (!waive.is_empty()).then(|| "no calls there".into()),
+            waiver_reason: (!waive.is_empty()).then(|| "no calls there".into()),
             unwaive: unwaive.iter().map(|area| area.to_string()).collect(),
             ..SettingFlags::default()
         };

@@ -36,7 +36,9 @@ impl TlsFiles {
             *read_at = Instant::now();
             match load_acceptor(&self.options) {
                 Ok(renewed) => *acceptor = renewed,
-                Err(error) => tracing::warn!(%error, "SIP keeps its previous TLS certificate"),
+                Err(error) => {
+                    tracing::warn!(%error, "failed to reload the SIP TLS certificate; keeping the previous one")
+                }
             }
         }
         acceptor.clone()

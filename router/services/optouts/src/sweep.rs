@@ -93,7 +93,7 @@ async fn sweep_shard(cluster: &SharedCluster, shard: ShardId, now_ms: u64) {
             }
             // The next round, or another router, tries again.
             Err(error) => {
-                tracing::debug!(shard = shard.0, %error, "sweep");
+                tracing::debug!(shard = shard.0, %error, "expiration sweep failed");
                 return;
             }
         }

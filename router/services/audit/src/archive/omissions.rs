@@ -62,10 +62,9 @@ impl Omissions {
         }
         // Without counts, so that the pages of one search give the same notes.
         if self.erased_records > 0 {
-            notes.push(
-                reason!("records_erased")
-                    .message("some records in the range were erased on request, and the log does not say whose"),
-            );
+            notes.push(reason!("records_erased").message(
+                "some records in the range were erased on request, and the log does not identify their phone numbers",
+            ));
         }
         if !self.gaps.is_empty() {
             notes.push(reason!("audit_gap").message("the log has a gap in the range, so records may be missing"));

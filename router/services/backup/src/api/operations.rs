@@ -1,7 +1,7 @@
 //! Handlers for the backup and restore operations. In requests, `place` is the URL of a backup location.
 //!
 //! A *predecessor* is a lost cluster that this one replaces, and `start_fresh` abandons its data. The token
-//! `predecessor_search` is canceled once the router has finished looking for one.
+//! `predecessor_search_done` is canceled once the router has finished looking for one.
 
 use dnc_api::grpc::{Responses, with_progress};
 use dnc_api::{Call, Result};

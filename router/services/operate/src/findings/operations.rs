@@ -112,7 +112,7 @@ fn backup_findings(inputs: &FindingInputs<'_>) -> Vec<Finding> {
             Warning,
             reason!("backup_off"),
             message,
-            "set backup.place on the routers (dnc dev: --backup-place)",
+            "set backup.place on the routers (dnc dev: --backup-location)",
         )];
     }
     let mut findings = Vec::new();

@@ -164,9 +164,11 @@ pub fn read(
         rejects.add(layout.names.iter().enumerate().map(|(index, name)| (name.as_str(), cell(index))), &cause);
     })?;
     if undated > 0 {
-        notes.push(reason!("rows_without_date", count = undated).message(format!(
-            "rows that exempt nobody because they have only a placeholder date, such as 1970-01-01: {undated}"
-        )));
+        notes.push(
+            reason!("rows_without_date", count = undated).message(format!(
+                "rows skipped because they have only a placeholder date, such as 1970-01-01: {undated}"
+            )),
+        );
     }
     let listed: Vec<String> = first_invalid.iter().map(|(line, cause)| format!("line {line}: {cause}")).collect();
     let more = if invalid_count > MAX_REPORTED_LINES as u64 {

@@ -151,7 +151,7 @@ mod tests {
         for name in ["a.txt", ".hidden", "b.txt.part"] {
             std::fs::write(temp.path().join(name), "x").expect("written");
         }
-        std::fs::create_dir(temp.path().join("folder")).expect("created");
+        std::fs::create_dir(temp.path().join("dir")).expect("created");
         let now = dnc_clock::now_ms();
         let source = local_source(temp.path(), 30);
         assert_eq!(source.list(now).await.expect("listing should succeed"), []);
