@@ -23,11 +23,11 @@ struct Handler {
     statements: String,
 }
 
-/// Generates the handlers, and the function `rest` that registers their routes in 3 groups: ordinary (`brief`), with an
-/// idempotency key (`keyed`), and long-running (`long`).
+/// Generates the handlers, and the function `rest` that registers their routes in 3 groups: ordinary (`standard`), with an
+/// idempotency key (`idempotent`), and long-running (`long`).
 pub fn handlers(operations: &[&Operation]) -> Result<String> {
     let mut code = String::new();
-    let mut groups = ["brief", "keyed", "long"].map(|name| (name, String::new()));
+    let mut groups = ["standard", "idempotent", "long"].map(|name| (name, String::new()));
     for operation in operations {
         for route in operation.generated_routes() {
             let id = route.options.text("id").unwrap_or(operation.name());
@@ -69,10 +69,10 @@ fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
     }
     if takes_idempotency_key {
         let source = if route.has_body() { "in_body" } else { "in_parameters" };
-        handler.parameters += "KeyHeader, ";
+        handler.parameters += "IdempotencyKeyHeader, ";
         writeln!(
             handler.statements,
-            "request.request_id = key.named(&request.request_id).map_err(Problem::{source})?;"
+            "request.request_id = key.into_request_id(&request.request_id).map_err(Problem::{source})?;"
         )?;
     }
     handler.add_response(operation, route)?;

@@ -108,7 +108,7 @@ impl SharedCluster {
     }
 
     /// Whether the cluster is at feature level `level`. Waits briefly if the level is about to rise, as it is in a new cluster.
-    pub async fn reaches_level(&self, level: u32) -> bool {
+    pub async fn wait_for_level(&self, level: u32) -> bool {
         let is_settled = |catalog: &Catalog| catalog.level >= level || catalog.next_level().is_none();
         self.wait_for(LEVEL_WAIT_TIMEOUT, is_settled).await.is_ok_and(|snapshot| snapshot.catalog.level >= level)
     }

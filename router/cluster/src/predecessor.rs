@@ -15,7 +15,7 @@ pub async fn report(cluster: &SharedCluster, other: u128, clue: PredecessorClue)
     if cluster.snapshot().catalog.knows_cluster(other) || dnc_planted::is_bug_enabled(Bug::PredecessorIgnored) {
         return Ok(true);
     }
-    if !cluster.reaches_level(LEVEL_5).await {
+    if !cluster.wait_for_level(LEVEL_5).await {
         return Ok(false);
     }
     tracing::warn!(

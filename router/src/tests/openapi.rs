@@ -17,8 +17,8 @@ use crate::testing::{Oneshot, services};
 
 fn route_groups() -> impl Iterator<Item = OpenApiRouter> {
     let services = services(&FakeCluster::bootstrapped(), Options::default(), None);
-    let Routes { brief, keyed, long, .. } = dnc_server::rest::routes(&services.context, &services.all);
-    brief.into_iter().chain(keyed).chain(long)
+    let Routes { standard, idempotent, long, .. } = dnc_server::rest::routes(&services.context, &services.all);
+    standard.into_iter().chain(idempotent).chain(long)
 }
 
 #[tokio::main(flavor = "current_thread")]

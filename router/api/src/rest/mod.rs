@@ -13,7 +13,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 pub use self::extract::{Body, NamePath, OptionalBody, Params, PhonePath, Tenant, media_type};
 pub use self::problem::{Problem, body_problem, parameter_problem};
-pub use self::schemas::{Binary, KeyHeader, RegistryPath, TenantHeader};
+pub use self::schemas::{Binary, IdempotencyKeyHeader, RegistryPath, TenantHeader};
 pub use self::write_id::{IDEMPOTENCY_KEY, WriteId};
 
 /// For each error code, advice that names the REST parameter that resolves it.
@@ -31,9 +31,9 @@ pub const SOCKET_PATH: &str = "/ws/dnc";
 #[derive(Default)]
 pub struct Routes {
     /// Subject to the router's request timeout.
-    pub brief: Vec<OpenApiRouter>,
-    /// Like `brief`, and an `Idempotency-Key` is also bound to the request's content.
-    pub keyed: Vec<OpenApiRouter>,
+    pub standard: Vec<OpenApiRouter>,
+    /// Like `standard`, and an `Idempotency-Key` is also bound to the request's content.
+    pub idempotent: Vec<OpenApiRouter>,
     /// Uploads, downloads and other operations that limit their own time.
     pub long: Vec<OpenApiRouter>,
     /// Called for each routed request.

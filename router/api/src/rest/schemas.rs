@@ -23,7 +23,7 @@ pub struct TenantHeader {
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "describes what `write_id::WriteId` reads")]
-pub struct KeyHeader {
+pub struct IdempotencyKeyHeader {
     /// A unique key that the client chooses for each write. A retry with the same key is applied only once, and is
     /// rejected if its body or parameters differ. Keys are scoped to a tenant, method and path.
     #[param(rename = "Idempotency-Key", nullable = false, min_length = 1, max_length = 128, pattern = "^[!-~]+$")]

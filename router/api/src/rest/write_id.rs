@@ -44,7 +44,7 @@ impl WriteId {
     }
 
     /// Like [`Self::or_explicit`], in the string form that services take: empty if there is no ID.
-    pub fn named(self, request_id: &str) -> Result<String, InvalidField> {
+    pub fn into_request_id(self, request_id: &str) -> Result<String, InvalidField> {
         self.or_explicit(request_id).map(|id| WriteId(id).to_string())
     }
 

@@ -53,11 +53,11 @@ impl App {
     }
 }
 
-/// The routes of the server itself and of the services, before middleware. `brief` routes get the request timeout,
-/// `keyed` routes also get the `Idempotency-Key` check, and `long` routes get neither.
+/// The routes of the server itself and of the services, before middleware. `standard` routes get the request timeout,
+/// `idempotent` routes also get the `Idempotency-Key` check, and `long` routes get neither.
 pub fn routes(state: &State, services: &[Arc<dyn Service>]) -> Routes {
     let mut routes = Routes::default();
-    routes.brief.push(check::routes().with_state(state.clone()));
+    routes.standard.push(check::routes().with_state(state.clone()));
     routes.long.push(check::bodiless_routes().merge(session::routes()).with_state(state.clone()));
     services.iter().cloned().for_each(|service| service.rest(&mut routes));
     routes
@@ -65,11 +65,13 @@ pub fn routes(state: &State, services: &[Arc<dyn Service>]) -> Routes {
 
 /// The REST API of these services. `pages` are served as they are, without a key.
 pub fn router(state: State, services: &[Arc<dyn Service>], metrics: MetricsRenderer, pages: Router) -> App {
-    let Routes { brief, keyed, long, interceptors } = routes(&state, services);
+    let Routes { standard, idempotent, long, interceptors } = routes(&state, services);
     let timeout_layer = middleware::from_fn_with_state(state.clone(), limits::enforce_timeout);
     let idempotency_layer = middleware::from_fn_with_state(state.clone(), idempotency::reject_reused_key);
-    let routes =
-        merge_all(brief).merge(merge_all(keyed).layer(idempotency_layer)).layer(timeout_layer).merge(merge_all(long));
+    let routes = merge_all(standard)
+        .merge(merge_all(idempotent).layer(idempotency_layer))
+        .layer(timeout_layer)
+        .merge(merge_all(long));
     let app = openapi::into_router(routes.merge(process::routes(metrics).with_state(state.clone())), &state.settings)
         .fallback(async || Problem::not_found("no endpoint has this path"))
         .method_not_allowed_fallback(async || Problem::method_not_allowed())

@@ -53,7 +53,7 @@ pub async fn run(
         return Err(Error::NotReady);
     }
     // A new cluster reaches its feature level shortly after bootstrap, and only then records which cluster it replaces.
-    cluster.reaches_level(LEVEL_5).await;
+    cluster.wait_for_level(LEVEL_5).await;
     let plan = RestorePlan::prepare(store, request, &cluster.snapshot().catalog, progress).await?;
     // The backup or its change log may have settings of feature level 5, which members running an older release would
     // drop.

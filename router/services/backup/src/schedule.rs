@@ -119,7 +119,7 @@ impl Backups {
     /// milliseconds.
     async fn back_up_and_prune(&self, schedule: &Schedule) -> Result<u64, Error> {
         let (options, cluster_id) = (&self.options, self.cluster_id()?);
-        let has_change_log = self.cluster.reaches_level(LEVEL_5).await;
+        let has_change_log = self.cluster.wait_for_level(LEVEL_5).await;
         let store =
             BackupStore::open_writable(&options.place, &self.list_options.sync).await?.with_keys(options).await?;
         let log = ChangeLog::new(&store, &cluster_id);

@@ -212,7 +212,7 @@ impl ApiKeys {
         change: impl FnOnce(KeyRecord) -> Change,
     ) -> Result<IssuedKey, Error> {
         // A new cluster reaches the feature level for API keys shortly after it becomes ready, so wait for it briefly.
-        self.cluster.reaches_level(dnc_core::access::API_KEYS_LEVEL).await;
+        self.cluster.wait_for_level(dnc_core::access::API_KEYS_LEVEL).await;
         let (_, snapshot) = commit::propose(&self.cluster, &change(record.clone()), commit::deadline()).await?;
         info!(key = %record.id, role = %record.role, "API key created");
         Ok(IssuedKey { snapshot, record: Arc::new(record), key, notes: Vec::new() })

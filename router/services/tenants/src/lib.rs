@@ -231,7 +231,7 @@ impl Tenants {
             let change = match patch.to_legacy_change() {
                 _ if snapshot.catalog.level >= LEVEL_5 => Change::PatchTenant(patch.into()),
                 Some(change) => change,
-                None if self.cluster.reaches_level(LEVEL_5).await => continue,
+                None if self.cluster.wait_for_level(LEVEL_5).await => continue,
                 None => return Err(Error::NotUpgraded),
             };
             match commit::propose_and_confirm(&self.cluster, &change, deadline).await {

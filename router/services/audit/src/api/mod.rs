@@ -25,7 +25,7 @@ pub struct AuditApi {
 impl Service for AuditApi {
     fn rest(self: Arc<Self>, routes: &mut Routes) {
         handlers::rest(&self, routes);
-        routes.brief.push(rest::routes().with_state(Arc::clone(&self)));
+        routes.standard.push(rest::routes().with_state(Arc::clone(&self)));
         routes.long.push(rest::long_routes().with_state(Arc::clone(&self)));
     }
 

@@ -2,8 +2,8 @@
 
 mod call_logs;
 mod completeness;
+mod simulated_year;
 mod violations;
-mod year;
 
 use dnc_audit::testing::*;
 use dnc_audit::{AuditExportFormat, JOB_TIMEOUT, convert};

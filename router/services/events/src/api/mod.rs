@@ -35,7 +35,7 @@ pub struct EventsApi {
 impl Service for EventsApi {
     fn rest(self: Arc<Self>, routes: &mut Routes) {
         handlers::rest(&self, routes);
-        routes.brief.push(inbound::routes().with_state(Arc::clone(&self)));
+        routes.standard.push(inbound::routes().with_state(Arc::clone(&self)));
         routes.long.push(sse::routes().with_state(Arc::clone(&self)));
         routes.long.push(socket::routes().with_state(Arc::clone(&self)));
         routes.interceptors.push(Box::new(move |request| self.intercept(request)));

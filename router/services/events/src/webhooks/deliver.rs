@@ -230,7 +230,7 @@ impl DeliveryWorker {
         };
         subscription.set_filter(&request).await.map_err(to_exit)?;
         let (mut cell_versions, mut parked, mut log) = (None, Vec::<OutgoingEvent>::new(), VecDeque::new());
-        if webhooks.cluster.reaches_level(LEVEL_5).await {
+        if webhooks.cluster.wait_for_level(LEVEL_5).await {
             let (mut parked_version, log_version);
             ((parked_version, parked), (log_version, log)) =
                 (delivery.read_cell(CellName::Parked).await?, delivery.read_cell(CellName::DeliveryLog).await?);

@@ -172,7 +172,7 @@ impl Webhooks {
                 reject_if_set("paused", request.paused.is_some(), "outbound")?;
                 reject_if_set("headers", !request.headers.is_empty() || request.remove_headers, "outbound")?;
                 reject_if_set("content_type", !request.content_type.is_empty(), "outbound")?;
-                if previous.is_some() && self.cluster.reaches_level(LEVEL_5).await {
+                if previous.is_some() && self.cluster.wait_for_level(LEVEL_5).await {
                     inbound.options.previous_secret = previous;
                 }
                 if let Some(url) = &request.forward_url {
@@ -260,7 +260,7 @@ impl Webhooks {
         if webhook.has_options() {
             // Options need feature level 5, because meta voters running an older release would drop them. A new cluster
             // reaches that level shortly after it starts.
-            if !self.cluster.reaches_level(LEVEL_5).await {
+            if !self.cluster.wait_for_level(LEVEL_5).await {
                 return Err(CatalogRejection::LevelTooLow {
                     current: self.cluster.snapshot().catalog.level,
                     needed: LEVEL_5,
@@ -268,7 +268,7 @@ impl Webhooks {
                 .into());
             }
         }
-        self.cluster.reaches_level(dnc_core::feed::EVENTS_LEVEL).await;
+        self.cluster.wait_for_level(dnc_core::feed::EVENTS_LEVEL).await;
         let change = Change::SetWebhook { tenant, name: name.clone(), webhook: Box::new(webhook.clone()) };
         // Do not wait for the shards to confirm the change. An unavailable shard must not cost the client a secret that
         // is shown only once.

@@ -34,7 +34,7 @@ pub struct ListsApi {
 impl Service for ListsApi {
     fn rest(self: Arc<Self>, routes: &mut Routes) {
         handlers::rest(&self, routes);
-        routes.brief.push(rest::registries::routes().with_state(Arc::clone(&self)));
+        routes.standard.push(rest::registries::routes().with_state(Arc::clone(&self)));
         routes.long.push(rest::import::routes().with_state(Arc::clone(&self)));
         routes.long.push(rest::versions::routes().with_state(Arc::clone(&self)));
         routes.long.push(rest::sync::routes().with_state(Arc::clone(&self)));

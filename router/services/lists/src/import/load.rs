@@ -287,7 +287,7 @@ impl Imports {
             parsed.is_manual = true;
             let new = additions::numbers(blocks).filter(|number| !parsed.additions.contains_key(number));
             let new: BTreeSet<_> = new.take(additions::MAX_ADDITIONS + 1).collect();
-            let cause = if !self.cluster.reaches_level(LEVEL_5).await {
+            let cause = if !self.cluster.wait_for_level(LEVEL_5).await {
                 "the cluster upgrade is not finalized".to_owned()
             } else if parsed.additions.len() + new.len() > additions::MAX_ADDITIONS {
                 format!(

@@ -71,7 +71,7 @@ impl Registries {
     /// earlier release would not understand them.
     async fn check_feature_level(&self, uses_new_feature: bool) -> Result<(), CatalogRejection> {
         let needed = dnc_core::release::LEVEL_5;
-        if !uses_new_feature || self.cluster.reaches_level(needed).await {
+        if !uses_new_feature || self.cluster.wait_for_level(needed).await {
             return Ok(());
         }
         Err(CatalogRejection::LevelTooLow { current: self.cluster.snapshot().catalog.level, needed })

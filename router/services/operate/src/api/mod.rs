@@ -32,8 +32,8 @@ pub struct OperateApi {
 impl Service for OperateApi {
     fn rest(self: Arc<Self>, routes: &mut Routes) {
         handlers::rest(&self, routes);
-        routes.brief.push(rest::routes().with_state(Arc::clone(&self)));
-        routes.keyed.push(rest::keyed_routes().with_state(Arc::clone(&self)));
+        routes.standard.push(rest::routes().with_state(Arc::clone(&self)));
+        routes.idempotent.push(rest::idempotent_routes().with_state(Arc::clone(&self)));
     }
 
     fn grpc(self: Arc<Self>, methods: &mut Methods) {

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use dnc_api::Call;
-use dnc_api::rest::{KeyHeader, NamePath, OptionalBody, Params, PhoneText, Problem, WriteId, body_problem};
+use dnc_api::rest::{IdempotencyKeyHeader, NamePath, OptionalBody, Params, PhoneText, Problem, WriteId, body_problem};
 use dnc_core::failure::{Failure, InvalidField};
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
@@ -39,7 +39,7 @@ pub fn routes() -> OpenApiRouter<Arc<OperateApi>> {
 }
 
 /// The routes that take an `Idempotency-Key`.
-pub fn keyed_routes() -> OpenApiRouter<Arc<OperateApi>> {
+pub fn idempotent_routes() -> OpenApiRouter<Arc<OperateApi>> {
     OpenApiRouter::new().routes(routes!(drain))
 }
 
@@ -49,7 +49,7 @@ pub fn keyed_routes() -> OpenApiRouter<Arc<OperateApi>> {
     path = "/api/v1/cluster/nodes/{id}/drain",
     operation_id = "drain_node",
     tag = "cluster",
-    params(("id" = u64, Path, description = "The node ID."), KeyHeader),
+    params(("id" = u64, Path, description = "The node ID."), IdempotencyKeyHeader),
     request_body = Option<v1::ApplyPlanRequest>,
     responses(
         (status = 202, description = "The plan is in progress.", body = v1::PlanStarted),

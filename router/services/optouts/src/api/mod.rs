@@ -31,7 +31,7 @@ pub struct OptOutsApi {
 impl Service for OptOutsApi {
     fn rest(self: Arc<Self>, routes: &mut Routes) {
         handlers::rest(&self, routes);
-        routes.keyed.push(rest::batches::routes().with_state(Arc::clone(&self)));
+        routes.idempotent.push(rest::batches::routes().with_state(Arc::clone(&self)));
         routes.long.push(rest::transfers::long_routes().with_state(Arc::clone(&self)));
         routes.long.push(rest::uploads::routes().with_state(Arc::clone(&self)));
     }

@@ -283,7 +283,7 @@ impl Exemptions {
     async fn check_feature_level(&self, grants: impl IntoIterator<Item = &Grant>) -> Result<(), InvalidField> {
         let needs_level = |grant: &Grant| !grant.brand.is_empty() || grant.ground == Basis::ExpressConsent.as_str();
         let any_needs_level = grants.into_iter().any(needs_level);
-        if !any_needs_level || self.cluster.reaches_level(LEVEL_5).await {
+        if !any_needs_level || self.cluster.wait_for_level(LEVEL_5).await {
             return Ok(());
         }
         let message = format!(

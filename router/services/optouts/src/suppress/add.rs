@@ -63,7 +63,7 @@ impl Suppressions {
     /// A warning if the date of the consumer's request was given, but the cluster is below feature level 5 and cannot
     /// store it.
     pub(super) async fn date_warning(&self, has_date: bool) -> Option<Diagnostic> {
-        (has_date && !self.cluster.reaches_level(LEVEL_5).await).then(|| {
+        (has_date && !self.cluster.wait_for_level(LEVEL_5).await).then(|| {
             reason!("request_date_not_stored").message(
                 "the request date was not stored, because the cluster's upgrade is not finalized; the opt-out is \
              dated today",

@@ -9,7 +9,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use dnc_api::Call;
-use dnc_api::rest::{Body, KeyHeader, Problem, Tenant, TenantHeader, WriteId};
+use dnc_api::rest::{Body, IdempotencyKeyHeader, Problem, Tenant, TenantHeader, WriteId};
 use dnc_core::failure::InvalidField;
 use dnc_diagnostic::Diagnostic;
 use dnc_proto::v1::{
@@ -97,7 +97,7 @@ pub fn routes() -> OpenApiRouter<Arc<OptOutsApi>> {
     path = "/api/v1/dnc/suppression/bulk",
     operation_id = "add_suppressions",
     tag = "suppression",
-    params(TenantHeader, KeyHeader),
+    params(TenantHeader, IdempotencyKeyHeader),
     request_body = BulkAddSuppressionsRequest,
     responses(
         (status = 200, description = "All items are acknowledged.", body = BulkOutcome),
@@ -121,7 +121,7 @@ pub async fn add(
     path = "/api/v1/dnc/suppression/bulk-remove",
     operation_id = "remove_suppressions",
     tag = "suppression",
-    params(TenantHeader, KeyHeader),
+    params(TenantHeader, IdempotencyKeyHeader),
     request_body = BulkRemoveSuppressionsRequest,
     responses(
         (status = 200, description = "All items are acknowledged.", body = BulkOutcome),
@@ -148,7 +148,7 @@ pub async fn remove(
     path = "/api/v1/dnc/exemptions/bulk",
     operation_id = "grant_exemptions",
     tag = "exemption",
-    params(TenantHeader, KeyHeader),
+    params(TenantHeader, IdempotencyKeyHeader),
     request_body = BulkGrantExemptionsRequest,
     responses(
         (status = 200, description = "All items are acknowledged.", body = BulkOutcome),
@@ -172,7 +172,7 @@ pub async fn grant(
     path = "/api/v1/dnc/exemptions/bulk-revoke",
     operation_id = "revoke_exemptions",
     tag = "exemption",
-    params(TenantHeader, KeyHeader),
+    params(TenantHeader, IdempotencyKeyHeader),
     request_body = BulkRevokeExemptionsRequest,
     responses(
         (status = 200, description = "None of the exemptions is active anymore.", body = BulkOutcome),
