@@ -80,7 +80,7 @@ impl Rebalance {
         };
         let node = cluster.nodes.iter().find(|node| node.index == index).context("no such node")?;
         until(MOVE_TIMEOUT / 3, "the drained node to have no replicas", || async {
-            let response = cluster.node_replicas(node.grpc, cluster_id, false).await?;
+            let response = cluster.node_replicas(node.grpc, cluster_id, /* checksums */ false).await?;
             ensure!(response.replicas.is_empty(), "the node still has {} replicas", response.replicas.len());
             Ok(Some(()))
         })

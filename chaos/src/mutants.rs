@@ -43,9 +43,9 @@ pub struct MutantOptions {
 /// The test result for one planted bug.
 #[derive(Clone, Debug, Serialize)]
 pub struct BugResult {
-    /// The bug's name.
+    /// The name of the deliberately injected bug.
     pub bug: &'static str,
-    /// The bug's effect.
+    /// How the bug changes the servers' behavior.
     #[serde(rename = "does")]
     pub description: &'static str,
     /// The scenario that found the bug, if any.

@@ -1,5 +1,7 @@
 //! The fault injector ("nemesis", as in Jepsen): performs a scenario's actions on the cluster, its network and its
 //! disks.
+//!
+//! *Findings* are the results of validating a workload's responses, including any violations.
 
 use std::fs;
 use std::time::Duration;

@@ -72,9 +72,9 @@ pub enum Action {
     WaitExited(TargetSet),
     /// Drops some or all packets between two sets of processes.
     DropPackets {
-        /// The senders.
+        /// The processes whose outgoing packets are dropped.
         from: TargetSet,
-        /// The receivers.
+        /// Only packets addressed to these processes are dropped.
         to: TargetSet,
         /// How many packets are dropped.
         fault: LinkFault,

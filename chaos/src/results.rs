@@ -25,7 +25,7 @@ pub struct RunResults {
     pub proves: &'static str,
     /// The seed for all random choices.
     pub seed: u64,
-    /// The requested duration.
+    /// The requested duration of the run, which may differ from the actual one.
     pub minutes: f64,
     /// The deliberate bug that was enabled, if any.
     pub planted: Option<&'static str>,

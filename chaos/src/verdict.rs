@@ -2,6 +2,8 @@
 //!
 //! A guarantee that was never checked does not count as held. Only [`RunOutcome::Held`] exits with status 0. In the
 //! JSON and HTML reports, a guarantee is a `promise`, and `broken` means violated.
+//!
+//! *Findings* are the results of validating a workload's responses, including any violations.
 
 use std::time::Duration;
 
@@ -288,17 +290,17 @@ mod tests {
             let report = report(vec![violation(kind, at_s)]);
             Verdict::from_evidence(&Evidence { may_fail, ..evidence(&report) }).outcome
         };
-        assert_eq!(outcome(ViolationKind::FailedCheck, 15, true), RunOutcome::Held);
-        assert_eq!(outcome(ViolationKind::FailedCheck, 15, false), RunOutcome::Broken);
-        assert_eq!(outcome(ViolationKind::FailedCheck, 5, true), RunOutcome::Broken);
-        assert_eq!(outcome(ViolationKind::FailedCheck, 25, true), RunOutcome::Broken);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 15, /* may_fail */ true), RunOutcome::Held);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 15, /* may_fail */ false), RunOutcome::Broken);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 5, /* may_fail */ true), RunOutcome::Broken);
+        assert_eq!(outcome(ViolationKind::FailedCheck, 25, /* may_fail */ true), RunOutcome::Broken);
         for kind in [
             ViolationKind::FalseClear,
             ViolationKind::LostSuppression,
             ViolationKind::FalseListed,
             ViolationKind::MixedRevisions,
         ] {
-            assert_eq!(outcome(kind, 15, true), RunOutcome::Broken, "{kind:?}");
+            assert_eq!(outcome(kind, 15, /* may_fail */ true), RunOutcome::Broken, "{kind:?}");
         }
     }
 

@@ -50,7 +50,6 @@ pub(crate) enum Record {
     Generation,
 }
 
-/// The open database.
 pub(crate) struct Db {
     raw: DB,
     corruption: CorruptionTracker,
@@ -188,7 +187,7 @@ impl Db {
 
     /// Returns whether each key exists, in the order of `keys`.
     pub(crate) fn contains_keys(&self, family: Family, keys: &[Vec<u8>]) -> Result<Vec<bool>, StoreError> {
-        let results = self.raw.batched_multi_get_cf(self.family(family), keys, false);
+        let results = self.raw.batched_multi_get_cf(self.family(family), keys, /* sorted_input */ false);
         results.into_iter().map(|result| Ok(result.map_err(|source| self.read_error(source))?.is_some())).collect()
     }
 
@@ -296,7 +295,7 @@ fn family_options(options: &StoreOptions, cache: &Cache, family: Family) -> Opti
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_pin_top_level_index_and_filter(true);
     if family != Family::Log {
-        table.set_bloom_filter(10.0, false);
+        table.set_bloom_filter(10.0, /* block_based */ false);
         table.set_partition_filters(true);
         table.set_optimize_filters_for_memory(true);
     }
@@ -335,7 +334,9 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         let db = Db::open(dir.path(), &StoreOptions::default()).expect("open");
         assert_eq!(db.failure(), None);
-        let errors = ["a", "b"].map(|name| DB::open_for_read_only(&Options::default(), dir.path().join(name), false));
+        let errors = ["a", "b"].map(|name| {
+            DB::open_for_read_only(&Options::default(), dir.path().join(name), /* error_if_log_file_exist */ false)
+        });
         let [first, second] = errors.map(|opened| opened.expect_err("the database should not exist"));
         assert_eq!(db.record_disk_failure(&first), first.to_string());
         assert_eq!(db.record_disk_failure(&second), first.to_string());

@@ -148,7 +148,7 @@ pub enum HostError {
     Store {
         /// The group that was being started or discarded.
         group: GroupId,
-        /// The cause.
+        /// The error from the local store.
         #[source]
         source: StoreError,
     },
@@ -160,7 +160,7 @@ pub enum HostError {
     Machine {
         /// The group that failed to start.
         group: GroupId,
-        /// The cause.
+        /// The error from the group's state machine.
         #[source]
         source: MachineError,
     },

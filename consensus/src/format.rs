@@ -30,8 +30,9 @@ pub(crate) fn check_supported(path: &Path) -> Result<(), StoreError> {
         return Ok(());
     }
     let state = Family::State.name();
-    let marker = DB::open_cf_for_read_only(&Options::default(), path, [state], false)
-        .and_then(|db| db.cf_handle(state).map_or(Ok(None), |family| db.get_cf(family, MARKER_KEY)));
+    let marker =
+        DB::open_cf_for_read_only(&Options::default(), path, [state], /* error_if_log_file_exist */ false)
+            .and_then(|db| db.cf_handle(state).map_or(Ok(None), |family| db.get_cf(family, MARKER_KEY)));
     match marker {
         Ok(Some(marker)) => parse_version(path, &marker).map(drop),
         // The read-write open that follows detects and reports any other problem.

@@ -185,9 +185,13 @@ fn wire_messages_match_golden_bytes() {
     check::<wire::VoteResponse, _>(
         g,
         "vote_granted",
-        VoteResponse::<TypeConfig>::new(higher_vote, Some(id(3, 43)), true),
+        VoteResponse::<TypeConfig>::new(higher_vote, Some(id(3, 43)), /* granted */ true),
     );
-    check::<wire::VoteResponse, _>(g, "vote_refused", VoteResponse::<TypeConfig>::new(leader, None, false));
+    check::<wire::VoteResponse, _>(
+        g,
+        "vote_refused",
+        VoteResponse::<TypeConfig>::new(leader, None, /* granted */ false),
+    );
 
     let transfer = TransferLeaderRequest::<TypeConfig>::new(leader, 2, Some(id(3, 44)));
     check::<wire::TransferLeaderRequest, _>(g, "transfer_leader", transfer);

@@ -52,7 +52,7 @@ struct Inner {
 pub struct GroupStatus {
     /// The replica's Raft role.
     pub role: Role,
-    /// The current term.
+    /// The latest Raft election term that this replica has seen.
     pub term: u64,
     /// The last known leader.
     pub leader: Option<NodeId>,

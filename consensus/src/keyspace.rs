@@ -164,7 +164,7 @@ impl Epochs {
         {
             return Ok(Keyspace { inner });
         }
-        let keyspace = Keyspace::new(self.db.clone(), group, epoch, false);
+        let keyspace = Keyspace::new(self.db.clone(), group, epoch, /* delete_on_drop */ false);
         state.in_use.insert(group, Arc::downgrade(&keyspace.inner));
         Ok(keyspace)
     }
@@ -177,7 +177,7 @@ impl Epochs {
     /// Creates an empty keyspace for an incoming snapshot. It is deleted on drop unless it is activated.
     pub(crate) fn create_temporary(&self, group: GroupId) -> Keyspace {
         let epoch = self.allocate();
-        Keyspace::new(self.db.clone(), group, epoch, true)
+        Keyspace::new(self.db.clone(), group, epoch, /* delete_on_drop */ true)
     }
 
     /// Makes a temporary keyspace the group's active one, so that it is no longer deleted on drop.
@@ -283,7 +283,7 @@ mod tests {
     }
 
     fn persistent_keyspace(db: Arc<Db>, group: GroupId, epoch: u64) -> Keyspace {
-        Keyspace::new(db, group, epoch, false)
+        Keyspace::new(db, group, epoch, /* delete_on_drop */ false)
     }
 
     fn put(keyspace: &Keyspace, keys: &[&[u8]]) {

@@ -14,7 +14,8 @@ impl Store {
     pub fn peek<const N: usize>(dir: &Path, keys: [&[u8]; N]) -> Result<[Option<Vec<u8>>; N], StoreError> {
         let open_error = |source| StoreError::Open { path: dir.to_owned(), source };
         let local = Family::Local.name();
-        let db = DB::open_cf_for_read_only(&Options::default(), dir, [local], false).map_err(open_error)?;
+        let db = DB::open_cf_for_read_only(&Options::default(), dir, [local], /* error_if_log_file_exist */ false)
+            .map_err(open_error)?;
         let family = db.cf_handle(local).expect("the database was opened with this family");
         let mut values = [const { None }; N];
         for (key, value) in keys.iter().zip(&mut values) {

@@ -108,9 +108,9 @@ pub enum RecoverError {
     WrongGeneration {
         /// The group that was to be recovered.
         group: GroupId,
-        /// The replica's generation.
+        /// The generation that the replica is currently in.
         found: u64,
-        /// The requested generation.
+        /// The requested generation, which should be `found + 1`.
         generation: u64,
     },
     /// The replica has no data to recover from.

@@ -36,7 +36,7 @@ pub struct Membership {
 pub struct LogTail {
     /// The position of the last entry.
     pub last: Option<LogPosition>,
-    /// The newest membership.
+    /// The newest Raft membership configuration.
     pub membership: Option<Arc<Membership>>,
     /// The log position of the newest membership.
     pub membership_at: Option<LogPosition>,

@@ -158,8 +158,8 @@ fn main() {
     let texts: Vec<String> = numbers.iter().map(|number| format!("+{}", number.to_u64())).collect();
     let (dense, sparse, sparser) = (list(2), list(20), list(200));
     let majorities: Vec<[ReplicaReadStatus; 2]> =
-        (0..1_000).map(|_| [replica_status(1, false), replica_status(2, false)]).collect();
-    let leases: Vec<[ReplicaReadStatus; 1]> = (0..1_000).map(|_| [replica_status(1, true)]).collect();
+        (0..1_000).map(|_| [replica_status(1, /* leased */ false), replica_status(2, /* leased */ false)]).collect();
+    let leases: Vec<[ReplicaReadStatus; 1]> = (0..1_000).map(|_| [replica_status(1, /* leased */ true)]).collect();
     let (view, rules) = (view(), rules());
     let findings = Findings { lists: vec![FEDERAL], ..Findings::default() };
     let (scope, now) =

@@ -1,4 +1,4 @@
-//! This node's clock.
+//! Wall-clock time, which can jump and can differ between nodes.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

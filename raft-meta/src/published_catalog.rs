@@ -52,7 +52,7 @@ impl PublishedCatalog {
         }
     }
 
-    /// The newest catalog.
+    /// The newest catalog that this voter has applied, which may lag behind the leader's.
     pub fn catalog(&self) -> Arc<Catalog> {
         self.catalog.load_full()
     }

@@ -62,7 +62,6 @@ struct Inner {
     bootstrap: OnceLock<Bootstrap>,
     /// Set once the Raft group is running.
     group: OnceLock<(Group, Arc<PublishedCatalog>)>,
-    /// The disk's health.
     disk: DiskMonitor,
     /// For connections to nodes.
     tls: Tls,

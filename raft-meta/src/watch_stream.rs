@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::published_catalog::{CatalogNotification, PublishedCatalog};
 
-/// How often an idle stream sends a heartbeat.
+/// How often an idle stream sends a heartbeat (`Event::Alive`).
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// One watcher's position in the sequence of changes.
@@ -52,8 +52,8 @@ impl CatalogWatch {
                     self.sent_revision += 1;
                     break Event::Change(change.as_ref().clone());
                 }
-                // The watcher already has this change, from its snapshot or from a previous voter that is ahead of this
-                // one.
+                // The watcher already has this change, from its snapshot or from the voter that it watched before,
+                // which was ahead of this one.
                 Ok(Ok(CatalogNotification::Changed(change))) if change.from_revision < self.sent_revision => {}
                 Ok(Ok(CatalogNotification::Changed(_) | CatalogNotification::Replaced) | Err(RecvError::Lagged(_))) => {
                     self.may_need_snapshot = true;

@@ -1,7 +1,8 @@
 //! Free loopback ports for the processes of a cluster.
 //!
-//! A process that restarts must find its port still free. So ports are below the kernel's ephemeral range, and a test program
-//! reserves them in blocks, by listening on a block's first port until it exits. An unrelated program can still take one.
+//! A process that restarts must find its port still free, so ports are below the kernel's ephemeral range. A test
+//! program reserves a block of ports by listening on the first one until it exits. An unrelated program can still take
+//! one of the others.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::Range;

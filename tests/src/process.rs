@@ -39,11 +39,11 @@ pub struct Process {
     pub index: usize,
     /// The HTTP address for `/metrics`, `/healthz` and `/readyz`.
     pub http: SocketAddr,
-    /// The gRPC address.
+    /// The address on which the process serves gRPC.
     pub grpc: SocketAddr,
     /// The file that collects stdout and stderr across restarts.
     pub log: PathBuf,
-    /// The data directory.
+    /// The data directory, which is reused across restarts.
     pub data_dir: PathBuf,
     binary: PathBuf,
     arguments: Vec<String>,
@@ -70,13 +70,13 @@ pub struct ProcessSpec {
     pub role: Role,
     /// The zero-based index among the processes of that role.
     pub index: usize,
-    /// The executable.
+    /// The path of the `dnc` executable to run.
     pub binary: PathBuf,
     /// The command-line arguments.
     pub arguments: Vec<String>,
-    /// The gRPC address.
+    /// The address on which the process serves gRPC.
     pub grpc: SocketAddr,
-    /// The HTTP address.
+    /// The HTTP address for `/metrics`, `/healthz` and `/readyz`.
     pub http: SocketAddr,
     /// The data directory, which is created if it is missing.
     pub data_dir: PathBuf,
@@ -326,19 +326,19 @@ impl Process {
     /// Returns the current and peak resident memory, in bytes.
     pub fn memory(&self) -> Result<(u64, u64)> {
         let pid = self.pid().context("the process is not running")?;
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).context("read its status")?;
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).context("read /proc/PID/status")?;
         let bytes = |key: &str| -> Option<u64> {
             let line = status.lines().find(|line| line.starts_with(key))?;
             Some(line.split_whitespace().nth(1)?.parse::<u64>().ok()? * 1_024)
         };
         let current_and_peak = bytes("VmRSS:").zip(bytes("VmHWM:"));
-        current_and_peak.context("read its memory from its status")
+        current_and_peak.context("/proc/PID/status has no VmRSS or VmHWM")
     }
 
     /// Returns the user and system CPU time since the process started.
     pub fn cpu_time(&self) -> Result<Duration> {
         let pid = self.pid().context("the process is not running")?;
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).context("read its statistics")?;
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).context("read /proc/PID/stat")?;
         // The command name in parentheses may contain any character. Field 3 is the first one after it, and fields 14
         // and 15 are the user and system time.
         let (_, fields) = stat.rsplit_once(") ").context("find the command name in the stat file")?;

@@ -1,6 +1,8 @@
 //! Validates the responses that clients received against the audit archive's records. Does no I/O.
 //!
 //! A gap is a period for which the audit log reports that a router's records may be missing.
+//!
+//! *Findings* are the results of validating a workload's responses, including any violations.
 
 use std::collections::{BTreeMap, BTreeSet};
 

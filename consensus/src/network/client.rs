@@ -36,7 +36,7 @@ use crate::wire::raft_client::RaftClient;
 pub(crate) struct ClientFactory {
     pub(crate) pool: Arc<Pool>,
     pub(crate) group_generation: GroupGeneration,
-    /// The local replica.
+    /// The replica on this node, which sends the requests.
     pub(crate) replica: Arc<Replica>,
     /// Notified of acknowledged heartbeats.
     pub(crate) lease: Arc<Lease>,
@@ -71,11 +71,11 @@ impl RaftNetworkFactory<TypeConfig> for ClientFactory {
     type Network = Client;
 
     async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> Client {
-        self.client(target, false)
+        self.client(target, /* for_heartbeats */ false)
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, _node: &EmptyNode) -> Client {
-        self.client(target, true)
+        self.client(target, /* for_heartbeats */ true)
     }
 }
 

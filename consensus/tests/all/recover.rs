@@ -40,10 +40,10 @@ async fn recovery_keeps_every_entry_of_the_survivor() {
     // machine's overlay holds such unapplied entries.
     let uncommitted_write = node.group.write(b"tail=1".to_vec(), Duration::from_millis(300)).await;
     let was_appended = matches!(uncommitted_write, Err(WriteError::Unknown(_))) && !node.machine.overlay().is_empty();
-    let running = node.host.enter_generation(GROUP, 1, true).await;
+    let running = node.host.enter_generation(GROUP, 1, /* is_survivor */ true).await;
     assert!(matches!(running, Err(HostError::AlreadyRunning(GROUP))), "recovery requires a stopped group: {running:?}");
     let before = node.group.tail().last;
-    let node = cluster.enter_generation(survivor, 1, true).await;
+    let node = cluster.enter_generation(survivor, 1, /* is_survivor */ true).await;
     assert_eq!(node.group.generation(), 1);
     assert!(node.group.tail().last > before);
     wait_until("the survivor is the leader", || node.group.is_leader()).await;
@@ -64,7 +64,7 @@ async fn recovery_keeps_every_entry_of_the_survivor() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn returning_majority_of_former_members_is_ignored() {
     let (mut cluster, QuorumLoss { survivor, lost }) = lose_quorum().await;
-    let node = cluster.enter_generation(survivor, 1, true).await;
+    let node = cluster.enter_generation(survivor, 1, /* is_survivor */ true).await;
     wait_until("the survivor is the leader", || node.group.is_leader()).await;
     node.group.write(b"after=1".to_vec(), TIMEOUT).await.expect("written");
 
@@ -111,7 +111,7 @@ async fn returning_majority_of_former_members_is_ignored() {
 
     // One former member joins the new generation with no data. The other stays in the old generation.
     let joiner = leader;
-    let joined = cluster.enter_generation(joiner, 1, false).await;
+    let joined = cluster.enter_generation(joiner, 1, /* is_survivor */ false).await;
     assert!(joined.machine.contents().is_empty() && joined.group.tail().last.is_none());
     let group = cluster.nodes[&survivor].group.clone();
     let membership_at = group.tail().membership_at;

@@ -12,7 +12,7 @@ use crate::shard::Shard;
 /// A replica and its Raft group.
 #[derive(Clone)]
 pub struct Replica {
-    /// The state machine.
+    /// The state machine that holds the shard's data.
     pub shard: Arc<Shard>,
     /// The Raft group that drives it.
     pub group: Group,

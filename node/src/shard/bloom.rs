@@ -24,7 +24,8 @@ use super::prefetch;
 /// With [`HASHES`], a full filter has one false positive in 15,000 (docs/adr/0032).
 const BITS_PER_NUMBER: usize = 24;
 
-/// Fewer than the 17 that minimize false positives: at most 25% of the bits are set, so most misses end at the first probe.
+/// Hashes per number. 17 would minimize false positives, but with 7 at most 25% of the bits are set, so most misses end
+/// at the first probe.
 const HASHES: u32 = 7;
 
 /// Capacity of the smallest filter, in numbers. It takes 384 bytes, so the filters of all shards fit in the CPU cache.
@@ -206,7 +207,8 @@ impl FixedFilter {
         }
     }
 
-    /// The index of the word that fastbloom probes first. It is only a prefetch hint: a wrong index costs time, never a result.
+    /// The index of the word that fastbloom probes first. It is only a prefetch hint: a wrong index slows a lookup but
+    /// cannot change its result.
     #[inline]
     fn first_word(&self, number: PhoneNumber) -> usize {
         ((u128::from(hash(number)) * self.filter.as_slice().len() as u128) >> 64) as usize

@@ -202,11 +202,11 @@ mod tests {
     #[test]
     fn plan_drops_unneeded_versions_and_retains_newer_ones() {
         let mut model = Model::default();
-        let first = model.import(None, &BTreeMap::from([(1, 1), (2, 1)]), true);
-        let second = model.import(Some(first), &BTreeMap::from([(2, 2)]), true);
-        let staging = model.import(Some(first), &BTreeMap::from([(1, 3)]), false);
-        let third = model.import(Some(second), &BTreeMap::from([(2, 3)]), true);
-        let late = model.import(Some(third), &BTreeMap::from([(3, 4)]), true);
+        let first = model.import(None, &BTreeMap::from([(1, 1), (2, 1)]), /* seal */ true);
+        let second = model.import(Some(first), &BTreeMap::from([(2, 2)]), /* seal */ true);
+        let staging = model.import(Some(first), &BTreeMap::from([(1, 3)]), /* seal */ false);
+        let third = model.import(Some(second), &BTreeMap::from([(2, 3)]), /* seal */ true);
+        let late = model.import(Some(third), &BTreeMap::from([(3, 4)]), /* seal */ true);
         let metas: Vec<_> = model.metas.iter().map(|(id, meta)| (*id, meta.clone())).collect();
         let plan = PrunePlan::new(&metas, &BTreeSet::from([third]));
         // `first` is the parent of a staging version, and `late` is newer than the keep set.

@@ -2,6 +2,8 @@
 //!
 //! "shop", "fair" and "web" are sources: the systems that supply the files. A removal without a request ID is a
 //! *withdrawal* by a file, and one with an ID is a manual revocation.
+//!
+//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_core::exemption::{Basis, Exemption};
@@ -79,8 +81,11 @@ async fn latest_date_per_source_wins_and_revocations_persist() {
     let reimport = vec![(1, purchase(11, day, "web")), (1, purchase(12, may, "fair")), (1, purchase(13, july, "shop"))];
     assert_eq!(import(&replica, reimport).await, [Err(ShardRejection::Revoked(day)), Ok(5), Ok(13)]);
     let grant_one = |id, force| ShardCommand::Grant { number: number(1), exemption: purchase(id, day, ""), force };
-    assert_eq!(replica.write(grant_one(18, false)).await, ShardReply::Rejected(ShardRejection::Revoked(day)));
-    assert_eq!(replica.write(grant_one(19, true)).await, ShardReply::Granted { id: RequestId(19) });
+    assert_eq!(
+        replica.write(grant_one(18, /* force */ false)).await,
+        ShardReply::Rejected(ShardRejection::Revoked(day))
+    );
+    assert_eq!(replica.write(grant_one(19, /* force */ true)).await, ShardReply::Granted { id: RequestId(19) });
     assert_eq!(active_ids(&replica, 1), [5, 6, 13, 19]);
 
     // An opt-out, here on July 1, ends all exemptions and blocks those dated on or before it.

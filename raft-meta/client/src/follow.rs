@@ -88,9 +88,9 @@ pub enum DiscoveryError {
          addresses of one cluster"
     )]
     NodesInOtherCluster {
-        /// The nodes' cluster.
+        /// The ID of the cluster that the nodes belong to.
         ours: ClusterId,
-        /// The voters' cluster.
+        /// The ID of the cluster that the meta voters belong to.
         theirs: ClusterId,
     },
 }

@@ -102,7 +102,7 @@ pub enum JoinRejection {
         voter: u64,
         /// The data directory's cluster.
         cluster: ClusterId,
-        /// The peers' cluster.
+        /// The cluster ID that the other voters report.
         theirs: ClusterId,
     },
     /// The peers belong to different clusters.

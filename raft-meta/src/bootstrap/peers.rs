@@ -1,4 +1,6 @@
 //! Polls the other meta voters with `Hello` RPCs until this voter can bootstrap or join a cluster.
+//!
+//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -21,7 +21,7 @@ pub use self::tokens::ParseTokenError;
 /// The files of a CA created by `dnc cert ca`, and the lifetime of its certificates.
 #[derive(Clone, Debug)]
 pub struct Issuer {
-    /// The CA's certificate.
+    /// The path of the CA's certificate file.
     pub cert: PathBuf,
     /// The CA's private key.
     pub key: PathBuf,

@@ -5,6 +5,8 @@
 //! `dnc_core::moving`, and executes it. It stores no progress, since its successor can read that from the shards' Raft
 //! groups. Overlapping leaders are harmless, because a group accepts a change only if its membership is the one that
 //! the change expects.
+//!
+//! A *vacant* replica slot has been empty since its shard was recovered without a quorum.
 
 mod observe;
 

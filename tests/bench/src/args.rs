@@ -176,7 +176,8 @@ pub struct Args {
     /// CPU core for the load generator.
     #[arg(long, value_name = "CORE", default_value_t = 0)]
     pub load_core: usize,
-    /// Workloads to measure (default: all): rest_check, rest_gate, packed_bulk, stream, unary, unary_frames, grpc_gate, json_bulk, idle.
+    /// Workloads to measure (default: all): rest_check, rest_gate, packed_bulk, stream, unary, unary_frames, grpc_gate,
+    /// json_bulk, idle.
     #[arg(long, value_name = "WORKLOAD", value_delimiter = ',')]
     pub only: Vec<String>,
     /// Start no other servers, and run the wrk workloads only if --only names them.
@@ -188,7 +189,7 @@ pub struct Args {
     /// File for the figures, as JSON.
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
-    /// Markdown file with a section for the table, between the lines `<!-- bench-compare -->` and `<!-- /bench-compare -->`.
+    /// Markdown file to write the table to, between the lines `<!-- bench-compare -->` and `<!-- /bench-compare -->`.
     #[arg(long, value_name = "FILE")]
     pub markdown: Option<PathBuf>,
     /// A note for the report, such as what else was running on the machine.

@@ -33,7 +33,7 @@ const ROWS: [(&str, Load, f64); 4] = [
 
 #[derive(Clone, Copy)]
 enum Load {
-    /// The number of connections, and what each sends.
+    /// The number of connections, and the kind of lookup that each one sends.
     Redis(usize, LookupMode),
     Sip,
 }
@@ -69,7 +69,7 @@ struct Samples {
 /// Starts the servers, measures, and writes the table.
 pub async fn run(args: &ListenersArgs) -> Result<()> {
     pin::to_core(args.load_core)?;
-    let list = NationalList::new(SEED, args.numbers).context("read --numbers")?;
+    let list = NationalList::new(SEED, args.numbers).context("invalid --numbers")?;
     let (mut pool, started) = (QueryPool::new(&list, SEED), Instant::now());
     let mut servers = Servers::start(args, &list).await?;
     let (mut samples, mut scrub_times_ms) = (ROWS.map(|_| Samples::default()), Vec::new());
@@ -124,7 +124,7 @@ impl Servers {
         let file = tempfile::NamedTempFile::new()?;
         lists::write_full(list, file.path())?;
         cluster.import_full_list(file.path()).await?;
-        let valkey = pin::on_core(server_core, load_core, Redis::start(Flavor::Valkey, false)).await?;
+        let valkey = pin::on_core(server_core, load_core, Redis::start(Flavor::Valkey, /* tls */ false)).await?;
         valkey.load(list).await.context("load Valkey")?;
         let kamailio = pin::on_core(server_core, load_core, Kamailio::start()).await?;
         Ok(Self { cluster, listeners, valkey, kamailio })
@@ -184,7 +184,7 @@ async fn scrub(router: SocketAddr, queries: &[Query]) -> Result<f64> {
         response.status
     );
     for ((row, number), query) in rows.lines().zip(&numbers).zip(queries) {
-        ensure!(row.starts_with(&format!("{number},{},", if query.listed { 'D' } else { 'C' })), "a wrong row: {row}");
+        ensure!(row.starts_with(&format!("{number},{},", if query.listed { 'D' } else { 'C' })), "wrong row: {row}");
     }
     Ok(elapsed.as_secs_f64() * 1e3)
 }

@@ -1,5 +1,7 @@
 //! Benchmarks a full-size national registry on 3 replicas on this machine: the time, memory and disk usage of imports,
 //! a restart and a node rebuild.
+//!
+//! A *packed* check is a bulk check that sends phone numbers as integers.
 
 use std::time::Duration;
 

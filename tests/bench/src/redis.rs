@@ -31,7 +31,7 @@ const CLIENTS: usize = 50;
 /// The client count for `SMISMEMBER`.
 const BULK_CLIENTS: usize = 8;
 
-/// The server implementation.
+/// Which Redis-compatible server to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Flavor {
     Redis,

@@ -1,5 +1,7 @@
 //! The benchmark's workloads, and the reference loads that each is compared with. Each workload is one group of rows in
 //! the results table.
+//!
+//! A *packed* check is a bulk check that sends phone numbers as integers.
 
 use crate::cluster::{CheckMode, Rpc};
 use crate::postgres;

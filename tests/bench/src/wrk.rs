@@ -37,7 +37,8 @@ struct Summary {
     bad_responses: u64,
 }
 
-/// Runs `wrk` on the core of this thread, for `window` rounded up to whole seconds. Fails on any socket error or unexpected response.
+/// Runs `wrk` on the core of this thread, for `window` rounded up to whole seconds. Fails on any socket error or
+/// unexpected response.
 pub fn run(
     address: SocketAddr,
     transport: Transport,

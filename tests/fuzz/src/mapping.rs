@@ -64,8 +64,8 @@ impl ArbitraryMapping {
             time: self.time.map(|index| TimeColumn { at: position(3), format: format(index) }),
             action: self.action_codes.as_ref().map(|all_codes| ActionColumn {
                 at: position(4),
-                add: codes(all_codes, true),
-                delete: codes(all_codes, false),
+                add: codes(all_codes, /* add */ true),
+                delete: codes(all_codes, /* add */ false),
             }),
         };
         Mapping { layout, skip_lines: u16::from(self.skip_lines % 4), columns }

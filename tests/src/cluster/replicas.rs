@@ -1,4 +1,6 @@
 //! Inspects and compares a cluster's replicas by querying the nodes directly.
+//!
+//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -130,7 +132,7 @@ impl Cluster {
     pub async fn leader_counts(&self, cluster_id: &ClusterId) -> BTreeMap<usize, usize> {
         let mut counts = BTreeMap::new();
         for node in &self.nodes {
-            if let Ok(response) = self.node_replicas(node.grpc, cluster_id, false).await {
+            if let Ok(response) = self.node_replicas(node.grpc, cluster_id, /* checksums */ false).await {
                 counts.insert(node.index, response.replicas.iter().filter(|r| r.leader == response.node).count());
             }
         }
@@ -146,7 +148,7 @@ impl Cluster {
     /// lost.
     pub async fn wait_in_sync_with(&self, cluster_id: &ClusterId, min_replicas: usize) -> Result<()> {
         until(CATCH_UP_TIMEOUT, "all replicas to have all entries", || async {
-            let shards = self.replicas(cluster_id, false).await?;
+            let shards = self.replicas(cluster_id, /* checksums */ false).await?;
             if shards.is_empty() {
                 bail!("no node has a replica yet");
             }
@@ -190,7 +192,7 @@ impl Cluster {
         select: impl Fn(&BTreeMap<usize, ReplicaState>) -> Vec<Option<ReplicaState>>,
     ) -> Result<()> {
         let target = until(CATCH_UP_TIMEOUT, description, || async {
-            let shards = self.replicas(cluster_id, false).await?;
+            let shards = self.replicas(cluster_id, /* checksums */ false).await?;
             let newest = |replicas: &BTreeMap<usize, ReplicaState>| replicas.values().map(|r| r.last).max();
             let target: BTreeMap<u32, (u64, u64)> =
                 shards.iter().filter_map(|(shard, replicas)| Some((*shard, newest(replicas)?))).collect();
@@ -198,7 +200,7 @@ impl Cluster {
         })
         .await?;
         until(CATCH_UP_TIMEOUT, description, || async {
-            let shards = self.replicas(cluster_id, false).await?;
+            let shards = self.replicas(cluster_id, /* checksums */ false).await?;
             let empty = BTreeMap::new();
             for (shard, target) in &target {
                 for replica in select(shards.get(shard).unwrap_or(&empty)) {
@@ -226,7 +228,10 @@ impl Cluster {
         // are afterward.
         let shards = until(CATCH_UP_TIMEOUT, "replicas to reach the same log position", || async {
             self.wait_in_sync_with(cluster_id, min_replicas).await?;
-            let (shards, after) = (self.replicas(cluster_id, true).await?, self.replicas(cluster_id, false).await?);
+            let (shards, after) = (
+                self.replicas(cluster_id, /* checksums */ true).await?,
+                self.replicas(cluster_id, /* checksums */ false).await?,
+            );
             let in_sync = shards.iter().all(|(shard, replicas)| {
                 let resampled = after.get(shard).into_iter().flat_map(|replicas| replicas.values());
                 let mut positions = replicas.values().chain(resampled).map(|r| r.applied);

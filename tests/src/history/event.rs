@@ -15,7 +15,7 @@ pub struct Moment(pub u64);
 /// One operation, as observed by its client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// The client's index.
+    /// The index of the client that performed the operation.
     pub client: u32,
     /// The phone number that was checked or written.
     pub number: PhoneNumber,

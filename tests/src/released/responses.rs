@@ -189,7 +189,8 @@ impl Comparison {
     }
 }
 
-/// The `state` of a registry changes over time. That of an API key (which has a role) or a webhook (which has a kind) is stored.
+/// Whether a field can change with time alone. A registry's `state` can, but the `state` of an API key (recognized by
+/// its `role` field) or a webhook (by its `kind` field) is stored.
 fn is_time_dependent(object: &Map<String, Value>, name: &str) -> bool {
     let is_stored = name == "state" && (object.contains_key("role") || object.contains_key("kind"));
     let is_hours = object.contains_key("next_allowed");

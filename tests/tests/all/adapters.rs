@@ -36,7 +36,7 @@ impl Dialer {
         let (mut socket, mut replies) = (TcpStream::connect(self.resp).await?, String::new());
         socket.write_all(format!("AUTH {}\r\n{command}\r\nQUIT\r\n", self.key).as_bytes()).await?;
         timeout(TIMEOUT, socket.read_to_string(&mut replies)).await??;
-        Ok(replies.lines().nth(1).context("a reply")?.into())
+        Ok(replies.lines().nth(1).context("the reply is missing")?.into())
     }
 
     /// Sends the INVITE twice, as after a lost response, and returns the status code.
@@ -64,7 +64,7 @@ impl Dialer {
         let authz = self.get("/authz", &[("x-dnc-number", &number.to_string())]).await?.status;
         let row = self.get(&format!("/app/main/rpc/scrub?phoneList={}", number.to_u64()), &[]).await?.text();
         let member = self.redis(&format!("SISMEMBER dnc {number}")).await?;
-        Ok(format!("{sip} {switch} {authz} {} {member}", row.split(',').nth(1).context("a code")?))
+        Ok(format!("{sip} {switch} {authz} {} {member}", row.split(',').nth(1).context("the row has no code")?))
     }
 }
 
@@ -80,7 +80,7 @@ async fn every_integration_is_audited_sees_opt_outs_and_blocks_when_the_nodes_ar
     cluster.import(&numbers.list_files()).await?;
     let created =
         http::post(rest, "/api/v1/dnc/keys", &json!({"name": "dialer", "role": "compliance"})).await?.json()?;
-    let (key, key_file) = (created["secret"].as_str().context("a key")?, cluster.dir().join("sbc.key"));
+    let (key, key_file) = (created["secret"].as_str().context("no key secret")?, cluster.dir().join("sbc.key"));
     std::fs::write(&key_file, key)?;
     let router = &mut cluster.routers[0];
     router.set_env("DNC_AUTHENTICATION", "required");
@@ -91,7 +91,7 @@ async fn every_integration_is_audited_sees_opt_outs_and_blocks_when_the_nodes_ar
     router.restart(READY_TIMEOUT).await?;
     let rest_get = async |path: &str| http::send(rest, "GET", path, &[("x-api-key", key)], "").await;
     let status = rest_get("/integrations/status").await?.json()?;
-    let address = |name: &str| anyhow::Ok(status[name]["address"].as_str().context("an address")?.parse()?);
+    let address = |name: &str| anyhow::Ok(status[name]["address"].as_str().context("no address")?.parse()?);
     let dialer = Dialer { http: address("http")?, resp: address("resp")?, sip: address("sip")?, key: key.into() };
 
     assert_eq!(rest_get("/switch/check/2015550100").await?.status, 404, "not on the REST port");

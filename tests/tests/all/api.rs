@@ -63,7 +63,7 @@ async fn rest_paths_and_fields_match_specification() -> Result<()> {
     let result = http::post(rest, "/api/v1/dnc/check/bulk", &json!({ "phone_numbers": inputs })).await?.json()?;
     ensure!(result["total_checked"] == 5 && result["total_on_list"] == 4, "{result}");
     ensure!(result["total_unknown"] == 1 && result["total_errors"] == 1, "{result}");
-    let results = result["results"].as_array().context("a list")?;
+    let results = result["results"].as_array().context("`results` should be an array")?;
     let verdicts: Vec<Value> = results.iter().map(|result| result["verdict"].clone()).collect();
     ensure!(json!(verdicts) == json!(["UNKNOWN", null, "LISTED", "CLEAR", "LISTED"]), "{result}");
     ensure!(result["results"][1]["error"].as_str().is_some_and(|error| !error.is_empty()), "{result}");

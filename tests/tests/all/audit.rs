@@ -66,7 +66,7 @@ async fn proof_verifies_offline_and_witness_detects_archive_rollback() -> Result
     let mut lines = BufReader::new(witness.stdout.take().context("stdout should be piped")?).lines();
     lines.next_line().await?;
     let setting = lines.next_line().await?.context("the witness should print its key")?;
-    let witness_key = setting.split(' ').next().context("a key")?;
+    let witness_key = setting.split(' ').next().context("the witness printed no key")?;
     cluster.routers[0].terminate(TIMEOUT).await?;
     cluster.routers[0].set_env("DNC_AUDIT__WITNESSES", &setting);
     cluster.routers[0].spawn()?;

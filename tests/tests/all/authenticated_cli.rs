@@ -22,9 +22,9 @@ async fn bench_works_over_tls_in_every_mode_and_requires_key() -> Result<()> {
         serde_json::from_slice(&output.stdout).with_context(|| format!("{mode}: {output:?}"))
     };
     for mode in ["unary", "bulk", "packed", "stream"] {
-        let report = bench(mode, true).await?;
+        let report = bench(mode, /* has_key */ true).await?;
         ensure!(report["numbers"].as_u64() > Some(0) && report["errors"] == 0, "{mode}: {report}");
-        let rejected = bench(mode, false).await?;
+        let rejected = bench(mode, /* has_key */ false).await?;
         ensure!(rejected["numbers"] == 0, "{mode}: {rejected}");
         ensure!(rejected["errors_by_code"]["unauthenticated"].as_u64() > Some(0), "{mode}: {rejected}");
     }

@@ -77,7 +77,7 @@ async fn every_router_rejects_key_after_revocation_is_acknowledged() -> Result<(
 
     let new_key = json!({"name": "dialer", "role": "telephony"});
     let created = call_rest(&cluster, 0, ("POST", "/api/v1/dnc/keys"), &admin_key, new_key).await?;
-    let key = created["secret"].as_str().context("a key")?.to_owned();
+    let key = created["secret"].as_str().context("the response has no key secret")?.to_owned();
     let id = created["key"]["id"].as_str().context("missing key ID")?.to_owned();
 
     // Give router 1 an unused meta address, so that it learns of catalog changes only from nodes.

@@ -193,8 +193,8 @@ pub async fn populate(cluster: &Cluster, numbers: &TestNumbers) -> Result<Verdic
         global,
         ..v1::AddRuleRequest::default()
     };
-    default_client.add_rule(rule("area_code", "213", true)).await?;
-    client(cluster, "acme")?.add_rule(rule("prefix", "214555", false)).await?;
+    default_client.add_rule(rule("area_code", "213", /* global */ true)).await?;
+    client(cluster, "acme")?.add_rule(rule("prefix", "214555", /* global */ false)).await?;
     let in_area =
         |area: u16| model.covered.iter().copied().filter(move |n| n.to_u64() / 10_000_000 == 1_000 + u64::from(area));
     let (global_blocked, acme_blocked): (BTreeSet<_>, BTreeSet<_>) = (in_area(213).collect(), in_area(214).collect());
@@ -478,7 +478,7 @@ async fn interrupted_backup_is_incomplete_and_cannot_be_restored() -> Result<()>
     let states: BTreeMap<String, String> = list_backups()
         .await?
         .as_array()
-        .context("a list")?
+        .context("the backup list should be an array")?
         .iter()
         .map(|backup| Ok((json_string(&backup["name"])?, json_string(&backup["state"])?)))
         .collect::<Result<_>>()?;

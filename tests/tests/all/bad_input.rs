@@ -312,8 +312,11 @@ async fn process_from_another_cluster_is_rejected() -> Result<()> {
     let request = foreign_id.request(GetCatalogRequest { newer_than: 0 })?;
     let response = NodeServiceClient::new(cluster.channel(node, dnc_tls::Role::Node)?).get_catalog(request).await;
     expect_rejection(response, Code::FailedPrecondition, &["cluster", &cluster_id.0])?;
-    ensure!(cluster.node_replicas(node, &foreign_id, false).await.is_err());
-    ensure!(cluster.node_replicas(node, &cluster_id, false).await.is_ok(), "the cluster's own ID should be accepted");
+    ensure!(cluster.node_replicas(node, &foreign_id, /* checksums */ false).await.is_err());
+    ensure!(
+        cluster.node_replicas(node, &cluster_id, /* checksums */ false).await.is_ok(),
+        "the cluster's own ID should be accepted"
+    );
 
     let mut other = Cluster::start_unlocked(ClusterSize { meta: 1, nodes: 3, routers: 0 }, LOG_FILTER).await?;
     ensure!(other.id().await? != cluster_id, "the clusters should have different IDs");

@@ -31,7 +31,7 @@ async fn run_cli(cluster: &Cluster, arguments: &[&str]) -> Result<(i32, Value)> 
     let output = run(command).await?;
     let json =
         serde_json::from_slice(&output.stdout).with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())?;
-    Ok((output.status.code().context("an exit code")?, json))
+    Ok((output.status.code().context("the CLI was killed by a signal")?, json))
 }
 
 async fn verdicts<const N: usize>(cluster: &Cluster, numbers: [PhoneNumber; N]) -> Result<Vec<Verdict>> {
@@ -72,7 +72,7 @@ async fn lost_cluster_fails_closed_and_restores_every_change_since_backup() -> R
     let admin = client(&cluster, "default")?;
     let key = |name: &str| v1::CreateKeyRequest { name: name.into(), role: "telephony".into(), ..Default::default() };
     let (dialer, stolen) = (admin.create_key(key("dialer")).await?, admin.create_key(key("stolen")).await?);
-    run_cli(&cluster, &["key", "revoke", &stolen.key.context("a key")?.id]).await?;
+    run_cli(&cluster, &["key", "revoke", &stolen.key.context("the response has no key")?.id]).await?;
     run_cli(&cluster, &["rollout", "set", "tx", "shadow", "--tenant", "acme"]).await?;
     run_cli(&cluster, &["suppress", "verify", &numbers.writable[0][1].to_string(), "--tenant", "default"]).await?;
 
@@ -173,7 +173,7 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
     admin.add_suppression(suppression_request(readded)).await?;
     let full = expect_success(backup_command(&cluster, &["create", &location])).await?;
     let (name, source_cluster_id) =
-        (full["backup"]["name"].as_str().context("a name")?, full["backup"]["cluster_id"].to_string());
+        (full["backup"]["name"].as_str().context("the backup has no name")?, full["backup"]["cluster_id"].to_string());
     let source_cluster_id = source_cluster_id.trim_matches('"');
 
     admin.add_suppression(suppression_request(early)).await?;
@@ -183,7 +183,7 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
     admin.remove_suppression(removal.clone()).await?;
     admin.add_suppression(suppression_request(readded)).await?;
     run_cli(&cluster, &["erase", &erased.to_string()]).await?;
-    run_cli(&cluster, &["key", "revoke", &key.key.context("a key")?.id]).await?;
+    run_cli(&cluster, &["key", "revoke", &key.key.context("the response has no key")?.id]).await?;
     cluster.wait_backed_up().await?;
     let (late_segment_index, router) = (backup_files(&cluster, "changes")?.len(), cluster.router(0).await?);
     admin.add_suppression(suppression_request(late)).await?;
@@ -224,7 +224,8 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
     restart_empty(&mut cluster).await?;
     let result = restore(&cluster, &["--until", &restore_point, "--enforce-rollouts"]).await?;
     ensure!(
-        result["complete_through"].as_str().context("a time")?.parse::<jiff::Timestamp>()? <= restore_point.parse()?,
+        result["complete_through"].as_str().context("no `complete_through`")?.parse::<jiff::Timestamp>()?
+            <= restore_point.parse()?,
         "{result}"
     );
     ensure!(
@@ -260,7 +261,10 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
         .filter(|list| list.parent().is_some_and(|dir| dir.ends_with("lists")))
         .try_for_each(std::fs::remove_file)?;
     let result = restore(&cluster, &["--latest", "--confirm"]).await?;
-    ensure!(result["complete_through"].as_str().context("a time")?.parse::<jiff::Timestamp>()? < late_at, "{result}");
+    ensure!(
+        result["complete_through"].as_str().context("no `complete_through`")?.parse::<jiff::Timestamp>()? < late_at,
+        "{result}"
+    );
     ensure!(
         ["cannot be read", "registry suers"].iter().all(|note| result["notes"].to_string().contains(note)),
         "{result}"

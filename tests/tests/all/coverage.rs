@@ -73,7 +73,7 @@ async fn list_operations_never_clear_an_uncovered_number() -> Result<()> {
     api.expect_results(&[(DENVER, "federal never_loaded")]).await?;
 
     // A US list that covers "everywhere" does not cover Toronto, Trinidad or Munich.
-    api.import("federal", "303", true).await?;
+    api.import("federal", "303", /* everywhere */ true).await?;
     let abroad = ["+16475550142", "+18685550142", "+498912345678"];
     api.expect_results(&abroad.map(|number| (number, "no_registry"))).await?;
     api.expect_results(&[(DENVER, "CLEAR"), (CHICAGO, "CLEAR"), (MEMPHIS, "CLEAR")]).await?;
@@ -87,8 +87,8 @@ async fn list_operations_never_clear_an_uncovered_number() -> Result<()> {
 
     // A rollback loses the coverage of one area code, and disabling the registry loses all of its coverage.
     api.send("POST", "registries", &json!({ "name": "suits", "type": "litigation" })).await?;
-    api.import("suits", "312", false).await?;
-    api.import("suits", "901", false).await?;
+    api.import("suits", "312", /* everywhere */ false).await?;
+    api.import("suits", "901", /* everywhere */ false).await?;
     let rolled_back = api.send("POST", "registries/suits/rollback", &json!({})).await?;
     ensure!(rolled_back["notes"][0].as_str().is_some_and(|note| note.contains("901")), "{rolled_back}");
     api.expect_results(&[(CHICAGO, "CLEAR"), (MEMPHIS, "suits not_covered")]).await?;
@@ -111,7 +111,7 @@ async fn list_operations_never_clear_an_uncovered_number() -> Result<()> {
     ensure!(waived.status.success(), "{}", String::from_utf8_lossy(&waived.stderr));
     api.expect_results(&[(CHICAGO, "suits disabled"), (MEMPHIS, "CLEAR"), (DENVER, "co never_loaded")]).await?;
     api.send("DELETE", "registries/suits", &Value::Null).await?;
-    api.import("co", "303", false).await?;
+    api.import("co", "303", /* everywhere */ false).await?;
     api.expect_results(&[(CHICAGO, "CLEAR"), (DENVER, "CLEAR"), ("+17195550142", "co not_covered")]).await?;
     api.cluster.stop().await
 }

@@ -1,4 +1,6 @@
 //! Every check API gives the same verdicts, rejections and audit records.
+//!
+//! A *packed* check is a bulk check that sends phone numbers as integers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -210,10 +212,14 @@ async fn every_check_api_gives_the_same_verdicts_rejections_and_audit_records() 
     cluster.import(&numbers.list_files()).await?;
     cluster.router(0).await?.suppress(&numbers.writable[0][0].to_string(), "").await?;
     cluster.router(0).await?.create_tenant("other").await?;
-    let (admin, dialer) =
-        (create_key(&cluster, "admin", true).await?.0, create_key(&cluster, "telephony", false).await?.0);
-    let (reader, (revoked, id)) =
-        (create_key(&cluster, "reader", false).await?.0, create_key(&cluster, "telephony", false).await?);
+    let (admin, dialer) = (
+        create_key(&cluster, "admin", /* whole_cluster */ true).await?.0,
+        create_key(&cluster, "telephony", /* whole_cluster */ false).await?.0,
+    );
+    let (reader, (revoked, id)) = (
+        create_key(&cluster, "reader", /* whole_cluster */ false).await?.0,
+        create_key(&cluster, "telephony", /* whole_cluster */ false).await?,
+    );
     let revocation = http::send(cluster.routers[0].http, "DELETE", &format!("/api/v1/dnc/keys/{id}"), &[], "").await?;
     ensure!(revocation.status == 200, "{}", revocation.text());
     cluster.routers[1].set_env("DNC_SHORTCUT", "false");
@@ -278,7 +284,7 @@ async fn no_api_returns_cached_clear_after_9pm() -> Result<()> {
     let (json, enforce) = ([("content-type", "application/json")], json!({"hours": "enforce"}).to_string());
     let changed = http::send(cluster.routers[0].http, "PATCH", "/api/v1/dnc/policies", &json, enforce).await?;
     ensure!(changed.status == 200, "{}", changed.text());
-    let dialer = create_key(&cluster, "telephony", false).await?.0;
+    let dialer = create_key(&cluster, "telephony", /* whole_cluster */ false).await?.0;
     cluster.routers[1].set_env("DNC_SHORTCUT", "false");
     cluster.routers[1].restart(READY_TIMEOUT).await?;
 
@@ -303,8 +309,9 @@ async fn no_api_returns_cached_clear_after_9pm() -> Result<()> {
             );
             has_denied[api.1].set(has_denied[api.1].get() || is_denied);
             denied += u32::from(is_denied);
-            let result = check_grpc(&cluster, (Api::Check, api.1), params).await?.context("a result")?;
-            ensure!(result.may_call == (result.checked_at.context("a time")?.seconds < nine_pm), "{result:?}");
+            let result =
+                check_grpc(&cluster, (Api::Check, api.1), params).await?.context("the check returned no result")?;
+            ensure!(result.may_call == (result.checked_at.context("no `checked_at`")?.seconds < nine_pm), "{result:?}");
         }
         Ok(())
     };

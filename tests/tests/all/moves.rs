@@ -318,7 +318,7 @@ impl ClusterUnderLoad {
     async fn replica_counts(&self) -> Result<BTreeMap<usize, usize>> {
         // A moved replica is deleted shortly after the catalog records the move.
         until(READY_TIMEOUT, "each shard to have the exact replica count", || async {
-            let shards = self.cluster.replicas(&self.cluster_id, false).await?;
+            let shards = self.cluster.replicas(&self.cluster_id, /* checksums */ false).await?;
             if shards.is_empty() || shards.values().any(|replicas| replicas.len() != REPLICAS) {
                 return Ok(None);
             }

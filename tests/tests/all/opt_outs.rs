@@ -75,7 +75,7 @@ async fn opt_out_through_any_api_permanently_revokes_exemptions_for_all_brands()
                 "phone_number": digits, "ground": "consent", "since": since, "granted_by": "tests", "force": force,
             })
         };
-        post(rest, "exemptions", &consent("2026-01-31", false), 201).await?;
+        post(rest, "exemptions", &consent("2026-01-31", /* force */ false), 201).await?;
         wait_until_clear(rest, number).await.with_context(|| format!("API {api}"))?;
         let opt_out = AddSuppressionRequest {
             phone_number: number.to_string(),
@@ -105,10 +105,10 @@ async fn opt_out_through_any_api_permanently_revokes_exemptions_for_all_brands()
         let removed = http::send(rest, "DELETE", &removal_path, &[], "").await?;
         ensure!(removed.json()?["removed"] == 1, "{}", removed.text());
         ensure!(verdict(rest, number, "south").await? != "CLEAR", "{api}");
-        post(rest, "exemptions", &consent("2026-01-31", false), 409).await?;
+        post(rest, "exemptions", &consent("2026-01-31", /* force */ false), 409).await?;
         let history = http::get(rest, &format!("/api/v1/dnc/exemptions/{number}")).await?.json()?;
         ensure!(history["exemptions"][0]["removal"]["reason"] == "the person asked not to be called", "{history}");
-        post(rest, "exemptions", &consent(&today().to_string(), true), 201).await?;
+        post(rest, "exemptions", &consent(&today().to_string(), /* force */ true), 201).await?;
         wait_until_clear(rest, number).await.with_context(|| format!("API {api}"))?;
     }
 

@@ -177,7 +177,7 @@ async fn shards_recover_from_one_replica_and_ignore_abandoned_replicas() -> Resu
     for node in [1, 2] {
         let (address, data_dir) = (cluster.nodes[node].grpc, cluster.nodes[node].data_dir.clone());
         until(READY_TIMEOUT, "an abandoned node to rejoin with a new ID", || async {
-            let id = cluster.node_replicas(address, &cluster_id, false).await?.node;
+            let id = cluster.node_replicas(address, &cluster_id, /* checksums */ false).await?.node;
             Ok((!lost.contains(&id)).then_some(()))
         })
         .await?;

@@ -112,7 +112,7 @@ async fn audit_archive_and_proofs_of_each_release_verify() -> Result<()> {
         release.unpack("data.tar.gz", dir.path())?;
         let cluster = DevCluster::start(&dnc()?, &dir.path().join("data")).await?;
         operations::write_proof(cluster.rest_addr(), dir.path()).await?;
-        operations::verify_proof(&dnc()?, dir.path(), &public_key).context("a new proof of an old record")?;
+        operations::verify_proof(&dnc()?, dir.path(), &public_key).context("verify a new proof of an old record")?;
         operations::verify_archive(cluster.rest_addr()).await?;
         cluster.stop().await?;
     }

@@ -71,7 +71,7 @@ fn corrupt_files(data_dir: &Path, extension: &str, divisor: usize) -> Result<()>
 }
 
 async fn reported_node_id(cluster: &Cluster, cluster_id: &ClusterId, node: usize) -> Result<NodeId> {
-    Ok(cluster.node_replicas(cluster.nodes[node].grpc, cluster_id, false).await?.node)
+    Ok(cluster.node_replicas(cluster.nodes[node].grpc, cluster_id, /* checksums */ false).await?.node)
 }
 
 /// Waits until the node at index `node` has been replaced automatically and every shard has 3 up-to-date replicas.

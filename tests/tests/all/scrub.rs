@@ -38,7 +38,7 @@ async fn a_scrub_applies_opt_outs_and_exemptions_and_can_be_traced_in_the_audit_
         receipt["valid_until"] == format!("{}T00:00:00Z", days_ago(-12)) && receipt["tenant"] == "default",
         "{receipt}"
     );
-    let id = receipt["scrub_id"].as_str().context("an ID")?;
+    let id = receipt["scrub_id"].as_str().context("the receipt has no scrub ID")?;
     until(READY_TIMEOUT, "the audit record", async || {
         Ok(cli.run("audit history 3125559002 -o json")?.contains(id).then_some(()))
     })
@@ -116,7 +116,7 @@ async fn the_grpc_stream_returns_the_files_with_the_receipt_last() -> Result<()>
     let mut events = client.scrub(futures::stream::iter(parts)).await?.into_inner();
     let (mut files, mut name) = (BTreeMap::<String, Vec<u8>>::new(), String::new());
     while let Some(response) = events.message().await? {
-        match response.event.context("an event")? {
+        match response.event.context("the response has no event")? {
             Event::BytesRead(_) => {}
             Event::FileName(next) => name = next,
             Event::Chunk(chunk) => files.entry(name.clone()).or_default().extend(chunk),

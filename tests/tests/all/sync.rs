@@ -36,6 +36,7 @@ async fn set_source(cluster: &Cluster, dir: &Path, schedule: Option<&str>) -> Re
     Ok(())
 }
 
+/// Writes the list file of an area code. `lines` are the final digits of its phone numbers.
 fn write_list(dir: &Path, area: u16, lines: &[u16]) -> Result<()> {
     let listed: Vec<_> = lines.iter().map(|line| number(area, *line)).collect();
     let file = list_file(numbers::today(), area, &listed);
@@ -48,7 +49,7 @@ fn write_list(dir: &Path, area: u16, lines: &[u16]) -> Result<()> {
 async fn sync_history(cluster: &Cluster, router: usize) -> Result<Vec<Value>> {
     let response = http::get(cluster.routers[router].http, "/api/v1/dnc/registries/federal/syncs").await?;
     ensure!(response.status == 200, "{} {}", response.status, response.text());
-    Ok(response.json()?["syncs"].as_array().context("a list")?.clone())
+    Ok(response.json()?["syncs"].as_array().context("`syncs` should be an array")?.clone())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -112,7 +113,7 @@ async fn scheduled_sync_runs_on_one_router_and_fails_over() -> Result<()> {
     // Only 1 router ran each scheduled sync. The first 16 characters of a timestamp identify its minute.
     let mut minutes: Vec<String> = Vec::new();
     for sync in sync_history(&cluster, 1).await?.iter().filter(|sync| sync["status"] != "failed") {
-        minutes.push(sync["started_at"].as_str().context("a time")?.chars().take(16).collect());
+        minutes.push(sync["started_at"].as_str().context("the sync has no start time")?.chars().take(16).collect());
     }
     let total = minutes.len();
     minutes.dedup();

@@ -254,7 +254,7 @@ async fn node_certificate_cannot_impersonate_another_node_or_a_router() -> Resul
 async fn process_with_foreign_ca_cannot_join_and_logs_reason() -> Result<()> {
     let (mut cluster, _) = start().await?;
     let foreign_ca = test_ca(30)?;
-    let (process, data_dir) = cluster.data_dirs().into_iter().next_back().context("a router")?;
+    let (process, data_dir) = cluster.data_dirs().into_iter().next_back().context("the cluster has no router")?;
     cluster.routers[0].terminate(REACTION_TIMEOUT).await?;
     trust(&data_dir, &[&foreign_ca])?;
     issue_certificate(process, &data_dir, &foreign_ca, 20)?;

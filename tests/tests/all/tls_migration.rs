@@ -34,7 +34,8 @@ async fn restart_with_tls_mode(cluster: &mut Cluster, process_ref: ProcessRef, m
     Ok(())
 }
 
-/// Returns how many plaintext connections a TLS-enabled process still has, according to its metrics.
+/// Returns how many plaintext connections a TLS-enabled process still has. In the metric's name, "clear" means
+/// cleartext, not the CLEAR verdict.
 fn plaintext_connections(metrics: &str) -> f64 {
     let lines = metrics.lines().filter(|line| line.starts_with("dnc_clear_connections{"));
     lines.filter_map(|line| line.rsplit_once(' ')?.1.parse::<f64>().ok()).sum()
@@ -42,7 +43,7 @@ fn plaintext_connections(metrics: &str) -> f64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rolling_migration_to_tls_has_no_failed_checks() -> Result<()> {
-    let mut cluster = Cluster::start_in(ClusterSize::default(), &mut DeferredTlsEnv(test_ca(30)?)).await?;
+    let mut cluster = Cluster::start_in(ClusterSize::default(), &mut DeferredTlsEnv(test_ca(/* days */ 30)?)).await?;
     let (listed, clear) = import_list(&cluster, &Client::new(cluster.router_urls())?).await?;
     // Whether the clients have switched to HTTPS.
     let use_tls = Arc::new(AtomicBool::new(false));

@@ -133,7 +133,7 @@ async fn router_and_node_spans_descend_from_client_span_for_every_api() -> Resul
     let size = ClusterSize { routers: 1, ..ClusterSize::default() };
     let dir = tempfile::tempdir()?;
     let cluster = Cluster::start_in(size, &mut TracingEnv::new(&collector, dir.path()).await?).await?;
-    let url = cluster.router_urls().into_iter().next().context("a router")?;
+    let url = cluster.router_urls().into_iter().next().context("the cluster has no router")?;
     let mut checks = CheckServiceClient::connect(url.clone()).await?;
 
     let single = v1::CheckRequest { phone_number: PHONE_NUMBER.into(), ..v1::CheckRequest::default() };

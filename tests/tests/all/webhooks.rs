@@ -83,7 +83,7 @@ async fn rejected_event_blocks_only_its_number_and_stays_parked_across_restart()
     })
     .await?;
     cluster.routers[0].restart(READY_TIMEOUT).await?;
-    let rejected_id = rejected_id.context("an ID")?;
+    let rejected_id = rejected_id.context("the rejected event's ID is missing")?;
     expect_cli(&cluster, "webhook log crm", 0, &[&rejected_id, "422"]).await?;
     expect_cli(&cluster, &format!("webhook skip crm {rejected_id}"), 0, &[]).await?;
     let removed = loop {
@@ -114,7 +114,7 @@ async fn a_new_opt_out_overtakes_a_backlog_and_a_restart_in_the_middle_loses_not
     expect_cli(&cluster, &format!("webhook add crm {}", target.url), 0, &["whsec_"]).await?;
     let items: Vec<_> = (0..BACKLOG).map(|line| suppression_request(&format!("+1302555{line:04}"))).collect();
     let mut pending: BTreeSet<String> = items.iter().map(|item| item.phone_number.clone()).collect();
-    let urgent = pending.last().context("a number")?.clone();
+    let urgent = pending.last().context("no number is pending")?.clone();
     client.bulk_add_suppressions(v1::BulkAddSuppressionsRequest { items, ..Default::default() }).await?;
     client.remove_suppression(removal(&urgent)).await?;
     client.add_suppression(suppression_request(&urgent)).await?;

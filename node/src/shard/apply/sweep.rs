@@ -62,8 +62,8 @@ impl Shard {
                             writer.end_exemption(entry_key, exemption, removal.clone());
                             ended += 1;
                         }
-                        // An ended entry should already be gone from the expiry index, but a stale key must not block the
-                        // sweep forever.
+                        // An ended entry should already be gone from the expiry index, but a stale key must not block
+                        // the sweep forever.
                         Some((_, Some(_))) | None => writer.tx().delete(&entry_key.expiry_key(expires_ms)),
                     }
                 }

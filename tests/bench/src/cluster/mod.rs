@@ -1,4 +1,6 @@
 //! Starts the dnc cluster under test and generates load on it. Each meta voter, node and router is a separate process.
+//!
+//! A *packed* check is a bulk check that sends phone numbers as integers.
 
 mod credentials;
 mod entries;

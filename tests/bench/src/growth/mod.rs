@@ -2,6 +2,8 @@
 //!
 //! No process is pinned to a core: the servers and the load generator share all cores, however many processes there
 //! are. The benchmark therefore compares the CPU time of routers and nodes per checked number, not throughput.
+//!
+//! A *packed* check is a bulk check that sends phone numbers as integers.
 
 mod plot;
 mod report;

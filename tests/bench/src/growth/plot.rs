@@ -1,4 +1,6 @@
 //! Plots the growth benchmark as SVG: resource usage by list size and by node count. No I/O.
+//!
+//! A *packed* check is a bulk check that sends phone numbers as integers.
 
 use super::DataPoint;
 use crate::plot::{Line, Panel, render_svg};

@@ -2,6 +2,8 @@
 //! replicas.
 //!
 //! As in [`growth`](crate::growth), no process is pinned to a core.
+//!
+//! A *packed* check is a bulk check that sends phone numbers as integers.
 
 mod report;
 

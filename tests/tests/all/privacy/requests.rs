@@ -78,8 +78,8 @@ impl Outcomes {
         body: String,
     ) -> Result<()> {
         let method = endpoint.split(' ').next().unwrap_or_default();
-        let is_json = headers.iter().all(|(name, _)| *name != "content-type");
-        let json: &[(&str, &str)] = if is_json { &[("content-type", "application/json")] } else { &[] };
+        let lacks_content_type = headers.iter().all(|(name, _)| *name != "content-type");
+        let json: &[(&str, &str)] = if lacks_content_type { &[("content-type", "application/json")] } else { &[] };
         let headers = [json, headers].concat();
         let response = http::send(router, method, path, &headers, body).await?;
         let response = if response.status < 400 { Ok(()) } else { Err(Status::unknown(response.text())) };
@@ -99,6 +99,7 @@ pub fn request_with_id<T>(message: T, text: &str) -> Request<T> {
 }
 
 /// Sends every single-number request for each of `numbers`, alternating between well-formed and malformed input.
+/// Increments `done` after each number.
 pub async fn send_each(router: RouterAddrs, numbers: Vec<PhoneNumber>, done: Arc<AtomicUsize>) -> Result<Outcomes> {
     let mut outcomes = Outcomes::default();
     let channel = RouterClient::connect(router.grpc).await?.channel();
