@@ -134,7 +134,7 @@ pub enum ShardCommand {
         tenant: TenantId,
         /// The day, UTC.
         day: Date,
-        /// The increments.
+        /// The amounts to add to the counters.
         counts: Box<Counts>,
     },
     /// Writes a range of blocks to a list version that is being imported.

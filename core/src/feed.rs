@@ -2,6 +2,8 @@
 //!
 //! Events are numbered from 1, so a consumer's position is a single integer. Unlike the [`crate::journal`], a feed does
 //! not wait for consumers: new entries evict old ones.
+//!
+//! A *feature level* identifies the features that every member of the cluster supports.
 
 use serde::{Deserialize, Serialize};
 
@@ -153,7 +155,8 @@ impl FeedEntry {
         }
     }
 
-    /// The opt-out events of one number, each as an entry of its own with its position. `end` is the position after this entry.
+    /// Returns one number's opt-out events, each as a separate entry with its feed position. `end` is the position
+    /// after this entry.
     pub fn events_for_number(&self, end: u64, tenant: TenantId, number: PhoneNumber) -> Vec<(u64, FeedEntry)> {
         let changes = self.items.iter().filter_map(|item| {
             if let FeedItem::OptOuts(change, entries) = item { Some((change, entries)) } else { None }

@@ -13,14 +13,15 @@ use crate::number::PhoneNumber;
 /// The length of a pseudonym, in hexadecimal digits.
 const PSEUDONYM_LEN: usize = 16;
 
-/// The key that pseudonymizes phone numbers in logs: the catalog's `BootstrapConfig::log_key`.
+/// The key that pseudonymizes phone numbers in logs: `BootstrapConfig::log_key` in the cluster metadata.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct LogKey(pub [u8; 32]);
 
 // === impl LogKey ===
 
 impl LogKey {
-    /// The first 16 hexadecimal digits of the HMAC-SHA256 of the number's E.164 digits as a big-endian `u64`.
+    /// Encodes the number's E.164 digits as a big-endian `u64`, and returns the first 16 hexadecimal digits of the
+    /// HMAC-SHA256 of those bytes.
     pub fn pseudonym(&self, number: PhoneNumber) -> String {
         self.hmac_hex(&number.to_u64().to_be_bytes())
     }

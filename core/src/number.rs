@@ -197,7 +197,7 @@ impl PhoneNumber {
         let Digits { value, count, has_plus } = Digits::parse(bytes)?;
         match (has_plus, count) {
             (_, 0) => Err(NumberError::Empty),
-            (true, _) => Self::from_international(value, count, true),
+            (true, _) => Self::from_international(value, count, /* strict */ true),
             (false, 10) => Self::strict_nanp(value),
             (false, 11) if value / NANP_START == 1 => Self::strict_nanp(value - NANP_START),
             (false, 0..10) => Err(NumberError::TooFewDigits),
@@ -212,7 +212,7 @@ impl PhoneNumber {
         if (NANP_START..NANP_END).contains(&digits) {
             return Self::strict_nanp(digits - NANP_START);
         }
-        Self::from_international(digits, digit_count(digits), true)
+        Self::from_international(digits, digit_count(digits), /* strict */ true)
     }
 
     /// Builds a number from a list entry. `digits` is the part after the country code.
@@ -236,7 +236,7 @@ impl PhoneNumber {
             .checked_mul(scale)
             .and_then(|high| high.checked_add(digits))
             .ok_or(NumberError::TooManyDigits)?;
-        Self::from_international(value, digit_count(value), false)
+        Self::from_international(value, digit_count(value), /* strict */ false)
     }
 
     /// The inverse of [`Self::to_u64`]. The number does not have to be dialable.
@@ -245,7 +245,7 @@ impl PhoneNumber {
         if (NANP_START..NANP_END).contains(&value) {
             return Ok(Self(value));
         }
-        match Self::from_international(value, digit_count(value), false) {
+        match Self::from_international(value, digit_count(value), /* strict */ false) {
             Ok(number) => Ok(number),
             Err(_) => Err(NumberError::OutOfRange),
         }

@@ -2,6 +2,8 @@
 //!
 //! The leader serves a query after confirming its leadership, so the response reflects every write acknowledged before
 //! the query.
+//!
+//! A *feature level* identifies the features that every member of the cluster supports.
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
@@ -43,7 +45,7 @@ pub enum ShardQuery {
     Counts {
         /// The tenant, or `None` for all tenants.
         tenant: Option<TenantId>,
-        /// The first day.
+        /// The first day, inclusive.
         first: Date,
         /// The last day, inclusive.
         last: Date,
@@ -178,7 +180,7 @@ pub enum SearchIndex {
     },
     /// Suppressions not verified since a cutoff, least recently verified first.
     NotVerifiedSince {
-        /// The cutoff time.
+        /// The cutoff, in Unix milliseconds.
         since_ms: u64,
     },
     /// Removed suppressions, ordered by removal time.

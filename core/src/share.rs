@@ -1,7 +1,8 @@
 //! Each tenant's share of a limit that all tenants have in common.
 //!
-//! A tenant may use no more than remains free. One busy tenant therefore gets half of a limit, `n` busy tenants get `1/(n+1)` each,
-//! and the next one still finds capacity. In addition, 1/16 is reserved for the cluster's administrators.
+//! A tenant's usage may not exceed the capacity that is still free. One busy tenant therefore gets half of a limit, `n`
+//! busy tenants get `1/(n+1)` each, and the next one still finds capacity. In addition, 1/16 is reserved for the
+//! cluster's administrators.
 
 /// The current use of a limit.
 #[derive(Clone, Copy, Debug)]

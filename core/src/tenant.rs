@@ -108,7 +108,8 @@ impl Tenant {
         }
     }
 
-    /// Whether this is a shared state or litigation registry that the tenant has neither fully subscribed to nor declined.
+    /// Whether this is a shared state or litigation registry that the tenant has neither fully subscribed to nor
+    /// declined.
     pub fn is_undecided(&self, registry: &Registry) -> bool {
         registry.kind.needs_subscription_decision()
             && registry.owner.is_none()

@@ -229,7 +229,7 @@ pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &Ca
         // Every checked list is evidence, including one that was declared to cover everything but effectively covers
         // less.
         if registry.declared_source(number).is_some() && !evidence.iter().any(|e| e.registry == registry.name) {
-            evidence.push(list_evidence(registry, number, false));
+            evidence.push(list_evidence(registry, number, /* listed */ false));
         }
         coverage.visit(registry);
     }

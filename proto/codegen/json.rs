@@ -1,7 +1,7 @@
 //! Derives the JSON form and the OpenAPI schema of messages, from the `schema` and `property` options.
 //!
-//! A message is written as JSON if a generated route returns it, if it sets `output`, or if such a message contains it. The
-//! same goes for request bodies and `input`.
+//! A message is written as JSON if a generated route returns it, if it sets `output`, or if such a message contains it.
+//! The same goes for request bodies and `input`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -21,7 +21,8 @@ use self::declaration::Operation;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-/// Messages that were released with `Eq` and `Hash`. prost derives neither for a message with a map or a list of messages.
+/// Messages that were released with `Eq` and `Hash`. prost derives neither for a message with a map or a list of
+/// messages.
 const HASHABLE: [&str; 16] = [
     "ActivateVersionResponse",
     "AddSuppressionResponse",
@@ -99,8 +100,8 @@ fn proto_files(directory: &str) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// The macro `handlers!(OWNER, Type)`, which defines the module `handlers` in the crate of that service. Checks have no owner:
-/// their handlers are hand-written in `router/server/`.
+/// Generates the macro `handlers!(OWNER, Type)`, which defines the module `handlers` in the crate of that service.
+/// Checks have no owner: their handlers are hand-written in `router/server/`.
 fn handlers(operations: &[Operation]) -> Result<String> {
     let mut by_owner = BTreeMap::<_, Vec<_>>::new();
     for operation in operations.iter().filter(|operation| !operation.is_check()) {

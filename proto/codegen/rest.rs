@@ -23,8 +23,8 @@ struct Handler {
     statements: String,
 }
 
-/// Generates the handlers, and the function `rest` that registers their routes in 3 groups: ordinary (`standard`), with an
-/// idempotency key (`idempotent`), and long-running (`long`).
+/// Generates the handlers, and the function `rest` that registers their routes in 3 groups: ordinary (`standard`), with
+/// an idempotency key (`idempotent`), and long-running (`long`).
 pub fn handlers(operations: &[&Operation]) -> Result<String> {
     let mut code = String::new();
     let mut groups = ["standard", "idempotent", "long"].map(|name| (name, String::new()));

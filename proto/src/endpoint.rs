@@ -119,7 +119,8 @@ const OTHERS: &[Endpoint] = &[
     },
 ];
 
-/// Stands in for a path without a route, which has nothing to protect, and for `OPTIONS`, which browsers send without a key.
+/// The placeholder for unrouted paths, which have nothing to protect, and for `OPTIONS` requests, which browsers send
+/// without an API key.
 pub const NO_HANDLER: Endpoint = unauthenticated("", "", Weight::Probe);
 
 static BY_PATH: LazyLock<HashMap<(&str, &str), &Endpoint>> =

@@ -64,7 +64,8 @@ include!(concat!(env!("OUT_DIR"), "/macros.rs"));
 /// Header and metadata key for the tenant, in requests and responses.
 pub const TENANT_KEY: &str = "x-dnc-tenant";
 
-/// Response header that is `true` if the request was for the default tenant only because it named none, and there are other tenants.
+/// Response header that is `true` if the request specified no tenant and fell back to the default tenant, although
+/// other tenants exist.
 pub const TENANT_DEFAULTED_KEY: &str = "x-dnc-tenant-defaulted";
 
 /// Alternative REST header for the API key, for clients that use `authorization` for something else.

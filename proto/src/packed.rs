@@ -6,7 +6,8 @@
 use crate::v1;
 
 impl v1::PackedCheckResponse {
-    /// The index in `answers` of the result for the number at a position. `None` if the number is invalid or has no result.
+    /// The index in `answers` of the result for the number at a position. `None` if the number is invalid or has no
+    /// result.
     pub fn answer_index(&self, position: usize) -> Option<usize> {
         let verdict_byte = i32::from(*self.verdicts.get(position)?);
         match self.answer.get(position) {

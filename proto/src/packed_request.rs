@@ -1,4 +1,6 @@
 //! A fast decoder for packed check requests, which copies all numbers in one pass.
+//!
+//! A *packed* check is a bulk check whose phone numbers are encoded as 64-bit integers.
 
 use prost::bytes::{Buf, BufMut};
 use prost::encoding::{DecodeContext, WireType, decode_varint};

@@ -1,6 +1,7 @@
 //! Counts the items of an encoded request without decoding it.
 //!
-//! An empty item is 2 bytes on the wire and hundreds in memory, so a limit on a message's size does not limit what it decodes to.
+//! An empty item is 2 bytes on the wire and hundreds in memory, so limiting a message's encoded size does not limit its
+//! decoded size.
 
 use prost::encoding::{WireType, decode_key, decode_varint};
 
@@ -26,14 +27,14 @@ enum Item {
     Message(&'static Shape),
 }
 
-/// The numbers of items in a request, in any encoding.
+/// How many items of each kind a Protobuf or JSON request contains.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ItemCount {
     /// Nested messages, or JSON objects.
     pub messages: usize,
     /// Strings in lists and entries of maps, or JSON values.
     pub values: usize,
-    /// Numbers in lists.
+    /// Numeric values in lists.
     pub numbers: usize,
 }
 
@@ -77,7 +78,7 @@ impl Shape {
     }
 }
 
-/// A field's number, whether it is length-delimited, and its bytes.
+/// Consumes a field. Returns its field number, whether it is length-delimited, and its payload (empty for a varint).
 fn next_field<'a>(message: &mut &'a [u8]) -> Option<(u32, bool, &'a [u8])> {
     let (number, wire_type) = decode_key(message).ok()?;
     let length = match wire_type {

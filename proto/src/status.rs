@@ -38,7 +38,8 @@ pub fn with_reason(status: &Status, reason: dnc_diagnostic::Reason) -> Status {
     with_detail(status, DIAGNOSTIC_TYPE, reason.message("").encode_to_vec())
 }
 
-/// The code, parameters and message of a status. `None` for a transport error, and from a router of release 0.3 or earlier.
+/// The code, parameters and message of a status. `None` for a transport error, and from a router of release 0.3 or
+/// earlier.
 pub fn diagnostic_of(status: &Status) -> Option<v1::Diagnostic> {
     Some(v1::Diagnostic { message: status.message().into(), ..detail(status, DIAGNOSTIC_TYPE)? })
 }

@@ -16,7 +16,7 @@ pub struct Gate<F> {
     to_check_request: Arc<F>,
 }
 
-/// Why the gate layer blocked a request.
+/// Why the gate layer did not forward a request.
 #[derive(Debug, thiserror::Error)]
 pub enum Stopped {
     /// The gate denied the call, based on this check.
@@ -30,11 +30,12 @@ pub enum Stopped {
 // === impl Client ===
 
 impl Client {
-    /// Returns whether the gate allows a call. Uses the retry policy of checks.
+    /// Returns whether the gate allows a call: the number is CLEAR, or is blocked only by registries that a gradual
+    /// rollout does not enforce for it yet. Uses the retry policy of checks.
     pub async fn gate(&self, request: v1::CheckRequest) -> Result<v1::GateResponse, Error> {
         let send = async |channel, request| GateServiceClient::new(channel).gate(request).await;
-        let unresolved = |response: &v1::GateResponse| response.check.as_ref().is_none_or(is_unavailable).into();
-        Ok(self.call_for_best(retry::CHECK, request, send, unresolved).await?)
+        let count_unavailable = |response: &v1::GateResponse| response.check.as_ref().is_none_or(is_unavailable).into();
+        Ok(self.call_for_best(retry::CHECK, request, send, count_unavailable).await?)
     }
 
     /// Returns a layer that forwards a request only if the gate allows its call, and otherwise fails with [`Stopped`].
@@ -42,7 +43,8 @@ impl Client {
     /// ```
     /// # use dnc_proto::v1::CheckRequest;
     /// # fn dialer(client: dnc_client::Client) -> impl tower::Service<String> {
-    /// let gate = client.gate_layer(|number: &String| CheckRequest { phone_number: number.clone(), ..Default::default() });
+    /// let to_check = |number: &String| CheckRequest { phone_number: number.clone(), ..Default::default() };
+    /// let gate = client.gate_layer(to_check);
     /// tower::ServiceBuilder::new().layer(gate).service_fn(async |number: String| Ok::<_, std::io::Error>(number))
     /// # }
     /// ```

@@ -166,7 +166,8 @@ fn describe(status: &Status) -> String {
     format!("{}: {}", status.code(), status.message())
 }
 
-/// Why the last attempt failed. A router's message may say that nothing was changed, but an earlier attempt may have been applied.
+/// Why the last attempt failed. A router's message may say that nothing was changed, but an earlier attempt may have
+/// been applied.
 fn describe_last_attempt(status: &Status) -> String {
     match dnc_proto::status::diagnostic_of(status) {
         Some(diagnostic) if diagnostic.code == "write_not_applied" => status.code().to_string(),

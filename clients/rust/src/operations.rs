@@ -1,4 +1,5 @@
-//! Unary methods generated from `option (operation)` in the .proto files, and a few that set `client: {custom: true}`.
+//! Client methods generated from `option (operation)` in the .proto files, and handwritten methods for streaming
+//! exports and for RPCs that set `client: {custom: true}`.
 
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ impl Client {
         Ok(self.call(policy, request, send).await?)
     }
 
-    /// Explains the state of a shard, a node or a number's shard, and what to do about it.
+    /// Explains the state of `subject` (a shard, a node or a number's shard), and suggests next steps.
     pub async fn explain(&self, subject: What) -> Result<v1::Explanation, Error> {
         let send = async |channel, request| ClusterServiceClient::new(channel).explain(request).await;
         Ok(self.call(retry::STANDARD, v1::ExplainRequest { what: Some(subject) }, send).await?)
@@ -47,7 +48,8 @@ impl Client {
         result.map_err(|error| to_write_error(error, id.into()))
     }
 
-    /// Exports the violations of a period as CSV, which is complete only if the stream ends without an error. The call is not retried.
+    /// Exports the violations of a period as CSV, which is complete only if the stream ends without an error. The RPC
+    /// is not retried.
     pub async fn export_violations(
         &self,
         request: v1::ExportViolationsRequest,
@@ -58,7 +60,8 @@ impl Client {
         ))
     }
 
-    /// Exports audit records as a file, which is complete only if the stream ends without an error. The call is not retried.
+    /// Exports audit records as a file, which is complete only if the stream ends without an error. The RPC is not
+    /// retried.
     pub async fn export_audit(
         &self,
         request: v1::ExportAuditRequest,

@@ -58,7 +58,7 @@ pub fn now() -> CheckTime {
     to_check_time(now_ms())
 }
 
-/// The UTC date.
+/// The current date in UTC.
 pub fn today() -> Date {
     now().today
 }

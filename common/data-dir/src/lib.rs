@@ -107,9 +107,9 @@ pub enum OwnershipError {
     OtherCluster {
         /// The data directory.
         dir: PathBuf,
-        /// The directory's cluster.
+        /// The cluster that the directory's data belongs to.
         cluster: ClusterId,
-        /// The voters' cluster.
+        /// The cluster that the configured meta voters belong to.
         theirs: ClusterId,
         /// This process.
         ours: Owner,

@@ -1,7 +1,8 @@
 //! Errors, warnings and notes as data: a stable code, typed parameters, and a message for people.
 //!
-//! Programs branch on the code, never on the message. A message says what happened and what to do, but names no flag or form field:
-//! each front end adds that from its own [`AdviceTable`]. `docs/reference/reasons.md` lists every code. Start at [`reason!`].
+//! Programs branch on the code, never on the message. A message describes the problem and its fix, but mentions no flag
+//! or form field: each front end (the CLI or the REST API) adds that from its own [`AdviceTable`].
+//! `docs/reference/reasons.md` lists every code. Start at [`reason!`].
 
 mod advice;
 mod param;
@@ -17,8 +18,8 @@ use utoipa::ToSchema;
 pub use self::advice::AdviceTable;
 pub use self::param::{Param, TextList, ToParam, Value};
 
-/// Builds a [`Reason`]: `reason!("list_expired", registry, days = 3)`. A code and its parameter names never change once released.
-/// No parameter may contain a phone number.
+/// Builds a [`Reason`]: `reason!("list_expired", registry, days = 3)`. A code and its parameter names never change once
+/// released. No parameter may contain a phone number.
 #[macro_export]
 macro_rules! reason {
     (@value $name:ident) => { $name };

@@ -1,4 +1,5 @@
-//! Generates `docs/reference/reasons.md` from the uses of `reason!`, and validates the front ends' advice against it.
+//! Generates `docs/reference/reasons.md` from the uses of `reason!`, and validates the advice tables against it. Advice
+//! is a hint that the CLI or the REST API appends to an error with a given code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -101,7 +101,7 @@ impl Encryptor {
 
     /// Encrypts the last chunk.
     pub fn finish(mut self) -> Vec<u8> {
-        self.chunk_cipher.encrypt(&self.buffer, true)
+        self.chunk_cipher.encrypt(&self.buffer, /* is_last */ true)
     }
 }
 
@@ -134,7 +134,7 @@ impl Decryptor {
 
     /// Decrypts the last chunk. Fails if the file is truncated.
     pub fn finish(self) -> Result<Vec<u8>, DecryptError> {
-        self.chunk_cipher.ok_or(DecryptError)?.decrypt(&self.buffer, true)
+        self.chunk_cipher.ok_or(DecryptError)?.decrypt(&self.buffer, /* is_last */ true)
     }
 
     fn read_header(&self, header: &[u8]) -> Result<ChunkCipher, DecryptError> {

@@ -22,7 +22,8 @@ pub struct Backoff {
 // === impl RetryPolicy ===
 
 impl RetryPolicy {
-    /// Delays from `first` to `max`, each shortened at random by up to 50%, so that clients that failed together do not retry together.
+    /// Delays from `first` to `max`, each shortened at random by up to 50%, so that clients that failed together do not
+    /// retry together.
     pub const fn jittered(first: Duration, max: Duration) -> Self {
         Self { first, max, jitter: true }
     }

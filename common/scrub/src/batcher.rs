@@ -1,4 +1,5 @@
 //! Collects rows into batches, checks a few batches concurrently, and writes the rows in their original order.
+//! A *finding* is the outcome for one phone number in a row.
 
 use std::collections::VecDeque;
 use std::ops::Range;

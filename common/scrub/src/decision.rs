@@ -1,4 +1,5 @@
 //! Decides from the outcomes of a row's numbers whether the row may be called. No I/O.
+//! A *finding* is the outcome for one phone number in a row.
 
 use dnc_core::number::PhoneNumber;
 use dnc_proto::v1::{self, PackedVerdict};
@@ -19,7 +20,7 @@ pub enum ScrubVerdict {
 #[derive(Clone, Debug)]
 pub struct ScrubOutcome {
     pub verdict: ScrubVerdict,
-    /// Reason codes separated by spaces, or what is invalid. Empty for a CLEAR that needed no exemption.
+    /// Space-separated reason codes, or why the input is invalid. Empty for a CLEAR that needed no exemption.
     pub reason: String,
     pub result: v1::PackedAnswer,
 }

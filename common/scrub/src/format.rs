@@ -80,7 +80,8 @@ impl RowFormatter {
         }
     }
 
-    /// Starts a row with the input's cells. If it is `aligned`, it has exactly the header's columns, so that more can be added.
+    /// Starts a row with the input's cells. If it is `aligned`, it has exactly the header's columns, so that more can
+    /// be added.
     pub fn copy(&mut self, text: &[u8], aligned: bool, edit: impl Fn(usize) -> CellEdit) {
         self.row.clear();
         self.spans.clear();
@@ -107,10 +108,11 @@ impl RowFormatter {
         }
     }
 
-    /// Starts an aligned row for input that does not fit the header. All of it goes into the first cell, so nothing is lost.
+    /// Starts an aligned row for input that does not fit the header. All of it goes into the first cell, so nothing is
+    /// lost.
     pub fn copy_malformed(&mut self, text: &[u8]) {
         self.row.clear();
-        self.push_text(text, true);
+        self.push_text(text, /* may_escape */ true);
         (1..self.width).for_each(|_| self.add_cell(b""));
     }
 
@@ -122,7 +124,7 @@ impl RowFormatter {
     /// Adds a cell to the row.
     pub fn add_cell(&mut self, text: &[u8]) {
         self.row.push(self.delimiter.unwrap_or(b','));
-        self.push_text(text, true);
+        self.push_text(text, /* may_escape */ true);
     }
 
     fn push_text(&mut self, text: &[u8], may_escape: bool) {

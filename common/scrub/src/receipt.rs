@@ -276,7 +276,7 @@ impl Tally {
     }
 }
 
-/// Why a number is UNKNOWN, and what to do.
+/// Returns why a number is UNKNOWN, and a suggested fix.
 fn explain_unknown(result: &v1::PackedAnswer) -> (Diagnostic, String) {
     let (reason, message, advice) = match (result.missing.first(), result.verdict()) {
         (Some(missing), _) => (

@@ -58,7 +58,7 @@ impl ScrubResults {
         self.files.iter().map(|(name, file)| Ok((name.clone(), file.reopen()?))).collect()
     }
 
-    /// Gives the files their names in `directory`, which is the one that the scrub ran in. No existing file is replaced.
+    /// Gives the result files their final names in `directory`, where the scrub ran. Never replaces an existing file.
     ///
     /// They get the directory's read and write permissions, so that a dialer that can list it can also read them.
     pub fn publish(self, directory: &Path) -> io::Result<Receipt> {

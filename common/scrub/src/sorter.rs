@@ -1,4 +1,5 @@
 //! Writes each checked row to the file where it belongs, with the added columns.
+//! A *finding* is the outcome for one phone number in a row.
 
 use std::path::Path;
 
@@ -41,7 +42,7 @@ pub struct Sorter<'a> {
 
 impl<'a> Sorter<'a> {
     pub fn new(scrub: &'a Scrub, directory: &'a Path) -> Self {
-        let (formatter, tally) = (RowFormatter::new(&LeadTable::default(), true), Tally::default());
+        let (formatter, tally) = (RowFormatter::new(&LeadTable::default(), /* verbatim */ true), Tally::default());
         Self {
             scrub,
             directory,

@@ -94,7 +94,7 @@ fn scrub_with(input: impl AsRef<[u8]>, mode: ScrubMode, verbatim: bool) -> Scrub
 }
 
 fn scrub(input: impl AsRef<[u8]>, mode: ScrubMode) -> ScrubOutput {
-    let scrubbed = scrub_with(input, mode, false);
+    let scrubbed = scrub_with(input, mode, /* verbatim */ false);
     assert!(scrubbed.receipt.is_ok(), "{:?}", scrubbed.receipt);
     scrubbed
 }
@@ -151,7 +151,7 @@ fn annotating_adds_a_verdict_for_each_phone_column_and_cannot_be_repeated() {
          2015550103,2015550101,LISTED,federal_dnc_registry,CLEAR,exempt_purchase,LISTED,federal_dnc_registry\n\n\
          2015550100,,CLEAR,,CLEAR,,,\n"
     );
-    let again = scrub_with(&scrubbed.files["annotated.csv"], ScrubMode::Annotate, false);
+    let again = scrub_with(&scrubbed.files["annotated.csv"], ScrubMode::Annotate, /* verbatim */ false);
     assert!(again.receipt.unwrap_err().to_string().contains("earlier scrub") && again.files.is_empty());
 }
 
@@ -161,7 +161,7 @@ fn formulas_are_escaped_but_numbers_are_not() {
     let scrubbed = scrub(input, ScrubMode::Split);
     assert_eq!(scrubbed.text("clean.csv"), "Phone,A,B,C\n+1 201 555 0100 x5,'=1+1,\"'@SUM(A1,B1)\",-5.20\n");
     assert_eq!(scrubbed.receipt.unwrap().formulas_escaped, 2);
-    assert_eq!(scrub_with(input, ScrubMode::Split, true).text("clean.csv"), input);
+    assert_eq!(scrub_with(input, ScrubMode::Split, /* verbatim */ true).text("clean.csv"), input);
 }
 
 #[test]
@@ -235,7 +235,7 @@ fn the_zip_has_the_same_files() {
     let (directory, mut file) = (tempfile::tempdir().unwrap(), tempfile::tempfile().unwrap());
     file.write_all(LEADS.as_bytes()).unwrap();
     let _runtime = RUNTIME.enter();
-    let results = settings(ScrubMode::Split, false).run(
+    let results = settings(ScrubMode::Split, /* verbatim */ false).run(
         file,
         directory.path(),
         Arc::new(LastDigitChecker),

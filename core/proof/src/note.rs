@@ -68,7 +68,7 @@ impl PublicKey {
         self.role
     }
 
-    /// Returns whether `lines` contain this log key's signature of `body`, and no invalid signature that names the same
+    /// Returns whether `lines` contain this log key's signature of `body`, and no invalid signature attributed to this
     /// key.
     pub fn has_signed(&self, body: &str, lines: &str) -> bool {
         let mut signatures = self.signatures(lines).peekable();

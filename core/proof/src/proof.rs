@@ -71,7 +71,7 @@ pub struct LogInclusion {
 /// The contents of a verified proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedRecord<'a> {
-    /// The record.
+    /// The audit record that is proven to be in the log.
     pub record: Record<'a>,
     /// Who made the request.
     pub context: RecordContext,

@@ -1,5 +1,7 @@
 //! Catalog changes that can be proposed to the meta Raft group, and their results. Rejection reasons are in
 //! `rejection.rs`.
+//!
+//! A *feature level* identifies the features that every member of the cluster supports.
 
 use std::collections::BTreeSet;
 
@@ -317,7 +319,7 @@ pub enum Change {
     },
     /// Wraps a change with its author. Unwrap it with [`Change::into_parts`] before matching on a change.
     Audited {
-        /// The author.
+        /// Who made the change, for the audit log.
         #[serde(rename = "by")]
         actor: Actor,
         /// The wrapped change.
@@ -370,8 +372,8 @@ pub enum Change {
         /// The webhook's name.
         name: String,
     },
-    /// Changes settings of a tenant. From feature level 5 it replaces `UpdateTenant`, `SetAuditPolicy` and `SetRollout`, which remain
-    /// for older logs and for clusters that are being upgraded.
+    /// Changes settings of a tenant. From feature level 5 it replaces `UpdateTenant`, `SetAuditPolicy` and
+    /// `SetRollout`, which remain for older logs and for clusters that are being upgraded.
     PatchTenant(Box<SettingsPatch>),
     /// Reports the cluster's time. Needs feature level 5.
     ObserveClock {
@@ -474,21 +476,21 @@ pub enum Decision {
     Node {
         /// The node's ID.
         id: NodeId,
-        /// The catalog's revision.
+        /// A catalog revision that includes the change.
         revision: u64,
     },
     /// The registry was created.
     Registry {
         /// The registry's ID.
         id: RegistryId,
-        /// The catalog's revision.
+        /// A catalog revision that includes the change.
         revision: u64,
     },
     /// The tenant was created.
     Tenant {
         /// The tenant's ID.
         id: TenantId,
-        /// The catalog's revision.
+        /// A catalog revision that includes the change.
         revision: u64,
     },
     /// A version was started and can receive data.
@@ -497,7 +499,7 @@ pub enum Decision {
         id: VersionId,
         /// The version that the new one is based on.
         parent: Option<VersionId>,
-        /// The catalog's revision.
+        /// A catalog revision that includes the change.
         revision: u64,
     },
     /// The change was rejected, and the catalog is unchanged.

@@ -3,6 +3,8 @@
 //!
 //! The history is limited by size, not by age. When it is full, the oldest step of the owner that uses the most space
 //! is evicted.
+//!
+//! A tenant's *terms* are its list subscriptions and coverage requirements.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,6 +3,8 @@
 //!
 //! Start at [`Catalog::apply`]. This module uses no clock, randomness or I/O: the proposer puts any such input into the
 //! change.
+//!
+//! A *feature level* identifies the features that every member of the cluster supports.
 
 mod apply;
 mod change;

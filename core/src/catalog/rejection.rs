@@ -1,4 +1,6 @@
 //! The reasons for which the meta Raft group rejects a catalog change.
+//!
+//! A *feature level* identifies the features that every member of the cluster supports.
 
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Synthetic phone number lists for trials and benchmarks. They are derived from a seed, so independent processes agree
+//! Synthetic phone number lists for demos and benchmarks. They are derived from a seed, so independent processes agree
 //! on a list's content. Start at [`NationalList`].
 //!
 //! This module uses no real list data.
@@ -12,11 +12,11 @@ pub use self::national::{ListSizeError, MAX_NUMBERS, NationalList};
 pub use self::permutation::Permutation;
 pub use self::random::{Random, mix};
 
-/// Formats a 10-digit number as a line of an FTC list file: `NPA,7digits` and a line feed. Avoids `format!`, which
-/// would take longer than writing the millions of lines.
-pub fn ftc_line(national: u64) -> [u8; 12] {
+/// Formats a 10-digit number as a line of an FTC list file: the area code, a comma, 7 digits and a line feed. Avoids
+/// `format!`, which would take longer than writing the millions of lines.
+pub fn ftc_line(number: u64) -> [u8; 12] {
     let mut line = *b"000,0000000\n";
-    let mut rest = national;
+    let mut rest = number;
     for index in (0..11).rev().filter(|index| *index != 3) {
         line[index] = b'0' + (rest % 10) as u8;
         rest /= 10;

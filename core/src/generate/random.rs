@@ -25,7 +25,7 @@ impl Random {
         Self(mix(seed ^ mix(worker.wrapping_add(1))))
     }
 
-    /// The next value.
+    /// Returns the next 64 pseudorandom bits.
     #[allow(clippy::should_implement_trait, reason = "the stream is infinite, so this returns no Option")]
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(STEP);

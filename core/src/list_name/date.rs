@@ -32,8 +32,8 @@ static PERIOD_PATTERNS: LazyLock<[Regex; 6]> = LazyLock::new(|| PERIOD_FORMATS.m
 
 /// The date in a name such as `litigators-2025-11-09.csv` or `TX_11092025.zip`.
 ///
-/// Of several dates this is the oldest, because a list must not look fresher than it is. `03-09-2026` is read in US order, unless that
-/// is invalid or after `today`.
+/// If there are several dates, returns the oldest, because a list must not look fresher than it is. `03-09-2026` is
+/// read in US order, unless that is invalid or after `today`.
 pub fn date_in_name(name: &str, today: Date) -> Option<Date> {
     let short = || {
         oldest_date(&*SHORT_DAY_PATTERNS, name, today).filter(|date| *date <= today && period_in_name(name).is_none())

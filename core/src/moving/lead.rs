@@ -10,7 +10,7 @@ const MAX_IMBALANCE: usize = 1;
 /// The leadership of a shard that has a leader and no membership change in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardLeadership {
-    /// The shard.
+    /// The shard that `leader` leads.
     pub shard: ShardId,
     /// The current leader.
     pub leader: NodeId,

@@ -64,10 +64,10 @@ mod tests {
 
     #[test]
     fn spreads_senders_and_continues_started_moves() {
-        let leaders = [1, 1, 1, 1, 2, 2, 3].map(|leader| Some(group_led_by(leader, false)));
+        let leaders = [1, 1, 1, 1, 2, 2, 3].map(|leader| Some(group_led_by(leader, /* started */ false)));
         assert_eq!(selected_shards(&leaders, 4), [0, 4, 6, 1]);
         let mut started = leaders.clone();
-        started[2] = Some(group_led_by(1, true));
+        started[2] = Some(group_led_by(1, /* started */ true));
         assert_eq!(selected_shards(&started, 4), [2, 4, 6, 0]);
         assert_eq!(selected_shards(&leaders, 9), [0, 4, 6, 1, 5, 2, 3]);
     }

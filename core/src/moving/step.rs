@@ -160,7 +160,7 @@ mod tests {
     fn move_adds_learner_promotes_it_and_finishes() {
         let stopped = MoveTarget { is_running: false, has_view: false };
         assert_eq!(step_for(&group(&[&[1, 2, 3]], &[]), stopped, false), MoveStep::Wait(MoveBlocker::Start));
-        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[]), READY, false), MoveStep::AddLearner);
+        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[]), READY, /* canceled */ false), MoveStep::AddLearner);
         let behind = GroupState { matched: [(4, position(10))].into(), ..group(&[&[1, 2, 3]], &[4]) };
         assert_eq!(step_for(&behind, READY, false), MoveStep::Wait(MoveBlocker::CatchUp));
         let loading = MoveTarget { is_running: true, has_view: false };
@@ -186,10 +186,10 @@ mod tests {
 
     #[test]
     fn canceled_move_rolls_back_only_before_promotion() {
-        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[4]), READY, true), MoveStep::RemoveLearner);
-        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[]), READY, true), MoveStep::Drop);
-        assert_eq!(step_for(&group(&[&[1, 2, 3], &[1, 2, 4]], &[]), READY, true), MoveStep::FinishJoint);
-        assert_eq!(step_for(&group(&[&[1, 2, 4]], &[]), READY, true), MoveStep::Finish);
+        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[4]), READY, /* canceled */ true), MoveStep::RemoveLearner);
+        assert_eq!(step_for(&group(&[&[1, 2, 3]], &[]), READY, /* canceled */ true), MoveStep::Drop);
+        assert_eq!(step_for(&group(&[&[1, 2, 3], &[1, 2, 4]], &[]), READY, /* canceled */ true), MoveStep::FinishJoint);
+        assert_eq!(step_for(&group(&[&[1, 2, 4]], &[]), READY, /* canceled */ true), MoveStep::Finish);
     }
 
     #[test]

@@ -81,6 +81,6 @@ mod tests {
             (ListTime::end_of(date(2026, 11, 9)), ListTime::new(date(2026, 11, 9).at(8, 0, 0, 0), false));
         assert_eq!((same_day.or_later(list), list.or_later(same_day)), (list, list));
         assert_eq!(list.date(), date(2026, 11, 9));
-        assert_eq!(ListTime::new(date(2026, 11, 10).at(3, 0, 0, 0), true).date(), date(2026, 11, 9));
+        assert_eq!(ListTime::new(date(2026, 11, 10).at(3, 0, 0, 0), /* utc */ true).date(), date(2026, 11, 9));
     }
 }

@@ -1,4 +1,6 @@
 //! The tenant settings that need feature level 5.
+//!
+//! A *feature level* identifies the features that every member of the cluster supports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +20,7 @@ use crate::suppression::{Origin, Scope};
 pub struct TenantOptions {
     /// Why the tenant is suspended, if it is.
     pub suspended: Option<String>,
-    /// Only for the default tenant: reject requests that name no tenant, instead of using the default.
+    /// Only for the default tenant: reject requests without a tenant, instead of using the default.
     pub require_tenant: bool,
     /// Shared state and litigation registries that the tenant has chosen to ignore in areas it does not subscribe to.
     pub declines: BTreeSet<RegistryId>,

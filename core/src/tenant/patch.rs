@@ -1,4 +1,6 @@
 //! A change of a tenant's settings, and who may make it.
+//!
+//! A tenant's *terms* are its list subscriptions and coverage requirements.
 
 use std::collections::BTreeMap;
 
@@ -23,11 +25,11 @@ pub struct SettingsPatch {
     pub edition: Option<u64>,
     /// The registries that the tenant is subscribed to and requires.
     pub terms: Option<ListTerms>,
-    /// The audit policy.
+    /// The new audit policy, or `None` to keep the current one.
     pub audit: Option<TenantAuditPolicy>,
     /// The stages of gradual enforcement. `None` fully enforces the registry, and omitted registries keep their stage.
     pub rollout: BTreeMap<RegistryId, Option<RolloutStage>>,
-    /// The other settings.
+    /// New values for the remaining settings, or `None` to keep the current ones.
     pub options: Option<TenantOptions>,
 }
 

@@ -1,4 +1,6 @@
 //! Finds the lists that keep an unlisted number from being CLEAR: those that must cover it but do not, or are too old.
+//!
+//! A tenant's *terms* are its list subscriptions and coverage requirements.
 
 use std::fmt;
 
@@ -50,7 +52,8 @@ pub enum ListFault {
         /// The publisher's date for the list.
         list_date: Date,
     },
-    /// The registry lists the number, and the tenant has neither subscribed to it for the number's area code nor declined it.
+    /// The registry lists the number, and the tenant has neither subscribed to it for the number's area code nor
+    /// declined it.
     Undecided,
 }
 
@@ -99,7 +102,7 @@ impl<'a> CoverageCheck<'a> {
             return;
         }
         if let Some(fault) = self.fault(registry, &registry.coverage) {
-            self.add(registry, fault, false);
+            self.add(registry, fault, /* required */ false);
         } else if let Some((waiver, unwaived)) = registry.coverage.waiver(self.number.area())
             && self.fault(registry, unwaived).is_some()
         {
@@ -115,7 +118,7 @@ impl<'a> CoverageCheck<'a> {
     #[cold]
     pub(super) fn visit_undecided(&mut self, registry: &ViewRegistry) {
         if uncovered_fault(registry) == ListFault::Disabled && registry.coverage.must_cover(self.number.area()) {
-            self.add(registry, ListFault::Disabled, false);
+            self.add(registry, ListFault::Disabled, /* required */ false);
         }
     }
 
@@ -173,7 +176,7 @@ impl<'a> CoverageCheck<'a> {
             Some(source) => self.age_fault(registry, source),
         };
         if let Some(fault) = fault {
-            self.add(registry, fault, true);
+            self.add(registry, fault, /* required */ true);
         }
     }
 
@@ -196,7 +199,7 @@ impl<'a> CoverageCheck<'a> {
         };
         let eligible = self.view.registries.iter().filter(eligible).map(|registry| (registry, fault(registry)));
         match eligible.min_by_key(|(_, (rank, _))| *rank) {
-            Some((registry, (_, fault))) => self.add(registry, fault, true),
+            Some((registry, (_, fault))) => self.add(registry, fault, /* required */ true),
             None => {
                 let (kind, fault) = (RegistryKind::Federal, ListFault::NoRegistry);
                 self.missing.push(MissingList { registry: None, kind, fault, required: true });

@@ -1,3 +1,6 @@
+//! Tests of verdict evaluation. `Findings` are the lists, opt-outs and exemptions that match a number. A tenant's
+//! *terms* are its list subscriptions and coverage requirements.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

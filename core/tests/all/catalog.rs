@@ -5,6 +5,8 @@
 //!
 //! To seal a version is to mark it complete. The view is the part of the catalog that checks use. An `edition` is a
 //! resource version for optimistic concurrency.
+//!
+//! A tenant's *terms* are its list subscriptions and coverage requirements.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -390,6 +392,7 @@ fn content(numbers: u8) -> ContentSummary {
         file: "f".into(),
         sha256: [0; 32],
         numbers: u64::from(numbers),
+        // The time of the last change applied on top of the full list.
         last_change: None,
     };
     ContentSummary {
@@ -397,7 +400,9 @@ fn content(numbers: u8) -> ContentSummary {
         numbers: numbers.into(),
         by_area: BTreeMap::new(),
         checksum: 0,
+        // Numbers added manually to a litigation list.
         additions: Default::default(),
+        // Areas without numbers that no operator has confirmed as empty.
         unconfirmed: BTreeSet::new(),
         report: ImportReport::default(),
     }

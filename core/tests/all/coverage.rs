@@ -3,6 +3,8 @@
 //! list for it.
 //!
 //! `dncl` is Canada's national list. An `edition` is the resource version of a registry or tenant.
+//!
+//! A tenant's *terms* are its list subscriptions and coverage requirements.
 
 use std::collections::{BTreeMap, BTreeSet};
 

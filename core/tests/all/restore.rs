@@ -1,5 +1,7 @@
 //! Tests that a catalog restore is atomic: no part takes effect until the restore finishes, and the result matches the
 //! original. The tests compare views, the part of the catalog that checks use.
+//!
+//! A tenant's *terms* are its list subscriptions and coverage requirements.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,7 @@
 //! Golden test values for each type and variant that the catalog stores, with their fields populated. The values are
 //! arbitrary, but they and the order of the changes must match the golden files.
+//!
+//! A tenant's *terms* are its list subscriptions and coverage requirements.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The JSON form of messages. REST bodies and `-o json` output are the protobuf messages, serialized with serde.
 //!
-//! The `schema` and `property` options in the .proto files become attributes that name the functions here. A message
-//! whose JSON differs from its fields has its own type in a submodule.
+//! The `schema` and `property` options in the .proto files become attributes that refer to the functions here. A
+//! message whose JSON differs from its fields has its own type in a submodule.
 
 mod check;
 mod import;

@@ -1,5 +1,7 @@
 //! Creates, rotates, revokes and restores API keys. Restoring them from a backup needs feature level 5. The proposer is
 //! responsible for authorization.
+//!
+//! A *feature level* identifies the features that every member of the cluster supports.
 
 use std::sync::Arc;
 

@@ -1,7 +1,8 @@
 //! Applies unsafe recovery: each shard that lost its quorum restarts from one surviving replica, and the lost nodes can
 //! never rejoin under their IDs.
 //!
-//! A shard's *generation* counts its recoveries. An *incarnation* is the random ID of a node's data directory.
+//! A shard's *generation* counts its recoveries. An *incarnation* is the random ID of a node's data directory. A
+//! *vacant* slot is a replica that a recovered shard still lacks.
 
 use std::collections::BTreeSet;
 

@@ -3,6 +3,9 @@
 //! A *predecessor* is a cluster that this one replaces. Tracking predecessors needs feature level 5. The *view* is the
 //! part of the catalog that can affect a verdict. An `edition` is a resource version, which is 1 until the first
 //! update.
+//!
+//! A tenant's *terms* are its list subscriptions and coverage requirements. A *feature level* identifies the features
+//! that every member of the cluster supports.
 
 use std::sync::Arc;
 
