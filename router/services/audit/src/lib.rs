@@ -3,8 +3,8 @@
 //!
 //! ```text
 //! checks, calls -> record/   -> shard journals ----------+
-//! opt-outs, exemptions -------> (with the change itself) +-> archiver/ -> archive/ -> search, prove, export, verify, erase
-//! catalog changes ------------> the catalog -------------+
+//! opt-outs, exemptions -------> (with the change itself) +-> archiver/ -> archive/ -> search, prove, export,
+//! catalog changes ------------> the catalog -------------+                            verify, erase
 //! ```
 //!
 //! A journal is a shard's queue of unarchived records. Once a log is open, every router records, without any

@@ -98,7 +98,8 @@ impl Backups {
         }
     }
 
-    /// Fails unless the client may use a location. A backup has every tenant's opt-outs, so only an admin may choose freely.
+    /// Fails unless the client may use the backup location `url`. A backup contains every tenant's opt-outs, so only an
+    /// admin may choose an arbitrary location.
     pub fn authorize(&self, principal: &Principal, url: &str) -> Result<(), Error> {
         let is_configured = |location: Location| {
             location.is_below(std::slice::from_ref(&self.options.place))

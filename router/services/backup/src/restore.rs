@@ -2,7 +2,7 @@
 //!
 //! 1. All files are verified before anything is changed ([`RestorePlan`]).
 //! 2. The catalog (the cluster metadata) is marked as restoring, which blocks other changes to it.
-//! 3. The entries and list blocks are written to the shards.
+//! 3. The entries (opt-outs and exemptions) and list blocks are written to the shards.
 //! 4. A single catalog change activates the restored data.
 //!
 //! No registry is active before the last step, so no check returns CLEAR. New opt-outs go to the staged registries.
@@ -10,6 +10,8 @@
 //!
 //! [`confirm`] is the operator's sign-off. It is unrelated to confirming a catalog change in `commit`, which waits
 //! until every shard knows that change.
+//!
+//! The *feature level* is the set of features that all cluster members support.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,7 +91,8 @@ pub async fn run(
     })
 }
 
-/// Confirms that the opt-outs received after the backup have been reapplied. Returns the updated catalog.
+/// Records the operator's sign-off that the opt-outs received after the backup have been reapplied, without verifying
+/// it. Returns the updated catalog.
 pub async fn confirm(cluster: &SharedCluster) -> Result<Arc<CatalogSnapshot>, Error> {
     if cluster.snapshot().catalog.awaits_restore() {
         return Err(Error::AwaitingRestore);

@@ -4,6 +4,8 @@
 //! creates the backup, and the others see it in progress. A compare-and-swap on a cell (a shared value in shard 0)
 //! breaks ties. Below feature level 5 there is neither that cell nor a change log, so a tie creates an extra backup,
 //! which retention later deletes. This coordination does not need the meta group, but creating a backup does.
+//!
+//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -33,7 +33,7 @@ const ITEM_OVERHEAD_BYTES: usize = 256;
 pub struct ShardLoader<'a> {
     /// The cluster to restore into.
     pub cluster: &'a SharedCluster,
-    /// The backup location.
+    /// The location from which the backup is read.
     pub store: &'a BackupStore,
     /// The backup to restore.
     pub manifest: &'a Manifest,

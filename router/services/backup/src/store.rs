@@ -49,12 +49,12 @@ pub struct BackupStore {
 impl BackupStore {
     /// Opens a location for reading: `file:///directory`, or `s3://bucket/path` with credentials from the environment.
     pub async fn open(url: &str, options: &SyncOptions) -> Result<Self, Error> {
-        Self::open_with(url, None, options, false).await
+        Self::open_with(url, None, options, /* writable */ false).await
     }
 
     /// Opens a location for writing. A directory must already exist.
     pub async fn open_writable(url: &str, options: &SyncOptions) -> Result<Self, Error> {
-        Self::open_with(url, None, options, true).await
+        Self::open_with(url, None, options, /* writable */ true).await
     }
 
     async fn open_with(

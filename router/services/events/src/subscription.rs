@@ -210,10 +210,10 @@ impl Subscription {
             let (feed, end) = (batch.feed, batch.end);
             let popped = if may_send { batch.events.pop_front() } else { None };
             if batch.events.is_empty() {
-                self.reader.advance(feed, end, true);
+                self.reader.advance(feed, end, /* is_end_of_page */ true);
                 self.batch = None;
             } else if let Some((after, _)) = popped {
-                self.reader.advance(feed, EventPosition { after, ..end }, false);
+                self.reader.advance(feed, EventPosition { after, ..end }, /* is_end_of_page */ false);
             }
             let (after, event) = popped?;
             let was_sent =

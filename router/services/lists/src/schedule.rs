@@ -78,7 +78,7 @@ impl Schedule {
     /// Returns the first occurrence strictly after `ms`. Both are in Unix milliseconds.
     pub fn next_after(&self, ms: u64) -> Option<u64> {
         let after = Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok()?.to_zoned(self.zone.clone());
-        let next = self.cron.find_next_occurrence(&after, false).ok()?;
+        let next = self.cron.find_next_occurrence(&after, /* inclusive */ false).ok()?;
         u64::try_from(next.timestamp().as_millisecond()).ok().filter(|next| *next > ms)
     }
 }

@@ -1,4 +1,6 @@
 //! Reports processes with skewed clocks, and reports and confirms jumps of the cluster's clock.
+//!
+//! `advice` is the fix suggested to the operator.
 
 use dnc_clock::compare::{ClockComparison, ClockOffset, TOLERANCE_MS};
 use dnc_cluster::commit;

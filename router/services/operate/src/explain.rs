@@ -2,6 +2,7 @@
 //!
 //! In a replica's report, `has_view` means that the active lists are in memory, and `placed` is the catalog revision
 //! that assigned the replica to its node.
+//! A *vacant* replica slot has been empty since its shard was recovered without a quorum.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,8 @@
 //! Computes the replica moves of a rebalance plan and predicts their size, duration and effect on nodes, zones and
 //! quorums. Does no I/O.
+//!
+//! A placement's *spread* is its replica count per node, and the fewest zones that any shard spans.
+//! A *vacant* replica slot has been empty since its shard was recovered without a quorum.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +26,8 @@ const MOVE_OVERHEAD_MS: u64 = 1_000;
 pub struct NodeChanges {
     /// The new mode of each node that changes.
     pub modes: Vec<(NodeId, NodeMode)>,
-    /// `(old, new)`: move the replicas of `old` to `new`, or to another node where `new` already has that shard. No
-    /// other replica moves.
+    /// `(old, new)`: move the replicas of `old` to `new`. If `new` already has a replica of a shard, that shard's
+    /// replica moves to another node. No other replica moves.
     pub replacement: Option<(NodeId, NodeId)>,
 }
 

@@ -2,6 +2,7 @@
 //!
 //! A cluster is healthy if every shard has a leader, and every replica in the catalog responds and has loaded the
 //! active list versions. A pending task, such as a drained or empty node, is only a notice.
+//! A *vacant* replica slot has been empty since its shard was recovered without a quorum.
 
 use dnc_core::catalog::{Node, NodeMode, PredecessorClue, RepairState};
 use dnc_core::ids::{NodeId, ShardId};

@@ -2,6 +2,7 @@
 //!
 //! In the API, `shards_led` counts the shards that have a leader, a problem's `what` is its message, a plan's `left`
 //! counts its remaining moves, and a replica is "away" if its node is unreachable.
+//! A *vacant* replica slot has been empty since its shard was recovered without a quorum.
 
 use dnc_core::catalog::{Node, NodeMode};
 use dnc_proto::v1;

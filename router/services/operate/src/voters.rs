@@ -3,6 +3,7 @@
 //! The meta leader (`dnc_meta`) decides whether a membership change is allowed. `VoterSeen` is a voter's reported
 //! status: `Votes` (a voting member), `Learns` (a learner), `Silent` (unreachable), `Lost` (lost its data), `New`
 //! (waiting to be added) or `Outside` (configured, but not a member).
+//! `advice` is the fix suggested to the operator.
 
 use dnc_cluster::commit;
 use dnc_diagnostic::{Diagnostic, reason};

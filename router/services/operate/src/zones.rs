@@ -1,4 +1,6 @@
 //! Determines whether the cluster can survive the loss of any one failure zone. Does no I/O.
+//!
+//! `advice` is the fix suggested to the operator.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
 //! Computes the age and the coverage of a tenant's lists, by state or province.
+//!
+//! A tenant's `terms` are its list subscriptions and required coverage.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -1,4 +1,6 @@
 //! The ages and sync history of the lists that are visible to a tenant.
+//!
+//! A tenant's `terms` are its list subscriptions and required coverage.
 
 use dnc_clock::format_rfc3339;
 use dnc_core::catalog::Catalog;

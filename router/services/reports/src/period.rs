@@ -35,12 +35,12 @@ impl Period {
         Period { first: day, last: day }
     }
 
-    /// The first day.
+    /// The first UTC day, inclusive.
     pub fn first(self) -> Date {
         self.first
     }
 
-    /// The last day.
+    /// The last UTC day, inclusive.
     pub fn last(self) -> Date {
         self.last
     }

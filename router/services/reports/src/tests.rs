@@ -1,4 +1,6 @@
 //! Tests against a fake cluster that every figure of a report comes from the counters and the stored lists.
+//!
+//! A tenant's `terms` are its list subscriptions and required coverage.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -133,9 +135,9 @@ async fn flushed_counts_survive_their_router() {
 
 #[tokio::test]
 async fn only_default_tenant_can_request_all_tenants() {
-    assert!(matches!(ReportScope::for_request(TenantId(2), true), Err(Error::DefaultTenantRequired)));
+    assert!(matches!(ReportScope::for_request(TenantId(2), /* all_tenants */ true), Err(Error::DefaultTenantRequired)));
     assert_eq!(
-        ReportScope::for_request(TenantId(2), false).expect("a tenant may request its own data"),
+        ReportScope::for_request(TenantId(2), /* all_tenants */ false).expect("a tenant may request its own data"),
         ReportScope::Tenant(TenantId(2))
     );
     assert_eq!(

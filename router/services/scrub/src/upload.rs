@@ -1,5 +1,7 @@
 //! Scrubs an uploaded file of sales leads (checks its numbers against the DNC lists), for REST and gRPC. The upload and
 //! the results are temporary files in the spool directory.
+//!
+//! A request's `ticket` proves that it was authenticated and admitted.
 
 use std::fs::File;
 use std::io;

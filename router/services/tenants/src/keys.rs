@@ -41,7 +41,7 @@ pub struct IssuedKey {
     pub snapshot: Arc<CatalogSnapshot>,
     /// The key's metadata, as stored in the catalog.
     pub record: Arc<KeyRecord>,
-    /// The secret.
+    /// The secret to return to the client. The catalog stores only its digest.
     pub key: ApiKey,
     /// Warnings for the client.
     pub notes: Vec<Diagnostic>,

@@ -2,6 +2,7 @@
 //!
 //! `holds` is the API's name for subscriptions, `keep_held` adds to them, and `edition` is a resource version. A
 //! barrier is the write that makes every shard confirm a catalog revision.
+//! A tenant's `terms` are its list subscriptions and required coverage.
 
 use std::collections::BTreeMap;
 

@@ -102,8 +102,8 @@ impl ArchiveStorage {
         self.run("read", path, in_dir, in_bucket).await
     }
 
-    /// Whether a deleted file would stay as an old version: in a bucket with versioning or object lock, or one that had them when
-    /// `path` was written.
+    /// Whether deleting `path` would leave an old version behind. It would if the bucket has versioning or object lock,
+    /// or had either when `path` was written.
     pub async fn keeps_versions(&self, path: &str) -> Result<bool, Error> {
         let probe = self.full_path(PROBE_FILE);
         let in_bucket = async |bucket: Operator, path: String| {
@@ -125,12 +125,12 @@ impl ArchiveStorage {
 
     /// Writes a file, or replaces it.
     pub async fn write(&self, path: &str, bytes: Vec<u8>) -> Result<(), Error> {
-        self.put(path, bytes, true).await.map(drop)
+        self.put(path, bytes, /* overwrite */ true).await.map(drop)
     }
 
     /// Writes a new file. Returns `false` if the file already exists.
     pub async fn create(&self, path: &str, bytes: Vec<u8>) -> Result<bool, Error> {
-        self.put(path, bytes, false).await
+        self.put(path, bytes, /* overwrite */ false).await
     }
 
     /// Returns the sorted names in a directory. A missing directory counts as empty.
@@ -187,7 +187,8 @@ impl ArchiveStorage {
             loop {
                 match bucket.write_options(&path, bytes.clone(), options.clone()).await {
                     Err(error) if error.kind() == opendal::ErrorKind::ConditionNotMatch => return Ok(false),
-                    // S3's 409: another write of this file is in flight, and may yet fail. The time limit ends the retries.
+                    // S3 returns 409 while another write of this file is in flight. That write may still fail, so retry
+                    // until the timeout.
                     Err(error) if error.kind() == opendal::ErrorKind::Conflict => sleep(backoff.next_delay()).await,
                     written => return written.map(|_| true),
                 }

@@ -81,7 +81,7 @@ impl Recorder {
     pub async fn run(self) {
         let mut sender = self.inner.sender.lock().await;
         loop {
-            sender.send_all(&self.inner, false).await;
+            sender.send_all(&self.inner, /* is_final */ false).await;
             let _ = tokio::time::timeout(send::FLUSH_INTERVAL, self.inner.wake.notified()).await;
         }
     }

@@ -57,7 +57,7 @@ async fn erasure_survives_block_restore_and_keeps_other_proofs_valid() {
 
     std::fs::write(first_key.1, first_key.0).expect("restore the old key");
     assert_eq!(fixture.verify(&[]).await.diagnostics[0].code, "audit_erasure_incomplete");
-    fixture.audit.erase(DEFAULT_TENANT_ID, erase_request(ANN, false)).await.expect("done");
+    fixture.audit.erase(DEFAULT_TENANT_ID, erase_request(ANN, /* dry_run */ false)).await.expect("done");
     assert!(fixture.verify(&[]).await.intact);
 }
 

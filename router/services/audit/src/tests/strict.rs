@@ -1,4 +1,6 @@
 //! Tests strict recording, in which a check waits for its audit record to be replicated, through the check pipeline.
+//!
+//! A *packed* check is a bulk check of numbers encoded as integers.
 
 use dnc_cluster::testing::WriteMode;
 use dnc_core::audit::{self, RecordingMode};

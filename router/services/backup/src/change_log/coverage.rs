@@ -14,7 +14,8 @@ pub struct Span {
     pub has_catalog: bool,
 }
 
-/// The time of the last checkpoint that can be reached from `start` without a gap. Spans may overlap and come in any order.
+/// Returns the time of the last checkpoint that can be reached from `start` without a gap. Spans may overlap and come
+/// in any order.
 pub fn complete_through(start: &Checkpoint, spans: &[Span]) -> u64 {
     let shards = start.positions.len();
     let spans: Vec<&Span> =

@@ -1,4 +1,5 @@
-//! Records the calls that were made, each with its [`verdict`] at the time of the call. [`import`] reads a dialer's call log.
+//! Records the phone calls that were made, each with its [`verdict`] at the time of the call. [`import`] reads a
+//! dialer's call log.
 
 mod columns;
 pub mod import;

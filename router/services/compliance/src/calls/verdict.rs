@@ -3,6 +3,8 @@
 //!
 //! An epoch is a period in which the tenant's view (its settings and active list versions) did not change. This history
 //! is kept only from feature level 5.
+//!
+//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,11 +29,13 @@ use tokio::time::Instant;
 use super::ReportedCall;
 use super::policy::{CallPolicyEvaluator, CallPolicyResults};
 
-/// The details of a call's record: its verdict, the cause of one that is UNKNOWN or undetermined, and an opt-out that had been requested
-/// but not entered.
+/// The key of the verdict in the details of a call's audit record.
 pub const VERDICT: &str = "verdict_at_call";
+/// The detail key for the cause of an UNKNOWN or undetermined verdict.
 pub const CAUSE: &str = "cause";
+/// The detail key for an opt-out that had been requested, but not yet entered, at the time of the call.
 pub const PENDING_OPT_OUT: &str = "requested_opt_out";
+/// The verdict recorded for a call that cannot be evaluated.
 pub const UNDETERMINED: &str = "UNDETERMINED";
 const MAX_CONCURRENT_QUERIES: usize = 16;
 

@@ -1,5 +1,7 @@
 //! Collects the evidence for one number: its calls with their findings (whether each was a violation), the underlying
 //! audit records, and their proofs.
+//!
+//! The *feature level* is the set of features that all cluster members support.
 
 mod page;
 mod policy;

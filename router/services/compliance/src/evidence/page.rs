@@ -1,5 +1,7 @@
 //! Renders the evidence for one number as a printable HTML page. The CSS class `bad` marks a violation, and `doubt`
 //! marks a warning or an undetermined result.
+//!
+//! A call's *finding* says whether the call was a violation.
 
 use askama::Template;
 use dnc_audit::convert;

@@ -2,6 +2,7 @@
 //!
 //! Calls are read first, then changes, then checks. A Bloom filter drops the records of numbers that were never called.
 //! The rest are sorted by number, on disk if needed, so memory use does not depend on the number of calls.
+//! A call's *finding* says whether the call was a violation.
 
 use std::io;
 use std::ops::RangeInclusive;

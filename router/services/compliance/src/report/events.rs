@@ -34,7 +34,8 @@ const REASONS: [Reason; 8] = [
 ];
 const CAUSES: [Cause; 4] = [Cause::NotCovered, Cause::Stale, Cause::Unavailable, Cause::Restored];
 
-/// One record. The events of a number sort so that each call follows all opt-outs, and all checks that can count for it.
+/// One audit record, as input to a report. A phone number's events sort so that each call comes after all opt-outs, and
+/// after all checks that can count for that call.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ReportEvent {
     pub number: u64,

@@ -1,4 +1,6 @@
 //! Accumulates the totals of a compliance report from a period's audit records and call findings. Does no I/O.
+//!
+//! A call's *finding* says whether the call was a violation.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

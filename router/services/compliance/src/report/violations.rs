@@ -1,4 +1,6 @@
 //! All violations of a period, as pages or as a file.
+//!
+//! A call's *finding* says whether the call was a violation.
 
 use std::collections::BinaryHeap;
 use std::io;

@@ -1,4 +1,5 @@
-//! Calls, reports and evidence over a real audit archive.
+//! Tests of reported phone calls, compliance reports and per-number evidence, using a real audit archive.
+//! `simulated_year` compares the reports of a random simulation with a reference model.
 
 mod call_logs;
 mod completeness;

@@ -124,7 +124,7 @@ fn phone(person: u64) -> PhoneNumber {
 impl Simulation {
     async fn start(seed: u64) -> Simulation {
         let (fixture, now) = (AuditFixture::open().await, convert::midnight_ms(today()) - 380 * DAY_MS + 500);
-        fixture.fake.close_registry("federal", true);
+        fixture.fake.close_registry("federal", /* retire */ true);
         fixture.fake.change(Change::ObserveClock { now_ms: now, confirm: false });
         let mut sim = Simulation { fixture, model: Model::default(), rng: StdRng::seed_from_u64(seed), now };
         for (list, (name, kind)) in LISTS.into_iter().enumerate() {

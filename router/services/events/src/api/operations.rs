@@ -123,7 +123,7 @@ impl EventsApi {
         tenant: TenantId,
         request: v1::ResolveReviewsRequest,
     ) -> Result<v1::ResolvedReviews> {
-        Ok(self.reviews.resolve(tenant, call.attributed(request), true).await?)
+        Ok(self.reviews.resolve(tenant, call.attributed(request), /* is_opt_out */ true).await?)
     }
 
     pub(crate) async fn dismiss_reviews(
@@ -132,6 +132,6 @@ impl EventsApi {
         tenant: TenantId,
         request: v1::ResolveReviewsRequest,
     ) -> Result<v1::ResolvedReviews> {
-        Ok(self.reviews.resolve(tenant, call.attributed(request), false).await?)
+        Ok(self.reviews.resolve(tenant, call.attributed(request), /* is_opt_out */ false).await?)
     }
 }

@@ -3,6 +3,7 @@
 //!
 //! In those audit records, `door` is the transport, and `why` is the close reason, or `left` if the client
 //! disconnected.
+//! A request's `ticket` proves that it was authenticated and admitted.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! A webhook's `edition` is its resource version, which every change increments. `previous` is its secret from before a
 //! rotation, with the time until which that stays valid. For inbound webhooks, that needs feature level 5.
+//!
+//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -56,7 +58,7 @@ fn reject_for_vicidial(field: &'static str, is_set: bool, options: &OutboundOpti
 }
 
 fn parse_filter(request: v1::EventFilter) -> Result<EventFilter, Error> {
-    if Filter::parse(&request, true)?.wants(EventKind::Check) {
+    if Filter::parse(&request, /* may_see_calls */ true)?.wants(EventKind::Check) {
         return Err(InvalidField::new(
             "event_types",
             "check events are not sent to webhooks; subscribe to the event stream, or read the audit log",

@@ -1,8 +1,8 @@
 //! Restricts where webhooks may be sent, to prevent server-side request forgery (SSRF).
 //!
-//! Tenants choose the URLs, and must not use them to reach hosts that only the router can. Only public addresses over
-//! TLS are allowed, unless an operator allowlists a network. An IP address in a URL is checked directly. A hostname is
-//! checked in the DNS resolver, so the check applies to the addresses that are actually connected to.
+//! Tenants choose the URLs, and must not use them to reach internal hosts through the router. Only public addresses
+//! over TLS are allowed, unless an operator allowlists a network. An IP address in a URL is checked directly. A
+//! hostname is checked in the DNS resolver, so the check applies to the addresses that are actually connected to.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, LazyLock, OnceLock};

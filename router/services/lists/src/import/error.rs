@@ -55,7 +55,7 @@ pub enum Error {
     Held {
         /// The registry's name.
         registry: String,
-        /// The held version.
+        /// The version that awaits review instead of being activated.
         version: VersionId,
         /// The safety checks that failed.
         objections: Vec<Objection>,
@@ -131,11 +131,11 @@ pub enum Error {
          a router that is disconnected from the cluster may still use the previous version"
     )]
     NotPropagated {
-        /// The active version.
+        /// The version that was just activated.
         version: VersionId,
         /// The catalog revision of the activation.
         revision: u64,
-        /// The underlying failure.
+        /// The error from notifying the shards.
         cause: String,
     },
     /// The count of numbers in the shards differs from the count computed from the files.

@@ -3,6 +3,8 @@
 //!
 //! Official lists are federal and state ones. The guard is a registry's limit on how much an import may shrink or grow
 //! its list. `dnc_planted` injects deliberate bugs in chaos test builds only.
+//!
+//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,7 +43,7 @@ use crate::spool::SpooledList;
 pub struct SpooledImport<'a> {
     /// The import's options.
     pub request: ImportSpec,
-    /// The target registry.
+    /// The registry that receives the new version.
     pub registry: Registry,
     /// The files to import.
     pub files: Vec<SpooledList>,

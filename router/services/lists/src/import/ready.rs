@@ -188,7 +188,7 @@ mod tests {
     fn waits_for_live_voter_that_lacks_the_shard() {
         let ready = [true, true];
         let mut all = [node(1, ready), node(2, ready), node(3, ready)];
-        all[2].result = Ok(vec![version(0, true)]);
+        all[2].result = Ok(vec![version(0, /* ready */ true)]);
         assert!(matches!(readiness(&map(), ExpectedContent::Seals(&SEALS), &all), Readiness::Waiting(_)));
     }
 

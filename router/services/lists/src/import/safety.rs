@@ -223,7 +223,7 @@ mod tests {
         // Changes from that day have been applied, and a full list of the same day may lack them.
         let Coverage::Areas(mut areas) = coverage else { panic!("expected per-area coverage") };
         areas.values_mut().for_each(|source| {
-            source.last_change = Some(ListTime::new(date(2026, 11, 20).at(9, 0, 0, 0), false));
+            source.last_change = Some(ListTime::new(date(2026, 11, 20).at(9, 0, 0, 0), /* utc */ false));
         });
         let changed = content(Coverage::Areas(areas), by_area);
         assert_eq!(federal("2026-11-20", &[("201", 5)], Some(&changed)), ["older"]);

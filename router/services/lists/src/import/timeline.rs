@@ -152,7 +152,7 @@ mod tests {
 
     /// Returns the coverage of a full list dated 2026-11-09.
     fn full_list_coverage(areas: &[&str]) -> Coverage {
-        let declared = declaration("2026-11-09", &[], false);
+        let declared = declaration("2026-11-09", &[], /* everywhere */ false);
         let scope = resolve(RegistryKind::Federal, &declared, &single_list(areas, None)).expect("valid scope");
         scope.coverage(&AreaCounts::new())
     }

@@ -62,7 +62,7 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<Diagno
     notes
 }
 
-/// A note that names the expired part of a list, if there is one.
+/// Returns a note describing which part of a list has expired, or `None` if no part has.
 fn expired_note(registry: &Registry, coverage: &Coverage, today: Date) -> Option<Diagnostic> {
     let is_expired = |source: &SourceFile| source.age_days(today) > i64::from(registry.settings.max_age_days);
     let numbers = match coverage {

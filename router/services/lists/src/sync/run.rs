@@ -141,7 +141,7 @@ impl SyncRun<'_> {
             let max = self.max_files;
             return Err(SourceError::permanent(format!("too many files to load: {file_count} (limit: {max})")).into());
         }
-        // Import full lists before change lists, and files that name their area separately from those that do not.
+        // Import full lists before change lists. Files named after an area code are imported separately from the rest.
         let (others_have_changes, mut full, mut changes) = (!others.changes.is_empty(), Vec::new(), Vec::new());
         for selection in areas {
             full.push((selection.full, !selection.changes.is_empty()));

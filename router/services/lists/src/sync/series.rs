@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn groups_by_area_and_skips_files_older_than_active() {
         let fake = FakeCluster::bootstrapped();
-        add_version(&fake, areas(&[("212", source("2026-11-9_212_x.txt", 1))]), true);
+        add_version(&fake, areas(&[("212", source("2026-11-9_212_x.txt", 1))]), /* active */ true);
         let remote_files = vec![
             remote_file("2026-10-9_201_a.txt", 9),
             remote_file("2026-11-9_201_b.txt", 1),
@@ -337,9 +337,9 @@ mod tests {
     #[test]
     fn only_active_and_newer_versions_prevent_a_reimport() {
         let fake = FakeCluster::bootstrapped();
-        let old = add_version(&fake, Coverage::Everywhere(source("a", 1)), true);
-        let active = add_version(&fake, Coverage::Everywhere(source("b", 2)), true);
-        let held = add_version(&fake, Coverage::Everywhere(source("c", 3)), false);
+        let old = add_version(&fake, Coverage::Everywhere(source("a", 1)), /* active */ true);
+        let active = add_version(&fake, Coverage::Everywhere(source("b", 2)), /* active */ true);
+        let held = add_version(&fake, Coverage::Everywhere(source("c", 3)), /* active */ false);
         let registry = federal(&fake);
         assert!(old < active && registry.active == Some(active));
         let history = ImportHistory::new(&registry);

@@ -19,7 +19,7 @@ impl OperateApi {
         _: v1::GetClusterStatusRequest,
     ) -> Result<v1::ClusterStatus> {
         let status = self.admin.status(call.is_ready()).await;
-        let findings = self.findings(call, &status, false).await?.findings;
+        let findings = self.findings(call, &status, /* with_problems */ false).await?.findings;
         Ok(v1::ClusterStatus { findings, ..status })
     }
 
@@ -28,7 +28,7 @@ impl OperateApi {
             None => Arc::new(self.admin.status(call.is_ready()).await),
             Some(_) => self.admin.cached_status(call.is_ready()).await,
         };
-        self.findings(call, &status, true).await
+        self.findings(call, &status, /* with_problems */ true).await
     }
 
     async fn findings(&self, call: &Call, status: &v1::ClusterStatus, with_problems: bool) -> Result<v1::Findings> {

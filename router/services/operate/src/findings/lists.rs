@@ -2,6 +2,7 @@
 //!
 //! A *held* version awaits review instead of being activated. A *waiver* is a recorded decision that a registry need
 //! not cover some area codes.
+//! A tenant's `terms` are its list subscriptions and required coverage.
 
 use std::ops::RangeInclusive;
 

@@ -1,3 +1,5 @@
+//! Tests of findings, the issues that `dnc doctor` reports.
+
 use dnc_cluster::testing::{FakeCluster, activate_empty_federal_list};
 use dnc_core::access::{ApiKey, KeyRecord, Role};
 use dnc_core::catalog::Change;

@@ -1,5 +1,7 @@
 //! RPC handlers for rules, the patterns that block every matching number. A rule without a tenant is global, and
 //! removing it requires cluster-wide access.
+//!
+//! A request's `ticket` proves that it was authenticated and admitted.
 
 use std::sync::Arc;
 

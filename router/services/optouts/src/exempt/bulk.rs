@@ -23,6 +23,7 @@ use crate::suppress::{
 use crate::telemetry;
 
 /// A validated request item: the number, the exemption ID, and the exemption to grant (`()` for a revocation).
+/// Exemption IDs share the type of request IDs.
 type ParsedItem<T> = Result<(PhoneNumber, RequestId, T), InvalidField>;
 
 /// An item waiting to be written.
@@ -81,7 +82,8 @@ impl Exemptions {
     }
 
     /// Revokes exemptions in bulk, by ID. With `left_out`, they are withdrawn because their source's file omits them,
-    /// and the removal has no request ID. With `corrected` too, a later file may grant them again.
+    /// and the removal has no request ID. If `corrected` is also set, the file does list them, but with an earlier date
+    /// or on an unreadable line. They then do not count as withdrawn, so a later file may grant them again.
     pub async fn revoke_bulk(
         &self,
         tenant: TenantId,
@@ -142,7 +144,7 @@ impl Exemptions {
         command: impl Fn(&[PendingItem<T>]) -> ShardCommand,
         deadline: Instant,
     ) -> Result<BulkWriteResult, Error> {
-        check_items(&parsed, false)?;
+        check_items(&parsed, /* partial */ false)?;
         let snapshot = self.cluster.snapshot();
         if !can_serve(&snapshot.catalog) {
             return Err(Error::NotReady);
@@ -203,10 +205,11 @@ fn is_outdated(rejection: &ShardRejection) -> bool {
     matches!(rejection, OptedOut(_) | Revoked(_) | NewerExemption(_) | EntryRemoved | Withdrawn { .. })
 }
 
-/// Counts the outcomes in metrics and the log.
+/// Counts the outcomes in metrics and the log. The log key `not_done` counts all unacknowledged items, including
+/// rejected ones and those with an unknown outcome.
 fn record_outcomes(op: &'static str, result: &BulkWriteResult) {
     let (items, acknowledged) = (result.items.len() as u64, result.acknowledged());
-    telemetry::count_exemptions(op, true, acknowledged);
-    telemetry::count_exemptions(op, false, items - acknowledged);
+    telemetry::count_exemptions(op, /* succeeded */ true, acknowledged);
+    telemetry::count_exemptions(op, /* succeeded */ false, items - acknowledged);
     tracing::info!(op, write = %result.request_id, items, not_done = items - acknowledged, "bulk exemption request finished");
 }

@@ -2,6 +2,7 @@
 //!
 //! In the API, `holds` is a tenant's subscriptions, `declines` are the registries that it has chosen not to use, and
 //! `edition` is its resource version. A key's state is `live` (active), `ended` (expired) or `revoked`.
+//! A tenant's `terms` are its list subscriptions and required coverage.
 
 use std::sync::Arc;
 

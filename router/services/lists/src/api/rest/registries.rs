@@ -97,7 +97,7 @@ pub async fn patch(
     NamePath(name_or_id): NamePath,
     Body(body): Body<RegistryBody>,
 ) -> Result<Json<v1::Registry>, Problem> {
-    update(&api, &call, name_or_id, body, false).await
+    update(&api, &call, name_or_id, body, /* replace */ false).await
 }
 
 /// Replaces a registry's settings. Omitted settings are reset to their defaults.
@@ -121,7 +121,7 @@ pub async fn put(
     NamePath(name_or_id): NamePath,
     Body(body): Body<RegistryBody>,
 ) -> Result<Json<v1::Registry>, Problem> {
-    update(&api, &call, name_or_id, body, true).await
+    update(&api, &call, name_or_id, body, /* replace */ true).await
 }
 
 async fn update(

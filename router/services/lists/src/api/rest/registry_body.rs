@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn omitted_fields_are_unset_and_null_clears() {
-        let omitted = update_request(parse(json!({})), "tx".into(), false).expect("valid request");
+        let omitted = update_request(parse(json!({})), "tx".into(), /* replace */ false).expect("valid request");
         assert_eq!(omitted.settings, Some(v1::RegistrySettings::default()));
         let cleared = parse(json!({
             "guard": {"shrink_percent": null},
@@ -58,7 +58,7 @@ mod tests {
             "schedule": null,
             "edition": 4,
         }));
-        let cleared = update_request(cleared, "tx".into(), true).expect("valid request");
+        let cleared = update_request(cleared, "tx".into(), /* replace */ true).expect("valid request");
         assert!(cleared.replace && cleared.edition == 4);
         let settings = cleared.settings.expect("settings");
         assert_eq!(settings.shrink, Some(v1::Percent { limit: None }));
@@ -71,7 +71,7 @@ mod tests {
     #[test]
     fn create_and_update_validate_their_fields() {
         for field in ["name", "type", "owner"] {
-            let error = update_request(parse(json!({field: "x"})), "tx".into(), false).expect_err(field);
+            let error = update_request(parse(json!({field: "x"})), "tx".into(), /* replace */ false).expect_err(field);
             assert_eq!(error.field, field);
         }
         assert_eq!(create_request(parse(json!({"name": "tx"}))).expect_err("no type").field, "type");

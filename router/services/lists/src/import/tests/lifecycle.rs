@@ -82,7 +82,7 @@ async fn change_list_after_a_gap_is_held() {
     let details = error.details().expect("details");
     assert_eq!((details.objections[0].kind.as_str(), details.objections[0].areas[0].as_str()), ("gap", "201"));
     assert_eq!(numbers(&fake, "federal").len(), 3);
-    assert!(matches!(imports(&fake).activate("federal", *version, false).await, Err(Error::Held { .. })));
+    assert!(matches!(imports(&fake).activate("federal", *version, /* force */ false).await, Err(Error::Held { .. })));
     run(&fake, header_for("2026-11-10"), &[("a.txt", &list("2026-11-10"))]).await.expect("no gap");
     // The 2 remaining change lists can be imported together, in any order.
     let files = [("c.txt", list("2026-11-12")), ("b.txt", list("2026-11-11"))];
@@ -179,13 +179,13 @@ async fn excessive_shrinkage_is_held_until_forced() {
     assert_eq!((details.stopped[0].before, details.stopped[0].after, details.stopped[0].dropped), (200, 100, 100));
 
     let imports = imports(&fake);
-    let error = imports.activate("federal", *version, false).await.expect_err("not forced");
+    let error = imports.activate("federal", *version, /* force */ false).await.expect_err("not forced");
     assert!(matches!(error, Error::Held { .. }));
-    let activation = imports.activate("federal", *version, true).await.expect("forced");
+    let activation = imports.activate("federal", *version, /* force */ true).await.expect("forced");
     assert_eq!((activation.version, activation.previous, activation.numbers), (*version, Some(before), 100));
     assert_eq!(fake.barriers().last(), Some(&activation.revision));
     assert_eq!(numbers(&fake, "federal").len(), 100);
-    let again = imports.activate("federal", *version, false).await.expect("already active");
+    let again = imports.activate("federal", *version, /* force */ false).await.expect("already active");
     assert_eq!(again.version, *version);
 
     let result = run(&fake, forced_header(), &[(FILE, &list_of(300))]).await.expect("forced");
@@ -200,7 +200,7 @@ async fn held_version_with_inactive_parent_cannot_be_activated() {
         panic!("expected a held version");
     };
     run(&fake, header(), &[(FILE, &list_of(201))]).await.expect("imported");
-    let error = imports(&fake).activate("federal", version, true).await.expect_err("outdated");
+    let error = imports(&fake).activate("federal", version, /* force */ true).await.expect_err("outdated");
     assert!(matches!(error, Error::Outdated(_)));
     assert_eq!(numbers(&fake, "federal").len(), 201);
 }
@@ -231,7 +231,7 @@ async fn discarded_or_unready_version_cannot_be_activated() {
     let first = run(&fake, header(), &[(FILE, "201,5550100\n")]).await.expect("imported");
     run(&fake, forced_header(), &[(FILE, "201,5550101\n")]).await.expect("imported");
     run(&fake, forced_header(), &[(FILE, "201,5550102\n")]).await.expect("imported");
-    let unknown = imports.activate("federal", VersionId(99), false).await.expect_err("unknown");
+    let unknown = imports.activate("federal", VersionId(99), /* force */ false).await.expect_err("unknown");
     assert_eq!(unknown.kind(), FailureKind::NotFound);
     fake.never_ready();
     let not_ready = imports.activate("federal", VersionId(first.version), false).await.expect_err("not ready");
@@ -279,7 +279,7 @@ async fn held_and_staging_versions_survive_pruning() {
     prune::prune(&fake.shared(), registry(&fake).id).await.expect("pruned");
     assert!(fake.block_count(held) > 0);
     assert!(registry(&fake).versions.contains_key(&slow.version));
-    imports(&fake).activate("federal", held, true).await.expect("the held version is intact");
+    imports(&fake).activate("federal", held, /* force */ true).await.expect("the held version is intact");
     assert_eq!(numbers(&fake, "federal").len(), 10);
 }
 

@@ -52,7 +52,7 @@ pub struct RemoteFile {
 pub enum FetchOutcome {
     /// The file was downloaded completely.
     Downloaded {
-        /// The local copy.
+        /// The file's contents on the router's disk.
         file: SpooledList,
         /// Changes with the content. Empty if the source has no ETags.
         etag: String,

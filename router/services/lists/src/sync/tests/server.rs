@@ -17,7 +17,7 @@ pub struct Reply {
 
 /// A loopback server that runs until the test exits.
 pub struct MockServer {
-    /// The listen address.
+    /// The loopback address of the server, with a port chosen by the OS.
     pub address: SocketAddr,
     requests: Arc<Mutex<Vec<String>>>,
 }

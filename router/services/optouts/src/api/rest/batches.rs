@@ -1,7 +1,8 @@
 //! REST handlers for bulk writes of opt-outs and exemptions.
 //!
 //! In responses, `refused` means permanently rejected, `not_done` means not applied and safe to retry, and `unknown`
-//! means possibly applied.
+//! means possibly applied. An opt-out's *scope* is the brand or campaign that it is limited to. `notes` warns about
+//! scopes and request dates.
 
 use std::sync::Arc;
 

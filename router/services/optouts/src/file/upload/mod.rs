@@ -1,4 +1,4 @@
-//! Applies an uploaded opt-out, removal or exemption file. The whole file is validated first, and then written in batches.
+//! Applies an uploaded opt-out, removal or exemption file. The whole file is validated first, then written in batches.
 
 mod exemptions;
 mod opt_outs;
