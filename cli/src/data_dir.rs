@@ -63,8 +63,8 @@ pub fn restrict_umask() {
     umask(umask(Mode::S_IRWXO) | Mode::S_IRWXO);
 }
 
-/// Denies other users access to a data directory that an earlier release or an operator created. A shared directory such as `/tmp`
-/// stays as it is.
+/// Denies other users access to a data directory that an earlier release or an operator created. A shared directory
+/// such as `/tmp` stays as it is.
 fn restrict_permissions(path: &Path) {
     const STICKY: u32 = 0o1000;
     const OTHERS: u32 = 0o007;

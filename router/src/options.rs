@@ -30,7 +30,8 @@ pub struct Options {
     /// Whether a shard leader may serve reads alone while it holds its lease. This assumes that the nodes' clock rates
     /// differ by at most 20%. If disabled, every check reads from a quorum and relies on no clock.
     pub lease_reads: bool,
-    /// Whether single and packed checks use a fast path that bypasses the general HTTP/2 server.
+    /// Whether single checks and packed checks (bulk checks with numbers as integers) use a fast path that bypasses the
+    /// general HTTP/2 server.
     pub shortcut: bool,
     /// Timeout for adding or removing an opt-out, in milliseconds.
     pub write_deadline_ms: u64,
@@ -40,11 +41,11 @@ pub struct Options {
     pub max_bulk_rest: usize,
     /// Maximum size of a REST request body, in bytes.
     pub max_body_bytes: usize,
-    /// Maximum number of concurrent requests across gRPC and REST, including each tenant's share. Further requests are
-    /// rejected with a retry delay.
+    /// Maximum number of concurrent requests across gRPC and REST. Each tenant's share is part of this total. Further
+    /// requests are rejected with a retry delay.
     pub max_in_flight: usize,
-    /// Bytes of memory for all requests in progress. One request may use a third of it. It is raised if `max_body_bytes` or a bulk
-    /// limit needs more.
+    /// Bytes of memory for all requests in progress. One request may use a third of it. The limit is raised
+    /// automatically if `max_body_bytes` or a bulk limit needs more.
     pub max_request_memory_bytes: usize,
     /// Maximum number of concurrent uploads of lead, opt-out and exemption files.
     pub max_uploads: usize,
@@ -77,8 +78,8 @@ pub struct Options {
     pub tenant_limits: Vec<TenantLimit>,
     /// Tokens from the company's identity provider, which are accepted in addition to API keys.
     pub jwt: JwtOptions,
-    /// The ID of the cluster that this router belongs to, from `dnc cluster status`. Any other cluster returns UNKNOWN until it is
-    /// restored or an operator starts fresh. Optional.
+    /// The ID of the cluster that this router belongs to, from `dnc cluster status`. If the router finds a different
+    /// cluster, checks return UNKNOWN until that cluster is restored or an operator starts fresh. Optional.
     pub expected_cluster_id: String,
     /// For the temporary cluster of `dnc backup drill`: the router syncs no list and calls no webhook.
     #[serde(skip)]
@@ -89,11 +90,11 @@ pub struct Options {
     pub sync: SyncOptions,
     /// Scheduled backups.
     pub backup: BackupOptions,
-    /// The audit log.
+    /// Audit log settings, such as the archive's location and key.
     pub audit: AuditOptions,
     /// Subscribers and webhooks.
     pub events: EventOptions,
-    /// The HTTP integrations, and what all integrations share.
+    /// The HTTP integrations, and the settings common to all integrations.
     pub integrations: IntegrationOptions,
     /// The Redis protocol listener.
     pub resp: RespOptions,
@@ -110,7 +111,7 @@ pub enum BadOptions {
     /// The named limit is 0, which would allow nothing.
     #[error("{0} must be at least 1")]
     Zero(&'static str),
-    /// An entry of `sync.places` is not a valid URL.
+    /// An entry of `sync.places`, the allowlist of list and backup locations, is not a valid URL.
     #[error("sync.places: {0} is not a directory, server or bucket URL")]
     BadPlace(String),
     /// The JWT settings would accept no token, or any token.
@@ -128,7 +129,7 @@ pub enum BadOptions {
     /// A limit exceeds its supported maximum.
     #[error("{name} must be at most {max}")]
     TooLarge {
-        /// The setting.
+        /// The setting's key, such as `import.max_bytes`.
         name: &'static str,
         /// The largest allowed value.
         max: u64,
@@ -229,6 +230,7 @@ impl Options {
             ("import.max_changes", import.max_changes as u64, 1_000_000_000),
             ("import.shards_at_once", import.shards_at_once as u64, 4_096),
             ("import.idle_s", import.idle_s, 3_600),
+            // The timeout for writing one batch to a shard. `limit_s` covers the whole import.
             ("import.run_s", import.run_s, 3_600),
             ("import.verify_s", import.verify_s, 24 * 3_600),
             ("import.stage_s", import.stage_s, 7 * 24 * 3_600),

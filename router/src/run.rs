@@ -330,7 +330,7 @@ async fn report_readiness(
     health: HealthReporter,
     stop: CancellationToken,
 ) {
-    grpc::report_health(&health, false).await;
+    grpc::report_health(&health, /* ready */ false).await;
     let mut revisions = cache.subscribe();
     loop {
         revisions.borrow_and_update();
@@ -352,11 +352,11 @@ async fn report_readiness(
     if stop.run_until_cancelled(audit.wait_open()).await.is_none() {
         return;
     }
-    grpc::report_health(&health, true).await;
+    grpc::report_health(&health, /* ready */ true).await;
     ready.send_replace(true);
     info!(revision = cache.get().catalog.revision, "router ready");
     // If this release becomes too old, send clients to other routers, which may have a newer catalog.
     let _ = stop.run_until_cancelled(cache.wait_until_too_old()).await;
     ready.send_replace(false);
-    grpc::report_health(&health, false).await;
+    grpc::report_health(&health, /* ready */ false).await;
 }

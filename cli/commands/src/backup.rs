@@ -43,12 +43,13 @@ pub enum Command {
     /// Restore a lost cluster into a new one with any number of shards and nodes. Usually, add --latest.
     ///
     /// Everything is verified before anything changes, and no check is CLEAR until the restore is complete. If it is
-    /// interrupted, run it again. Opt-outs that the new cluster has accepted are kept. Unlisted numbers stay UNKNOWN until
-    /// you run `dnc backup confirm`.
+    /// interrupted, run it again. Opt-outs that the new cluster has accepted are kept. Unlisted numbers stay UNKNOWN
+    /// until you run `dnc backup confirm`.
     Restore {
         #[command(flatten)]
         location: LocationArg,
-        /// Backup name, as shown by `dnc backup list`. With --latest or --until, the default is the newest suitable one.
+        /// Backup name, as shown by `dnc backup list`. With --latest or --until, the default is the newest suitable
+        /// one.
         #[arg(required_unless_present_any = ["latest", "until"])]
         name: Option<String>,
         /// Replay the change log to its end.
@@ -76,7 +77,8 @@ pub enum Command {
     },
     /// Confirm that all changes since the restored backup have been re-entered, so that numbers can be CLEAR.
     ///
-    /// They include opt-outs, revoked exemptions, list loads, added litigators, rules, settings, legal holds and erasures.
+    /// They include opt-outs, revoked exemptions, list loads, added litigators, rules, settings, legal holds and
+    /// erasures.
     Confirm {
         #[command(flatten)]
         client_args: ClientArgs,

@@ -32,8 +32,9 @@ pub struct CallsArgs {
 enum Command {
     /// Record the calls in a dialer's call log (CDR), each with its verdict at the time of the call.
     ///
-    /// Import soon after the calls: a call cannot be determined once the list versions of its time are deleted. Importing
-    /// a file again counts no call twice. Exit codes: 0 on success, 1 if some rows were rejected, 2 on failure.
+    /// Import soon after the calls: a call cannot be determined once the list versions of its time are deleted.
+    /// Importing a file again counts no call twice. Exit codes: 0 on success, 1 if some rows were rejected, 2 on
+    /// failure.
     Import(ImportArgs),
     /// List the violations of a period, oldest first, or export all of them as CSV.
     Violations(ViolationsArgs),
@@ -43,7 +44,7 @@ enum Command {
 struct ImportArgs {
     /// Call log (CSV, .xlsx, JSON, or one of these compressed) with the called number and the time of each call.
     file: PathBuf,
-    /// Time zone of the times that name none, such as America/Chicago. Required if the file has such times.
+    /// Time zone for timestamps without one, such as America/Chicago. Required if the file has such times.
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
     /// Read a column, by name or position, as a field, such as phone_number=Dialed or called_at=3. Repeatable.
@@ -74,7 +75,8 @@ struct ViolationsArgs {
     /// List the calls that cannot be determined, instead of the violations.
     #[arg(long)]
     undetermined: bool,
-    /// List the calls that were or may have been outside the calling hours or without consent, whether or not that is enforced.
+    /// List the calls that were or may have been outside the calling hours or without consent, whether or not that is
+    /// enforced.
     #[arg(long, conflicts_with = "undetermined")]
     policy_warnings: bool,
     /// Number of results to show, 1 to 10000.

@@ -1,7 +1,8 @@
 //! Adds the mistyped name, and the closest existing one, to the error of a command.
 //!
-//! Routers do not echo a name, which could be a phone number, or list others, which the key may not be allowed to see. So after a
-//! `NOT_FOUND` or `INVALID_ARGUMENT` status, the names are listed here with the user's own key and compared with the arguments.
+//! A router's error neither echoes an unknown name (it could be a phone number) nor lists the valid ones (the API key
+//! may not be allowed to see them). So after a `NOT_FOUND` or `INVALID_ARGUMENT` status, this module lists the names
+//! with the user's own key and compares them with the arguments.
 
 use std::time::Duration;
 
@@ -48,7 +49,7 @@ pub async fn add_hint(error: Error, arg_matches: &ArgMatches) -> Error {
     error
 }
 
-/// A message about the first argument that names a `kind` that the router does not list.
+/// Returns a hint for the first argument that refers to an unknown resource of this `kind`.
 async fn unknown_name_hint(kind: ResourceKind, arg_matches: &ArgMatches) -> Option<String> {
     let (command, _) = arg_matches.subcommand()?;
     let (action, flags) = std::iter::successors(arg_matches.subcommand(), |(_, flags)| flags.subcommand()).last()?;

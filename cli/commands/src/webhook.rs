@@ -65,7 +65,8 @@ enum Command {
         /// SMS provider that sends the messages.
         #[arg(long, value_parser = ["twilio", "telnyx", "bandwidth"])]
         provider: String,
-        /// File with Twilio's auth token or shared key, Telnyx's public key, or user:password for Bandwidth; - for standard input.
+        /// File with Twilio's auth token or shared key, Telnyx's public key, or user:password for Bandwidth; - for
+        /// standard input.
         #[arg(long, value_name = "FILE")]
         secret_file: PathBuf,
         /// For Twilio: the webhook URL, exactly as configured at Twilio. It must lead to
@@ -150,7 +151,8 @@ struct WebhookNameArgs {
 
 #[derive(clap::Args)]
 struct RequestOptions {
-    /// Extra request header, as "Name: value". Repeatable. It is stored encrypted; with update, these replace all others.
+    /// Extra request header, as "Name: value". Repeatable. It is stored encrypted; with update, these replace all
+    /// others.
     #[arg(long, value_name = "HEADER")]
     header: Vec<String>,
     /// File with such headers, one per line, which keeps secrets off the command line; - for standard input.

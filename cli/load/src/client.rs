@@ -1,4 +1,6 @@
 //! The load client, which sends checks through one of the 4 check RPCs.
+//!
+//! A packed check is a bulk check with the phone numbers as integers.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -85,8 +85,11 @@ impl Connection {
             }
             self.session = latest.clone();
         }
-        let (response, requests) =
-            self.session.sender.send_request(self.request_template.clone(), false).map_err(h2_status)?;
+        let (response, requests) = self
+            .session
+            .sender
+            .send_request(self.request_template.clone(), /* end_of_stream */ false)
+            .map_err(h2_status)?;
         Ok(Call { requests, send_buffer: Vec::new(), response, response_parts: None, recv_buffer: BytesMut::new() })
     }
 }

@@ -1,7 +1,7 @@
 //! A closed-loop load generator for routers. It checks numbers whose verdicts are known in advance, as fast as the
 //! responses arrive.
 //!
-//! The router is what is being measured, so a request must cost less to send than to serve. Calls therefore go directly
+//! The goal is to measure the router, so a request must cost less to send than to serve. Calls therefore go directly
 //! to an HTTP/2 connection, without the layers of a general client, and only the verdicts of a response are decoded.
 //! Nothing is retried, because that would hide the router's behavior. Applications should use `dnc-client` instead.
 //!

@@ -44,11 +44,13 @@ pub enum Command {
     Router(crate::roles::router::Flags),
     /// Check phone numbers against the Do-Not-Call lists.
     ///
-    /// Exit codes: 0 if all numbers are CLEAR (or match --expect), 1 if at least one is not, 2 if at least one could not be checked.
+    /// Exit codes: 0 if all numbers are CLEAR (or match --expect), 1 if at least one is not, 2 if at least one could
+    /// not be checked.
     Check(dnc_commands::check::CheckArgs),
     /// Scrub a lead file: split it into rows that may be called and rows that may not, with a receipt.
     ///
-    /// Exit codes: 0 on success, 1 if the results are complete but some numbers are UNKNOWN, 2 on failure (no results are written).
+    /// Exit codes: 0 on success, 1 if the results are complete but some numbers are UNKNOWN, 2 on failure (no results
+    /// are written).
     Scrub(dnc_commands::scrub::ScrubArgs),
     /// Show whether the calling hours allow a call to a number, and until or from when. It does not check the lists.
     ///
@@ -80,7 +82,8 @@ pub enum Command {
     Calls(dnc_commands::calls::CallsArgs),
     /// Show the compliance report for a period: checks, violations, safe harbor requirements and list ages.
     ///
-    /// Exit codes: 0 if the report was created, with or without violations; 2 if it was not, or if the audit log could not be read.
+    /// Exit codes: 0 if the report was created, with or without violations; 2 if it was not, or if the audit log could
+    /// not be read.
     Report(dnc_commands::report::ReportArgs),
     /// Show the size of each list and today's check counts.
     Stats(dnc_commands::report::StatsArgs),
@@ -90,7 +93,8 @@ pub enum Command {
     Tenant(dnc_commands::tenant::TenantArgs),
     /// Create, list, rotate and revoke API keys.
     Key(dnc_commands::key::KeyArgs),
-    /// Manage exemptions: an established business relationship (EBR) or written consent that overrides a federal or state listing.
+    /// Manage exemptions: an established business relationship (EBR) or written consent that overrides a federal or
+    /// state listing.
     ///
     /// Exit codes: 0 on success, 1 on partial success (the output names what failed), 2 on failure.
     Exempt(dnc_commands::exempt::ExemptArgs),
@@ -98,17 +102,21 @@ pub enum Command {
     Decrypt(dnc_commands::encryption::DecryptArgs),
     /// Erase the personal data stored with a number, and show what is retained and why.
     ///
-    /// Permanently deletes names, notes, sources and the proofs of entries that are no longer active. It is safe to retry.
+    /// Permanently deletes names, notes, sources and the proofs of entries that are no longer active. It is safe to
+    /// retry.
     Erase(dnc_commands::erase::EraseArgs),
     /// Download a registry's list from its source now, or show past syncs.
     ///
-    /// Exit codes: 0 if the sync started or succeeded, 1 if a sync that the command waited for failed, was held or was rejected, 2 if no sync was started.
+    /// Exit codes: 0 if the sync started or succeeded, 1 if a sync that the command waited for failed, was held or was
+    /// rejected, 2 if no sync was started.
     Sync(dnc_commands::sync::SyncArgs),
     /// Show cluster health, move replicas, and add or remove nodes.
     ///
-    /// Exit codes: 0 on success or if healthy, 1 if unhealthy or if a plan that the command waited for was canceled, 2 on failure.
+    /// Exit codes: 0 on success or if healthy, 1 if unhealthy or if a plan that the command waited for was canceled, 2
+    /// on failure.
     Cluster(dnc_commands::cluster::ClusterArgs),
-    /// Show everything that needs attention, with the fix for each: lists, rollouts, webhooks, keys, backups and the cluster.
+    /// Show everything that needs attention, with the fix for each: lists, rollouts, webhooks, keys, backups and the
+    /// cluster.
     ///
     /// Exit codes: 0 if no finding is critical, 1 if one is, 2 on failure.
     Doctor(dnc_commands::doctor::DoctorArgs),
@@ -153,8 +161,8 @@ pub enum BackupCommand {
     Client(dnc_commands::backup::Command),
     /// Test the backups: restore them into a temporary cluster on this machine, and compare it with the running one.
     ///
-    /// It calls no webhook, and writes to neither the audit archive nor the backup location. Exit codes: 0 if the restored
-    /// data is the same, 1 if it differs, 2 on failure.
+    /// It calls no webhook, and writes to neither the audit archive nor the backup location. Exit codes: 0 if the
+    /// restored data is the same, 1 if it differs, 2 on failure.
     Drill(crate::drill::DrillArgs),
 }
 

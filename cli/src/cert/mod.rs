@@ -179,7 +179,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (authority, out) = (dir.path().join("ca"), dir.path().join("node-1"));
         create_test_ca(&authority).unwrap();
-        issue_node_cert(&authority, &out, false).unwrap();
+        issue_node_cert(&authority, &out, /* renew */ false).unwrap();
         let files = PemFiles { cert: out.join(CERT_FILE), key: out.join(KEY_FILE), ca: out.join(CA_FILE) };
         let (own, trusted) = Tls::load(&files, &[Role::Node]).unwrap().certificates();
         assert_eq!(own.unwrap().hosts, ["node-1.example", "10.0.0.7"]);
@@ -205,12 +205,12 @@ mod tests {
         create_test_ca(&old).unwrap();
         create_test_ca(&new).unwrap();
         assert!(create_test_ca(&old).unwrap_err().to_string().contains("already exists"));
-        issue_node_cert(&old, &out, false).unwrap();
+        issue_node_cert(&old, &out, /* renew */ false).unwrap();
         let before = files::read(&out.join(CERT_FILE)).unwrap();
-        assert!(issue_node_cert(&new, &out, false).unwrap_err().to_string().contains("already exists"));
+        assert!(issue_node_cert(&new, &out, /* renew */ false).unwrap_err().to_string().contains("already exists"));
         assert_eq!(files::read(&out.join(CERT_FILE)).unwrap(), before);
         for _ in 0..2 {
-            issue_node_cert(&new, &out, true).unwrap();
+            issue_node_cert(&new, &out, /* renew */ true).unwrap();
         }
         assert_ne!(files::read(&out.join(CERT_FILE)).unwrap(), before);
         let trusted = Certificate::parse_pem(files::read(&out.join(CA_FILE)).unwrap().as_bytes()).unwrap();

@@ -83,10 +83,10 @@ mod tests {
     #[test]
     fn example_sets_router_only_when_needed() {
         let (grpc, http) = ("127.0.0.1:7400".parse().unwrap(), "127.0.0.1:7480".parse().unwrap());
-        let on_default_port = example(grpc, http, false);
+        let on_default_port = example(grpc, http, /* has_router_override */ false);
         assert!(!on_default_port.contains("DNC_ROUTER"), "{on_default_port}");
-        let other = example("127.0.0.1:9".parse().unwrap(), http, false);
-        assert!(example(grpc, http, true).contains("DNC_ROUTER=http://127.0.0.1:7400"));
+        let other = example("127.0.0.1:9".parse().unwrap(), http, /* has_router_override */ false);
+        assert!(example(grpc, http, /* has_router_override */ true).contains("DNC_ROUTER=http://127.0.0.1:7400"));
         assert!(other.contains("DNC_ROUTER=http://127.0.0.1:9"), "{other}");
     }
 }

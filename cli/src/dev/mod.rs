@@ -61,7 +61,8 @@ pub struct Flags {
     /// Continue the audit archive of the cluster with this ID, which is permanently gone (`audit.take_over`).
     #[arg(long, value_name = "ID", env = "DNC_AUDIT_TAKE_OVER", conflicts_with = "no_audit")]
     audit_take_over: Option<String>,
-    /// Back up every night and log every change to this location: file:///directory or s3://bucket/path (`backup.place`).
+    /// Back up every night and log every change to this location: file:///directory or s3://bucket/path
+    /// (`backup.place`).
     #[arg(
         long = "backup-location",
         visible_alias = "backup-place",
@@ -89,7 +90,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let warning = exposure::check(&ports, &["TLS", "authentication"], flags.insecure, is_grandfathered).await?;
     let (addresses, router) = integrations::for_dev(&flags.integrations)?;
     let (integrations, warnings) = addresses.bind(&router, false, flags.insecure).await?;
-    history.record(warning.is_some(), false)?;
+    history.record(warning.is_some(), /* requires_tls */ false)?;
     let telemetry = telemetry::start(telemetry::Options {
         format: flags.log_format,
         filter: telemetry::DEV_FILTER,
@@ -105,7 +106,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let has_router_override = ["DNC_ROUTER", "DNC_CONTEXT"].iter().any(|name| std::env::var_os(name).is_some())
         || Contexts::read().map_or(true, |saved| saved.current.is_some());
     let mut banner = banner::addresses(&flags.data_dir, grpc.address, http.address);
-    banner += &banner::integrations(integrations.listeners(false, false));
+    banner += &banner::integrations(integrations.listeners(/* http_tls */ false, /* resp_tls */ false));
     if !banner::stdout_is_journal() {
         banner = format!("{banner}\n\n{}", banner::example(grpc.address, http.address, has_router_override));
     }

@@ -149,7 +149,11 @@ mod tests {
         ] {
             let dir = tempfile::tempdir().unwrap();
             ExposureHistory::new(dir.path(), is_existing).record(is_open, requires_tls).unwrap();
-            assert_eq!(ExposureHistory::new(dir.path(), true).may_have_run_unprotected(), may_open_later, "{case}");
+            assert_eq!(
+                ExposureHistory::new(dir.path(), /* is_existing */ true).may_have_run_unprotected(),
+                may_open_later,
+                "{case}"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Generates `docs/reference/settings.md`: keys and defaults from the code, descriptions from the example files in `deploy/`.
+//! Generates `docs/reference/settings.md`: keys and defaults from the code, descriptions from the example files in
+//! `deploy/`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

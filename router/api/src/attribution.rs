@@ -9,7 +9,7 @@ use dnc_proto::v1;
 
 use super::Call;
 
-/// A request that names the author of a change.
+/// A request with fields for the author of a change.
 pub trait Attributed {
     /// The fields that contain the author's name.
     fn author_fields(&mut self) -> impl Iterator<Item = &mut String>;

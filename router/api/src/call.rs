@@ -1,4 +1,6 @@
 //! The per-request state that a handler receives after authentication and admission control.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -28,7 +30,7 @@ impl Call {
         Ok(self.ticket.principal()?)
     }
 
-    /// The request's tenant.
+    /// The tenant that admission resolved for the request.
     pub fn tenant(&self) -> Result<TenantId> {
         Ok(self.ticket.tenant()?)
     }

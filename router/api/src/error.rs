@@ -39,8 +39,8 @@ impl Error {
     }
 }
 
-/// Lets `?` convert these error types to [`Error`]. A blanket `impl<F: Failure> From<F>` would overlap with conversions between
-/// openraft's associated types in dnc-consensus.
+/// Lets `?` convert these error types to [`Error`]. A blanket `impl<F: Failure> From<F>` would overlap with conversions
+/// between openraft's associated types in dnc-consensus.
 #[macro_export]
 macro_rules! from_failures {
     ($($failure:ty),* $(,)?) => {$(

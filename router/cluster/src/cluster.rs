@@ -72,7 +72,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// Adds, removes or replaces a meta voter.
     async fn change_voter(&self, voter: u64, change: VoterChange, timeout: Duration) -> Result<Decision, ProposeError>;
 
-    /// The catalog cache.
+    /// This router's cached copy of the catalog (the cluster's metadata).
     fn cache(&self) -> &CatalogCache;
 
     /// This router's current copy of the catalog.
@@ -107,7 +107,8 @@ impl SharedCluster {
         self.cache().wait_for(timeout, predicate).await
     }
 
-    /// Whether the cluster is at feature level `level`. Waits briefly if the level is about to rise, as it is in a new cluster.
+    /// Whether the cluster has reached feature level `level`, so that all members support that level's features. Waits
+    /// briefly if the level is about to rise, as it is in a new cluster.
     pub async fn wait_for_level(&self, level: u32) -> bool {
         let is_settled = |catalog: &Catalog| catalog.level >= level || catalog.next_level().is_none();
         self.wait_for(LEVEL_WAIT_TIMEOUT, is_settled).await.is_ok_and(|snapshot| snapshot.catalog.level >= level)

@@ -80,7 +80,8 @@ impl Lease {
     }
 }
 
-/// Measures the age of a lease that stores a version instead of a time, without comparing clocks. Clones share the measurement.
+/// Measures the age of a lease that stores a version instead of a time, without comparing clocks. Clones share the
+/// measurement.
 #[derive(Clone, Default)]
 pub struct VersionWatch(Arc<Mutex<Option<VersionObservation>>>);
 

@@ -18,7 +18,8 @@ use sha2::{Digest, Sha256};
 /// Names and contents, listed by `build.rs`.
 const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console.rs"));
 
-/// The Content Security Policy: only these files can load or run, and only their templates can turn text into markup.
+/// The Content Security Policy: only these files can load or run, and Trusted Types lets only lit-html templates create
+/// HTML from strings.
 const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
     base-uri 'none'; form-action 'self'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types lit-html";
 
@@ -85,7 +86,7 @@ impl Asset {
 }
 
 /// Whether a comma-separated header contains `item`.
-fn header_contains(headers: &HeaderMap, list: HeaderName, item: &str) -> bool {
-    let lists = headers.get_all(list).into_iter().filter_map(|value| value.to_str().ok());
+fn header_contains(headers: &HeaderMap, name: HeaderName, item: &str) -> bool {
+    let lists = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
     lists.flat_map(|list| list.split(',')).any(|value| value.trim() == item)
 }

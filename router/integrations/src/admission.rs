@@ -1,4 +1,6 @@
 //! Admission control for the adapters: the permission and weight of each kind of request, and waiting for capacity.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::time::Duration;
 

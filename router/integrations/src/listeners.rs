@@ -41,7 +41,7 @@ pub struct SipSockets {
     pub(crate) tcp: TcpListener,
 }
 
-/// The enabled listeners.
+/// The listener of each protocol, or `None` where it is disabled.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Listeners {
     /// The HTTP integrations' own port.
@@ -57,7 +57,7 @@ pub struct Listeners {
 /// The description of an enabled listener, for logs and the web console.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Listener {
-    /// The bound address.
+    /// The socket's local address, with the actual port if port 0 was requested.
     pub address: SocketAddr,
     /// Whether the listener uses TLS.
     pub tls: bool,

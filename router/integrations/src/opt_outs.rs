@@ -4,6 +4,8 @@
 //! Dialers often resend opt-outs, and some push their whole list every night. A shard keeps only 64 entries per number,
 //! so a duplicate is stored only a few times, as evidence. Further duplicates are acknowledged without a write, because
 //! an equivalent entry is already durable.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::collections::HashMap;
 use std::time::Duration;

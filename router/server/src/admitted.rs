@@ -11,7 +11,8 @@ use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 
-/// A response body that occupies its request's admission slot until it is sent, and ends early if the key expires or is revoked.
+/// A response body that occupies its request's admission slot until it is sent, and ends early if the key expires or is
+/// revoked.
 pub struct AdmittedBody<B: Body> {
     body: B,
     ticket: Ticket,

@@ -1,7 +1,7 @@
 //! The router's gRPC and REST servers: connections, the admission of each request, and its dispatch.
 //!
-//! The check and gate handlers are here, so that a check crosses no service boundary. Every other operation belongs to a
-//! `dnc_api::Service`, and this crate depends on none of them. Start at [`serve_grpc`] and [`serve_http`].
+//! The check and gate handlers are here, so that a check crosses no service boundary. Every other operation belongs to
+//! a `dnc_api::Service`, and this crate depends on none of them. Start at [`serve_grpc`] and [`serve_http`].
 
 mod admitted;
 pub mod grpc;

@@ -28,7 +28,7 @@ use crate::testing;
 
 /// Serves this cluster, and reports it as ready, until the guard is dropped.
 async fn serve(fake: &FakeCluster) -> (String, DropGuard) {
-    let (address, stop) = testing::serve(fake, true).await;
+    let (address, stop) = testing::serve(fake, /* ready */ true).await;
     (format!("http://{address}"), stop)
 }
 
@@ -212,7 +212,7 @@ async fn unavailable_verdict_is_retried_on_another_router() {
 async fn stream_skips_a_router_that_is_not_ready() {
     let fake = FakeCluster::bootstrapped();
     let (ready, _stop) = serve(&fake).await;
-    let (address, _not_ready) = testing::serve(&FakeCluster::empty(), false).await;
+    let (address, _not_ready) = testing::serve(&FakeCluster::empty(), /* ready */ false).await;
     let not_ready = format!("http://{address}");
     let single_router = Client::new([&not_ready]).expect("an address");
     assert!(single_router.check_stream(futures::stream::iter([check_request("2015550100")])).await.is_err());

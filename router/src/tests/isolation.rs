@@ -8,6 +8,8 @@
 //! - `edition`: the resource version that a patch expects.
 //! - `shorten`: confirms a shorter audit retention.
 //! - `place`: a backup location's URL.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -131,7 +131,7 @@ async fn possibly_truncated_list_has_the_codes_that_the_console_checks() {
 
 #[tokio::test]
 async fn a_grpc_error_has_its_reason_for_our_client_and_for_standard_ones() {
-    let (address, _stop) = serve(&FakeCluster::at_latest_level(), true).await;
+    let (address, _stop) = serve(&FakeCluster::at_latest_level(), /* ready */ true).await;
     let client = Client::new([format!("http://{address}")]).unwrap();
     let error =
         client.create_tenant(v1::CreateTenantRequest { name: "A B".into(), ..Default::default() }).await.unwrap_err();

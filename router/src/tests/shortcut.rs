@@ -1,4 +1,6 @@
 //! Tests of the shortcut, the HTTP/2 fast path for unary checks, between a real client and the general server.
+//!
+//! A packed check is a bulk check with the phone numbers as integers.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -22,7 +24,7 @@ use crate::testing::{serve, serve_with};
 type WindowSizes = (u32, u32);
 
 async fn connect(fake: &FakeCluster, windows: Option<WindowSizes>) -> (CheckServiceClient<Channel>, DropGuard) {
-    let (address, stop) = serve(fake, true).await;
+    let (address, stop) = serve(fake, /* ready */ true).await;
     let mut endpoint = Endpoint::from_shared(format!("http://{address}")).expect("an address");
     if let Some((stream, connection)) = windows {
         endpoint = endpoint.initial_stream_window_size(stream).initial_connection_window_size(connection);

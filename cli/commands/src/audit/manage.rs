@@ -1,5 +1,7 @@
-//! The `dnc audit` subcommands that manage the log: `status`, `policy`, `erase`, `index` and `close`. `hold` is the
-//! reason for a legal hold, or empty if there is none. A block is a group of archived records.
+//! The `dnc audit` subcommands that manage the log: `status`, `policy`, `erase`, `index` and `close`.
+//!
+//! A policy's `hold` field is the reason for a legal hold, or empty if there is none. A block is a group of archived
+//! records. The status field `entries` counts log entries (one per block or log event), not records.
 
 use anyhow::{Context, Result};
 use dnc_core::audit::RecordingMode;
@@ -65,6 +67,7 @@ pub async fn status(client_args: &ClientArgs) -> Result<()> {
     )
 }
 
+/// Closes the log, which stops recording. A router that still has an archive configured reopens it immediately.
 pub async fn close(client_args: &ClientArgs) -> Result<()> {
     print_status(
         client_args,
@@ -72,6 +75,7 @@ pub async fn close(client_args: &ClientArgs) -> Result<()> {
     )
 }
 
+/// Updates the archive's index by phone number.
 pub async fn index(client_args: &ClientArgs) -> Result<()> {
     let indexed =
         connect(client_args)?.index_audit().await.map_err(user_error).context("failed to index the archive")?;

@@ -32,7 +32,8 @@ pub enum Command {
     Policy(manage::AuditPolicyArgs),
     /// Permanently erase the tenant's audit records for a phone number. All other proofs remain valid.
     Erase(manage::AuditEraseArgs),
-    /// Bring the archive's index by number up to date now, and rebuild damaged parts. Routers also index in the background.
+    /// Bring the archive's index by number up to date now, and rebuild damaged parts. Routers also index in the
+    /// background.
     Index(ClientArgs),
     /// Close the audit log and stop recording.
     ///

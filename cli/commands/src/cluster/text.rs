@@ -74,7 +74,7 @@ mod tests {
         for (seconds, text) in cases {
             assert_eq!(duration(seconds), text);
         }
-        assert_eq!(time_remaining(Some(61), false), "about 1 min 1 s left");
-        assert_eq!(time_remaining(Some(61), true), "1 min 1 s left at an assumed rate");
+        assert_eq!(time_remaining(Some(61), /* is_assumed */ false), "about 1 min 1 s left");
+        assert_eq!(time_remaining(Some(61), /* is_assumed */ true), "1 min 1 s left at an assumed rate");
     }
 }

@@ -27,7 +27,8 @@ use crate::{bar, connect, output, rejects, shutdown, user_error};
 
 /// The most failed rows that are reported individually.
 const MAX_REPORTED_ROWS: usize = 20;
-/// The most text in a request. A retry resends the whole batch, so a slow cluster must be able to write it within one deadline.
+/// The size limit for the text in one request. A retry resends the whole batch, so a slow cluster must be able to write
+/// it within one deadline.
 const MAX_BATCH_BYTES: usize = 2 << 20;
 
 #[derive(clap::Args)]

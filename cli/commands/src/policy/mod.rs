@@ -86,8 +86,8 @@ enum Command {
         #[command(flatten)]
         client_args: ClientArgs,
     },
-    /// Set the channel, purpose or technology of calls that name none. A campaign's missing default is the tenant's, and what
-    /// has no default takes the strictest reading.
+    /// Set the default channel, purpose or technology of calls. A campaign's defaults override the tenant's. If neither
+    /// has a default, the strictest value is assumed.
     Defaults {
         #[command(flatten)]
         kind: CallKindArgs,
@@ -183,7 +183,7 @@ impl CallKindArgs {
     }
 }
 
-/// Runs the command.
+/// Runs a `dnc policy` subcommand against a router.
 pub fn run(args: PolicyArgs) -> crate::CommandFuture {
     Box::pin(async move {
         let empty = PoliciesPatch::default();

@@ -18,7 +18,7 @@ pub fn settings(policies: &Policies) -> Result<()> {
         row([&scope, &entry.channel, &entry.purpose, &entry.technology])
     };
     print_section(&["DEFAULTS FOR", "CHANNEL", "PURPOSE", "TECHNOLOGY"], policies.defaults.iter().map(defaults_row))?;
-    print_rule_tables(policies, false)?;
+    print_rule_tables(policies, /* with_built_in */ false)?;
     crate::advice::notes(&policies.diagnostics, &policies.notes)
         .iter()
         .for_each(|note| output::note(format_args!("note: {note}")));
@@ -28,7 +28,7 @@ pub fn settings(policies: &Policies) -> Result<()> {
 /// Prints all rules, including the built-in ones.
 pub fn rules(policies: &Policies) -> Result<()> {
     output::line(format_args!("rules {}; have counsel review them", policies.version))?;
-    print_rule_tables(policies, true)
+    print_rule_tables(policies, /* with_built_in */ true)
 }
 
 /// Prints the upcoming holidays.

@@ -1,4 +1,6 @@
 //! Checks the phone numbers of a scrub (the screening of a lead file) through the routers.
+//!
+//! A packed check is a bulk check with the phone numbers as integers.
 
 use dnc_client::Client;
 use dnc_core::failure::FailureKind;

@@ -22,7 +22,8 @@ use crate::shutdown;
 /// Arguments of `dnc scrub`.
 #[derive(clap::Args)]
 pub struct ScrubArgs {
-    /// The lead file: CSV or other delimited text, an Excel workbook, or one of these compressed. `-` reads standard input.
+    /// The lead file: CSV or other delimited text, an Excel workbook, or one of these compressed. `-` reads standard
+    /// input.
     #[arg(required_unless_present = "watch")]
     file: Option<PathBuf>,
     /// Directory for the clean file, the blocked file and the receipt. It is created if necessary.

@@ -1,6 +1,7 @@
 //! `dnc scrub --watch`: scrubs each file that is dropped into a directory.
 //!
-//! A file leaves the directory only after its results or its error are written, so a crash can repeat a scrub but not skip one.
+//! A file leaves the directory only after its results or its error are written, so a crash can repeat a scrub but not
+//! skip one.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -18,8 +18,8 @@ use super::upload_id;
 #[derive(clap::Args)]
 pub struct BulkAddArgs {
     /// Input file: one number per line, a table (CSV, .xlsx, JSON) or vCard.
-    /// In a table, the columns requested_at, reason, source, added_by, consumer_name, notes, expires_at, scope and origin
-    /// override the flags for their row. Common names such as Opt-Out Date, Name and Agent work too.
+    /// In a table, the columns requested_at, reason, source, added_by, consumer_name, notes, expires_at, scope and
+    /// origin override the flags for their row. Common names such as Opt-Out Date, Name and Agent work too.
     file: PathBuf,
     /// Store a column of another name as one of those fields, such as requested_at=Date. Repeatable.
     #[arg(long, value_name = "FIELD=COLUMN")]

@@ -36,7 +36,7 @@ pub struct SettingFlags {
     /// Apply a source's exemptions only if it was imported in the last DAYS days. 0 removes the limit. Repeatable.
     #[arg(long, value_name = "SOURCE=DAYS", value_parser = parse_source_age)]
     exemption_max_age: Vec<(String, u32)>,
-    /// The company's legal name. Reports show it, and it is the seller of reported calls that name none.
+    /// The company's legal name. Reports show it, and it is the default seller of reported calls.
     #[arg(long, value_name = "NAME")]
     company_name: Option<String>,
     /// Suspend the tenant: its checks are rejected, and its keys can only record opt-outs, revocations and calls.

@@ -1,7 +1,8 @@
 //! The table of RPCs.
 //!
-//! It routes by method, because the RPCs of one gRPC service can belong to several crates. Handlers take and return bytes, so
-//! tonic's server is compiled twice instead of once for each RPC. On the wire, a unary response is a stream of one message.
+//! It routes by method, because the RPCs of one gRPC service can belong to several crates. Handlers take and return
+//! bytes, so tonic's server is compiled twice instead of once for each RPC. On the wire, a unary response is a stream
+//! of one message.
 
 use std::collections::HashMap;
 use std::task::{Context, Poll};

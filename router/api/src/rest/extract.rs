@@ -1,5 +1,7 @@
 //! Extractors for bodies, query parameters and paths. Invalid input results in a [`Problem`] that does not echo its
 //! values.
+//!
+//! A [`Call`] is the per-request state. Its ticket is the admission permit, with the client's identity and tenant.
 
 use axum::body::Bytes;
 use axum::extract::rejection::PathRejection;
@@ -23,10 +25,10 @@ pub struct Body<T>(pub T);
 /// A JSON body that may be omitted or `null`, as the OpenAPI document specifies.
 pub struct OptionalBody<T>(pub T);
 
-/// The query parameters.
+/// The URL's query string, deserialized into `T`.
 pub struct Params<T>(pub T);
 
-/// The request's tenant.
+/// The tenant that admission resolved for the request.
 pub struct Tenant(pub TenantId);
 
 /// The phone number in the path, as written.
@@ -145,7 +147,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
 }
 
 pub(super) fn call(parts: &Parts) -> &Call {
-    parts.extensions.get().expect("the server admits every request")
+    parts.extensions.get().expect("admission should attach a Call before any handler runs")
 }
 
 fn is_json(headers: &HeaderMap) -> bool {

@@ -16,7 +16,7 @@ pub use self::problem::{Problem, body_problem, parameter_problem};
 pub use self::schemas::{Binary, IdempotencyKeyHeader, RegistryPath, TenantHeader};
 pub use self::write_id::{IDEMPOTENCY_KEY, WriteId};
 
-/// For each error code, advice that names the REST parameter that resolves it.
+/// For each error code, a hint about which REST parameter resolves the error.
 pub(crate) const ADVICE: AdviceTable = AdviceTable(include_str!("advice.tsv"));
 
 /// The text of a response's `notes`, with advice for a REST client.

@@ -1,6 +1,8 @@
 //! The context of an admitted request, and the kinds of Do-Not-Call check that an API handler can run with it.
 //!
 //! A packed check is a bulk check with numbers as integers and compact results. A scrub checks a file of sales leads.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::sync::Arc;
 
@@ -138,14 +140,14 @@ impl RequestContext {
     /// Like [`Self::check_bulk`] for numbers that are given as integers, without an allocation per number.
     pub async fn check_packed(&self, field: &'static str, digits: &[u64]) -> Result<PackedResult, Rejection> {
         self.charge_bulk(field, digits.len(), PACKED_RESULT_BYTES)?;
-        self.check_digits(digits, false).await
+        self.check_digits(digits, /* is_scrub */ false).await
     }
 
     /// Checks the next batch of a lead file, without enforcing calling hours. A scrub over its rate limit is slowed
     /// down instead of rejected.
     pub async fn check_scrub_batch(&self, digits: &[u64]) -> Result<PackedResult, Rejection> {
         self.throttle(digits.len()).await;
-        self.check_digits(digits, true).await
+        self.check_digits(digits, /* is_scrub */ true).await
     }
 
     async fn check_digits(&self, digits: &[u64], is_scrub: bool) -> Result<PackedResult, Rejection> {
@@ -209,7 +211,8 @@ impl RequestContext {
         }
     }
 
-    /// Withholds a result if the key is no longer valid. After a lookup, the router knows every acknowledged revocation.
+    /// Withholds a result if the key is no longer valid. After a lookup, the router knows every acknowledged
+    /// revocation.
     pub(crate) fn recheck_key<T>(&self, result: T) -> Result<T, Rejection> {
         self.ticket.session().map_or(Ok(()), Session::recheck)?;
         Ok(result)
@@ -252,7 +255,8 @@ impl RequestContext {
         Ok(permit.run(Box::pin(evaluate(self, lookup))).await)
     }
 
-    /// Validates the size of a bulk check and charges it to the memory and rate limits. Its first number was charged at admission.
+    /// Validates the size of a bulk check and charges it to the memory and rate limits. Its first number was charged at
+    /// admission.
     fn charge_bulk(&self, field: &'static str, count: usize, result_bytes: usize) -> Result<(), Rejection> {
         let limits = &self.stages().limits;
         let max = if self.ticket.0.api == Api::Rest { limits.max_bulk_rest } else { limits.max_bulk_grpc };

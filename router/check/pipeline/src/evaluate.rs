@@ -1,6 +1,8 @@
 //! The stages of a check: lookup and verdict, policies (calling hours and consent), audit log, events and counters.
 //!
 //! A view is the part of the catalog (cluster metadata) that checks use: active list versions, tenants and rules.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::sync::Arc;
 
@@ -55,7 +57,8 @@ pub(crate) struct Lookup<'a> {
     /// The bulk requests that share the lookup. Single checks count as one request each.
     pub requests: u64,
     pub deadline: Instant,
-    /// If set, the lookup ends at this time. Numbers that are still unavailable will be retried, and are not recorded or counted yet.
+    /// If set, the lookup ends at this time. Numbers that are still unavailable will be retried, and are not recorded
+    /// or counted yet.
     pub retry_at: Option<Instant>,
 }
 
@@ -91,7 +94,8 @@ pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Lo
     result
 }
 
-/// Ids can contain phone numbers, so they are masked. The level is `debug` because writing the fields costs more than most checks.
+/// IDs can contain phone numbers, so they are masked. The level is `debug` because writing the fields costs more than
+/// most checks.
 fn span(context: &RequestContext, kind: CheckKind, key: Option<LogKey>) -> Span {
     tracing::debug_span!(
         target: TARGET,

@@ -24,7 +24,8 @@ pub struct GateDecision {
 }
 
 impl RequestContext {
-    /// Decides whether a call may pass: it may if the number is CLEAR, or is listed only by registries that are being rolled out.
+    /// Allows or denies a phone call. It is allowed if the number is CLEAR, or is listed only by registries that are
+    /// being rolled out.
     pub async fn gate(&self, number: PhoneNumber) -> Result<GateDecision, Rejection> {
         let result = batch::single::check(self, number).await;
         let decision = decide(self, &result);

@@ -6,8 +6,9 @@
 //! RequestContext     batching -> lookup -> verdict -> policies -> audit log, events, counters
 //! ```
 //!
-//! An API is an adapter: it parses its wire format, calls these three steps, and encodes the result. It cannot check a number without
-//! a [`Ticket`], so every API has the same keys, limits, policies and audit records. Requests other than checks take the first step too.
+//! An API is an adapter: it parses its wire format, calls these three steps, and encodes the result. It cannot check a
+//! number without a [`Ticket`], so every API has the same keys, limits, policies and audit records. Requests other than
+//! checks take the first step too.
 //!
 //! Start at [`Pipeline::admit`], then read [`RequestContext`].
 

@@ -1,4 +1,4 @@
-//! Where the results of checks go. The audit and event services implement these traits, so the pipeline depends on neither.
+//! Sinks for check results. The audit and event services implement these traits, so the pipeline depends on neither.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 /// The destinations of a check's results.
 #[derive(Clone)]
 pub struct Outputs {
-    /// The audit log.
+    /// Records checks in the audit log.
     pub audit: Arc<dyn AuditSink>,
     /// Event subscribers and webhooks.
     pub events: Arc<dyn EventSink>,

@@ -46,11 +46,11 @@ pub struct RequestHead<'a> {
     pub peer: &'a PeerState,
     /// The API key or JWT.
     pub credential: Option<&'a [u8]>,
-    /// The tenant's name.
+    /// The tenant name that the client sent, not yet validated.
     pub tenant: Option<&'a [u8]>,
     /// The result of [`request_id`].
     pub request_id: &'a str,
-    /// The client's timeout.
+    /// The timeout that the client requested, if any.
     pub timeout: Option<Duration>,
 }
 

@@ -1,4 +1,6 @@
 //! Tests of the check pipeline against an in-memory cluster.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
 use dnc_core::catalog::Change;

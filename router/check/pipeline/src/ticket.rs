@@ -25,7 +25,8 @@ const MAX_RESPONSE_MARGIN: Duration = Duration::from_millis(20);
 /// The bytes of memory that come with an admission slot.
 const SLOT_MEMORY: usize = 32 << 10;
 
-/// Proof that a request was authenticated and admitted. It occupies its slot and its memory until the last clone is dropped.
+/// Proof that a request was authenticated and admitted. It occupies its slot and its memory until the last clone is
+/// dropped.
 #[derive(Clone)]
 pub struct Ticket(pub(crate) Arc<TicketData>);
 
@@ -54,7 +55,7 @@ impl Ticket {
     pub(crate) fn issue(stages: &Arc<Stages>, head: RequestHead<'_>) -> Result<Self, Rejection> {
         let session = stages.authentication.authenticate(&head)?;
         let (snapshot, endpoint) = (stages.cluster.snapshot(), head.endpoint.unwrap_or(&NO_HANDLER));
-        // A tenant's key decides the tenant; a header that names another one was rejected above.
+        // A tenant-scoped key determines the tenant. A conflicting tenant header was rejected above.
         let key_tenant = session.as_ref().and_then(Session::tenant);
         let requested = key_tenant.map(HeaderValue::as_bytes).or(head.tenant);
         let tenant = served_tenant(&snapshot, requested, endpoint, key_tenant.is_some());
@@ -106,7 +107,8 @@ impl Ticket {
         self.0.tenant.or_else(|error| if error == TenantError::Missing { Ok(DEFAULT_TENANT_ID) } else { Err(error) })
     }
 
-    /// The name of the tenant for the response, and whether the request fell back to it in a cluster with several tenants.
+    /// The name of the tenant for the response, and whether the request fell back to it in a cluster with several
+    /// tenants.
     pub fn tenant_name(&self) -> Option<(&HeaderValue, bool)> {
         self.0.tenant_name.as_ref().map(|name| (name, self.0.is_defaulted.load(Ordering::Relaxed)))
     }
@@ -152,7 +154,8 @@ impl Ticket {
         self.0.session.as_ref()
     }
 
-    /// Runs a handler for as long as the key is valid. Changes that the handler makes are recorded under the key's name.
+    /// Runs a handler for as long as the key is valid. Changes that the handler makes are recorded under the key's
+    /// name.
     pub async fn run<F: Future>(&self, handler: F) -> Result<F::Output, AuthError> {
         let (Some(session), is_check) = (self.session(), self.0.is_check) else {
             return Ok(handler.await);

@@ -16,14 +16,14 @@ pub fn listed_evaluation(registry: &str) -> Evaluation {
     Evaluation {
         verdict: Verdict::Listed,
         reasons: vec![Reason::FederalDncRegistry],
-        evidence: vec![evidence(registry, true)],
+        evidence: vec![evidence(registry, /* listed */ true)],
         ..Evaluation::unavailable()
     }
 }
 
 /// A CLEAR evaluation: `registry` covers the number and does not list it.
 pub fn clear_evaluation(registry: &str) -> Evaluation {
-    let evidence = vec![evidence(registry, false)];
+    let evidence = vec![evidence(registry, /* listed */ false)];
     Evaluation { verdict: Verdict::Clear, evidence, ..Evaluation::unavailable() }
 }
 

@@ -48,9 +48,9 @@ pub enum Request {
 /// The request headers that the handler needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CallMetadata {
-    /// The client's credential.
+    /// The raw `authorization` header.
     pub authorization: Option<Box<[u8]>>,
-    /// The tenant's name.
+    /// The tenant name that the client sent, not yet validated.
     pub tenant: Option<Box<[u8]>>,
     /// The client's ID for this request.
     pub request_id: Option<Box<[u8]>>,
@@ -96,7 +96,7 @@ impl Method {
     /// All methods, in the order of their discriminants.
     pub const ALL: [Method; 3] = [Method::Check, Method::Gate, Method::Packed];
 
-    /// The gRPC path.
+    /// The method's HTTP/2 `:path`.
     pub const fn path(self) -> &'static str {
         match self {
             Method::Check => "/dnc.v1.CheckService/Check",

@@ -13,7 +13,8 @@ const MAX_FAST_STREAMS: usize = 1_024;
 /// server admits a request first.
 const MAX_PARTIAL_PACKED: usize = 8;
 
-/// The bytes that calls may buffer on all connections before they are authenticated. Further calls go to the general server.
+/// The total bytes that unauthenticated gRPC calls may buffer, across all connections. Further calls go to the general
+/// server.
 static BUFFER_BUDGET: Semaphore = Semaphore::const_new(128 << 20);
 /// The most bytes of a call's metadata.
 const MAX_METADATA_BYTES: usize = 16 << 10;
@@ -112,13 +113,13 @@ mod tests {
     fn call_completes_at_end_of_stream() {
         let request = Ok(Request::Check(dnc_proto::v1::CheckRequest::default()));
         let mut whole = FastStream::new(Method::Check, CallMetadata::default()).expect("a buffer");
-        assert_eq!(whole.receive(1, &[0; 5], true).map(|call| call.request), Some(request.clone()));
+        assert_eq!(whole.receive(1, &[0; 5], /* is_last */ true).map(|call| call.request), Some(request.clone()));
         assert!(whole.has_ended());
         let mut split = FastStream::new(Method::Check, CallMetadata::default()).expect("a buffer");
-        assert!(split.receive(1, &[0; 3], false).is_none());
-        assert!(split.receive(1, &[0; 2], false).is_none());
+        assert!(split.receive(1, &[0; 3], /* is_last */ false).is_none());
+        assert!(split.receive(1, &[0; 2], /* is_last */ false).is_none());
         assert!(!split.has_ended());
-        assert_eq!(split.receive(1, &[], true).map(|call| call.request), Some(request));
+        assert_eq!(split.receive(1, &[], /* is_last */ true).map(|call| call.request), Some(request));
     }
 
     #[test]
@@ -129,7 +130,7 @@ mod tests {
             streams.fast.insert(stream, FastStream::new(Method::Packed, CallMetadata::default()).expect("a buffer"));
         }
         assert!(!streams.can_accept(Method::Packed) && streams.can_accept(Method::Check));
-        streams.fast.get_mut(&0).expect("the stream is open").receive(0, &[], true);
+        streams.fast.get_mut(&0).expect("the stream is open").receive(0, &[], /* is_last */ true);
         assert!(streams.can_accept(Method::Packed));
     }
 
@@ -138,11 +139,11 @@ mod tests {
         let max = Method::Check.max_message_bytes();
         let mut long = FastStream::new(Method::Check, CallMetadata::default()).expect("a buffer");
         let is_rejected = |call: Option<Call>| call.map(|call| call.request) == Some(Err(MessageError::TooLong(max)));
-        assert!(long.receive(1, &vec![0; max], false).is_none());
-        assert!(is_rejected(long.receive(1, &[0; 1], false)));
-        assert!(long.receive(1, &[0; 9], false).is_none());
+        assert!(long.receive(1, &vec![0; max], /* is_last */ false).is_none());
+        assert!(is_rejected(long.receive(1, &[0; 1], /* is_last */ false)));
+        assert!(long.receive(1, &[0; 9], /* is_last */ false).is_none());
         assert!(!long.has_ended());
-        assert!(long.receive(1, &[0; 9], true).is_none());
+        assert!(long.receive(1, &[0; 9], /* is_last */ true).is_none());
         assert!(long.has_ended());
     }
 }

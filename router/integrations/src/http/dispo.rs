@@ -1,6 +1,8 @@
 //! VICIdial's Dispo (disposition) Call URL: records an opt-out when an agent gives a call a do-not-call status.
 //!
 //! VICIdial can append fields of its own, so unknown parameters are ignored.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};

@@ -1,4 +1,6 @@
 //! One HTTP request: its parameters, its client, and the headers that every response gets.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use axum::body::{Body, HttpBody};
 use axum::http::request::Parts;
@@ -83,7 +85,8 @@ impl<'a> Exchange<'a> {
         self.params.add_form(self.head.uri.query().unwrap_or_default().as_bytes())
     }
 
-    /// Reads the query and the body of a GET or POST. The key may be in the body, so its memory is charged to the client's address.
+    /// Reads the query and the body of a GET or POST. The API key may be in the body, so the body's memory is charged
+    /// to the client's address.
     pub async fn read_form(&mut self, body: Body) -> Result<(), AdapterError> {
         self.require_method(&[Method::GET, Method::POST], "use GET or POST")?;
         self.params.add_form(self.head.uri.query().unwrap_or_default().as_bytes())?;

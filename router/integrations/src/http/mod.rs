@@ -1,6 +1,8 @@
-//! The HTTP integrations. They are not part of the REST API: their paths, parameters and errors are those that other systems expect.
+//! The HTTP integrations. They are not part of the REST API: their paths, parameters and errors are those that other
+//! systems expect.
 //!
-//! Nothing here logs a path, a query or a body, which contain phone numbers and keys. Start at [`Integrations::respond`].
+//! Nothing here logs a path, a query or a body, which contain phone numbers and keys. Start at
+//! [`Integrations::respond`].
 
 mod authz;
 mod console;

@@ -33,7 +33,7 @@ impl Params {
         self.0.iter().filter(move |(key, value)| key == name && !value.is_empty()).map(|(_, value)| value.as_str())
     }
 
-    /// Like [`Params::first`], but fails if that name has different values.
+    /// Like [`Params::first`], but fails if the parameter is repeated with different values.
     pub fn unique(&self, names: &[&'static str]) -> Result<&str, AdapterError> {
         let Some((name, first)) = names.iter().find_map(|name| Some((name, self.all(name).next()?))) else {
             return Ok("");

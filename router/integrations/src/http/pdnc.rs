@@ -1,4 +1,6 @@
 //! `/app/main/rpc/pdnc`: emulates the DNCScrub vendor's API for the internal DNC list (opt-outs).
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use axum::Json;
 use axum::body::Body;
@@ -71,7 +73,7 @@ async fn remove(exchange: &mut Exchange<'_>, list: &str) -> Result<(), AdapterEr
         ));
     }
     let removal = BulkRemoval {
-        phone_numbers: parse_numbers(list, false)?.iter().map(PhoneNumber::to_string).collect(),
+        phone_numbers: parse_numbers(list, /* skips_invalid */ false)?.iter().map(PhoneNumber::to_string).collect(),
         reason: format!("removed through the {SOURCE}"),
         removed_by: author(&ticket),
         scope: "all".into(),
@@ -90,7 +92,7 @@ async fn remove(exchange: &mut Exchange<'_>, list: &str) -> Result<(), AdapterEr
 /// ours.
 async fn status(exchange: &mut Exchange<'_>, list: &str) -> Result<Response, AdapterError> {
     let (ticket, tenant) = admit(exchange, &LOGIN_ENDPOINT)?;
-    let (integrations, numbers) = (exchange.integrations, parse_numbers(list, false)?);
+    let (integrations, numbers) = (exchange.integrations, parse_numbers(list, /* skips_invalid */ false)?);
     if integrations.services().cluster.snapshot().view.restore_unconfirmed {
         return Err(AdapterError::new(
             FailureKind::Unavailable,

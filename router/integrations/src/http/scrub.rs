@@ -3,6 +3,8 @@
 //!
 //! VICIdial leaves a lead dialable unless it gets a row for it. So once the list is read, every entry gets a row with
 //! status 200, and an invalid key, overload or shutdown results in the code `B` (blocked).
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::convert::Infallible;
 
@@ -78,7 +80,8 @@ async fn admit(exchange: &mut Exchange<'_>, list: &str) -> Result<RequestContext
     let ticket = exchange.integrations.admit_or_wait(exchange.client(), &CHECK_ENDPOINT).await?;
     let (ticket, params) = (exchange.record_tenant(ticket), &exchange.params);
     reserve_or_wait(&ticket, 2 * list.len() + rows::entries(list).take(BATCH_SIZE).count() * ROW_BYTES).await?;
-    // These are the vendor's IDs. As a brand or campaign they would match none of ours, and opt-outs for those would not apply.
+    // These are the vendor's IDs. Used as a brand or campaign, they would match none of the tenant's, so the check
+    // would miss opt-outs that are limited to a brand or campaign.
     let ids: Vec<&str> = ["projid", "campaignid"].into_iter().filter_map(|name| params.first(&[name])).collect();
     let details = call_details(|name| if BATCH_FIELDS.contains(&name) { params.text(name) } else { "" });
     Ok(ticket.context(CallDetails { checked_by: truncate_id(&ids.join("/")), call_later: true, ..details })?)

@@ -1,5 +1,7 @@
 //! The Redis commands that check numbers. They never reply with an error or nil, which clients read as "not in the DNC
 //! set".
+//!
+//! A packed check is a bulk check with the phone numbers as integers.
 
 use dnc_core::number::PhoneNumber;
 use dnc_pipeline::Api;

@@ -126,7 +126,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
     }
 
-    /// Handles a command that is not a check, or is part of a transaction. Transactions only group replies: they are not atomic.
+    /// Handles a command that is not a check, or is part of a transaction. Transactions only group replies: they are
+    /// not atomic.
     async fn handle(&mut self, command: Command<'_>) -> Result<(), CloseReason> {
         self.run_checks().await;
         let name = command.words().next().unwrap_or_default().to_ascii_uppercase();

@@ -1,7 +1,8 @@
 //! The Redis protocol, for dialers that keep a DNC set in Redis.
 //!
-//! `connection` reads commands and writes replies. Consecutive checks in a pipeline become one lookup (`checks`), and a single check
-//! shares its lookup with other connections. `session` has the login and all other commands. Nothing here deletes an opt-out.
+//! `connection` reads commands and writes replies. Consecutive checks in a pipeline become one lookup (`checks`), and a
+//! single check shares its lookup with other connections. `session` has the login and all other commands. Nothing here
+//! deletes an opt-out.
 
 mod checks;
 mod connection;

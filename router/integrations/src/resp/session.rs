@@ -1,4 +1,7 @@
-//! A connection's login, and the commands that are not checks: opt-outs, and what client libraries send when they connect.
+//! A connection's login, and the commands that are not checks: opt-outs, and the handshake commands of client
+//! libraries.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::sync::Arc;
 
@@ -107,7 +110,8 @@ impl Session {
                  # Persistence\r\nloading:0\r\n\r\n# Replication\r\nrole:master\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n",
                 env!("CARGO_PKG_VERSION")
             )),
-            // Clients probe with these, and expect the error. Above all, `CLIENT TRACKING` must not let one cache a CLEAR.
+            // Clients probe with these, and expect the error. `CLIENT TRACKING` in particular must fail, so that no
+            // client caches a CLEAR verdict.
             (b"CLIENT" | b"CLUSTER" | b"JSON.DEBUG", _) => replies.error("ERR", "unknown subcommand"),
             (b"SREM" | b"SPOP" | b"SMOVE" | b"DEL" | b"UNLINK" | b"RENAME" | b"EXPIRE" | b"FLUSHDB" | b"FLUSHALL", _) => {
                 let message = "opt-outs cannot be removed through the Redis protocol; use `dnc suppress remove`";

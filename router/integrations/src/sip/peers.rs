@@ -51,8 +51,9 @@ impl SipPeers {
         Ok(Self(peers))
     }
 
-    /// The peer at an address, given the DNS names of its verified certificate. A certificate beats an address, and a smaller range
-    /// beats a larger one. A tie has no winner, because the wrong tenant's opt-outs could make a number CLEAR.
+    /// The peer at an address, given the DNS names of its verified certificate. A certificate match takes precedence
+    /// over an address match, and a smaller range over a larger one. A tie returns `None`, because the wrong tenant's
+    /// opt-outs could make a number CLEAR.
     pub fn find(&self, source: IpAddr, cert_names: &[String]) -> Option<&Arc<SipPeer>> {
         let rank = |peer: &SipPeer| {
             let name = &peer.options.certificate;
@@ -124,7 +125,7 @@ mod tests {
             "other": {"certificate": "other.example"},
             "pinned": {"certificate": "pinned.example", "sources": ["192.0.2.0/24"]},
         });
-        let peers = load(peers, false).unwrap();
+        let peers = load(peers, /* needs_key */ false).unwrap();
         let find = |source: &str, cert_names: &[&str]| {
             let cert_names: Vec<String> = cert_names.iter().map(|name| name.to_string()).collect();
             peers.find(source.parse().unwrap(), &cert_names).map(|peer| peer.name.as_str())

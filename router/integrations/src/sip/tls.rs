@@ -1,4 +1,5 @@
-//! TLS for SIP. It has its own certificate and CAs, and accepts TLS 1.2, because switches and carriers are outside the cluster's PKI.
+//! TLS for SIP. It has its own certificate and CAs, and accepts TLS 1.2, because switches and carriers are outside the
+//! cluster's PKI.
 
 use std::fmt::Display;
 use std::path::Path;

@@ -16,7 +16,8 @@ const LOCAL_DIGITS: usize = 7;
 /// Added to a 10-digit national number to prefix the country code 1.
 const NANP_OFFSET: u64 = 10_000_000_000;
 
-/// Digits that a dial plan puts in front of the number, such as `9`. With a trailing `+`, as in `011+`, a country code follows them.
+/// Digits that a dial plan puts in front of the number, such as `9`. With a trailing `+`, as in `011+`, a country code
+/// follows them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct DialPrefix {

@@ -1,6 +1,7 @@
 //! The server's side of the Redis protocol: a parser for commands, and writers for replies.
 //!
-//! A command is an array of bulk strings, or one line of words. Its arguments stay in the input buffer, so parsing does not allocate.
+//! A command is an array of bulk strings, or one line of words. Its arguments stay in the input buffer, so parsing does
+//! not allocate.
 
 use std::io::Write;
 
@@ -41,7 +42,8 @@ pub enum ProtocolError {
 // === impl Parser ===
 
 impl Parser {
-    /// The command at the start of `input`, or `None` if it is incomplete. In that case the next input must start with the same bytes.
+    /// The command at the start of `input`, or `None` if it is incomplete. In that case the next input must start with
+    /// the same bytes.
     pub fn parse<'a>(&'a mut self, input: &'a [u8]) -> Result<Option<Command<'a>>, ProtocolError> {
         if self.parsed == 0 {
             self.arguments.clear();

@@ -160,7 +160,8 @@ impl Request {
         self.call_id.value.trim()
     }
 
-    /// The fields that are equal in a retransmission. The URI is among them, so that a reused branch never gets another number's result.
+    /// The fields that are equal in a retransmission. The URI is among them, so that a reused branch never gets another
+    /// number's result.
     pub fn transaction_key(&self) -> [&str; 4] {
         [self.top_via().0, &self.call_id.value, &self.cseq.value, &self.uri]
     }

@@ -1,4 +1,8 @@
 //! The unary gRPC checks. Both the general server and the shortcut (the HTTP/2 fast path) call these functions.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
+//!
+//! A packed check is a bulk check with the phone numbers as integers.
 
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;

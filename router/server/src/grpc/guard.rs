@@ -1,4 +1,6 @@
 //! Limits on a gRPC request body, enforced before any message is decoded: size, item counts, memory and idle time.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

@@ -2,6 +2,8 @@
 //!
 //! An UNKNOWN verdict is a successful response. A status other than OK means that a request was invalid or a write
 //! failed. Start at [`services`].
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 mod bulk;
 mod check;

@@ -1,5 +1,7 @@
 //! The `PackedCheck` handler. Its response has 1 `PackedVerdict` byte per number, and each distinct result only once,
 //! in `answers`. `answer` has each number's index into `answers`.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use dnc_pipeline::{CallDetails, Rejection, Ticket};
 use dnc_proto::v1;

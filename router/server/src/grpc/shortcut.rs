@@ -1,4 +1,6 @@
 //! Connects the shortcut, the HTTP/2 fast path for unary checks, to the check pipeline.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::sync::{Arc, LazyLock};
 

@@ -1,4 +1,6 @@
 //! Reads a REST request's body within its limits on size, time and memory, before it is parsed.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::time::Duration;
 

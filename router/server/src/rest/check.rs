@@ -1,5 +1,7 @@
 //! The REST handlers for checks, which return a number's verdict, and for the gate, which allows or denies a phone
 //! call.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderName, HeaderValue, StatusCode};
@@ -46,7 +48,7 @@ macro_rules! call_request {
             #[serde(default)]
             #[$limits(max_length = 128)]
             campaign: String,
-            /// `voice` or `text`. If this, `purpose` or `technology` is omitted and has no default, the strictest reading applies.
+            /// `voice` or `text`. If this, `purpose` or `technology` is omitted and has no default, the strictest value is assumed.
             #[serde(default)]
             #[$limits(pattern = "^(voice|text)?$")]
             channel: String,

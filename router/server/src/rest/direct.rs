@@ -3,6 +3,8 @@
 //!
 //! Only the plain form is recognized. Any other, such as one with an `Origin` header or a trailing slash, reaches the
 //! same handlers through axum's router.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::sync::LazyLock;
 

@@ -2,6 +2,8 @@
 //! error formatting.
 //!
 //! They are a single function because each axum layer costs several allocations per request.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::convert::Infallible;
 use std::sync::Arc;

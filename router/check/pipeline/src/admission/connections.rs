@@ -1,7 +1,8 @@
 //! The limit on open connections.
 //!
-//! A connection's owner is unknown until its first request. So where keys are required, a full router makes room for a new connection:
-//! it closes the oldest one that never authenticated, or else the oldest one of a tenant that has more than half of them.
+//! A connection's owner is unknown until its first request. So where keys are required, a router at its connection
+//! limit makes room for a new one: it closes the oldest one that never authenticated, or else the oldest one of a
+//! tenant that has more than half of the connections.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
@@ -32,7 +33,7 @@ struct OpenConnections {
 pub struct ConnectionSlot {
     connections: Arc<Connections>,
     id: u64,
-    /// The connection's client.
+    /// The client's state, shared by the requests on this connection.
     pub peer: Arc<PeerState>,
     /// Canceled when the connection must be closed to make room.
     pub evicted: CancellationToken,

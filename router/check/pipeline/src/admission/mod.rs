@@ -43,7 +43,7 @@ struct Pools {
 /// A limit was reached. The `Duration` is the suggested retry delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Overloaded {
-    /// The router's limit.
+    /// The router-wide limit, across all tenants.
     #[error("this router has reached its limit on {0}; retry shortly, or use another router")]
     Router(&'static str, Duration),
     /// The tenant's share of the router's limit.

@@ -156,7 +156,8 @@ impl Evaluations {
         PolicyResults { hours: self.policies.hours(position).cloned(), consent: consent.cloned() }
     }
 
-    /// Attaches policy results, and turns CLEAR into UNKNOWN where an enforced one forbids the call. No other verdict changes.
+    /// Attaches policy results, and turns CLEAR into UNKNOWN where an enforced policy forbids the call. No other
+    /// verdict changes.
     pub fn apply_policies(&mut self, mut policies: PolicyColumns) {
         for (evaluation, consent) in self.distinct.iter_mut().zip(&policies.consents) {
             if evaluation.verdict() == Verdict::Clear && consent.as_ref().is_some_and(|consent| consent.forbids_call())

@@ -139,7 +139,7 @@ impl ShardClient {
         &self.inner.meta
     }
 
-    /// The catalog cache.
+    /// This router's cached copy of the catalog (the cluster's metadata).
     pub fn cache(&self) -> &CatalogCache {
         &self.inner.cache
     }

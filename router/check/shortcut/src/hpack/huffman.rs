@@ -32,7 +32,6 @@ struct Codes {
 /// The consecutive codes of one length.
 #[derive(Clone, Copy)]
 struct CodeRange {
-    /// The lowest code.
     first: u32,
     count: u32,
     /// The index of the first code's symbol in `symbols`.

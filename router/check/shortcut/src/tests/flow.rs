@@ -77,7 +77,7 @@ impl Model {
             Step::FastPath(bytes) => {
                 self.next_stream += 2;
                 let mut fast = FastStream::new(Method::Check, CallMetadata::default()).expect("a buffer");
-                fast.receive(stream, &[0; 5], true);
+                fast.receive(stream, &[0; 5], /* is_last */ true);
                 self.streams.fast.insert(stream, fast);
                 let message = v1::CheckResponse { correlation_id: "x".repeat(bytes), ..v1::CheckResponse::default() };
                 let reply =

@@ -3,6 +3,8 @@
 //! Its speed comes from batching: the requests that arrive while others are being evaluated are evaluated as one batch,
 //! and their responses are sent together. For that reason this module decodes and encodes the stream itself
 //! ([`requests`], [`responses`]), instead of using the general server, which handles one message at a time.
+//!
+//! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 mod evaluate;
 mod requests;

@@ -95,7 +95,7 @@ impl Claims {
 
     /// The user's readable name, if the token was issued to the console.
     pub fn user(&self, options: &JwtOptions) -> Option<String> {
-        // Providers differ in the claim that names the client. An ID token may have only its audience.
+        // Providers put the client ID in different claims. An ID token may have only its audience.
         let clients = ["azp", "client_id", "cid", "appid", "aud"].into_iter().find_map(|claim| self.names(claim))?;
         if options.client_id.is_empty() || !clients.contains(&options.client_id.as_str()) {
             return None;
@@ -123,7 +123,8 @@ impl Claims {
         self.others.get(name).or_else(nested)
     }
 
-    /// The names in a claim: a string, the strings of an array, or the keys of an object. `None` if there is no such claim.
+    /// The names in a claim: a string, the strings of an array, or the keys of an object. `None` if there is no such
+    /// claim.
     fn names(&self, claim: &str) -> Option<Vec<&str>> {
         Some(match self.find(claim)? {
             Value::Null => return None,

@@ -48,7 +48,8 @@ pub struct JwtOptions {
     pub role_map: BTreeMap<String, String>,
     /// The claim with the tenants: a string, an array, or an object's keys.
     pub tenant_claim: String,
-    /// The tenant of a token without the tenant claim. If it is empty, a cluster with several tenants rejects such tokens.
+    /// The tenant of a token without the tenant claim. If it is empty, a cluster with several tenants rejects such
+    /// tokens.
     pub fallback_tenant: String,
     /// The claim that identifies the user in the audit log.
     pub subject_claim: String,

@@ -53,9 +53,9 @@ pub struct Endpoints {
 pub enum Grant<'a> {
     /// The result of a sign-in.
     Code {
-        /// The authorization code.
+        /// The one-time code from the identity provider's redirect.
         code: &'a str,
-        /// The PKCE verifier.
+        /// The secret from which the client derived its PKCE challenge.
         verifier: &'a str,
         /// The address that received the code.
         redirect_uri: &'a str,
@@ -163,7 +163,8 @@ impl OidcClient<'_> {
         self.post(&metadata, endpoint, fields).await.map(drop)
     }
 
-    /// Uses the access token. If that is opaque or for another API, uses the ID token, which passes only if `audience` is the client ID.
+    /// Uses the access token. If that is opaque or for another API, uses the ID token, which is accepted only if
+    /// `audience` is the client ID.
     fn select_token(&self, response: TokenResponse, now_ms: u64) -> Result<Credentials, TokenError> {
         let TokenResponse { access_token, refresh_token, id_token } = response;
         let verify =

@@ -1,3 +1,5 @@
+//! Tests of turning the replicas' lookup results (findings) into verdicts.
+
 use std::collections::BTreeMap;
 
 use dnc_core::area::Area;

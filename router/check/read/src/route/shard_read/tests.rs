@@ -1,3 +1,5 @@
+//! Tests of combining the responses of a shard's replicas into lookup results (findings).
+
 use dnc_core::exemption::Basis;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::suppression::{Origin, Suppression};
@@ -45,9 +47,9 @@ fn response(last_log_index: u64, has_list_versions: bool, has_opt_out: bool) -> 
 fn opt_outs_come_from_newest_log_and_lists_from_any_replica() {
     let numbers = numbers();
     let mut read = new_read(&numbers);
-    read.add(1, response(5, true, false), listed()).expect("a valid response");
+    read.add(1, response(5, /* lists */ true, /* opt_out */ false), listed()).expect("a valid response");
     assert!(!read.is_done(true));
-    read.add(3, response(6, false, true), listed()).expect("a valid response");
+    read.add(3, response(6, /* lists */ false, /* opt_out */ true), listed()).expect("a valid response");
     assert!(read.is_done(true));
     let findings = read.findings().expect("a quorum responded");
     assert_eq!((findings.registries_listing(0), findings.registries_listing(1)), (vec![RegistryId(1)], vec![]));
@@ -78,7 +80,7 @@ fn opt_out_removal_applied_on_one_replica_is_visible() {
 /// A response with these last and applied log indices in its Raft status (`standing`), and optionally an exemption for
 /// the first number.
 fn exemption_response(last: u64, applied: u64, has_exemption: bool) -> wire::ShardAnswer {
-    let mut message = response(last, true, false);
+    let mut message = response(last, /* lists */ true, /* opt_out */ false);
     let status = message.standing.as_mut().expect("a replica status");
     status.applied = Some(wire::LogPosition { term: 1, index: applied });
     let exemption = Exemption {
@@ -121,12 +123,12 @@ fn lagging_replica_does_not_hide_an_exemption() {
 fn retries_if_newest_replica_has_not_applied_an_exemption() {
     let numbers = numbers();
     let mut read = new_read(&numbers);
-    read.add(1, exemption_response(8, 8, true), listed()).expect("a valid response");
-    read.add(3, exemption_response(9, 2, false), listed()).expect("a valid response");
+    read.add(1, exemption_response(8, 8, /* has_exemption */ true), listed()).expect("a valid response");
+    read.add(3, exemption_response(9, 2, /* has_exemption */ false), listed()).expect("a valid response");
     assert!(!read.is_done(true));
     // Without another response, the exemption does not apply.
     assert!(read.findings().expect("a quorum responded").per_number.is_empty());
-    read.add(3, exemption_response(9, 9, true), listed()).expect("a valid response");
+    read.add(3, exemption_response(9, 9, /* has_exemption */ true), listed()).expect("a valid response");
     assert!(read.is_done(true));
     assert_eq!(read.findings().expect("a quorum responded").per_number[&0].exemptions.len(), 1);
 }
@@ -143,7 +145,7 @@ fn quorum_uses_newest_membership_or_else_shard_map() {
         has_quorum_without(&read, &[4]) && has_quorum_without(&read, &[3, 4]) && !has_quorum_without(&read, &[2, 4])
     );
     // The Raft membership is ahead of the shard map: the voters are 1, 2 and 3.
-    read.add(1, response(5, true, false), listed()).expect("a valid response");
+    read.add(1, response(5, /* lists */ true, /* opt_out */ false), listed()).expect("a valid response");
     assert!(has_quorum_without(&read, &[2, 4]) && !has_quorum_without(&read, &[2, 3]));
 }
 
@@ -151,12 +153,12 @@ fn quorum_uses_newest_membership_or_else_shard_map() {
 fn a_majority_without_the_versions_waits_for_a_replica_that_has_them() {
     let numbers = numbers();
     let mut read = new_read(&numbers);
-    read.add(1, response(5, false, false), listed()).expect("a valid response");
-    read.add(2, response(5, false, false), listed()).expect("a valid response");
+    read.add(1, response(5, /* lists */ false, /* opt_out */ false), listed()).expect("a valid response");
+    read.add(2, response(5, /* lists */ false, /* opt_out */ false), listed()).expect("a valid response");
     assert!(read.is_done(false));
     assert!(!read.is_done(true));
     assert!(read.findings().is_none());
-    read.add(3, response(5, true, false), listed()).expect("a valid response");
+    read.add(3, response(5, /* lists */ true, /* opt_out */ false), listed()).expect("a valid response");
     assert!(read.is_done(true));
 }
 
@@ -164,17 +166,17 @@ fn a_majority_without_the_versions_waits_for_a_replica_that_has_them() {
 fn rejects_unusable_responses() {
     let numbers = numbers();
     let mut read = new_read(&numbers);
-    let mut wrong_shard = response(5, true, false);
+    let mut wrong_shard = response(5, /* lists */ true, /* opt_out */ false);
     wrong_shard.shard = 5;
-    let mut out_of_range = response(5, true, true);
+    let mut out_of_range = response(5, /* lists */ true, /* opt_out */ true);
     out_of_range.live_hits[0].at = 2;
-    let mut unreadable = response(5, true, true);
+    let mut unreadable = response(5, /* lists */ true, /* opt_out */ true);
     unreadable.live_hits[0].finding.clear();
-    let mut no_status = response(5, true, true);
+    let mut no_status = response(5, /* lists */ true, /* opt_out */ true);
     no_status.standing = None;
-    let mut starting = response(5, true, true);
+    let mut starting = response(5, /* lists */ true, /* opt_out */ true);
     starting.no_answer = wire::NoAnswer::Starting.into();
-    let mut wrong_generation = response(5, true, true);
+    let mut wrong_generation = response(5, /* lists */ true, /* opt_out */ true);
     wrong_generation.standing.as_mut().expect("a replica status").generation = 1;
     for bad in [wrong_shard, out_of_range, unreadable, no_status, starting, wrong_generation] {
         assert!(read.add(1, bad, listed()).is_err());
@@ -186,7 +188,7 @@ fn rejects_unusable_responses() {
 fn plain_leader_response_overrides_other_responses() {
     let numbers = numbers();
     let mut read = new_read(&numbers);
-    read.add(2, response(5, false, true), listed()).expect("a valid response");
+    read.add(2, response(5, /* lists */ false, /* opt_out */ true), listed()).expect("a valid response");
     assert!(!read.is_done(false));
     read.add_plain(listed());
     assert!(read.is_done(true));
