@@ -160,7 +160,17 @@ fn has_heading(page: &str, anchor: &str) -> bool {
 
 #[test]
 fn links_between_pages_resolve() -> Result<()> {
-    let top = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "chaos/README.md"].map(|page| repo_root().join(page));
+    let top = [
+        "README.md",
+        "ARCHITECTURE.md",
+        "CONTRIBUTING.md",
+        "chaos/README.md",
+        "router/check/read/README.md",
+        "tests/bench/README.md",
+        "tests/fuzz/README.md",
+        "tests/released/README.md",
+    ]
+    .map(|page| repo_root().join(page));
     for page in markdown_files(&repo_root().join("docs"))?.into_iter().chain(top) {
         let text = fs::read_to_string(&page)?;
         let links = text.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));

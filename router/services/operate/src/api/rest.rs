@@ -64,7 +64,7 @@ pub async fn drain(
     OptionalBody(request): OptionalBody<v1::ApplyPlanRequest>,
 ) -> Result<(StatusCode, Json<v1::PlanStarted>), Problem> {
     let node = node.parse().map_err(|_| Problem::field("id", &InvalidField::new("id", "must be a numeric node ID")))?;
-    let request_id = id.named(&request.request_id).map_err(Problem::in_body)?;
+    let request_id = id.into_request_id(&request.request_id).map_err(Problem::in_body)?;
     let started = api.drain_node(&call, v1::DrainNodeRequest { node, throttle: request.throttle, request_id }).await;
     Ok((StatusCode::ACCEPTED, Json(started.map_err(|error| body_problem(error, &[]))?)))
 }

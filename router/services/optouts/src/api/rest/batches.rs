@@ -112,7 +112,7 @@ pub async fn add(
     id: WriteId,
     Body(mut body): Body<BulkAddSuppressionsRequest>,
 ) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
-    body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
+    body.request_id = id.into_request_id(&body.request_id).map_err(Problem::in_body)?;
     respond(api.suppressions.add_bulk(tenant, call.attributed(body)), BulkKind::Additions).await
 }
 
@@ -136,7 +136,7 @@ pub async fn remove(
     id: WriteId,
     Body(mut body): Body<BulkRemoveSuppressionsRequest>,
 ) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
-    body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
+    body.request_id = id.into_request_id(&body.request_id).map_err(Problem::in_body)?;
     respond(api.suppressions.remove_bulk(tenant, call.attributed(body)), BulkKind::Removals).await
 }
 
@@ -163,7 +163,7 @@ pub async fn grant(
     id: WriteId,
     Body(mut body): Body<BulkGrantExemptionsRequest>,
 ) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
-    body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
+    body.request_id = id.into_request_id(&body.request_id).map_err(Problem::in_body)?;
     respond(api.exemptions.grant_bulk(tenant, call.attributed(body)), BulkKind::Exemptions).await
 }
 
@@ -187,7 +187,7 @@ pub async fn revoke(
     id: WriteId,
     Body(mut body): Body<BulkRevokeExemptionsRequest>,
 ) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
-    body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
+    body.request_id = id.into_request_id(&body.request_id).map_err(Problem::in_body)?;
     respond(api.exemptions.revoke_bulk(tenant, call.attributed(body)), BulkKind::Exemptions).await
 }
 
