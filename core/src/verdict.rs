@@ -2,7 +2,8 @@
 //! tenants and rules at one catalog revision.
 //!
 //! A number is LISTED if it matches one of the tenant's suppressions (opt-outs), a rule, or a list that the tenant
-//! uses, unless an exemption overrides that listing. Otherwise it is CLEAR only if every list that must cover the
+//! uses, unless an exemption overrides that listing. Exemptions override only federal and state lists, never an opt-out
+//! or a rule. LISTED takes precedence over UNKNOWN. Any other number is CLEAR only if every list that must cover the
 //! number does so and is current. If that cannot be established, it is UNKNOWN.
 
 mod missing;

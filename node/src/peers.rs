@@ -11,7 +11,7 @@ impl Peers for CatalogPeers {
     fn address(&self, node: dnc_consensus::NodeId) -> Option<String> {
         let snapshot = self.0.get();
         let address = &snapshot.catalog.nodes.get(&node)?.addresses.raft;
-        // A retired node has an empty address.
+        // The address is empty if another node has taken it over. A retired node is not in the catalog at all.
         (!address.is_empty()).then(|| address.clone())
     }
 

@@ -36,8 +36,8 @@ struct CheckContext<'a> {
     accepts_leases: bool,
     /// When the request arrived. Leases are validated against this time.
     received_at: ClockReading,
-    /// The arrival time in Unix milliseconds, for expiring exemptions. If the clock is invalid, it is `u64::MAX`, which
-    /// errs on the safe side.
+    /// The arrival time in Unix milliseconds, for expiring exemptions. If the clock is invalid, it is `u64::MAX`, so
+    /// every exemption with an expiration time counts as expired, which is the safe side.
     received_ms: u64,
 }
 

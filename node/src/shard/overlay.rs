@@ -1,9 +1,9 @@
 //! The overlay: the effects of unapplied log entries (the log's *tail*) that can make a number uncallable.
 //!
 //! A lookup combines the applied state with the overlay, so an entry stored by a majority is visible on each replica of
-//! that majority. The overlay covers new suppressions, the exemptions that they end, and revoked exemptions. Removals
-//! and grants take effect only when applied, which errs on the safe side. An undecodable entry could be anything, so
-//! lookups fail while the log contains one.
+//! that majority. The overlay covers new suppressions, the exemptions that they end, and revoked exemptions. Removing a
+//! suppression and granting an exemption take effect only when applied, which errs on the safe side. An undecodable
+//! entry could be anything, so lookups fail while the log contains one.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

@@ -13,7 +13,7 @@ impl Catalog {
             return self.dispatch(change);
         }
         // An archive backlog must not block revoking a stolen key, closing the log, fully enforcing a registry, or the
-        // cluster's own changes, which have no actor.
+        // cluster's own changes, which have no actor. Delaying enforcement would let calls to listed numbers through.
         let is_urgent =
             matches!(change, Change::RevokeKey { .. } | Change::CloseAudit | Change::SetRollout { stage: None, .. })
                 || matches!(&change, Change::PatchTenant(patch) if patch.only_ends_rollouts());

@@ -3,10 +3,11 @@
 //! `Removal`.
 //!
 //! An opt-out ends the tenant's existing exemptions for the number, for all brands. They stay ended if the opt-out
-//! expires or is removed. A grant is rejected if its purchase, inquiry or consent predates an opt-out or a revocation,
-//! unless the grant is forced or was written by release 0.1.
+//! expires or is removed. A grant is rejected if its purchase, inquiry or consent is dated on or before the day of an
+//! opt-out or a revocation, unless the grant is forced or was written by release 0.1.
 //!
-//! These rules run when a log entry is applied, in that entry's transaction, so log order decides which came first.
+//! These rules run when a log entry is applied, in that entry's transaction, so no API or import can bypass them, and
+//! log order decides which came first.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -115,7 +116,7 @@ fn last_revocation_date(existing: &[StoredExemption], opt_outs: &[Suppression]) 
 }
 
 /// Records a revocation that found no active exemption, unless an earlier revocation covers its date. It is stored as
-/// an already ended placeholder exemption, which blocks grants for earlier events.
+/// an already ended placeholder exemption, which blocks grants dated on or before that day.
 pub(super) fn record_revocation_placeholder(
     loaded: &LoadedState,
     (number, tenant): (PhoneNumber, TenantId),

@@ -12,8 +12,8 @@
 //! more requests would only add load. In that case only the leader is queried, and hedging starts a little later. An
 //! unresponsive node gets no such grace period.
 //!
-//! Timeouts grow with the size of the request. If a node reports a newer catalog than the check's, no response for the
-//! older one is usable, and the fan-out stops.
+//! Timeouts grow with the size of the request. If a node reports a view (the part of the catalog that affects verdicts)
+//! or a barrier that is newer than the check's catalog, no response for that catalog is usable, and the fan-out stops.
 
 use std::collections::BTreeMap;
 use std::pin::pin;

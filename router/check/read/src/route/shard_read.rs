@@ -187,8 +187,8 @@ impl<'a> ShardRead<'a> {
                 per_number.entry(*index).or_default().exemptions.push(exemption.clone())
             });
         }
-        // An exemption allows a call to a listed number, so it counts only if no responding replica knows that it was
-        // revoked.
+        // An exemption allows a call to a listed number, so it counts only if no responding replica knows that it has
+        // ended, for example by revocation, opt-out or expiry.
         let up_to_date: Vec<&ReplicaResponse> =
             self.responses_by_applied(|applied, authoritative| applied >= authoritative).collect();
         for (index, exemption) in &authoritative.exemptions {
