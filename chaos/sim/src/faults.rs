@@ -171,9 +171,9 @@ impl FaultInjector {
         }
     }
 
-    /// Provokes a vote during a lease. A candidate is partitioned from a node that may be the leader, so it keeps
-    /// requesting a third node's vote. That voter restarts, and cannot reach the leader until the lease that it granted
-    /// has expired.
+    /// Tries to make a node vote while the leader's read lease is still valid, which would allow stale reads. A
+    /// candidate is partitioned from a node that may be the leader, so it keeps requesting a third node's vote. That
+    /// node restarts, and cannot reach the leader for about one lease period.
     fn restart_during_election(&mut self, sim: &mut Sim<'_>, now: Duration) {
         if self.pending_restart.is_some() || !self.active.is_empty() {
             return;

@@ -29,6 +29,7 @@ pub struct StateList {
 /// The placeholder for a missing citation.
 const UNKNOWN: &str = "not known for this state";
 
+/// The two numbers before the EBR citation are the EBR periods in months: after a purchase, and after an inquiry.
 const STATES: [StateList; 12] = [
     row("CO", QUARTER_DAYS, "each quarter: coloradonocall.com, Telemarketers", 0, 0, UNKNOWN),
     row(
@@ -97,7 +98,8 @@ const fn row(
     }
 }
 
-/// The EBR periods and the list age of a country's registry. Only the US and Canada exempt a business relationship.
+/// The EBR periods and the maximum list age of a country's registry. Only the US and Canada exempt a business
+/// relationship.
 fn country_defaults(settings: &Settings) -> (RelationshipMonths, u16) {
     let none = RelationshipMonths { purchase: 0, inquiry: 0 };
     let country =
@@ -138,8 +140,8 @@ impl StateList {
 
 impl Registry {
     /// Migrates a registry when the cluster reaches feature level `level`: replaces the US federal defaults that it was
-    /// created with, unless an operator changed them. Level 1 added the rules of states, and level 5 those of other
-    /// countries. If anything changed, increments `edition` (the resource version) and returns `true`.
+    /// created with, unless an operator changed them. Level 1 added the EBR periods of states, and level 5 the rules of
+    /// other countries. If anything changed, increments `edition` (the resource version) and returns `true`.
     pub fn migrate_defaults(&mut self, level: u32) -> bool {
         let (old, settings) = (Settings::default(), &mut self.settings);
         let before = (settings.exemption_months, settings.max_age_days);
@@ -168,7 +170,7 @@ impl Settings {
         Settings { jurisdiction: jurisdiction.into(), ..Settings::default() }.with_jurisdiction_defaults(kind)
     }
 
-    /// These settings with the list age and the EBR periods of their state or country.
+    /// Returns these settings with the maximum list age and the EBR periods of their state or country.
     pub fn with_jurisdiction_defaults(self, kind: RegistryKind) -> Settings {
         let (exemption_months, max_age_days) = match kind {
             RegistryKind::State => {

@@ -1,4 +1,4 @@
-//! A change of a tenant's settings, and who may make it.
+//! A change to a tenant's settings, and who may make it.
 //!
 //! A tenant's *terms* are its list subscriptions and coverage requirements.
 
@@ -59,6 +59,7 @@ impl SettingsPatch {
 
     /// Returns whether the patch weakens the tenant's checks, for example by dropping a subscription or a requirement.
     pub fn loosens(&self, before: &Tenant) -> bool {
+        // `declines` holds the shared registries that the tenant ignores in areas that it does not subscribe to.
         let declines_more = |options: &TenantOptions| !options.declines.is_subset(&before.options.declines);
         let stops_requiring = |options: &TenantOptions| before.options.require_tenant && !options.require_tenant;
         self.terms.as_ref().is_some_and(|terms| terms.is_looser_than(&before.terms))
@@ -71,14 +72,14 @@ impl Access {
     pub const LOOSEN: Access = CLUSTER_WRITE;
     /// Needed to suspend or resume a tenant.
     pub const SUSPEND: Access = CLUSTER_ADMIN;
-    /// Either is enough to change the lists that a tenant is checked against, unless the change loosens them.
+    /// Either is enough to change a tenant's terms. A change that weakens its checks needs [`Self::LOOSEN`].
     pub const SUBSCRIBE: [Access; 2] = [CLUSTER_ADMIN, CLUSTER_WRITE];
     /// Needed for a tenant's other settings.
     pub const CONFIGURE: Access = Access { permission: Permission::Write, scope: AccessScope::Tenant };
 }
 
 impl ListTerms {
-    /// Whether a subscription or a requirement of `before` is missing or smaller here.
+    /// Whether these terms drop a subscription or a requirement of `before`, entirely or for some areas.
     pub fn is_looser_than(&self, before: &ListTerms) -> bool {
         let drops_subscription = match (&self.subscriptions, &before.subscriptions) {
             (Subscriptions::Everything, _) => false,

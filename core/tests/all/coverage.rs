@@ -217,7 +217,7 @@ fn coverage_lost_by_rollback_is_missing_until_waived() {
     fixture.create("partners", RegistryKind::Partner, "");
     let first = fixture.load("partners", &["201"], EXPIRED);
     fixture.load("partners", &["214"], EXPIRED);
-    // Partner lists do not expire.
+    // An expired partner list still counts, unless the tenant requires the registry.
     assert_eq!(fixture.verdict(DALLAS), Verdict::Clear);
     fixture.activate("partners", first);
     assert_eq!((fixture.verdict(DALLAS), fixture.verdict(NEW_JERSEY)), (NOT_COVERED, Verdict::Clear));

@@ -122,6 +122,7 @@ async fn bundles_per_timestamp_are_capped() {
     for batch in 0..30 {
         suppress_batch(&replica, batch * BATCH_SIZE, 5).await;
     }
+    // The cap is 64 bundles per timestamp. Without it, there would be 90.
     assert!((60..70).contains(&count_bundles(&replica)), "{} bundles", count_bundles(&replica));
     let by_added = SearchIndex::Added { from_ms: 0, until_ms: 9 };
     let all: BTreeSet<_> = (0..30 * BATCH_SIZE).map(|i| (5, number(i))).collect();

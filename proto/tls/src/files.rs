@@ -77,7 +77,7 @@ impl PemFiles {
         }
     }
 
-    /// Reads all 3 files. Blocks.
+    /// Reads all 3 files. Does blocking I/O.
     pub(crate) fn read(&self) -> Result<PemContents, LoadError> {
         Ok(PemContents { cert: read(&self.cert)?, key: read(&self.key)?, ca: read(&self.ca)? })
     }

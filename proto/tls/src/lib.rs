@@ -90,7 +90,8 @@ impl Tls {
         Tls::open(files.clone().into(), TlsMode::Required, roles)
     }
 
-    /// Like [`Tls::load`], but with any certificate source and a mode that may permit plaintext peers. Blocks.
+    /// Like [`Tls::load`], but with any certificate source and a mode that may permit plaintext peers. Does blocking
+    /// I/O.
     pub fn open(source: CertificateSource, mode: TlsMode, roles: &'static [Role]) -> Result<Tls, LoadError> {
         if source.is_unset()? {
             return Ok(Tls::plaintext());

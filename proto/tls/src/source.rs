@@ -41,7 +41,7 @@ impl CertificateSource {
         }
     }
 
-    /// Reads the certificate, key and CAs. Blocks.
+    /// Reads the certificate, key and CAs. Does blocking I/O.
     pub(crate) fn read(&self) -> Result<PemContents, LoadError> {
         match &self.0 {
             SourceKind::Files(files) => files.read(),

@@ -1,4 +1,4 @@
-//! The adapters' error type, and the metric and log for their failures.
+//! The error type of the dialer adapters (HTTP, SIP and Redis), and the metric and log for their failures.
 //!
 //! A client of these protocols often sees only "do not call", so the metric and the log are where an operator finds the
 //! cause.

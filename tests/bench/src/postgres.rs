@@ -84,7 +84,8 @@ impl Postgres {
         let port = dnc_tests::ports::free()?.port();
         let mut command = as_owner("postgres");
         command.arg("-D").arg(&data_dir).args(["-p", &port.to_string(), "-k", ""]);
-        // Keep the whole table in memory, and disable anything that would slow the load down: only reads are measured.
+        // Keep the whole table in memory, and disable anything that would slow down the import: only reads are
+        // measured.
         for setting in [
             "listen_addresses=127.0.0.1",
             "shared_buffers=2GB",

@@ -78,6 +78,7 @@ pub fn run(args: ContextArgs) -> Result<ExitCode> {
         ContextCommand::Save { name, router, ca, tenant, key_file } => {
             let connection =
                 ConnectionSettings { routers: router, ca: absolute(ca)?, tenant, key_file: absolute(key_file)? };
+            // Build a client only to validate the settings.
             connection.client()?;
             config.contexts.insert(name.clone(), connection);
             format!("saved {name}; use it with --context {name}, or make it the default: dnc context use {name}")
@@ -96,7 +97,7 @@ pub fn run(args: ContextArgs) -> Result<ExitCode> {
         }
         ContextCommand::Remove { name } => {
             config.get(&name)?;
-            // Otherwise, commands would silently switch to another cluster.
+            // Removing the current context would silently switch commands to another cluster.
             ensure!(
                 config.current.as_ref() != Some(&name),
                 "{name} is in use; run `dnc context leave` or switch to another first"
@@ -119,8 +120,8 @@ fn absolute(file: Option<PathBuf>) -> Result<Option<PathBuf>> {
 // === impl Contexts ===
 
 impl Contexts {
-    /// Reads the saved contexts. Returns none if the file is missing or not visible, as when `sudo` leaves `HOME`
-    /// pointing at another user's directory.
+    /// Reads the saved contexts. The result is empty if the file is missing or not visible, as when `sudo` leaves
+    /// `HOME` pointing at another user's directory.
     pub fn read() -> Result<Contexts> {
         let Some(path) = config_path().filter(|path| path.exists()) else { return Ok(Contexts::default()) };
         let error_context = || format!("read {}", path.display());

@@ -5,7 +5,7 @@ use uuid::{Builder, Uuid};
 
 /// A router can write this many items before the deadline, even while its bulk writes yield to single opt-outs.
 const MAX_ITEMS_IN_FLIGHT: usize = 8_000;
-/// The most text per item that allows large batches, given that routers accept 16 MiB per request.
+/// The maximum size of an item in a large batch. Routers accept at most 16 MiB per request.
 const MAX_ITEM_BYTES: usize = 2_000;
 /// The second group of hex digits in the UUID of an upload that uses large batches.
 const LARGE_BATCH_MARKER: [u8; 2] = [0x70, 0x00];
@@ -16,7 +16,7 @@ const LARGE_BATCH_MARKER: [u8; 2] = [0x70, 0x00];
 pub enum BatchSize {
     /// The size that release 0.1 used for every file.
     Small,
-    /// Each of 16 shards gets one command that is nearly full.
+    /// With 16 shards, each gets one Raft command that is close to the limit of 500 entries.
     Large,
 }
 
@@ -26,7 +26,7 @@ impl BatchSize {
         if max_item_bytes <= MAX_ITEM_BYTES { Self::Large } else { Self::Small }
     }
 
-    /// Returns the size of an upload. It depends only on the ID, so that any client that retries the upload splits it
+    /// Returns an upload's batch size. It depends only on the ID, so that any client that retries the upload splits it
     /// the same way.
     pub fn from_upload_id(id: Uuid) -> Self {
         if id == Self::Large.upload_id(id.into_bytes()) { Self::Large } else { Self::Small }

@@ -1,5 +1,5 @@
 //! The fake cluster's meta voters: the members of the Raft group that stores the catalog. They always report a leader,
-//! as real voters can even after they have lost it.
+//! because real voters can keep reporting one that has failed.
 //!
 //! In [`VoterState`], `Votes` is a voting member, `Learns` is a learner, `Lost` has lost its data, `New` is waiting to
 //! be added, and `Outside` is not a member.

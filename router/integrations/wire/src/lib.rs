@@ -1,6 +1,7 @@
 //! The wire formats of dialers and phone switches: [`dialed`] numbers, the Redis protocol ([`resp`]) and [`sip`].
 //!
-//! It does no I/O and makes no decisions, so `tests/fuzz` can drive all of it. The servers are in `dnc_integrations`.
+//! This crate does no I/O and makes no decisions, so `tests/fuzz` can drive all of it. The servers are in
+//! `dnc_integrations`.
 
 pub mod dialed;
 pub mod resp;
@@ -9,18 +10,18 @@ pub mod sip;
 use dnc_core::verdict::Verdict;
 
 /// The one-word result of a check, as sent to dialers and switches. No word starts with another, so a truncated reply
-/// is never a different one.
+/// cannot be mistaken for another outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DialOutcome {
     /// The only outcome that allows the call.
     Clear,
-    /// The number is on a list.
+    /// An opt-out, a rule or a list blocks the number.
     Listed,
     /// The verdict is UNKNOWN, or the router is overloaded.
     Unknown,
     /// Not a phone number.
     Invalid,
-    /// The key, the tenant or the request is wrong.
+    /// The API key, the tenant or the request is wrong.
     Error,
 }
 

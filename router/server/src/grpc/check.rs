@@ -185,6 +185,7 @@ mod tests {
                 ("c3", v1::Verdict::Listed, ""),
             ]
         );
+        // `total_on_list` counts every result that is not CLEAR, including errors.
         let totals = (response.total_checked, response.total_on_list, response.total_unknown, response.total_errors);
         assert_eq!(totals, (4, 4, 0, 2));
         assert!(response.results.iter().all(|r| !r.may_call));

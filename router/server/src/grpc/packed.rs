@@ -1,5 +1,5 @@
 //! The `PackedCheck` handler. Its response has 1 `PackedVerdict` byte per number, and each distinct result only once,
-//! in `answers`. `answer` has each number's index into `answers`.
+//! in `answers`. `answer` has each number's index into `answers`, or is empty if no two entries share a verdict.
 //!
 //! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
@@ -103,6 +103,7 @@ mod tests {
             .await
             .expect("a response")
             .into_inner();
+        // 5 is `PackedVerdict::Unavailable`, and 6 is `PackedVerdict::Invalid`.
         assert_eq!((response.verdicts, response.answer.len(), response.answers.len()), (vec![5, 6], 0, 1));
         assert_eq!(response.errors[0].at, 1);
     }

@@ -1,5 +1,5 @@
 //! The errors of the audit log. The settings `audit.place` and `audit.keys_place` are the locations of the archive and
-//! of its keys.
+//! of its encryption keys.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub enum Error {
     /// The key file is unreadable or invalid.
     #[error(transparent)]
     KeyFile(#[from] KeyFileError),
-    /// This router records, but has no archive configured.
+    /// This router writes audit records, but has no archive configured.
     #[error("this router has no audit archive; use a router that has `audit.place` set")]
     NoArchive,
     /// No log is open, so nothing is recorded.
@@ -74,7 +74,7 @@ pub enum Error {
     /// No shard acknowledged the records before the deadline.
     #[error("the records were not replicated in time; it is safe to retry")]
     NotReplicated,
-    /// Deleted keys would stay readable.
+    /// The bucket retains deleted encryption keys, so erased records could still be decrypted.
     #[error(
         "the archive's keys are in a bucket with versioning or object lock, where a deleted key stays readable; copy them \
          to a bucket without either, set `audit.keys_place` to it, and destroy the old versions"

@@ -204,7 +204,7 @@ impl ClusterAdmin {
         let update_loop = async {
             loop {
                 sleep(ZONE_METRICS_INTERVAL).await;
-                telemetry::record_zones(self.status(true).await.zone_tolerance.as_ref());
+                telemetry::record_zones(self.status(/* is_router_ready */ true).await.zone_tolerance.as_ref());
             }
         };
         let _: Option<()> = stop.run_until_cancelled(update_loop).await;

@@ -201,7 +201,7 @@ async fn invalid_ids_are_rejected_with_field_name() {
 #[tokio::test]
 async fn router_without_catalog_reports_down_and_rejects_plans() {
     let admin = ClusterAdmin::new(FakeCluster::empty().into());
-    let status = admin.status(true).await;
+    let status = admin.status(/* is_router_ready */ true).await;
     assert!(!status.healthy && status.problems[0].severity == "down");
     assert!(matches!(admin.rebalance(v1::ApplyPlanRequest::default()).await, Err(Error::NotReady)));
 }

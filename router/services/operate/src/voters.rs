@@ -219,7 +219,7 @@ mod tests {
     }
 
     async fn voter_advice(admin: &ClusterAdmin) -> Vec<String> {
-        let problems = admin.status(true).await.problems;
+        let problems = admin.status(/* is_router_ready */ true).await.problems;
         problems.into_iter().filter(|problem| problem.what.contains("meta")).map(|problem| problem.advice).collect()
     }
 
@@ -273,7 +273,7 @@ mod tests {
         use VoterState::{New, Outside, Votes};
         let (fake, admin) = cluster_with_voters([Votes, Votes, Votes, New]);
         assert_eq!(voter_advice(&admin).await, ["add it: dnc cluster add-voter 4"]);
-        let status = admin.status(true).await;
+        let status = admin.status(/* is_router_ready */ true).await;
         assert!(status.problems.iter().any(|problem| problem.severity == "notice" && problem.what.contains("voter 4")));
         assert!(status.members.iter().all(|member| member.id != Some(4) || member.role != "voter"));
         for _ in 0..2 {

@@ -79,7 +79,7 @@ pub fn run(args: TopArgs) -> crate::CommandFuture {
 
 async fn refresh(client: &Client, dashboard: &watch::Sender<Dashboard>) -> Result<()> {
     let cluster = timeout(REFRESH_TIMEOUT, async { tokio::try_join!(client.cluster_status(), client.list_shards()) });
-    // Fall back to the API key's own tenant. A key without the permission gets no check counts.
+    // Request the statistics of all tenants, or else of the API key's own. If both fail, show no check counts.
     let stats = |all_tenants| client.stats(StatsRequest { all_tenants });
     let stats =
         timeout(REFRESH_TIMEOUT, async { if let Ok(all) = stats(true).await { Ok(all) } else { stats(false).await } });

@@ -156,7 +156,7 @@ impl Simulation {
         self.fixture.fake.shared().write(shard, &command, test_deadline()).await.expect("written");
     }
 
-    /// Logs a change of an opt-out, as a node does.
+    /// Logs a change to an opt-out, as a node does.
     fn log(&self, person: u64, id: u128, outcome: &RecordOutcome) {
         let (id, context, outcome) =
             (&RequestId(id).to_string(), &convert::actor_context(&self.actor()).encode(), &outcome.encode());

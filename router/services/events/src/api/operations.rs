@@ -2,6 +2,8 @@
 //!
 //! A *resync* resends all active opt-outs to a webhook. The last argument of `Reviews::resolve` is whether the reply is
 //! an opt-out.
+//!
+//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
 
 use dnc_api::grpc::Responses;
 use dnc_api::{Call, Result};

@@ -1,4 +1,4 @@
-//! Tracks the progress of a list sync, for status requests to the router that runs it.
+//! Tracks the progress of a list sync (a download and import), for status requests to the router that runs it.
 
 use std::sync::Arc;
 
@@ -69,6 +69,7 @@ impl SyncPhase {
             SyncPhase::Importing(v1::ImportPhase::Staging) => "staging",
             SyncPhase::Importing(v1::ImportPhase::Sealing) => "sealing",
             SyncPhase::Importing(v1::ImportPhase::Activating) => "activating",
+            // The import has not started to read the files.
             SyncPhase::Importing(_) => "loading",
         }
     }

@@ -1,5 +1,7 @@
 //! RPC handlers for opt-outs and exemptions. Bulk writes have a different response in each API: see `grpc/batches.rs`
 //! and `rest/batches.rs`.
+//!
+//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
 
 use dnc_api::{Call, Result};
 use dnc_core::ids::TenantId;

@@ -2,6 +2,8 @@
 //! removing it requires cluster-wide access.
 //!
 //! A request's `ticket` proves that it was authenticated and admitted.
+//!
+//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
 
 use std::sync::Arc;
 

@@ -1,5 +1,7 @@
 //! gRPC handlers for uploads of opt-out, removal and exemption files. Each stream is a header followed by the file's
 //! chunks.
+//!
+//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
 
 use dnc_api::grpc::Requests;
 use dnc_api::{Call, Result, header_and_file};

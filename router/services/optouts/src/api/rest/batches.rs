@@ -3,6 +3,8 @@
 //! In responses, `refused` means permanently rejected, `not_done` means not applied and safe to retry, and `unknown`
 //! means possibly applied. An opt-out's *scope* is the brand or campaign that it is limited to. `notes` warns about
 //! scopes and request dates.
+//!
+//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
 //! Uploads of opt-out, removal and exemption files.
+//!
+//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
 
 use std::sync::Arc;
 
