@@ -67,7 +67,7 @@ impl Store {
     }
 
     /// Moves a stopped replica to `generation` with no data. Its vote is deleted too, because it only applied to the
-    /// earlier generation. Blocks.
+    /// earlier generation. Does blocking I/O.
     pub(crate) fn reset_to_generation(&self, group: GroupId, generation: u64) -> Result<(), StoreError> {
         let current = self.generation(group)?;
         if current >= generation {

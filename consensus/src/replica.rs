@@ -49,7 +49,7 @@ pub(crate) struct AppliedState {
 // === impl Replica ===
 
 impl Replica {
-    /// Loads the state and replays the unapplied log entries to the state machine. Blocks.
+    /// Loads the state and replays the unapplied log entries to the state machine. Does blocking I/O.
     pub(crate) fn open(store: Store, group: GroupId, machine: Arc<dyn StateMachine>) -> Result<Arc<Self>, HostError> {
         let store_error = |source| HostError::Store { group, source };
         let applied: AppliedState =

@@ -19,7 +19,7 @@ const MAX_SLEEP: Duration = Duration::from_millis(100);
 
 impl Store {
     /// Reads all data at no more than `bytes_per_s`. Returns the number of bytes read, or `None` if `should_stop` ended
-    /// the scan early. Blocks.
+    /// the scan early. Does blocking I/O.
     ///
     /// Corruption is returned as an error and also published through [`Store::corruption`].
     pub fn scrub(&self, bytes_per_s: u64, should_stop: impl Fn() -> bool) -> Result<Option<u64>, StoreError> {

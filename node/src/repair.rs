@@ -99,7 +99,7 @@ pub fn quarantine(card: NodeCard, dir: &Path) -> Result<(), Error> {
 /// Notifies the meta group that this node replaces the one that discarded its data.
 pub async fn register_replacement(old_incarnation: u128, incarnation: u128, meta: &MetaClient) {
     loop {
-        match meta.propose(&Change::RecordSuccessor { old_incarnation, incarnation }, ATTEMPT_TIMEOUT).await {
+        match meta.propose(&Change::RecordNodeRepair { old_incarnation, incarnation }, ATTEMPT_TIMEOUT).await {
             // The old node was already retired or replaced, so continue as an ordinary new node.
             Ok(Decision::Rejected(rejection @ (CatalogRejection::NoRepair(_) | CatalogRejection::UnknownDataDir))) => {
                 tracing::warn!(why = %rejection, "there is no corrupt node to replace; continuing as a new node");

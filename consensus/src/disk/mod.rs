@@ -144,13 +144,13 @@ impl DiskMonitor {
     }
 }
 
-/// Samples the store's sync state and free space. Blocks.
+/// Samples the store's sync state and free space. Does blocking I/O.
 fn sample_disk(store: &Store) -> Observation {
     let state = store.disk_state();
     Observation { syncing_for: state.syncing_for, failure: state.failure, space: disk_space(store.path()) }
 }
 
-/// Returns the free and total space of the file system that contains `dir`. Blocks.
+/// Returns the free and total space of the file system that contains `dir`. Does blocking I/O.
 fn disk_space(dir: &Path) -> Option<DiskSpace> {
     let stats = statvfs(dir).ok()?;
     let unit = stats.fragment_size();

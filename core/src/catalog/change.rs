@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BootstrapConfig, CatalogRejection, Move, NodeMode, PlanInfo, PredecessorClue, RestorePart, RestoreRecord, ShardMap,
-    Survivor,
+    BootstrapConfig, CatalogRejection, Move, NodeMode, PlanInfo, PredecessorEvidence, RestorePart, RestoreRecord,
+    ShardMap, Survivor,
 };
 use crate::access::{KeyId, KeyRecord};
 use crate::audit::{Actor, TenantAuditPolicy};
@@ -112,7 +112,7 @@ pub enum Change {
     },
     /// Records that a node has discarded its corrupt data and rejoined as a new node.
     #[serde(rename = "Succeed")]
-    RecordSuccessor {
+    RecordNodeRepair {
         /// The ID of the discarded data directory.
         #[serde(rename = "damaged")]
         old_incarnation: u128,
@@ -387,7 +387,7 @@ pub enum Change {
         /// The predecessor's cluster ID.
         cluster: u128,
         /// How the router detected the predecessor.
-        clue: PredecessorClue,
+        clue: PredecessorEvidence,
     },
     /// Stops waiting for a restore, abandoning the data of all predecessor clusters.
     StartFresh,

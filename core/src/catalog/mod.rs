@@ -26,7 +26,9 @@ use self::history::History;
 pub use self::moves::{FinishedPlan, Move, NodeMode, Plan, PlanInfo, RebalanceState, RepairState};
 pub use self::recoveries::{Lineage, Recoveries, Recovery, Survivor};
 pub use self::rejection::CatalogRejection;
-pub use self::restore::{PendingRestore, PredecessorClue, Predecessors, RestoreDetails, RestorePart, RestoreRecord};
+pub use self::restore::{
+    PendingRestore, PredecessorEvidence, Predecessors, RestoreDetails, RestorePart, RestoreRecord,
+};
 use crate::access::Keys;
 use crate::audit::AuditState;
 use crate::ids::{NodeId, RegistryId, RequestId, ShardId, VersionId};

@@ -78,7 +78,7 @@ pub struct RestoreDetails {
 #[serde(default)]
 pub struct Predecessors {
     /// Predecessors that routers have detected, pending a restore or a decision to start fresh.
-    pub awaited: BTreeMap<u128, PredecessorClue>,
+    pub awaited: BTreeMap<u128, PredecessorEvidence>,
     /// Predecessors that were restored here or abandoned.
     pub replaced: BTreeSet<u128>,
     /// The catalog's `view_revision` at the end of the last restore. If that has advanced, lists, tenants or rules have
@@ -89,7 +89,7 @@ pub struct Predecessors {
 
 /// How a router detected a predecessor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PredecessorClue {
+pub enum PredecessorEvidence {
     /// The router's audit archive belongs to the predecessor.
     Archive,
     /// The router's `expected_cluster_id` is the predecessor's ID.

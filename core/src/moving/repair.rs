@@ -195,7 +195,7 @@ mod tests {
         report_corruption(&mut catalog, 3);
         apply(&mut catalog, Change::GrantRepair { node: 3 });
         assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::Successor)));
-        apply(&mut catalog, Change::RecordSuccessor { old_incarnation: 3, incarnation: 4 });
+        apply(&mut catalog, Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 });
         let Some(RepairStep::Move(moves)) = next_step(&catalog, 3, &[], 1) else {
             panic!("expected moves to the successor")
         };
@@ -216,7 +216,7 @@ mod tests {
         let mut catalog = catalog();
         report_corruption(&mut catalog, 3);
         apply(&mut catalog, Change::GrantRepair { node: 3 });
-        apply(&mut catalog, Change::RecordSuccessor { old_incarnation: 3, incarnation: 4 });
+        apply(&mut catalog, Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 });
         apply(&mut catalog, Change::SetNodeMode { node: 4, mode: NodeMode::Draining });
         assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::ManualPlan)));
     }

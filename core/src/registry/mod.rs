@@ -22,7 +22,7 @@ pub use self::format::{Format, ParseFormatError};
 pub use self::list_time::ListTime;
 pub use self::objection::Objection;
 pub use self::settings::{
-    ChangeLimits, DEFAULT_KEEP_VERSIONS, FetchSettings, MAX_LIST_AGE_DAYS, ParseSettings, Schedule, SealedKey,
+    ChangeLimits, DEFAULT_KEEP_VERSIONS, FEDERAL_MAX_AGE_DAYS, FetchSettings, ParseSettings, Schedule, SealedKey,
     Settings, SubscriptionAccount,
 };
 pub use self::states::StateList;

@@ -9,7 +9,7 @@ use crate::list_name::NamePattern;
 use crate::tenant::AreaSet;
 
 /// The default maximum age of a list at the time of a call: 16 CFR 310.4(b)(3)(iv).
-pub const MAX_LIST_AGE_DAYS: u16 = 31;
+pub const FEDERAL_MAX_AGE_DAYS: u16 = 31;
 
 /// The default number of fully imported versions to keep, including the active one.
 pub const DEFAULT_KEEP_VERSIONS: u8 = 3;
@@ -172,7 +172,7 @@ impl Default for Settings {
         Settings {
             jurisdiction: String::new(),
             enabled: true,
-            max_age_days: MAX_LIST_AGE_DAYS,
+            max_age_days: FEDERAL_MAX_AGE_DAYS,
             keep_versions: DEFAULT_KEEP_VERSIONS,
             guard: ChangeLimits::default(),
             exemption_months: RelationshipMonths::default(),

@@ -4,7 +4,7 @@
 //! relying on it. For any other state, a list expires after 31 days and an established business relationship (EBR) does
 //! not override its listings.
 
-use super::{MAX_LIST_AGE_DAYS, Registry, RegistryKind, Settings};
+use super::{FEDERAL_MAX_AGE_DAYS, Registry, RegistryKind, Settings};
 use crate::exemption::RelationshipMonths;
 use crate::jurisdiction::Jurisdiction;
 use crate::release::LEVEL_5;
@@ -48,7 +48,7 @@ const STATES: [StateList; 12] = [
         0,
         "only unfinished debts and contracts count: Indiana Attorney General, Telephone Solicitors",
     ),
-    row("LA", MAX_LIST_AGE_DAYS, "each month: La. R.S. 45:844.14(A)(2)(b)", 0, 0, UNKNOWN),
+    row("LA", FEDERAL_MAX_AGE_DAYS, "each month: La. R.S. 45:844.14(A)(2)(b)", 0, 0, UNKNOWN),
     row("MA", QUARTER_DAYS, "each quarter: 201 CMR 12.03(4)", 0, 0, UNKNOWN),
     // 180 days is less than 6 months, so round down to 5.
     row(
@@ -59,7 +59,7 @@ const STATES: [StateList; 12] = [
         0,
         "180 days: RSMo 407.1095(3)(b)",
     ),
-    row("MS", MAX_LIST_AGE_DAYS, UNKNOWN, 0, 0, UNKNOWN),
+    row("MS", FEDERAL_MAX_AGE_DAYS, UNKNOWN, 0, 0, UNKNOWN),
     row("OK", QUARTER_DAYS, "each quarter: 15 O.S. 775B.4", 24, 24, "24 months, inquiries too: 15 O.S. 775B.2(3)"),
     row(
         "PA",
@@ -69,7 +69,14 @@ const STATES: [StateList; 12] = [
         0,
         "12 months: Pennsylvania Attorney General, Telemarketer Frequently Asked Questions",
     ),
-    row("TN", MAX_LIST_AGE_DAYS, UNKNOWN, 12, 0, "12 months: Tennessee Public Utility Commission, Do Not Call Program"),
+    row(
+        "TN",
+        FEDERAL_MAX_AGE_DAYS,
+        UNKNOWN,
+        12,
+        0,
+        "12 months: Tennessee Public Utility Commission, Do Not Call Program",
+    ),
     row(
         "TX",
         QUARTER_DAYS,
@@ -78,7 +85,7 @@ const STATES: [StateList; 12] = [
         0,
         "12 months: Public Utility Commission of Texas, No Call Lists",
     ),
-    row("WY", MAX_LIST_AGE_DAYS, UNKNOWN, 0, 0, UNKNOWN),
+    row("WY", FEDERAL_MAX_AGE_DAYS, UNKNOWN, 0, 0, UNKNOWN),
 ];
 
 const fn row(
@@ -105,7 +112,7 @@ fn country_defaults(settings: &Settings) -> (RelationshipMonths, u16) {
     let country =
         Jurisdiction::for_registry(RegistryKind::Federal, settings).map(|jurisdiction| jurisdiction.to_string());
     match country.as_deref().unwrap_or_default() {
-        "US" | "CA" => (RelationshipMonths::default(), MAX_LIST_AGE_DAYS),
+        "US" | "CA" => (RelationshipMonths::default(), FEDERAL_MAX_AGE_DAYS),
         // Telephone Preference Service.
         "GB" => (none, 28),
         // Do Not Call Register (ACMA).
@@ -114,7 +121,7 @@ fn country_defaults(settings: &Settings) -> (RelationshipMonths, u16) {
         "SG" => (none, 21),
         // Registro pubblico delle opposizioni.
         "IT" => (none, 15),
-        _ => (none, MAX_LIST_AGE_DAYS),
+        _ => (none, FEDERAL_MAX_AGE_DAYS),
     }
 }
 
@@ -132,7 +139,7 @@ impl StateList {
             Jurisdiction::for_registry(RegistryKind::State, settings).map(|jurisdiction| jurisdiction.to_string());
         let code = jurisdiction.as_deref().and_then(|jurisdiction| jurisdiction.strip_prefix("US-"));
         let matching = STATES.iter().find(|row| Some(row.state) == code).copied();
-        matching.unwrap_or(row("", MAX_LIST_AGE_DAYS, UNKNOWN, 0, 0, UNKNOWN))
+        matching.unwrap_or(row("", FEDERAL_MAX_AGE_DAYS, UNKNOWN, 0, 0, UNKNOWN))
     }
 }
 
@@ -240,7 +247,7 @@ mod tests {
                 "{}",
                 row.state
             );
-            assert!(row.max_age_days == MAX_LIST_AGE_DAYS || row.schedule_citation != UNKNOWN);
+            assert!(row.max_age_days == FEDERAL_MAX_AGE_DAYS || row.schedule_citation != UNKNOWN);
             assert!(
                 row.exemption_months == RelationshipMonths { purchase: 0, inquiry: 0 } || row.ebr_citation != UNKNOWN
             );

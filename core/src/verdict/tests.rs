@@ -444,6 +444,7 @@ fn landline_needs_three_current_files_and_verdict_is_unaffected() {
         (vec![blocks, to_landline], LineType::Landline, LineType::Wireless),
         (vec![to_wireless, to_landline], LineType::Wireless, LineType::Wireless),
     ] {
+        // The last day within the 15-day age limit, and the first day after it.
         assert_eq!([24, 25].map(|day| line_type_of(&view, &lists, day)), [fresh, stale], "{lists:?}");
     }
     view.registries.retain(|registry| registry.id != blocks);

@@ -123,7 +123,7 @@ fn restore_is_atomic_and_reproduces_the_view() {
     apply_ok(&mut new, Change::GrantRepair { node: 1 });
     let addresses = NodeAddresses { service: "b:1".into(), raft: "b:2".into() };
     new.apply(Change::RegisterNode { incarnation: 6, addresses, zone: String::new(), release: Default::default() });
-    apply_ok(&mut new, Change::RecordSuccessor { old_incarnation: 5, incarnation: 6 });
+    apply_ok(&mut new, Change::RecordNodeRepair { old_incarnation: 5, incarnation: 6 });
     let other = new.apply(Change::CreateRegistry(NewRegistry::named("x", RegistryKind::State)));
     assert_eq!(other, Decision::Rejected(CatalogRejection::Restoring));
     assert_eq!(

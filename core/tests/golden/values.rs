@@ -431,7 +431,7 @@ pub fn changes() -> Vec<Change> {
         Change::CancelPlan { id: RequestId(5) },
         Change::ReportCorruption { incarnation: 7 },
         Change::GrantRepair { node: 3 },
-        Change::RecordSuccessor { old_incarnation: 7, incarnation: 8 },
+        Change::RecordNodeRepair { old_incarnation: 7, incarnation: 8 },
         Change::CreateRegistry(NewRegistry {
             name: "tx".into(),
             kind: RegistryKind::State,
@@ -498,7 +498,7 @@ pub fn changes() -> Vec<Change> {
             options: Some(options()),
         })),
         Change::ObserveClock { now_ms, confirm: true },
-        Change::AwaitRestore { cluster: 1 << 70, clue: dnc_core::catalog::PredecessorClue::Archive },
+        Change::AwaitRestore { cluster: 1 << 70, clue: dnc_core::catalog::PredecessorEvidence::Archive },
         Change::StartFresh,
         Change::RestoreKeys { hmac_keys: vec![[3; 32]], keys: vec![key()] },
         Change::FinishRestore(RestoreRecord {

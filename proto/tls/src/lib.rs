@@ -85,7 +85,7 @@ impl Tls {
     }
 
     /// Loads the certificate files of a process that must have one of `roles`. Uses plaintext if no files are set.
-    /// Blocks.
+    /// Does blocking I/O.
     pub fn load(files: &PemFiles, roles: &'static [Role]) -> Result<Tls, LoadError> {
         Tls::open(files.clone().into(), TlsMode::Required, roles)
     }

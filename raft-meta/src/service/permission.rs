@@ -28,7 +28,7 @@ pub fn check(change: &Change, catalog: &Catalog, peer: &AuthenticatedPeer) -> Re
             catalog.nodes.get(node).map_or(Ok(()), |registered| require_node_at(peer, &registered.addresses.service))
         }
         Change::ReportCorruption { incarnation } => require_owner(peer, catalog, *incarnation),
-        Change::RecordSuccessor { old_incarnation, incarnation } => {
+        Change::RecordNodeRepair { old_incarnation, incarnation } => {
             require_owner(peer, catalog, *old_incarnation)?;
             require_owner(peer, catalog, *incarnation)
         }

@@ -1,7 +1,7 @@
 //! Reports a predecessor: an earlier cluster that this one replaces. No number is CLEAR until the predecessor's data is
 //! restored.
 
-use dnc_core::catalog::{Change, PredecessorClue};
+use dnc_core::catalog::{Change, PredecessorEvidence};
 use dnc_core::release::LEVEL_5;
 use dnc_planted::Bug;
 
@@ -11,7 +11,7 @@ use crate::commit::{self, ChangeError};
 /// Makes this cluster wait for a restore of cluster `other`, unless the catalog already knows that ID. `clue` is how it
 /// was detected. Returns false below feature level 5, which added this state. Chaos test builds can skip the report as
 /// a deliberate ("planted") bug.
-pub async fn report(cluster: &SharedCluster, other: u128, clue: PredecessorClue) -> Result<bool, ChangeError> {
+pub async fn report(cluster: &SharedCluster, other: u128, clue: PredecessorEvidence) -> Result<bool, ChangeError> {
     if cluster.snapshot().catalog.knows_cluster(other) || dnc_planted::is_bug_enabled(Bug::PredecessorIgnored) {
         return Ok(true);
     }

@@ -11,7 +11,7 @@ use super::model::{ListModel, ListSource};
 use crate::numbers::today;
 
 /// The legal limit on a list's age.
-const MAX_LIST_AGE_DAYS: i32 = 31;
+const FEDERAL_MAX_AGE_DAYS: i32 = 31;
 
 /// The per-number entries that the cluster has acknowledged for one tenant.
 #[derive(Clone, Debug, Default)]
@@ -47,7 +47,7 @@ pub fn verify_clear(
         let evidence = evidence.with_context(|| format!("no list of {} covers the number", source.registry))?;
         let date: Date = evidence.list_date.parse().context("parse the list date")?;
         let age = today().since(date)?.get_days();
-        ensure!(age <= MAX_LIST_AGE_DAYS, "the list of {} dated {date} is too old", source.registry);
+        ensure!(age <= FEDERAL_MAX_AGE_DAYS, "the list of {} dated {date} is too old", source.registry);
         if model.is_listed(source, number, date) {
             let exempt =
                 evidence.lifted && (entries.exempt.contains_key(&number) || entries.consents.contains_key(&number));

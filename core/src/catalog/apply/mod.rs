@@ -95,8 +95,8 @@ impl Catalog {
             Change::CancelPlan { id } => self.cancel_plan(id),
             Change::ReportCorruption { incarnation } => self.report_corruption(incarnation),
             Change::GrantRepair { node } => self.grant_repair(node),
-            Change::RecordSuccessor { old_incarnation, incarnation } => {
-                self.record_successor(old_incarnation, incarnation)
+            Change::RecordNodeRepair { old_incarnation, incarnation } => {
+                self.record_node_repair(old_incarnation, incarnation)
             }
             Change::CreateRegistry(new) => self.create_registry(new),
             Change::UpdateRegistry { registry, edition, settings } => self.update_registry(registry, edition, settings),

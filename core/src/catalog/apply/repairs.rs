@@ -38,7 +38,7 @@ impl Catalog {
     }
 
     /// Records the new node as the successor of the corrupt one. A node can have only one successor.
-    pub(super) fn record_successor(
+    pub(super) fn record_node_repair(
         &mut self,
         old_incarnation: u128,
         incarnation: u128,
@@ -101,17 +101,17 @@ mod tests {
         assert!(matches!(catalog.apply(Change::ReportCorruption { incarnation: 3 }), Decision::Node { id: 3, .. }));
         assert_eq!(catalog.node_mode(3), NodeMode::Serving, "the node serves until the repair is granted");
         assert_eq!(
-            catalog.apply(Change::RecordSuccessor { old_incarnation: 3, incarnation: 4 }),
+            catalog.apply(Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 }),
             Decision::Rejected(CatalogRejection::NoRepair(3)),
             "the repair must be granted first"
         );
         assert!(is_accepted(&catalog.apply(Change::GrantRepair { node: 3 })));
         assert_eq!((catalog.node_mode(3), catalog.rebalance.repairs[&3]), (NodeMode::Lost, RepairState::Granted));
         for _ in 0..2 {
-            assert!(is_accepted(&catalog.apply(Change::RecordSuccessor { old_incarnation: 3, incarnation: 4 })));
+            assert!(is_accepted(&catalog.apply(Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 })));
             assert_eq!(catalog.rebalance.repairs[&3], RepairState::ReplacedBy(4));
         }
-        let other = catalog.apply(Change::RecordSuccessor { old_incarnation: 3, incarnation: 2 });
+        let other = catalog.apply(Change::RecordNodeRepair { old_incarnation: 3, incarnation: 2 });
         assert_eq!(other, Decision::Rejected(CatalogRejection::NoRepair(3)), "a node can have only one successor");
         let before = catalog.clone();
         catalog.apply(Change::ReportCorruption { incarnation: 3 });
@@ -133,7 +133,7 @@ mod tests {
         catalog.apply(Change::ReportCorruption { incarnation: 2 });
         catalog.apply(Change::GrantRepair { node: 2 });
         for incarnation in [2, 77] {
-            let decision = catalog.apply(Change::RecordSuccessor { old_incarnation: 2, incarnation });
+            let decision = catalog.apply(Change::RecordNodeRepair { old_incarnation: 2, incarnation });
             assert_eq!(decision, Decision::Rejected(CatalogRejection::UnknownDataDir));
         }
     }

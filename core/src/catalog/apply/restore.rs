@@ -10,8 +10,8 @@
 use std::sync::Arc;
 
 use crate::catalog::{
-    Catalog, CatalogRejection, Change, Decision, LastIds, MAX_REGISTRIES, MAX_TENANTS, PendingRestore, PredecessorClue,
-    RestorePart, RestoreRecord,
+    Catalog, CatalogRejection, Change, Decision, LastIds, MAX_REGISTRIES, MAX_TENANTS, PendingRestore,
+    PredecessorEvidence, RestorePart, RestoreRecord,
 };
 use crate::ids::RequestId;
 use crate::registry::{Registry, SyncState};
@@ -53,7 +53,11 @@ impl Catalog {
         })
     }
 
-    pub(super) fn await_restore(&mut self, cluster: u128, clue: PredecessorClue) -> Result<Decision, CatalogRejection> {
+    pub(super) fn await_restore(
+        &mut self,
+        cluster: u128,
+        clue: PredecessorEvidence,
+    ) -> Result<Decision, CatalogRejection> {
         self.check_level(LEVEL_5)?;
         if !self.knows_cluster(cluster) {
             self.predecessors.awaited.insert(cluster, clue);
@@ -92,7 +96,7 @@ impl Catalog {
                 | Change::CancelPlan { .. }
                 | Change::ReportCorruption { .. }
                 | Change::GrantRepair { .. }
-                | Change::RecordSuccessor { .. }
+                | Change::RecordNodeRepair { .. }
                 | Change::BeginRestore { .. }
                 | Change::RestorePart { .. }
                 | Change::FinishRestore(_)

@@ -32,8 +32,8 @@ use super::requests::{AppliedOutcome, AppliedRequest, Fingerprint, RequestStatus
 use super::{Shard, ShardError, keys, records};
 use crate::background::run_low_priority;
 
-// A block with its key is far below the store's size limit for a key-value pair, and so is a whole run (batch) of
-// blocks.
+// A whole run (batch) of blocks must fit in one Raft command. Each block is then also far below the store's size limit
+// for a key-value pair.
 const _: () = assert!(MAX_RUN_BYTES < dnc_consensus::COMMAND_BYTES_MAX);
 
 type ApplyResult = Result<ShardReply, ApplyError>;

@@ -40,8 +40,8 @@
 //! The part of an index key after the tenant (and hash) is the entry's *position*. It has the same form on all shards,
 //! and is unique because it ends with the number, registry and ID.
 
-mod bulk;
 mod bytes;
+mod lists;
 
 use dnc_core::cell::CellName;
 use dnc_core::feed::Topic;
@@ -50,11 +50,11 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::record::Table;
 use serde::{Deserialize, Serialize};
 
-pub use self::bulk::{
+use self::bytes::{KeyBuilder, KeyReader};
+pub use self::lists::{
     block, block_versions, blocks, counts, parse_block, parse_counts, parse_request, parse_version, request, version,
     version_floor, versions,
 };
-use self::bytes::{KeyBuilder, KeyReader};
 use super::ShardError;
 
 /// The table that release 0.1 kept for checks. It is no longer read.

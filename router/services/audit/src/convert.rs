@@ -216,7 +216,7 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
         Change::RetireNode { node } => outcome("node_retired").with("node", node),
         Change::ReportCorruption { .. } => outcome("node_damaged"),
         Change::GrantRepair { node } => outcome("node_repair_granted").with("node", node),
-        Change::RecordSuccessor { .. } => outcome("node_repaired"),
+        Change::RecordNodeRepair { .. } => outcome("node_repaired"),
         Change::AdoptPlan { id, info, moves } => {
             outcome("plan_adopted").with("plan", id).with("why", &info.reason).with("moves", moves.len())
         }

@@ -87,7 +87,7 @@ fn no_suitable_backup(message: String) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::catalog::PredecessorClue;
+    use dnc_core::catalog::PredecessorEvidence;
 
     use super::super::manifest::{parse_time_ms, tests::manifest};
     use super::*;
@@ -104,7 +104,7 @@ mod tests {
 
     fn chosen_name(backups: &[Manifest], awaited: &[u128], target: RestoreTarget) -> Result<String, String> {
         let mut catalog = Catalog::default();
-        catalog.predecessors.awaited.extend(awaited.iter().map(|id| (*id, PredecessorClue::Archive)));
+        catalog.predecessors.awaited.extend(awaited.iter().map(|id| (*id, PredecessorEvidence::Archive)));
         newest_suitable(backups.to_vec(), &catalog, "", target)
             .map(|backup| backup.name)
             .map_err(|error| error.to_string())

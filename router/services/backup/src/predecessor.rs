@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use dnc_cluster::{can_serve, commit, predecessor};
-use dnc_core::catalog::{Catalog, Change, PredecessorClue};
+use dnc_core::catalog::{Catalog, Change, PredecessorEvidence};
 use dnc_proto::v1;
 use futures::future::BoxFuture;
 use tokio::time::sleep;
@@ -43,12 +43,12 @@ impl Backups {
                 async {
                     self.report_predecessor(
                         self.find_owner(archive_owner).await,
-                        PredecessorClue::Archive,
+                        PredecessorEvidence::Archive,
                         &archive_checked,
                     )
                     .await
                 },
-                self.report_predecessor(expected, PredecessorClue::ExpectedId, &setting_checked),
+                self.report_predecessor(expected, PredecessorEvidence::ExpectedId, &setting_checked),
                 async {
                     tokio::join!(archive_checked.cancelled(), setting_checked.cancelled());
                     finished.cancel();
@@ -80,7 +80,7 @@ impl Backups {
 
     /// Retries until the catalog has recorded the predecessor, then cancels `settled`. Cancels it early if the cluster
     /// is in use at a feature level that cannot record one, so that its upgrade can finish.
-    async fn report_predecessor(&self, other_id: Option<u128>, clue: PredecessorClue, settled: &CancellationToken) {
+    async fn report_predecessor(&self, other_id: Option<u128>, clue: PredecessorEvidence, settled: &CancellationToken) {
         while let Some(other_id) = other_id.filter(|other_id| !self.cluster.snapshot().catalog.knows_cluster(*other_id))
         {
             self.wait_until(can_serve).await;

@@ -4,7 +4,7 @@
 //! active list versions. A pending task, such as a drained or empty node, is only a notice.
 //! A *vacant* replica slot has been empty since its shard was recovered without a quorum.
 
-use dnc_core::catalog::{Node, NodeMode, PredecessorClue, RepairState};
+use dnc_core::catalog::{Node, NodeMode, PredecessorEvidence, RepairState};
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_diagnostic::{Diagnostic, reason};
 
@@ -109,8 +109,8 @@ fn awaiting_restore(snapshot: &ClusterSnapshot) -> Option<Problem> {
     let (predecessor, clue) =
         snapshot.catalog.predecessors.awaited.first_key_value().filter(|_| snapshot.catalog.restoring.is_none())?;
     let evidence = match clue {
-        PredecessorClue::Archive => "the audit archive belongs to",
-        PredecessorClue::ExpectedId => "a router's expected_cluster_id names",
+        PredecessorEvidence::Archive => "the audit archive belongs to",
+        PredecessorEvidence::ExpectedId => "a router's expected_cluster_id names",
     };
     Some(Problem {
         severity: Severity::Down,
@@ -447,7 +447,7 @@ mod tests {
         apply_change(&mut catalog, Change::GrantRepair { node: 3 });
         let (_, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3));
         assert_problem(&problems, Severity::Degraded, "node 3 found corrupt data and is discarding it", "replace 3");
-        apply_change(&mut catalog, Change::RecordSuccessor { old_incarnation: 3, incarnation: 4 });
+        apply_change(&mut catalog, Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 });
         let (_, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3));
         assert_problem(&problems, Severity::Degraded, "rejoined as node 4", "rebuilt there");
     }

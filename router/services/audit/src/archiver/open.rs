@@ -5,7 +5,7 @@
 use dnc_cluster::commit::{self, ChangeError};
 use dnc_cluster::{can_serve, predecessor};
 use dnc_core::audit;
-use dnc_core::catalog::{CatalogRejection, Change, PredecessorClue};
+use dnc_core::catalog::{CatalogRejection, Change, PredecessorEvidence};
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::{Entry, LogEvent};
 use dnc_proof::merkle::{self, Tree};
@@ -56,7 +56,7 @@ impl Archiver {
         if let Some(other) = owner.as_deref().and_then(|id| u128::from_str_radix(id, 16).ok())
             && catalog.audit.log.is_none()
         {
-            predecessor::report(&self.cluster, other, PredecessorClue::Archive).await?;
+            predecessor::report(&self.cluster, other, PredecessorEvidence::Archive).await?;
         }
         let signing_key = self.archive.keys.read_signing_key().await?;
         if let Some(other) = owner.as_ref().filter(|owner| **owner != cluster)

@@ -13,7 +13,7 @@ use dnc_audit::archive::name::RecordId;
 use dnc_audit::convert::{self, timestamp};
 use dnc_core::failure::InvalidField;
 use dnc_core::policy::Compliance;
-use dnc_core::registry::MAX_LIST_AGE_DAYS;
+use dnc_core::registry::FEDERAL_MAX_AGE_DAYS;
 use dnc_proto::v1;
 use jiff::Span;
 use jiff::civil::Date;
@@ -264,7 +264,9 @@ impl Matcher {
             (_, StoredVerdict::Listed(_)) => Some(ViolationKind::Listed),
             _ if opt_out == OptOutStatus::Requested => Some(ViolationKind::AfterRequest),
             // The legal limit applies whatever maximum age the registry has.
-            _ if verdict.is_stale() || federal_age_days > Some(MAX_LIST_AGE_DAYS.into()) => Some(ViolationKind::Stale),
+            _ if verdict.is_stale() || federal_age_days > Some(FEDERAL_MAX_AGE_DAYS.into()) => {
+                Some(ViolationKind::Stale)
+            }
             (Some(CheckResult::Clear(Some(expiry_ms))), _) if call.at_ms >= expiry_ms => Some(ViolationKind::Stale),
             (_, StoredVerdict::Unknown(_)) => Some(ViolationKind::Unknown),
             _ if enforces_consent && policy.consent > Some(Compliance::Compliant) => Some(ViolationKind::NoConsent),

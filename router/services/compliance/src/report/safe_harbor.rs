@@ -1,7 +1,7 @@
 //! Assesses the safe harbor requirements of 16 CFR 310.4(b)(3) that audit records can demonstrate. A requirement about
 //! calls is not reported as met while calls, or the facts that it needs about them, may be missing.
 
-use dnc_core::registry::MAX_LIST_AGE_DAYS;
+use dnc_core::registry::FEDERAL_MAX_AGE_DAYS;
 use dnc_proto::v1;
 
 use super::findings::ViolationKind;
@@ -40,7 +40,7 @@ pub fn assess(report: &v1::AuditReport, facts: SafeHarborFacts, counted_checks: 
     vec![
         safeguard(
             "National DNC Registry version no more than 31 days old (iv)",
-            facts.oldest_federal_days > Some(MAX_LIST_AGE_DAYS.into()),
+            facts.oldest_federal_days > Some(FEDERAL_MAX_AGE_DAYS.into()),
             caveat(facts.calls_without_lists, "list versions are")
                 .or(facts.oldest_federal_days.is_none().then(String::new)),
             oldest,

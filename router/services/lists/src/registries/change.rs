@@ -11,7 +11,9 @@ use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RegistryId, ShardId, TenantId};
 use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::registry::{MAX_LIST_AGE_DAYS, Registry, RegistryKind, SealedKey, Settings, check_name, prune_waivers};
+use dnc_core::registry::{
+    FEDERAL_MAX_AGE_DAYS, Registry, RegistryKind, SealedKey, Settings, check_name, prune_waivers,
+};
 use dnc_keyring::secrets::SecretError;
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
@@ -55,7 +57,7 @@ impl Registries {
             // This may still be a retry: the stored registry has its API key while the proposal has none, and release
             // 0.1 had different defaults.
             (Err(ChangeError::Rejected(CatalogRejection::NameTaken)), key) => {
-                let legacy_max_age = requested.max_age_days.is_none().then_some(MAX_LIST_AGE_DAYS);
+                let legacy_max_age = requested.max_age_days.is_none().then_some(FEDERAL_MAX_AGE_DAYS);
                 self.find_identical(&new, key.as_deref(), legacy_max_age)?
             }
             (Err(error), _) => return Err(error.into()),

@@ -10,7 +10,7 @@ use dnc_clock as clock;
 use dnc_cluster::testing::{FakeCluster, ProposalLoss};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
 use dnc_core::registry::{
-    ContentSummary, Coverage, ImportReport, MAX_LIST_AGE_DAYS, RegistryKind, Settings, SourceFile, VersionState,
+    ContentSummary, Coverage, FEDERAL_MAX_AGE_DAYS, ImportReport, RegistryKind, Settings, SourceFile, VersionState,
 };
 use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
 use dnc_optouts::suppress::{Addition, Suppressions};
@@ -69,12 +69,12 @@ async fn create_matches_registry_with_legacy_defaults() {
     let fake = FakeCluster::bootstrapped();
     let registries = service(&fake);
     let defaults = Settings::defaults_for(RegistryKind::State, "TX");
-    assert_ne!(defaults.max_age_days, MAX_LIST_AGE_DAYS);
-    let settings = Settings { max_age_days: MAX_LIST_AGE_DAYS, ..defaults };
+    assert_ne!(defaults.max_age_days, FEDERAL_MAX_AGE_DAYS);
+    let settings = Settings { max_age_days: FEDERAL_MAX_AGE_DAYS, ..defaults };
     let old = NewRegistry { name: "tx".into(), kind: RegistryKind::State, owner: None, settings, now_ms: 1 };
     fake.change(Change::CreateRegistry(old));
     let current = registries.create(create_request("tx", "state")).await.expect("registry exists");
-    assert_eq!(current.registry().settings.max_age_days, MAX_LIST_AGE_DAYS);
+    assert_eq!(current.registry().settings.max_age_days, FEDERAL_MAX_AGE_DAYS);
     let other = CreateRegistryRequest { max_age_days: 40, ..create_request("tx", "state") };
     assert_eq!(registries.create(other).await.expect_err("the settings differ").kind(), FailureKind::Exists);
 }
@@ -189,7 +189,7 @@ async fn replace_resets_omitted_settings_but_keeps_the_key() {
     let replacement = UpdateRegistryRequest { replace: true, ..update_request("tx", 0, url) };
     let changed = registries.update(replacement).await.expect("changed");
     let settings = &changed.registry().settings;
-    assert_eq!((settings.max_age_days, settings.jurisdiction.as_str()), (MAX_LIST_AGE_DAYS, ""));
+    assert_eq!((settings.max_age_days, settings.jurisdiction.as_str()), (FEDERAL_MAX_AGE_DAYS, ""));
     assert_eq!(settings.fetch, created.settings.fetch);
 }
 

@@ -1,6 +1,6 @@
 //! Tests of text replies that arrive at an inbound webhook.
 
-use dnc_core::catalog::PredecessorClue;
+use dnc_core::catalog::PredecessorEvidence;
 use dnc_core::failure::{Failure, FailureKind};
 use dnc_optouts::suppress::SearchRequest;
 
@@ -50,7 +50,7 @@ async fn unknown_webhook_is_retryable_while_awaiting_restore() {
     let fake = FakeCluster::at_latest_level();
     let webhooks = loopback_webhooks(&fake);
     assert!(matches!(send_reply(&webhooks, "user:old", 1, "STOP").await, Err(Error::InvalidSignature)));
-    fake.change(Change::AwaitRestore { cluster: 7, clue: PredecessorClue::Archive });
+    fake.change(Change::AwaitRestore { cluster: 7, clue: PredecessorEvidence::Archive });
     assert!(matches!(send_reply(&webhooks, "user:old", 1, "STOP").await, Err(Error::NotReady)));
 }
 
