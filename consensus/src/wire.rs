@@ -4,7 +4,7 @@ use std::fmt;
 
 pub(crate) use generated::*;
 
-#[allow(missing_docs, clippy::all, clippy::unwrap_used)]
+#[allow(clippy::all, clippy::unwrap_used)]
 mod generated {
     tonic::include_proto!("dnc.raft.v1");
 }

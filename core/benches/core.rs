@@ -1,7 +1,7 @@
 //! Benchmarks for the hot paths of checks and imports: parsing numbers, evaluating rules, and querying and building
 //! blocks.
 
-#![allow(missing_docs, clippy::unwrap_used, reason = "benchmark code")]
+#![allow(clippy::unwrap_used, reason = "benchmark code")]
 
 use std::hint::black_box;
 

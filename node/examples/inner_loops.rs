@@ -4,7 +4,7 @@
 //! docs/instructions.json: `look_into_*` look up numbers in each in-memory list format, `settle_*` decide whether the
 //! replicas' responses suffice for a read, and `judge_numbers` computes verdicts.
 
-#![allow(missing_docs, clippy::expect_used, reason = "only run to count instructions")]
+#![allow(clippy::expect_used, reason = "only run to count instructions")]
 
 use std::collections::BTreeSet;
 use std::hint::black_box;

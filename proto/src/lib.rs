@@ -27,7 +27,7 @@ pub use self::prepared::{CheckResponseEncoder, PreparedResponse};
 pub use self::protocol::{NoCommonVersion, PROTOCOL_KEY, ParseProtocolVersionsError, ProtocolVersions};
 
 /// The public API, `dnc.v1`.
-#[allow(missing_docs, clippy::all)]
+#[allow(clippy::all)]
 pub mod v1 {
     pub use dnc_diagnostic::{Diagnostic, Param, TextList, Value as ParamValue};
 
@@ -40,13 +40,13 @@ pub mod v1 {
 
 /// The server side of `CheckService`, which decodes packed requests as [`PackedRequest`] and sends responses as
 /// [`PreparedResponse`].
-#[allow(missing_docs, clippy::all)]
+#[allow(clippy::all)]
 pub mod served {
     include!(concat!(env!("OUT_DIR"), "/served/dnc.v1.rs"));
 }
 
 /// The API between the cluster's own processes, `dnc.internal.v1`.
-#[allow(missing_docs, clippy::all)]
+#[allow(clippy::all)]
 pub mod internal {
     tonic::include_proto!("dnc.internal.v1");
 }

@@ -3,8 +3,6 @@
 //! The commands have no more information than any other client: routers make the decisions, and retries follow the
 //! documented policy of `dnc_client`.
 
-#![allow(missing_docs, reason = "clap would show the comments as help text")]
-
 pub mod advice;
 pub mod args;
 pub mod atomic_output;

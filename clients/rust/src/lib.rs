@@ -34,6 +34,8 @@
 //! With several routers, the client fails over from one that has not responded for 1.5 s, even to health checks,
 //! regardless of the attempt's remaining time.
 
+#![warn(missing_docs)]
+
 mod attempts;
 mod backup;
 mod bulk_outcome;

@@ -1,6 +1,6 @@
 //! How fast a full list is read.
 
-#![allow(missing_docs, clippy::unwrap_used, reason = "a bench, not an interface")]
+#![allow(clippy::unwrap_used, reason = "a bench, not an interface")]
 
 use std::convert::Infallible;
 use std::io::Cursor;

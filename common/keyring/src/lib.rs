@@ -21,16 +21,16 @@ const MAX_FILE_BYTES: u64 = 64 << 10;
 
 /// A short hash that identifies a key without revealing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeyName(pub [u8; 4]);
+pub struct KeyFingerprint(pub [u8; 4]);
 
 /// An ordered list of keys, empty by default. Clones share the keys.
 #[derive(Clone, Default)]
-pub struct Keyring(Arc<[(KeyName, Aes256Gcm)]>);
+pub struct Keyring(Arc<[(KeyFingerprint, Aes256Gcm)]>);
 
 /// An encrypted message.
 pub struct SealedMessage {
     /// The key that encrypted the message.
-    pub key_name: KeyName,
+    pub key_name: KeyFingerprint,
     /// A random nonce.
     pub nonce: [u8; 12],
     /// The encrypted bytes, followed by the 16-byte authentication tag.
@@ -48,9 +48,9 @@ pub enum KeyFileError {
     Malformed(PathBuf),
 }
 
-// === impl KeyName ===
+// === impl KeyFingerprint ===
 
-impl fmt::Display for KeyName {
+impl fmt::Display for KeyFingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:08x}", u32::from_be_bytes(self.0))
     }
@@ -86,7 +86,7 @@ impl Keyring {
     }
 
     /// The name of the first key, which encrypts new data.
-    pub fn newest_key_name(&self) -> Option<KeyName> {
+    pub fn newest_key_name(&self) -> Option<KeyFingerprint> {
         self.0.first().map(|(name, _)| *name)
     }
 
@@ -120,7 +120,7 @@ impl fmt::Debug for Keyring {
     }
 }
 
-fn parse_key(text: &str) -> Option<(KeyName, Aes256Gcm)> {
+fn parse_key(text: &str) -> Option<(KeyFingerprint, Aes256Gcm)> {
     let bytes = Zeroizing::new(match text.len() {
         64 => decode_hex(text)?,
         _ => STANDARD.decode(text).ok()?,
@@ -128,7 +128,7 @@ fn parse_key(text: &str) -> Option<(KeyName, Aes256Gcm)> {
     // Fails unless the key is exactly 32 bytes.
     let cipher = Aes256Gcm::new_from_slice(&bytes).ok()?;
     let digest = Sha256::new_with_prefix(b"dnc/key-name\0").chain_update(&*bytes).finalize();
-    Some((KeyName(*digest.first_chunk()?), cipher))
+    Some((KeyFingerprint(*digest.first_chunk()?), cipher))
 }
 
 fn read(file: &Path) -> std::io::Result<Zeroizing<String>> {

@@ -9,7 +9,7 @@ use aes_gcm::aead::{Aead, Generate, KeyInit, Payload};
 use aes_gcm::{Aes256Gcm, Key, Nonce};
 use zeroize::Zeroizing;
 
-use crate::{KeyName, Keyring};
+use crate::{KeyFingerprint, Keyring};
 
 /// The first bytes of an encrypted file.
 pub const MAGIC: &[u8; 8] = b"dncseal1";
@@ -24,7 +24,7 @@ pub const KEY_NAME_END: usize = MAGIC.len() + 4;
 
 /// The name of the key that a file is encrypted with, from its first bytes; `None` if it is not encrypted.
 pub fn key_name(start: &[u8]) -> Option<String> {
-    Some(KeyName(*start.strip_prefix(MAGIC.as_slice())?.first_chunk()?).to_string())
+    Some(KeyFingerprint(*start.strip_prefix(MAGIC.as_slice())?.first_chunk()?).to_string())
 }
 
 /// Encrypts a file as it is written.

@@ -96,7 +96,6 @@ pub struct TableSummary {
 
 /// Counts of rows. `total` is `clean` plus `blocked`, and `blocked` is the sum of the other four.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-#[allow(missing_docs, reason = "the field names are self-explanatory")]
 pub struct RowCounts {
     pub total: u64,
     pub clean: u64,

@@ -54,7 +54,6 @@ pub struct HistoryStep {
 
 /// A value as it was before a step. A `No...` variant means that the item did not exist yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each variant is named after the field that it restores")]
 pub enum PreviousValue {
     NoRegistry(RegistryId),
     Settings(RegistryId, Box<Settings>),

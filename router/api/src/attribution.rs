@@ -17,7 +17,7 @@ pub trait Attributed {
 
 impl Call {
     /// Replaces the request's author with the signed-in user, if there is one.
-    pub fn attributed<R: Attributed>(&self, mut request: R) -> R {
+    pub fn with_author<R: Attributed>(&self, mut request: R) -> R {
         if let Some(user) = self.ticket.session().and_then(Session::user) {
             request.author_fields().for_each(|name| user.clone_into(name));
         }

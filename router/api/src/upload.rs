@@ -28,7 +28,6 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Why an upload was not accepted.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum UploadError {
     #[error("too many uploads are in progress on this router (max_uploads); retry shortly")]
     Busy(Duration),

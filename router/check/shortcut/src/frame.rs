@@ -9,7 +9,6 @@ pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Frame types.
 pub mod kind {
-    #![allow(missing_docs)] // The names are from the RFC.
     pub const DATA: u8 = 0;
     pub const HEADERS: u8 = 1;
     pub const PRIORITY: u8 = 2;
@@ -24,7 +23,6 @@ pub mod kind {
 
 /// Frame flags.
 pub mod flag {
-    #![allow(missing_docs)] // The names are from the RFC.
     pub const ACK: u8 = 1;
     pub const END_STREAM: u8 = 1;
     pub const END_HEADERS: u8 = 4;

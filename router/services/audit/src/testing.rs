@@ -1,7 +1,5 @@
 //! An audit log over an in-memory cluster, with its archive in a temporary directory.
 
-#![allow(missing_docs, reason = "test fixtures")]
-
 use std::path::{Path, PathBuf};
 
 use dnc_clock::now_ms;

@@ -3,7 +3,7 @@
 //! A *resync* resends all active opt-outs to a webhook. The last argument of `Reviews::resolve` is whether the reply is
 //! an opt-out.
 //!
-//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
+//! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 
 use dnc_api::grpc::Responses;
 use dnc_api::{Call, Result};
@@ -125,7 +125,7 @@ impl EventsApi {
         tenant: TenantId,
         request: v1::ResolveReviewsRequest,
     ) -> Result<v1::ResolvedReviews> {
-        Ok(self.reviews.resolve(tenant, call.attributed(request), /* is_opt_out */ true).await?)
+        Ok(self.reviews.resolve(tenant, call.with_author(request), /* is_opt_out */ true).await?)
     }
 
     pub(crate) async fn dismiss_reviews(
@@ -134,6 +134,6 @@ impl EventsApi {
         tenant: TenantId,
         request: v1::ResolveReviewsRequest,
     ) -> Result<v1::ResolvedReviews> {
-        Ok(self.reviews.resolve(tenant, call.attributed(request), /* is_opt_out */ false).await?)
+        Ok(self.reviews.resolve(tenant, call.with_author(request), /* is_opt_out */ false).await?)
     }
 }

@@ -1,7 +1,7 @@
 //! RPC handlers for opt-outs and exemptions. Bulk writes have a different response in each API: see `grpc/batches.rs`
 //! and `rest/batches.rs`.
 //!
-//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
+//! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 
 use dnc_api::{Call, Result};
 use dnc_core::ids::TenantId;
@@ -17,7 +17,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::AddSuppressionRequest,
     ) -> Result<v1::AddSuppressionResponse> {
-        Ok(self.suppressions.add(tenant, call.attributed(request)).await?.into())
+        Ok(self.suppressions.add(tenant, call.with_author(request)).await?.into())
     }
 
     pub(crate) async fn remove_suppression(
@@ -26,7 +26,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::RemoveSuppressionRequest,
     ) -> Result<v1::RemoveSuppressionResponse> {
-        Ok(self.suppressions.remove(tenant, call.attributed(request)).await?.into())
+        Ok(self.suppressions.remove(tenant, call.with_author(request)).await?.into())
     }
 
     pub(crate) async fn verify_suppression(
@@ -62,7 +62,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::GrantExemptionRequest,
     ) -> Result<v1::Exemption> {
-        Ok(self.exemptions.grant(tenant, call.attributed(request)).await?)
+        Ok(self.exemptions.grant(tenant, call.with_author(request)).await?)
     }
 
     pub(crate) async fn revoke_exemption(
@@ -71,7 +71,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::RevokeExemptionRequest,
     ) -> Result<v1::RevokeExemptionResponse> {
-        let revoked = self.exemptions.revoke(tenant, call.attributed(request)).await?;
+        let revoked = self.exemptions.revoke(tenant, call.with_author(request)).await?;
         let mut notes = Vec::new();
         if revoked.revoked == 0 && call.principal()?.tenant.is_none() {
             let own_name = dnc_api::messages::tenant_name(&call.cluster.snapshot().catalog, tenant);

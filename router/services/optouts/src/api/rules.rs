@@ -3,7 +3,7 @@
 //!
 //! A request's `ticket` proves that it was authenticated and admitted.
 //!
-//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
+//! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::AddRuleRequest,
     ) -> Result<v1::Rule> {
-        let (snapshot, rule) = self.rules.add(tenant, call.attributed(request)).await?;
+        let (snapshot, rule) = self.rules.add(tenant, call.with_author(request)).await?;
         Ok(self::rule_with_examples(&snapshot.catalog, &rule))
     }
 

@@ -1,4 +1,4 @@
-//! gRPC handlers for bulk writes of opt-outs and exemptions. `Call::attributed` sets a request's author to the
+//! gRPC handlers for bulk writes of opt-outs and exemptions. `Call::with_author` sets a request's author to the
 //! signed-in user, if any.
 
 use dnc_api::{Call, Error, Result};
@@ -17,7 +17,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::BulkAddSuppressionsRequest,
     ) -> Result<v1::BulkSuppressionsResponse> {
-        let result = self.suppressions_for(call).add_bulk(tenant, call.attributed(request)).await;
+        let result = self.suppressions_for(call).add_bulk(tenant, call.with_author(request)).await;
         Ok(suppressions_response(result.map_err(|error| bulk_error("items", error))?))
     }
 
@@ -27,7 +27,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::BulkRemoveSuppressionsRequest,
     ) -> Result<v1::BulkSuppressionsResponse> {
-        let result = self.suppressions_for(call).remove_bulk(tenant, call.attributed(request)).await;
+        let result = self.suppressions_for(call).remove_bulk(tenant, call.with_author(request)).await;
         Ok(suppressions_response(result.map_err(|error| bulk_error("phone_numbers", error))?))
     }
 
@@ -37,7 +37,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::BulkGrantExemptionsRequest,
     ) -> Result<v1::BulkExemptionsResponse> {
-        let result = self.exemptions.grant_bulk(tenant, call.attributed(request)).await;
+        let result = self.exemptions.grant_bulk(tenant, call.with_author(request)).await;
         Ok(exemptions_response(result.map_err(|error| bulk_error("items", error))?))
     }
 
@@ -47,7 +47,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::BulkRevokeExemptionsRequest,
     ) -> Result<v1::BulkExemptionsResponse> {
-        let result = self.exemptions.revoke_bulk(tenant, call.attributed(request)).await;
+        let result = self.exemptions.revoke_bulk(tenant, call.with_author(request)).await;
         Ok(exemptions_response(result.map_err(|error| bulk_error("items", error))?))
     }
 

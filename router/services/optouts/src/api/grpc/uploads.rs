@@ -1,7 +1,7 @@
 //! gRPC handlers for uploads of opt-out, removal and exemption files. Each stream is a header followed by the file's
 //! chunks.
 //!
-//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
+//! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 
 use dnc_api::grpc::Requests;
 use dnc_api::{Call, Result, header_and_file};
@@ -18,7 +18,7 @@ impl OptOutsApi {
         mut parts: Requests<v1::UploadSuppressionsRequest>,
     ) -> Result<v1::UploadResult> {
         let (header, file) = header_and_file!(call, parts, upload_suppressions_request);
-        Ok(self.suppressions.upload(tenant, call.attributed(header), file).await?)
+        Ok(self.suppressions.upload(tenant, call.with_author(header), file).await?)
     }
 
     pub(crate) async fn upload_removals(
@@ -28,7 +28,7 @@ impl OptOutsApi {
         mut parts: Requests<v1::UploadRemovalsRequest>,
     ) -> Result<v1::UploadResult> {
         let (header, file) = header_and_file!(call, parts, upload_removals_request);
-        Ok(self.suppressions.upload_removals(tenant, call.attributed(header), file).await?)
+        Ok(self.suppressions.upload_removals(tenant, call.with_author(header), file).await?)
     }
 
     pub(crate) async fn upload_exemptions(
@@ -38,6 +38,6 @@ impl OptOutsApi {
         mut parts: Requests<v1::UploadExemptionsRequest>,
     ) -> Result<v1::UploadResult> {
         let (header, file) = header_and_file!(call, parts, upload_exemptions_request);
-        Ok(self.exemptions.upload(tenant, call.attributed(header), file).await?)
+        Ok(self.exemptions.upload(tenant, call.with_author(header), file).await?)
     }
 }

@@ -4,7 +4,7 @@
 //! means possibly applied. An opt-out's *scope* is the brand or campaign that it is limited to. `notes` warns about
 //! scopes and request dates.
 //!
-//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
+//! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 
 use std::sync::Arc;
 
@@ -115,7 +115,7 @@ pub async fn add(
     Body(mut body): Body<BulkAddSuppressionsRequest>,
 ) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
     body.request_id = id.into_request_id(&body.request_id).map_err(Problem::in_body)?;
-    respond(api.suppressions.add_bulk(tenant, call.attributed(body)), BulkKind::Additions).await
+    respond(api.suppressions.add_bulk(tenant, call.with_author(body)), BulkKind::Additions).await
 }
 
 /// Removes opt-outs in bulk.
@@ -139,7 +139,7 @@ pub async fn remove(
     Body(mut body): Body<BulkRemoveSuppressionsRequest>,
 ) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
     body.request_id = id.into_request_id(&body.request_id).map_err(Problem::in_body)?;
-    respond(api.suppressions.remove_bulk(tenant, call.attributed(body)), BulkKind::Removals).await
+    respond(api.suppressions.remove_bulk(tenant, call.with_author(body)), BulkKind::Removals).await
 }
 
 /// Grants exemptions in bulk, such as from a recurring file.
@@ -166,7 +166,7 @@ pub async fn grant(
     Body(mut body): Body<BulkGrantExemptionsRequest>,
 ) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
     body.request_id = id.into_request_id(&body.request_id).map_err(Problem::in_body)?;
-    respond(api.exemptions.grant_bulk(tenant, call.attributed(body)), BulkKind::Exemptions).await
+    respond(api.exemptions.grant_bulk(tenant, call.with_author(body)), BulkKind::Exemptions).await
 }
 
 /// Revokes exemptions in bulk.
@@ -190,7 +190,7 @@ pub async fn revoke(
     Body(mut body): Body<BulkRevokeExemptionsRequest>,
 ) -> Result<(StatusCode, Json<BulkOutcome>), Problem> {
     body.request_id = id.into_request_id(&body.request_id).map_err(Problem::in_body)?;
-    respond(api.exemptions.revoke_bulk(tenant, call.attributed(body)), BulkKind::Exemptions).await
+    respond(api.exemptions.revoke_bulk(tenant, call.with_author(body)), BulkKind::Exemptions).await
 }
 
 /// Awaits a bulk write and builds its HTTP response. An error response lists any malformed items.

@@ -1,6 +1,6 @@
 //! Uploads of opt-out, removal and exemption files.
 //!
-//! `call.attributed` replaces a request's author with the signed-in user, if there is one.
+//! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ pub async fn upload_suppressions(
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
     let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
     api.suppressions
-        .upload(tenant, call.attributed(header), file.map_err(parameter_problem)?)
+        .upload(tenant, call.with_author(header), file.map_err(parameter_problem)?)
         .await
         .map(response)
         .map_err(Problem::in_parameters)
@@ -84,7 +84,7 @@ pub async fn upload_removals(
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
     let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
     api.suppressions
-        .upload_removals(tenant, call.attributed(header), file.map_err(parameter_problem)?)
+        .upload_removals(tenant, call.with_author(header), file.map_err(parameter_problem)?)
         .await
         .map(response)
         .map_err(Problem::in_parameters)
@@ -116,7 +116,7 @@ pub async fn upload_exemptions(
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
     let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
     api.exemptions
-        .upload(tenant, call.attributed(header), file.map_err(parameter_problem)?)
+        .upload(tenant, call.with_author(header), file.map_err(parameter_problem)?)
         .await
         .map(response)
         .map_err(Problem::in_parameters)
