@@ -28,7 +28,6 @@ const BASELINE: Duration = Duration::from_secs(2);
 /// The approximate time to repeat each scenario.
 const SCENARIO_DURATION: Duration = Duration::from_secs(15);
 
-/// The options of the `mutants` command.
 pub struct MutantOptions {
     /// Restricts the test to this bug.
     pub bug: Option<String>,

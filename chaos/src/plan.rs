@@ -141,7 +141,6 @@ pub enum Action {
     AddNode,
     /// Starts moving all replicas off a node.
     DrainNode {
-        /// The node to drain.
         node: Target,
         /// The index of the router to use.
         router: usize,
@@ -277,7 +276,6 @@ impl TargetResolver {
         ProcessRef { role, index }
     }
 
-    /// Returns the processes in `set`.
     pub fn resolve_all(&self, set: &TargetSet) -> Vec<ProcessRef> {
         let resolve_each =
             |targets: &[Target]| -> Vec<ProcessRef> { targets.iter().map(|target| self.resolve(*target)).collect() };

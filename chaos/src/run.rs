@@ -29,7 +29,6 @@ pub const BASELINE: Duration = Duration::from_secs(8);
 /// The fault-free time between rounds.
 const ROUND_PAUSE: Duration = Duration::from_secs(3);
 
-/// The configuration of one run.
 pub struct RunOptions {
     /// The faults to inject.
     pub scenario: &'static Scenario,

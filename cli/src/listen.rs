@@ -7,7 +7,6 @@ use anyhow::{Context, Result};
 
 use crate::config::Setting;
 
-/// A bound socket and its address.
 pub struct BoundSocket {
     /// The socket, in non-blocking mode as tokio requires.
     pub listener: TcpListener,

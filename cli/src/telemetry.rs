@@ -76,7 +76,6 @@ pub enum LogFormat {
 
 /// Logging and tracing options.
 pub struct Options {
-    /// The format of log lines.
     pub format: LogFormat,
     /// The default log filter. `DNC_LOG` overrides it.
     pub filter: &'static str,

@@ -28,7 +28,6 @@ use crate::reclaim::ReclaimQueue;
 use crate::types::GroupId;
 use crate::wal_recovery;
 
-/// A column family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Family {
     Log,

@@ -20,7 +20,6 @@ pub enum StoreError {
         #[source]
         source: rocksdb::Error,
     },
-    /// The write-ahead log cannot be read.
     #[error("failed to read the write-ahead log of the store at {path}")]
     WalRead {
         /// The store's directory.
@@ -50,26 +49,21 @@ pub enum StoreError {
         /// The stored format marker.
         found: String,
     },
-    /// A read failed.
     #[error("failed to read from the store")]
     Read(#[source] rocksdb::Error),
-    /// A write failed.
     #[error("failed to write to the store")]
     Write(#[source] rocksdb::Error),
     /// An earlier write or fsync failed. The state of the page cache is unknown after that, so no write is acknowledged
     /// until the store is reopened.
     #[error("the store rejects writes until it is reopened, because of an earlier disk failure: {0}")]
     SyncFailed(String),
-    /// A record cannot be decoded.
     #[error("failed to decode {what}")]
     Decode {
         /// A description of the record.
         what: &'static str,
-        /// The decoding error.
         #[source]
         source: CodecError,
     },
-    /// The stored data is inconsistent.
     #[error("corrupt store: {0}")]
     Corrupt(String),
     /// The store's background thread is not running.
@@ -125,37 +119,29 @@ pub struct MachineError(Box<dyn std::error::Error + Send + Sync>);
 /// An error starting or stopping a host or its groups.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
-    /// The options are invalid or inconsistent.
     #[error("invalid Raft settings: {0}")]
     Options(String),
     /// The Raft runtime's threads could not be started.
     #[error("failed to start the Raft runtime")]
     Runtime(#[source] std::io::Error),
-    /// Serving the Raft listener failed.
     #[error("the Raft listener failed")]
     Serve(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The group is already running.
     #[error("group {0} is already running")]
     AlreadyRunning(GroupId),
-    /// The group is not running in this process.
     #[error("group {0} is not running in this process")]
     NotRunning(GroupId),
-    /// The group is starting, stopping or being discarded.
     #[error("group {0} is starting, stopping or being discarded")]
     Busy(GroupId),
-    /// The store failed while the group was being started or discarded.
     #[error("failed to start or discard group {group}")]
     Store {
         /// The group that was being started or discarded.
         group: GroupId,
-        /// The error from the local store.
         #[source]
         source: StoreError,
     },
     /// The replica could not move to the new generation of a group that was recovered from quorum loss.
     #[error("failed to bring a replica to its group's generation")]
     Recover(#[source] RecoverError),
-    /// The state machine failed while the group was starting.
     #[error("failed to start group {group}")]
     Machine {
         /// The group that failed to start.
@@ -172,7 +158,6 @@ pub enum HostError {
         /// openraft's error message.
         reason: String,
     },
-    /// The host was shut down.
     #[error("the Raft host is shut down")]
     Stopped,
 }
@@ -214,13 +199,10 @@ pub enum ReadError {
         /// The last leader known to this replica.
         leader: Option<NodeId>,
     },
-    /// No majority confirmed the leader.
     #[error("no quorum confirmed the leader: {0}")]
     NoMajority(String),
-    /// The timeout expired.
     #[error("timed out")]
     TimedOut,
-    /// The replica has stopped.
     #[error("the replica has stopped")]
     Stopped,
 }
@@ -245,13 +227,11 @@ pub enum GroupError {
     /// Raft does not allow the operation in the current state.
     #[error("rejected: {0}")]
     Rejected(String),
-    /// The outcome is unknown.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
     /// The timeout expired. The operation may still complete.
     #[error("timed out")]
     TimedOut,
-    /// The replica has stopped.
     #[error("the replica has stopped")]
     Stopped,
 }

@@ -60,7 +60,6 @@ pub(crate) struct StoredMembership {
     pub(crate) membership: Membership,
 }
 
-/// A log entry.
 #[derive(Deserialize)]
 pub(crate) struct Entry<'a> {
     pub(crate) log_id: LogId,

@@ -158,7 +158,6 @@ impl Group {
         at <= applied
     }
 
-    /// The group's ID.
     pub fn id(&self) -> GroupId {
         self.inner.replica.group
     }

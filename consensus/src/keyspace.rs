@@ -72,7 +72,6 @@ impl Keyspace {
         }
     }
 
-    /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.inner.db.get(Family::Data, &self.full_key(key))
     }

@@ -11,7 +11,6 @@ use crate::group::Group;
 use crate::raft_types::{log_id, position};
 use crate::types::{LogPosition, NodeId};
 
-/// A change of a group's membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MembershipChange {
     /// Adds a non-voting replica, which must already be running.

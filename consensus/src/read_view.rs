@@ -26,7 +26,6 @@ impl Keyspace {
 // === impl ReadView ===
 
 impl ReadView<'_> {
-    /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         let db = self.state.db();
         let result = self.snapshot.get_cf(db.family(Family::Data), self.state.full_key(key));

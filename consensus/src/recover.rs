@@ -100,7 +100,6 @@ impl Store {
 /// An error recovering a group from a single replica.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
-    /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The replica is not in the generation before the requested one.
@@ -113,7 +112,6 @@ pub enum RecoverError {
         /// The requested generation, which should be `found + 1`.
         generation: u64,
     },
-    /// The replica has no data to recover from.
     #[error("this node has no data to recover group {0} from")]
     Empty(GroupId),
 }

@@ -13,7 +13,6 @@ use crate::keyspace::{Keyspace, PREFIX_LEN};
 use crate::raft_types::{SnapshotMeta, log_id};
 use crate::replica::{AppliedState, Replica};
 
-/// The contents of a snapshot.
 pub(crate) enum SnapshotData {
     /// No data. Only the position is needed, because the state is already in RocksDB.
     MetadataOnly,

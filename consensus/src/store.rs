@@ -106,7 +106,6 @@ impl Store {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// The store's directory.
     pub fn path(&self) -> &Path {
         &self.inner.path
     }

@@ -6,7 +6,6 @@ use parking_lot::RwLock;
 
 use crate::types::{LogPosition, LogTail, Membership};
 
-/// A membership and its log position.
 type MembershipEntry = (LogPosition, Arc<Membership>);
 
 /// The shared, mutable state behind [`LogTail`].
@@ -23,7 +22,6 @@ struct State {
 }
 
 impl LogTailTracker {
-    /// Returns the current tail.
     pub fn read(&self) -> LogTail {
         let state = self.state.read();
         let (membership_at, membership) = match state.memberships.last() {

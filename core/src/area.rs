@@ -31,7 +31,6 @@ impl Area {
     /// The exclusive upper bound of [`Self::to_u16`].
     pub const END: u16 = 2_000;
 
-    /// The area of a number.
     pub fn from_number(number: PhoneNumber) -> Self {
         number.area()
     }
@@ -64,7 +63,6 @@ impl Area {
         self.0 >= 1_000
     }
 
-    /// Whether the number is in this area.
     #[inline]
     pub fn contains(self, number: PhoneNumber) -> bool {
         number.area() == self

@@ -97,7 +97,6 @@ pub struct UnarchivedChange {
 // === impl RecordingMode ===
 
 impl RecordingMode {
-    /// Every mode.
     pub const ALL: [RecordingMode; 3] = [RecordingMode::Off, RecordingMode::BestEffort, RecordingMode::Strict];
 
     /// The mode's name in the API.

@@ -7,7 +7,6 @@ use crate::ids::{RequestId, ShardId};
 /// The shard that stores all cells.
 pub const CELL_SHARD: ShardId = ShardId(0);
 
-/// Identifies a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CellName {
     /// The head of the audit log.

@@ -22,7 +22,6 @@ pub enum ChangeKind {
 /// The fields that a group of changed entries share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeGroup {
-    /// The type of change.
     pub kind: ChangeKind,
     /// The tenant that owns the entries.
     pub tenant: TenantId,
@@ -35,7 +34,6 @@ pub struct ChangeGroup {
 pub struct EntryChange {
     /// The time of the change, in Unix milliseconds.
     pub at_ms: u64,
-    /// The type of change.
     pub kind: ChangeKind,
     /// The entry's content. For [`ChangeKind::Active`], a later removal is omitted.
     pub record: Record,

@@ -77,7 +77,6 @@ pub enum ShardCommand {
     /// Exempts a number from federal and state listings for one tenant. Rejected if the purchase, inquiry or consent is
     /// dated on or before the consumer's last opt-out.
     Grant {
-        /// The phone number to exempt.
         number: PhoneNumber,
         /// The exemption. Its ID is the request ID.
         exemption: Exemption,
@@ -139,13 +138,11 @@ pub enum ShardCommand {
     },
     /// Writes a range of blocks to a list version that is being imported.
     Stage {
-        /// The version's registry.
         registry: RegistryId,
         /// The version being imported.
         version: VersionId,
         /// The version's ancestors, newest first.
         ancestry: Vec<VersionId>,
-        /// The blocks to write.
         run: BlockRun,
     },
     /// Writes part of a list version as changes to its parent.
@@ -161,23 +158,15 @@ pub enum ShardCommand {
     },
     /// Marks a version as complete. The shard loads it into memory and returns its checksum.
     Seal {
-        /// The version's registry.
         registry: RegistryId,
-        /// The version to seal.
         version: VersionId,
         /// The version's ancestors, newest first.
         ancestry: Vec<VersionId>,
     },
     /// Deletes the staged blocks of a discarded version.
-    Drop {
-        /// The version's registry.
-        registry: RegistryId,
-        /// The discarded version.
-        version: VersionId,
-    },
+    Drop { registry: RegistryId, version: VersionId },
     /// Deletes blocks that no retained version needs. Each command scans part of the registry.
     Prune {
-        /// The registry to prune.
         registry: RegistryId,
         /// The versions to retain.
         keep: Vec<VersionId>,
@@ -187,10 +176,7 @@ pub enum ShardCommand {
         limit: u32,
     },
     /// After this entry, no check may be evaluated with a catalog older than `revision`.
-    Barrier {
-        /// The catalog revision.
-        revision: u64,
-    },
+    Barrier { revision: u64 },
     /// Binds a request ID to the request's content before any part of it is applied on any shard.
     #[serde(rename = "Claim")]
     ClaimRequest {
@@ -226,7 +212,6 @@ pub enum ShardCommand {
         /// The author.
         #[serde(rename = "by")]
         attribution: Attribution,
-        /// The wrapped command.
         command: Box<ShardCommand>,
     },
     /// Appends a router's audit records to the journal, the shard's queue for the audit archive.
@@ -289,9 +274,7 @@ pub struct Addition {
 /// The changes to one block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockEdit {
-    /// The block to edit.
     pub block: BlockId,
-    /// The numbers to add.
     pub add: Block,
     /// The numbers to remove. Disjoint from `add`.
     pub drop: Block,

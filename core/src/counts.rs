@@ -13,9 +13,7 @@ use crate::verdict::{Cause, Evaluation, Verdict};
 pub struct Counts {
     /// Phone numbers checked.
     pub checks: u64,
-    /// CLEAR verdicts.
     pub clear: u64,
-    /// LISTED verdicts.
     pub listed: u64,
     /// UNKNOWN verdicts, by cause.
     pub unknown: BTreeMap<String, u64>,
@@ -45,11 +43,8 @@ pub struct Counts {
 /// A counter that is also kept by hour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HourlyCounter {
-    /// CLEAR verdicts.
     Clear,
-    /// LISTED verdicts.
     Listed,
-    /// UNKNOWN verdicts.
     Unknown,
     /// Added opt-outs.
     OptOuts,
@@ -105,7 +100,6 @@ impl Counts {
         self.hours.get(&counter.key(hour)).copied().unwrap_or_default()
     }
 
-    /// Adds other counters to these.
     pub fn add(&mut self, other: &Counts) {
         let Counts {
             checks,
@@ -176,7 +170,6 @@ impl Counts {
         merge_map(&mut self.hours, hours);
     }
 
-    /// Whether nothing was counted.
     pub fn is_empty(&self) -> bool {
         *self == Counts::default()
     }

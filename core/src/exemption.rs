@@ -27,7 +27,6 @@ pub enum Basis {
     Purchase,
     /// An EBR from an inquiry.
     Inquiry,
-    /// Written consent.
     #[serde(rename = "Consent")]
     WrittenConsent,
     /// Consent that is not in writing. It can satisfy a consent policy, but overrides no listing. Needs cluster feature

@@ -57,7 +57,6 @@ pub enum FeedItem {
 pub struct OptOutChange {
     /// The tenant that owns the opt-out.
     pub tenant: TenantId,
-    /// The opt-out's registry.
     pub registry: RegistryId,
     /// The calls that the opt-out applies to.
     pub scope: Scope,
@@ -75,9 +74,7 @@ pub struct OptOutChange {
 /// The state of an opt-out after a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OptOutState {
-    /// The opt-out is active.
     Added,
-    /// The opt-out was explicitly removed.
     Removed,
     /// The opt-out reached its expiration time.
     Expired,
@@ -138,7 +135,6 @@ impl Topic {
 // === impl FeedEntry ===
 
 impl FeedEntry {
-    /// The number of events in this entry.
     pub fn event_count(&self) -> u64 {
         let count = |item: &FeedItem| match item {
             FeedItem::OptOuts(_, entries) | FeedItem::Changes(_, entries) => entries.len() as u64,

@@ -30,7 +30,6 @@ pub enum GateOutcome {
     Clear,
     /// The call is allowed, because these registries list the number but are not yet enforced for it.
     AllowedByRollout(Vec<RegistryId>),
-    /// The call is denied.
     Denied,
 }
 

@@ -11,7 +11,6 @@ use crate::ids::{Position, RegistryId, RequestId, TenantId};
 use crate::number::PhoneNumber;
 use crate::suppression::{Origin, Removal, Scope};
 
-/// One entry of a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JournalEntry {
     /// A router's encoded audit records, which are opaque to nodes.

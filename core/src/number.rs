@@ -65,7 +65,6 @@ pub enum NumberError {
     /// The input is empty or has only separators.
     #[error("no digits")]
     Empty,
-    /// More than [`MAX_QUERY_CHARS`] characters.
     #[error("longer than {MAX_QUERY_CHARS} characters")]
     TooLong,
     /// A non-ASCII character with no ASCII equivalent, including digits of other scripts.
@@ -83,10 +82,8 @@ pub enum NumberError {
     /// `'2015550100` or `="2015550100"`, which spreadsheets use to keep a number as text.
     #[error("starts with an apostrophe or equals sign: remove it")]
     SpreadsheetEscape,
-    /// The international prefix `00` instead of a plus sign.
     #[error("starts with 00: use a plus sign instead")]
     DoubleZero,
-    /// More than one phone number.
     #[error("more than one number")]
     MultipleNumbers,
     /// A character that is neither a digit nor a separator.
@@ -104,7 +101,6 @@ pub enum NumberError {
     /// More than 10 digits with no leading 1 and no plus sign, so the country is ambiguous.
     #[error("a number with more than 10 digits must start with a plus sign and country code")]
     CountryMissing,
-    /// An invalid country code, such as one that starts with 0.
     #[error("a country code cannot start with 0")]
     CountryCode,
     /// A trunk prefix after the country code, as in `+44 (0)20`. It is not part of the dialed number.
@@ -116,7 +112,6 @@ pub enum NumberError {
     /// A North American exchange is 2 to 9 and two more digits, and never ends in 11.
     #[error("not a North American exchange")]
     Exchange,
-    /// An integer that is not an E.164 number.
     #[error("not an E.164 number")]
     OutOfRange,
 }

@@ -18,7 +18,6 @@ const POINTS_PER_NODE: u32 = 64;
 /// A node that can take replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// The node's ID.
     pub node: NodeId,
     /// The node's failure zone.
     pub zone: String,

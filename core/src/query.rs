@@ -52,7 +52,6 @@ pub enum ShardQuery {
     },
     /// A page of a table, across all tenants, in key order.
     Table {
-        /// The table to read.
         table: Table,
         /// The pagination cursor: `next` from the previous page.
         #[serde(with = "serde_bytes")]
@@ -62,7 +61,6 @@ pub enum ShardQuery {
     Blocks {
         /// The registry that the version belongs to.
         registry: RegistryId,
-        /// The version to read.
         version: VersionId,
         /// The lowest block ID to return.
         from: BlockId,
@@ -73,7 +71,6 @@ pub enum ShardQuery {
     Cell(CellName),
     /// A page of a feed: the shard's retained events on one topic.
     Feed {
-        /// The feed to read.
         topic: Topic,
         /// Return the events after this position. `None` returns only the feed's bounds.
         after: Option<u64>,
@@ -192,7 +189,6 @@ pub enum SearchIndex {
     },
 }
 
-/// The response to a [`ShardQuery`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum QueryResponse {
     /// Suppressions, in the order of the index.
@@ -202,7 +198,6 @@ pub enum QueryResponse {
         /// Whether there are more.
         more: bool,
     },
-    /// Exemptions of a number.
     Exemptions(Vec<(Exemption, Option<Removal>)>),
     /// The results of an exemption search, ordered by phone number.
     FoundExemptions {
@@ -235,7 +230,6 @@ pub enum QueryResponse {
     },
     /// The oldest entries of the journal.
     Journal(JournalPage),
-    /// The value of a cell.
     Cell(CoordinationCell),
     /// A page of an event feed.
     Feed(FeedPage),
@@ -253,11 +247,9 @@ pub struct SuppressionEntry {
     #[serde(with = "serde_bytes")]
     #[serde(rename = "place")]
     pub sort_key: Vec<u8>,
-    /// The suppressed number.
     pub number: PhoneNumber,
     /// The internal (opt-out) registry that contains the suppression.
     pub registry: RegistryId,
-    /// The suppression.
     pub suppression: Suppression,
     /// The removal, if the suppression was removed.
     pub removal: Option<Removal>,
@@ -270,9 +262,7 @@ pub struct ExemptionEntry {
     #[serde(with = "serde_bytes")]
     #[serde(rename = "place")]
     pub sort_key: Vec<u8>,
-    /// The exempted number.
     pub number: PhoneNumber,
-    /// The exemption.
     pub exemption: Exemption,
     /// The revocation, if the exemption was revoked.
     pub removal: Option<Removal>,

@@ -26,22 +26,16 @@ pub enum Table {
 /// One complete row of a [`Table`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// A suppression.
     Suppression {
-        /// The suppressed number.
         number: PhoneNumber,
         /// The internal (opt-out) registry.
         registry: RegistryId,
-        /// The suppression.
         suppression: Suppression,
         /// The removal, if the suppression was removed.
         removal: Option<Removal>,
     },
-    /// An exemption.
     Exemption {
-        /// The exempted number.
         number: PhoneNumber,
-        /// The exemption.
         exemption: Exemption,
         /// The revocation, if the exemption was revoked.
         removal: Option<Removal>,
@@ -52,7 +46,6 @@ pub enum Record {
         tenant: TenantId,
         /// The day, UTC.
         day: Date,
-        /// The counters.
         counts: Box<Counts>,
     },
 }

@@ -61,7 +61,6 @@ pub struct ReleaseTooOldError {
     pub cluster_level: u32,
 }
 
-/// An error decoding a catalog.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenCatalogError {
     /// The catalog is from a cluster at a level that this release does not support.

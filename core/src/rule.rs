@@ -60,16 +60,12 @@ pub struct Rule {
 /// An invalid rule pattern.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PatternError {
-    /// The rule type is unknown.
     #[error("the rule type must be area_code, exchange, prefix or regex")]
     Type,
-    /// Not an area code.
     #[error("an area code must be 3 digits, such as 201, or + and a country code outside North America")]
     AreaCode,
-    /// Not an exchange.
     #[error("an exchange must be 3 digits starting with 2 to 9, such as 555")]
     Exchange,
-    /// Not a prefix.
     #[error("a prefix must be 6 digits (area code and exchange), such as 201555")]
     Prefix,
     /// Longer than allowed.
@@ -78,16 +74,13 @@ pub enum PatternError {
     /// Larger than allowed once compiled.
     #[error("this regular expression is too large: use fewer repetitions")]
     TooLarge,
-    /// The regular expression matches every number.
     #[error("this regular expression matches every number")]
     MatchesEverything,
-    /// The pattern matches no dialable number.
     #[error(
         "this regular expression matches no dialable number; it is matched against the E.164 form, such as \
          +12015550100, so for 201-555 start with ^\\+1201555"
     )]
     MatchesNothing,
-    /// Not a regular expression.
     #[error("invalid regular expression: {0}")]
     Regex(String),
 }
@@ -226,7 +219,6 @@ impl RuleSet {
         self.source.is_copy_of(rules)
     }
 
-    /// Returns the number of rules.
     pub fn len(&self) -> usize {
         self.rules.len()
     }

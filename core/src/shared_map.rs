@@ -25,7 +25,6 @@ pub struct SharedMap<K, V> {
 /// An entry that differs between two maps.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Difference<'m, K, V> {
-    /// The key.
     pub key: &'m K,
     /// The old value, or `None` if the key was added.
     pub before: Option<&'m V>,
@@ -42,7 +41,6 @@ struct Cursor<'m, K, V> {
 // === impl SharedMap ===
 
 impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
-    /// Returns the value for `key`.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -61,7 +59,6 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         Some(&mut Arc::make_mut(&mut Arc::make_mut(&mut self.pages)[page])[index].1)
     }
 
-    /// Returns whether the map contains `key`.
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,

@@ -22,7 +22,6 @@ use crate::webhook::Webhook;
 /// The tenant used when a request names none. It is created at cluster bootstrap.
 pub const DEFAULT_TENANT: &str = "default";
 
-/// The ID of [`DEFAULT_TENANT`].
 pub const DEFAULT_TENANT_ID: TenantId = TenantId(1);
 
 /// A tenant's record in the catalog.
@@ -74,9 +73,7 @@ pub enum Subscriptions {
 /// A set of area codes and country codes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AreaSet {
-    /// Every area.
     All,
-    /// Only the listed areas.
     #[serde(rename = "These")]
     Only(BTreeSet<Area>),
 }
@@ -162,7 +159,6 @@ impl Default for RequiredCoverage {
 // === impl AreaSet ===
 
 impl AreaSet {
-    /// Returns whether `area` is in the set.
     pub fn contains(&self, area: Area) -> bool {
         match self {
             AreaSet::All => true,

@@ -64,17 +64,13 @@ pub enum Reason {
     ConsumerOptOut,
     /// The company added the number to its internal DNC list.
     InternalSuppression,
-    /// A litigation list.
     LitigationList,
     /// A rule matches the number.
     MatchedSuppressionRule,
-    /// A state's registry.
     StateDncRegistry,
     /// A country's registry.
     FederalDncRegistry,
-    /// A wireless list.
     WirelessList,
-    /// A partner's list.
     PartnerList,
 }
 
@@ -117,7 +113,6 @@ pub struct Evaluation {
     pub valid_until_ms: Option<u64>,
     /// The consent on record for the call's brand.
     pub consent: Consent,
-    /// The number's line type.
     pub line_type: LineType,
 }
 
@@ -132,7 +127,6 @@ pub struct CallScope {
     pub campaign: Option<String>,
 }
 
-/// The time of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckTime {
     /// The UTC date, which determines the age of lists and business relationships.
@@ -157,7 +151,6 @@ pub struct Findings {
 pub struct OptOutFinding {
     /// The internal registry that contains the opt-out.
     pub registry: RegistryId,
-    /// The opt-out's ID.
     pub id: RequestId,
     /// The owning tenant.
     pub tenant: TenantId,

@@ -24,20 +24,15 @@ pub struct View {
     pub revision: u64,
     /// All registries, ordered by ID.
     pub registries: Vec<ViewRegistry>,
-    /// All tenants.
     pub tenants: Tenants,
-    /// All rules.
     pub rules: Arc<RuleSet>,
     /// Whether opt-outs may be missing because a restore is pending or unconfirmed.
     pub restore_unconfirmed: bool,
 }
 
-/// One registry in a view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ViewRegistry {
-    /// The registry's ID.
     pub id: RegistryId,
-    /// The registry's name.
     pub name: String,
     /// The type of list.
     pub kind: RegistryKind,
@@ -56,7 +51,6 @@ pub struct ViewRegistry {
 /// The version of a registry that serves checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActiveVersion {
-    /// The version's ID.
     pub id: VersionId,
     /// The coverage declared when the version was imported.
     pub coverage: Coverage,

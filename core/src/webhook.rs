@@ -8,12 +8,10 @@ use serde::{Deserialize, Serialize};
 use crate::ids::RequestId;
 use crate::registry::SealedKey;
 
-/// The maximum number of webhooks per tenant.
 pub const MAX_WEBHOOKS_PER_TENANT: usize = 20;
 /// The maximum number of webhooks per cluster. A single router delivers all of them.
 pub const MAX_WEBHOOKS: usize = 1_000;
 
-/// One webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Webhook {
     /// Distinguishes this webhook from an earlier one with the same name.

@@ -21,7 +21,6 @@ pub enum Error {
     /// The store is corrupt, but did not close in time to be moved aside.
     #[error("the corrupt store did not close; restart the node")]
     StoreNotClosed,
-    /// Consensus cannot start.
     #[error("failed to start Raft")]
     Host(#[from] dnc_consensus::HostError),
     /// The data directory and the meta group belong to different clusters.
@@ -45,20 +44,13 @@ pub enum Error {
     /// This release does not support the cluster's feature level.
     #[error(transparent)]
     ReleaseTooOld(#[from] ReleaseTooOldError),
-    /// A socket cannot be used.
     #[error("failed to use a listening socket")]
     Socket(#[from] std::io::Error),
-    /// The gRPC server failed.
     #[error("the node's gRPC server failed")]
     Serve(#[from] tonic::transport::Error),
     /// A background task exited before the node was stopped.
     #[error("{task} ended unexpectedly: {reason}")]
-    TaskExited {
-        /// The name of the task.
-        task: &'static str,
-        /// Why it exited.
-        reason: String,
-    },
+    TaskExited { task: &'static str, reason: String },
     /// The node was stopped during startup.
     #[error("stopped before it was ready")]
     Stopped,

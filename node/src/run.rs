@@ -163,7 +163,6 @@ fn handle_corruption(error: Error, card: Option<NodeCard>) -> Result<SessionEnd,
     Ok(SessionEnd::Corrupt { card, discard_approved: false })
 }
 
-/// The inputs of one session.
 struct Session<'a> {
     options: &'a Options,
     disk: &'a DiskMonitor,

@@ -39,7 +39,6 @@ pub enum Access {
     Guarded(Permission, Reach),
 }
 
-/// A permission of a role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Permission {
     /// `dnc:check`
@@ -139,7 +138,6 @@ const fn unauthenticated(method: &'static str, path: &'static str, weight: Weigh
     }
 }
 
-/// All endpoints.
 pub fn all() -> impl Iterator<Item = &'static Endpoint> {
     DECLARED.iter().chain(OTHERS)
 }

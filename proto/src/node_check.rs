@@ -10,7 +10,6 @@ const BYTES_PER_NUMBER: usize = 8;
 /// The part of a check request that is for one shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardCheck {
-    /// The shard's ID.
     pub shard: u32,
     /// The shard's generation (how often it was recovered without a quorum), as the router knows it.
     pub generation: u64,

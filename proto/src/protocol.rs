@@ -17,12 +17,10 @@ pub struct ProtocolVersions {
     newest: u32,
 }
 
-/// The text is not `OLDEST-NEWEST`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid protocol versions {0:?}: expected OLDEST-NEWEST")]
 pub struct ParseProtocolVersionsError(String);
 
-/// Two processes that have no protocol version in common.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "no common protocol version: this process supports {ours} and its peer supports {theirs}; upgrade the older one"

@@ -12,7 +12,6 @@ pub enum Error {
     /// The options contradict each other.
     #[error("invalid meta voter settings")]
     Options(#[from] MetaOptionsError),
-    /// The store cannot be used.
     #[error("failed to open the meta voter's store")]
     Store(#[from] StoreError),
     /// The store became read-only and did not close in time to be reopened.
@@ -29,23 +28,18 @@ pub enum Error {
     Listen {
         /// The service that the listener is for.
         service: &'static str,
-        /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// The gRPC server failed.
     #[error("the meta service failed")]
     Serve(#[source] tonic::transport::Error),
-    /// Replication cannot be started.
     #[error("failed to start Raft for the meta group")]
     Host(#[from] HostError),
-    /// The group cannot be started.
     #[error("failed to initialize the meta group")]
     Initialize(#[source] GroupError),
     /// The Raft replica stopped because its store or state machine failed.
     #[error("the meta group replica stopped: {0}")]
     ReplicaStopped(String),
-    /// A task of the voter panicked.
     #[error("a meta voter task failed")]
     Task(#[from] tokio::task::JoinError),
 }

@@ -86,10 +86,8 @@ pub enum MetaOptionsError {
     /// No voters, or too many.
     #[error("a meta group must have 1 to {MAX_VOTERS} voters, but {0} are listed")]
     VoterCount(usize),
-    /// A voter ID is listed twice.
     #[error("voter {0} is listed twice")]
     DuplicateVoter(u64),
-    /// This voter is not in the voter list.
     #[error("this is voter {0}, which is not in the voter list")]
     NotAVoter(u64),
     /// The bootstrap settings are out of range or inconsistent.

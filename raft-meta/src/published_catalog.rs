@@ -25,7 +25,6 @@ pub struct PublishedCatalog {
     too_old: OnceLock<ReleaseTooOldError>,
 }
 
-/// A notification to watchers.
 #[derive(Clone, Debug)]
 pub(crate) enum CatalogNotification {
     /// One change was applied.

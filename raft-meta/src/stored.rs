@@ -104,7 +104,6 @@ impl EntryId for u64 {
 // === impl Layout ===
 
 impl Layout {
-    /// Loads the catalog and its layout.
     pub(crate) fn load(state: &Keyspace) -> Result<(Catalog, Layout), LoadError> {
         let (mut encoded, mut parts) = (Vec::new(), 0);
         let collect = |_: &[u8], part: &[u8]| {

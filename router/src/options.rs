@@ -120,10 +120,8 @@ pub enum BadOptions {
     /// Tenant limits have no effect without authentication.
     #[error("tenant_limits apply to API keys and tokens, but authentication is off; enable it or remove the limits")]
     LimitsWithoutKeys,
-    /// `expected_cluster_id` is malformed.
     #[error("expected_cluster_id must be 32 hexadecimal digits, as shown by `dnc cluster status`")]
     BadClusterId,
-    /// The backup schedule is invalid.
     #[error("backup.schedule: {0}")]
     BadSchedule(#[from] ScheduleError),
     /// A limit exceeds its supported maximum.

@@ -47,7 +47,6 @@ const NOT_READY_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Where a router listens.
 #[derive(Debug)]
 pub struct Listeners {
-    /// For gRPC.
     pub grpc: std::net::TcpListener,
     /// For REST, metrics and probes.
     pub http: std::net::TcpListener,
@@ -60,19 +59,15 @@ pub struct Listeners {
 /// Why a router failed to start or exited.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The settings are invalid.
     #[error("invalid router settings")]
     Options(#[from] BadOptions),
     /// The key that encrypts list providers' credentials, or the backup key, cannot be read.
     #[error("failed to read an encryption key (secret_key_file or backup.key_file)")]
     Secrets(#[from] SecretKeyError),
-    /// The initial admin API key cannot be read.
     #[error("failed to load the initial admin API key")]
     AdminKey(#[from] ApiKeyFileError),
-    /// The keys that tokens are signed with cannot be read.
     #[error("failed to load the token signing keys (jwt.jwks)")]
     Jwks(#[from] JwksError),
-    /// The audit archive's settings are invalid.
     #[error("failed to load the audit log settings")]
     Audit(#[from] dnc_audit::Error),
     /// The SIP server cannot start.
@@ -90,7 +85,6 @@ pub enum Error {
     /// The configured addresses belong to different clusters.
     #[error(transparent)]
     Cluster(#[from] DiscoveryError),
-    /// A server failed.
     #[error("failed to serve {0}")]
     Serve(&'static str, #[source] Box<dyn std::error::Error + Send + Sync>),
 }

@@ -65,7 +65,6 @@ impl From<ListFile> for Upload {
 // === impl RouterClient ===
 
 impl RouterClient {
-    /// Connects to a router.
     pub async fn connect(address: SocketAddr) -> Result<RouterClient> {
         let channel = Endpoint::from_shared(url(address))?
             .connect_timeout(Duration::from_secs(5))
@@ -113,7 +112,6 @@ impl RouterClient {
         Ok(CheckServiceClient::new(self.channel()).check(self.request_for(tenant, request)?).await?.into_inner())
     }
 
-    /// Checks a number.
     pub async fn check(&self, number: PhoneNumber) -> Result<Verdict> {
         let response = self.check_text(&number.to_string()).await?;
         if response.phone_number != number.to_string() {
@@ -182,7 +180,6 @@ impl RouterClient {
         }
     }
 
-    /// Lists all registries.
     pub async fn registries(&self) -> Result<v1::ListRegistriesResponse, Status> {
         let mut client = RegistryServiceClient::new(self.channel());
         Ok(client.list_registries(self.request(v1::ListRegistriesRequest {})).await?.into_inner())

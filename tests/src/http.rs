@@ -19,9 +19,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// A fully buffered HTTP response.
 #[derive(Clone, Debug)]
 pub struct Response {
-    /// The status code.
     pub status: u16,
-    /// All headers.
     pub headers: HeaderMap,
     /// The whole body.
     pub body: Bytes,
@@ -98,7 +96,6 @@ impl Response {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// The body as JSON.
     pub fn json(&self) -> Result<serde_json::Value> {
         serde_json::from_slice(&self.body)
             .with_context(|| format!("the response with status {} is not JSON: {}", self.status, self.text()))

@@ -36,12 +36,10 @@ pub struct TestNumbers {
     pub writable: Vec<Vec<PhoneNumber>>,
 }
 
-/// One list file.
 #[derive(Clone, Debug)]
 pub struct ListFile {
     /// The file name, in the format of federal registry downloads: date, area code and an arbitrary suffix.
     pub name: String,
-    /// The file's contents.
     pub text: String,
 }
 
@@ -62,7 +60,6 @@ pub fn today() -> Date {
     jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date()
 }
 
-/// A list file for one area code.
 pub fn list_file(date: Date, area_code: u16, numbers: &[PhoneNumber]) -> ListFile {
     let mut text = String::new();
     for number in numbers {

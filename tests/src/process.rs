@@ -24,7 +24,6 @@ pub const TLS_CA_VAR: &str = "DNC_TLS__CA";
 pub enum Role {
     /// A member of the Raft group that stores the cluster's metadata.
     Meta,
-    /// A storage node.
     Node,
     /// A stateless process that serves clients.
     Router,

@@ -6,12 +6,10 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-/// The parameters of one run.
 #[derive(Clone, Debug)]
 pub struct RunConfig {
     /// The source of all randomness in the run.
     pub seed: u64,
-    /// The number of shards.
     pub shards: u32,
     /// The number of initial nodes.
     pub nodes: u32,
@@ -43,7 +41,6 @@ pub struct RunConfig {
 const ELECTION_SEED_PERIOD: u64 = 8;
 /// The number of meta voters.
 pub const VOTERS: u32 = 3;
-/// The number of routers.
 pub const ROUTERS: u32 = 2;
 /// The number of replicas per shard.
 pub const REPLICATION: u32 = 3;

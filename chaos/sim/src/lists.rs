@@ -32,7 +32,6 @@ const IMPORT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for the replicas to have a version.
 const READY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A list to import.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ImportRequest {
     /// Identifies the import across retries.

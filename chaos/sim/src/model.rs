@@ -63,7 +63,6 @@ pub struct CheckStart(u64);
 // === impl Model ===
 
 impl Model {
-    /// Creates an empty model.
     pub fn new(trace: Trace) -> Model {
         Model { trace, inner: Mutex::default() }
     }

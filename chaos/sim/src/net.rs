@@ -87,7 +87,6 @@ impl Endpoint {
         Ok(Endpoint { inner: Arc::new(inner) })
     }
 
-    /// The host's name.
     pub fn name(&self) -> &str {
         &self.inner.name
     }

@@ -46,7 +46,6 @@ struct Inner {
     replicas: Mutex<BTreeMap<ShardId, RunningReplica>>,
 }
 
-/// Returns the host name of a node.
 pub fn host_name(ordinal: u32) -> String {
     format!("n{ordinal}")
 }

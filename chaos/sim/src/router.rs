@@ -72,7 +72,6 @@ pub struct SimRouter {
     host: Host,
 }
 
-/// Returns the host name of a router.
 pub fn host_name(ordinal: u32) -> String {
     format!("r{ordinal}")
 }
@@ -159,7 +158,6 @@ impl SimRouter {
         self.host.world()
     }
 
-    /// The router's host name.
     pub fn name(&self) -> &str {
         self.host.name()
     }

@@ -44,7 +44,6 @@ pub struct SimNodeService {
 // === impl SimNodeService ===
 
 impl SimNodeService {
-    /// Creates the service for `node`.
     pub fn new(node: Node) -> SimNodeService {
         SimNodeService { node }
     }

@@ -29,7 +29,6 @@ const REMOVED: &str = "opt_out_removed";
 pub struct CompletedCheck {
     /// Unique to this check.
     pub call_id: String,
-    /// The checked number.
     pub number: PhoneNumber,
     /// CLEAR or LISTED.
     pub verdict: Verdict,

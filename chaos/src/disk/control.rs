@@ -22,7 +22,6 @@ pub enum ControlField {
 const FIELD_COUNT: usize = 4;
 const FIELD_BYTES: usize = 8;
 
-/// The control file of one process.
 #[derive(Clone, Debug)]
 pub struct ControlFile(PathBuf);
 
@@ -41,7 +40,6 @@ impl ControlFile {
         file.write_all_at(&value.to_ne_bytes(), offset(field)).context("write a control file")
     }
 
-    /// Reads one field.
     pub fn read(&self, field: ControlField) -> Result<i64> {
         let mut bytes = [0; FIELD_BYTES];
         let file = File::open(&self.0).context("open a control file")?;

@@ -91,7 +91,6 @@ pub fn by_name(name: &str) -> Option<&'static Scenario> {
 // === impl Scenario ===
 
 impl Scenario {
-    /// Returns the actions of the first round for `seed`.
     pub fn first_round(&self, seed: u64) -> Vec<Action> {
         (self.round)(&mut StdRng::seed_from_u64(seed))
     }

@@ -69,7 +69,6 @@ impl FilterGrowthWorkload {
         Ok(())
     }
 
-    /// Returns the workload's findings.
     pub fn finish(self) -> Findings {
         self.findings.snapshot()
     }

@@ -100,7 +100,6 @@ pub struct LocationArg {
     place: String,
 }
 
-/// Runs the subcommand.
 pub fn run(command: Command) -> crate::CommandFuture {
     Box::pin(async move {
         let bar = BackupProgressBar::default();

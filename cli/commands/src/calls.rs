@@ -94,7 +94,6 @@ struct ViolationsArgs {
     client_args: ClientArgs,
 }
 
-/// Runs the subcommand.
 pub fn run(args: CallsArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

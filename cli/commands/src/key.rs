@@ -115,7 +115,6 @@ enum RoleArg {
     Reader,
 }
 
-/// Runs the subcommand.
 pub fn run(args: KeyArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

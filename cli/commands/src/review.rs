@@ -46,7 +46,6 @@ struct DecisionArgs {
     client_args: ClientArgs,
 }
 
-/// Runs the subcommand.
 pub fn run(args: ReviewArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

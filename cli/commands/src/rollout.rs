@@ -39,7 +39,6 @@ enum Command {
     },
 }
 
-/// Runs the subcommand.
 pub fn run(args: RolloutArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

@@ -72,7 +72,6 @@ enum PatternKind {
     Regex,
 }
 
-/// Runs the subcommand.
 pub fn run(args: RuleArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

@@ -54,7 +54,6 @@ pub enum VersionCommand {
     },
 }
 
-/// Runs the subcommand.
 pub async fn run(command: VersionCommand) -> Result<ExitCode> {
     match command {
         VersionCommand::Versions { name, client_args } => {

@@ -175,7 +175,6 @@ impl RequestOptions {
     }
 }
 
-/// Runs the subcommand.
 pub fn run(args: WebhookArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

@@ -12,7 +12,6 @@ use tonic::Status;
 pub struct Credentials {
     /// The CA that verifies the certificates of `https://` routers.
     pub ca: Option<CaFile>,
-    /// The API key.
     pub key: Option<String>,
     /// The tenant to act for.
     pub tenant: Option<String>,

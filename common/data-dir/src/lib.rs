@@ -71,7 +71,6 @@ pub enum OwnershipError {
     /// Another process owns the directory.
     #[error("data directory {} belongs to {theirs}, but this process is {ours}: {OWN_DIR_ADVICE}", .dir.display())]
     OtherOwner {
-        /// The data directory.
         dir: PathBuf,
         /// The directory's owner.
         theirs: Owner,
@@ -81,7 +80,6 @@ pub enum OwnershipError {
     /// The directory contains backups, which must not be mixed with other data.
     #[error("directory {} contains backups, but this process is {ours}: {OWN_DIR_ADVICE}", .dir.display())]
     Backups {
-        /// The data directory.
         dir: PathBuf,
         /// This process.
         ours: Owner,
@@ -93,7 +91,6 @@ pub enum OwnershipError {
         .dir.display()
     )]
     NewerFormat {
-        /// The data directory.
         dir: PathBuf,
         /// The release that wrote it.
         release: String,
@@ -105,7 +102,6 @@ pub enum OwnershipError {
         .dir.display()
     )]
     OtherCluster {
-        /// The data directory.
         dir: PathBuf,
         /// The cluster that the directory's data belongs to.
         cluster: ClusterId,
@@ -114,16 +110,13 @@ pub enum OwnershipError {
         /// This process.
         ours: Owner,
     },
-    /// The directory belongs to a node that is already running.
     #[error(
         "data directory {} belongs to node {node}, which is already running at {address}, so this process cannot \
          use it: {OWN_DIR_ADVICE}",
         .dir.display()
     )]
     AlreadyRunning {
-        /// The data directory.
         dir: PathBuf,
-        /// The running node.
         node: NodeId,
         /// The running node's address.
         address: String,

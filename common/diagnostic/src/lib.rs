@@ -75,7 +75,6 @@ impl Reason {
         self
     }
 
-    /// Adds the message.
     pub fn message(self, message: impl Into<String>) -> Diagnostic {
         Diagnostic { code: self.code, message: message.into(), params: self.params }
     }

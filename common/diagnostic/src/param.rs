@@ -34,7 +34,6 @@ pub enum Value {
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Message, Serialize)]
 #[serde(transparent)]
 pub struct TextList {
-    /// The strings.
     #[prost(string, repeated, tag = "1")]
     pub items: Vec<String>,
 }

@@ -11,10 +11,8 @@ const MAX_FILE_BYTES: usize = 4_096;
 /// Why an API key, such as the initial admin key, could not be read from its file.
 #[derive(Debug, thiserror::Error)]
 pub enum ApiKeyFileError {
-    /// The file cannot be read.
     #[error("failed to read the key file {}", .0.display())]
     Read(PathBuf, #[source] std::io::Error),
-    /// The file does not contain a valid key.
     #[error("the key file {} does not contain a valid API key", .0.display())]
     Malformed(PathBuf, #[source] ParseApiKeyError),
 }

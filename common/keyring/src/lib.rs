@@ -40,7 +40,6 @@ pub struct SealedMessage {
 /// Why a key file could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
-    /// The file cannot be read.
     #[error("cannot read key file {}", .0.display())]
     Read(PathBuf, #[source] std::io::Error),
     /// The file is empty or contains something other than keys.

@@ -44,7 +44,6 @@ pub enum SecretKeyError {
 /// Why a credential could not be encrypted or decrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SecretError {
-    /// This router has no key to encrypt with.
     #[error("this router has no secret key to encrypt credentials with: set secret_key_file or {SECRET_KEY_ENV}")]
     NoSecretKey,
     /// The credential was encrypted with another key or for another registry, or has been modified.
@@ -84,7 +83,6 @@ impl Secrets {
         }
     }
 
-    /// Whether a secret key is available.
     pub fn has_key(&self) -> bool {
         !self.0.is_empty()
     }

@@ -22,13 +22,10 @@ pub enum LocationError {
     /// The text cannot be parsed as an absolute URL.
     #[error("expected a URL, such as file:///path/to/directory or s3://bucket/prefix")]
     NotAUrl,
-    /// The scheme is not supported.
     #[error("the URL must start with file://, http://, https://, s3:// or sftp://")]
     UnsupportedScheme,
-    /// A `file://` URL without an absolute local path.
     #[error("a file:// URL needs an absolute path, such as file:///var/lists")]
     NotLocalPath,
-    /// No host or bucket.
     #[error("the URL has no host or bucket")]
     NoHost,
     /// The URL contains a password, which anyone could then read.

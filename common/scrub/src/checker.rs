@@ -23,7 +23,6 @@ pub trait Checker: Send + Sync {
     fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>>;
 }
 
-/// A failed check.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct CheckError {

@@ -53,7 +53,6 @@ pub enum ScrubMode {
     Annotate,
 }
 
-/// The parameters of one scrub.
 #[derive(Clone, Debug)]
 pub struct Scrub {
     /// The scrub's ID, from [`new_id`]. It is the `call_id` of all its checks in the audit log.
@@ -94,12 +93,10 @@ pub enum Error {
     /// The results could not be written.
     #[error("cannot write the results: {0}")]
     Output(io::Error),
-    /// The scrub was canceled.
     #[error("the scrub was interrupted; run it again")]
     Canceled,
 }
 
-/// A new scrub ID.
 pub fn new_id() -> String {
     format!("scrub-{}", uuid::Uuid::now_v7())
 }

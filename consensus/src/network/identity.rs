@@ -37,7 +37,6 @@ pub(crate) struct Envelope {
     pub(crate) protocol: ProtocolVersions,
 }
 
-/// The sender of an RPC.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RpcSender {
     id: NodeId,

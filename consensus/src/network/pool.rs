@@ -43,7 +43,6 @@ pub(crate) enum TrafficClass {
     Control,
     /// Log entries.
     Append,
-    /// Snapshots.
     Snapshot,
 }
 

@@ -58,7 +58,6 @@ pub struct Block {
     key: BlockKey,
 }
 
-/// An error opening a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenBlockError {
     /// The file was modified, or the key belongs to another block.

@@ -26,10 +26,7 @@ pub struct Entry {
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum LogEvent {
     /// A cluster started writing to this log.
-    Opened {
-        /// The cluster ID.
-        cluster: String,
-    },
+    Opened { cluster: String },
     /// A block of records was archived.
     Block(BlockEntry),
     /// Records are missing.
@@ -62,7 +59,6 @@ pub struct Partition {
     pub tenant: String,
     /// The UTC date of the records.
     pub day: Date,
-    /// The kind of the records.
     pub kind: RecordKind,
 }
 
@@ -87,7 +83,6 @@ pub struct BlockEntry {
     /// The partition that contains the block.
     #[serde(flatten)]
     pub partition: Partition,
-    /// The number of records.
     pub records: u64,
     /// The Merkle root of the records.
     #[serde(with = "text")]
@@ -139,7 +134,6 @@ pub enum GapCause {
     Lost,
 }
 
-/// An error parsing a [`RecordKind`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("must be checks, changes or calls")]
 pub struct ParseRecordKindError;
@@ -161,7 +155,6 @@ impl Entry {
 // === impl RecordKind ===
 
 impl RecordKind {
-    /// Every record kind.
     pub const ALL: [RecordKind; 3] = [RecordKind::Checks, RecordKind::Changes, RecordKind::Calls];
 
     /// Returns the serialized name.

@@ -19,7 +19,6 @@ pub type Hash = [u8; 32];
 pub struct Tree {
     /// The number of leaves.
     pub size: u64,
-    /// The root hash.
     #[serde(with = "serde_bytes")]
     pub root: Hash,
 }
@@ -29,7 +28,6 @@ pub fn sha256(bytes: &[u8]) -> Hash {
     Sha256::digest(bytes).into()
 }
 
-/// The hash of a leaf.
 pub fn leaf(bytes: &[u8]) -> Hash {
     Sha256::new().chain_update([0]).chain_update(bytes).finalize().into()
 }

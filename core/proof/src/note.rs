@@ -35,10 +35,8 @@ pub struct SigningKey {
 /// An invalid public key or key name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoteKeyError {
-    /// The text is not an encoded public key.
     #[error("invalid public key: expected one line of the form name+8 hexadecimal digits+base64")]
     Malformed,
-    /// The name is empty or contains a forbidden character.
     #[error("a key name must not be empty or contain spaces or a plus sign")]
     InvalidName,
 }

@@ -90,7 +90,6 @@ pub struct VerifiedRecord<'a> {
 /// An error parsing or verifying a proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProofError {
-    /// The file is not in the proof format.
     #[error("not a valid proof in the format {FORMAT}")]
     Malformed,
     /// The checkpoint is not valid for the log's key.

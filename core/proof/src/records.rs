@@ -113,7 +113,6 @@ impl LeafBuffer {
 // === impl Records ===
 
 impl Records {
-    /// Returns the number of records.
     pub fn len(&self) -> usize {
         self.numbers.len()
     }
@@ -154,7 +153,6 @@ impl Records {
         })
     }
 
-    /// All records.
     pub fn iter(&self) -> impl Iterator<Item = Record<'_>> {
         self.heads().flat_map(move |Head { at_ms, micros, context, id, rows }| {
             rows.map(move |row| {
@@ -235,7 +233,6 @@ impl RecordsBuilder {
         self.text_bytes
     }
 
-    /// Adds a record.
     pub fn push(&mut self, record: &Record<'_>) {
         let context = intern(&mut self.contexts, &mut self.records.contexts, &mut self.text_bytes, record.context);
         let outcome = intern(&mut self.outcomes, &mut self.records.outcomes, &mut self.text_bytes, record.outcome);
@@ -259,7 +256,6 @@ impl RecordsBuilder {
         }
     }
 
-    /// Returns the collected records.
     pub fn finish(self) -> Records {
         self.records
     }

@@ -96,7 +96,6 @@ impl fmt::Display for KeyId {
     }
 }
 
-/// The string is not a valid key ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a key ID (16 hexadecimal digits, as shown by `dnc key list`), not the key itself")]
 pub struct ParseKeyIdError;

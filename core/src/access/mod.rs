@@ -114,7 +114,6 @@ pub enum AccessDeniedError {
 // === impl Role ===
 
 impl Role {
-    /// Every role.
     pub const ALL: [Role; 6] =
         [Role::Admin, Role::Compliance, Role::Telephony, Role::Security, Role::Operator, Role::Reader];
 
@@ -166,7 +165,6 @@ impl FromStr for Role {
 // === impl Permission ===
 
 impl Permission {
-    /// Every permission.
     pub const ALL: [Permission; 7] = [
         Permission::Check,
         Permission::Read,
@@ -205,7 +203,6 @@ impl Principal {
         std::iter::once(self.role).chain(self.other_roles.iter().copied())
     }
 
-    /// Checks that this principal has the required access.
     pub fn check(&self, required: Access) -> Result<(), AccessDeniedError> {
         let Access { permission, scope } = required;
         if !self.roles().any(|role| role.permissions().contains(&permission)) {

@@ -49,7 +49,6 @@ pub struct TooManyBlocksError {
 // === impl BlockBuilder ===
 
 impl BlockBuilder {
-    /// Creates an empty builder.
     pub fn new() -> Self {
         Self { lines: Lines::List(Vec::new()) }
     }

@@ -55,15 +55,12 @@ pub enum Change {
     /// Marks a node as serving, draining or lost.
     #[serde(rename = "SetDuty")]
     SetNodeMode {
-        /// The node to update.
         node: NodeId,
-        /// The new mode.
         #[serde(rename = "duty")]
         mode: NodeMode,
     },
     /// Removes a node that has no replicas. Its ID is never reused.
     RetireNode {
-        /// The node to remove.
         node: NodeId,
     },
     /// Starts a rebalancing plan. Only one plan can run at a time.
@@ -96,7 +93,6 @@ pub enum Change {
     },
     /// Stops a plan from starting further moves.
     CancelPlan {
-        /// The plan's ID.
         id: RequestId,
     },
     /// Reports that a node's data is corrupt or lost. The node requests to rejoin under a new ID.
@@ -119,11 +115,9 @@ pub enum Change {
         /// The ID of the new data directory, whose node must already be registered.
         incarnation: u128,
     },
-    /// Adds a registry.
     CreateRegistry(NewRegistry),
     /// Replaces a registry's settings.
     UpdateRegistry {
-        /// The registry to update.
         registry: RegistryId,
         /// The resource version that the update is based on, to detect lost updates.
         edition: u64,
@@ -132,12 +126,10 @@ pub enum Change {
     },
     /// Retires a registry. The proposer must have verified that it has no active opt-outs.
     RetireRegistry {
-        /// The registry to retire.
         registry: RegistryId,
     },
     /// Starts a new list version, with the active version as its parent.
     BeginVersion {
-        /// The version's registry.
         registry: RegistryId,
         /// Identifies the import, so that a retry gets the same version.
         #[serde(rename = "load")]
@@ -147,18 +139,14 @@ pub enum Change {
     },
     /// Records that a version is complete on all shards. Checks do not use it yet.
     SealVersion {
-        /// The version's registry.
         registry: RegistryId,
-        /// The version to seal.
         version: VersionId,
         /// The version's coverage, counts and checksum.
         content: ContentSummary,
     },
     /// Makes checks use a sealed version: a new one, or an earlier one for a rollback.
     Activate {
-        /// The version's registry.
         registry: RegistryId,
-        /// The version to activate.
         version: VersionId,
         /// The version expected to be active now (compare-and-set).
         from: Option<VersionId>,
@@ -168,22 +156,18 @@ pub enum Change {
     /// Makes nodes load a sealed version into memory, so that it can be activated.
     #[serde(rename = "Summon")]
     Preload {
-        /// The version's registry.
         registry: RegistryId,
         /// The version to load, or `None` to cancel the request.
         version: Option<VersionId>,
     },
     /// Marks a version for deletion.
     Discard {
-        /// The version's registry.
         registry: RegistryId,
-        /// The version to discard.
         version: VersionId,
     },
     /// Removes discarded versions from the catalog, after the shards have pruned their blocks.
     #[serde(rename = "Forget")]
     RemoveDiscarded {
-        /// The registry of the versions.
         registry: RegistryId,
         /// The versions that the prune looked for.
         versions: BTreeSet<VersionId>,
@@ -191,7 +175,6 @@ pub enum Change {
         #[serde(rename = "holding")]
         still_stored: BTreeSet<VersionId>,
     },
-    /// Adds a tenant.
     CreateTenant {
         /// Unique name.
         name: String,
@@ -200,30 +183,24 @@ pub enum Change {
     },
     /// Changes a tenant's list subscriptions and required coverage.
     UpdateTenant {
-        /// The tenant to update.
         tenant: TenantId,
         /// The resource version that the update is based on, to detect lost updates.
         edition: u64,
         /// The new subscriptions and required coverage.
         terms: ListTerms,
     },
-    /// Adds a rule.
     AddRule(Rule),
-    /// Removes a rule.
     RemoveRule {
-        /// The rule's ID.
         rule: RequestId,
     },
     /// Acquires or renews the exclusive right to sync a registry.
     ClaimSync {
-        /// The registry to sync.
         registry: RegistryId,
         /// The claiming router and the claim's expiration time.
         claim: Claim,
     },
     /// Records the outcome of a sync or an import.
     EndSync {
-        /// The registry that was synced.
         registry: RegistryId,
         /// The outcome.
         record: SyncRecord,
@@ -232,19 +209,16 @@ pub enum Change {
     },
     /// Schedules a registry's next sync.
     ScheduleSync {
-        /// The registry to sync.
         registry: RegistryId,
         /// The time of the sync, in Unix milliseconds.
         next_ms: u64,
     },
     /// Starts restoring a backup into an empty cluster. Nothing else can be created until the restore finishes.
     BeginRestore {
-        /// The backup's ID.
         backup: RequestId,
     },
     /// Stages part of the backup's catalog. It has no effect until `FinishRestore`.
     RestorePart {
-        /// The backup's ID.
         backup: RequestId,
         /// One tenant, registry or rule.
         part: RestorePart,
@@ -271,7 +245,6 @@ pub enum Change {
     },
     /// Updates the addresses, zone and release of a registered node. Never creates a node.
     Announce {
-        /// The node's ID.
         node: NodeId,
         /// The ID of the node's data directory.
         incarnation: u128,
@@ -287,7 +260,6 @@ pub enum Change {
     /// Raises the cluster's feature level by 1. The proposer must have verified that all meta voters and routers
     /// support it. The catalog verifies the nodes.
     RaiseLevel {
-        /// The new level.
         to: u32,
     },
     /// Sets or removes a cap on the feature level.
@@ -312,7 +284,6 @@ pub enum Change {
     },
     /// Revokes an API key immediately.
     RevokeKey {
-        /// The key to revoke.
         key: KeyId,
         /// The proposer's time, in Unix milliseconds.
         now_ms: u64,
@@ -322,7 +293,6 @@ pub enum Change {
         /// Who made the change, for the audit log.
         #[serde(rename = "by")]
         actor: Actor,
-        /// The wrapped change.
         change: Box<Change>,
     },
     /// Starts recording checks and changes in an audit log.
@@ -340,7 +310,6 @@ pub enum Change {
     },
     /// Changes a tenant's audit recording and retention settings.
     SetAuditPolicy {
-        /// The tenant to update.
         tenant: TenantId,
         /// The resource version that the update is based on, to detect lost updates.
         edition: u64,
@@ -349,7 +318,6 @@ pub enum Change {
     },
     /// Sets the percentage of numbers for which the gate (the allow/deny endpoint) enforces a registry for a tenant.
     SetRollout {
-        /// The tenant to update.
         tenant: TenantId,
         /// The registry being rolled out.
         registry: RegistryId,
@@ -360,7 +328,6 @@ pub enum Change {
     SetWebhook {
         /// The webhook's owner.
         tenant: TenantId,
-        /// The webhook's name.
         name: String,
         /// The complete configuration.
         webhook: Box<Webhook>,
@@ -369,7 +336,6 @@ pub enum Change {
     RemoveWebhook {
         /// The webhook's owner.
         tenant: TenantId,
-        /// The webhook's name.
         name: String,
     },
     /// Changes settings of a tenant. From feature level 5 it replaces `UpdateTenant`, `SetAuditPolicy` and
@@ -401,14 +367,12 @@ pub enum Change {
     /// Announces that a registry's list expires soon or has expired, once a day at most. Needs feature level 5.
     #[serde(rename = "NoteExpiry")]
     RecordExpiryNotice {
-        /// The list's registry.
         registry: RegistryId,
         /// The notice. Its revision is filled in when the change is applied.
         notice: ExpiryNotice,
     },
 }
 
-/// A registry to be added.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewRegistry {
     /// Unique name.
@@ -474,28 +438,24 @@ pub enum Decision {
     },
     /// The change was applied to this node.
     Node {
-        /// The node's ID.
         id: NodeId,
         /// A catalog revision that includes the change.
         revision: u64,
     },
     /// The registry was created.
     Registry {
-        /// The registry's ID.
         id: RegistryId,
         /// A catalog revision that includes the change.
         revision: u64,
     },
     /// The tenant was created.
     Tenant {
-        /// The tenant's ID.
         id: TenantId,
         /// A catalog revision that includes the change.
         revision: u64,
     },
     /// A version was started and can receive data.
     Version {
-        /// The new version's ID.
         id: VersionId,
         /// The version that the new one is based on.
         parent: Option<VersionId>,

@@ -64,9 +64,7 @@ pub struct Catalog {
     /// Rebalancing plans, node modes and node repairs.
     #[serde(rename = "moves")]
     pub rebalance: RebalanceState,
-    /// All registries, by ID.
     pub registries: BTreeMap<RegistryId, Registry>,
-    /// All tenants.
     pub tenants: Tenants,
     /// All blocking rules, by ID.
     pub rules: SharedMap<RequestId, Arc<Rule>>,
@@ -174,7 +172,6 @@ impl Catalog {
         self.tenants.get_by_name(name).map(Arc::as_ref)
     }
 
-    /// The active version of a registry.
     pub fn active(&self, registry: RegistryId) -> Option<VersionId> {
         self.registries.get(&registry)?.active
     }

@@ -12,7 +12,6 @@ use crate::ids::{NodeId, RequestId, ShardId};
 pub const MAX_MOVES: usize = 16_384;
 /// The maximum number of finished plans to retain.
 pub const MAX_FINISHED_PLANS: usize = 50;
-/// The maximum length of a plan's reason.
 pub const MAX_PLAN_REASON_BYTES: usize = 256;
 
 /// The desired state of a node.
@@ -43,9 +42,7 @@ pub enum RepairState {
 /// The transfer of one replica from one node to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Move {
-    /// The replica's shard.
     pub shard: ShardId,
-    /// The destination node.
     pub to: NodeId,
     /// The source node. If the move rebuilds a replica that was lost in an unsafe quorum recovery, this is the label of
     /// the vacant slot: the lost node's ID, or an ID that no node has.
@@ -103,7 +100,6 @@ pub struct FinishedPlan {
     pub ended_ms: u64,
 }
 
-/// The cluster's rebalancing state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RebalanceState {
     /// The plan in progress.

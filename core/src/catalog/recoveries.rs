@@ -12,13 +12,11 @@ use crate::ids::{NodeId, Position, RequestId, ShardId};
 /// The maximum number of recoveries in a cluster's lifetime. Records are never deleted, so they need a bound.
 pub const MAX_RECOVERIES: usize = 100;
 
-/// The maximum length of a recovery's reason.
 pub const MAX_RECOVERY_REASON_BYTES: usize = 1_024;
 
 /// The surviving replica that a shard restarts from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Survivor {
-    /// The shard to recover.
     pub shard: ShardId,
     /// The replica's node. If several replicas survive, this is the one with the newest log.
     pub node: NodeId,
@@ -111,7 +109,6 @@ impl Recoveries {
         lost.into_iter().find(|(_, candidate)| **candidate == incarnation).map(|(node, _)| *node)
     }
 
-    /// The recoveries of a shard.
     pub fn for_shard(&self, shard: ShardId) -> impl Iterator<Item = (&Recovery, &Survivor)> {
         self.past.iter().flat_map(move |recovery| {
             recovery

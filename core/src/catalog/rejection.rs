@@ -22,20 +22,16 @@ pub enum CatalogRejection {
     )]
     #[serde(rename = "BadFounding")]
     InvalidBootstrap,
-    /// The registry name is taken.
     #[error("a different registry with this name already exists")]
     NameTaken,
-    /// The name is invalid.
     #[error("{0}")]
     #[serde(rename = "BadName")]
     InvalidName(String),
     /// The named resource is at its limit.
     #[error("the catalog has reached its limit on {0}")]
     Full(String),
-    /// No such registry.
     #[error("no such registry")]
     UnknownRegistry,
-    /// No such version.
     #[error("no such version; `dnc registry versions` lists them")]
     UnknownVersion,
     /// A version operation targeted an opt-out registry, which has no versions.
@@ -54,7 +50,6 @@ pub enum CatalogRejection {
     /// The version is the parent of a version that is being staged.
     #[error("an import in progress is based on this version")]
     IsParent,
-    /// The registry is retired.
     #[error("this registry was retired")]
     Retired,
     /// The registry cannot be retired, because the named tenant requires its coverage.
@@ -69,20 +64,15 @@ pub enum CatalogRejection {
     #[error("it was modified by another request; reload it and try again")]
     #[serde(rename = "Edited")]
     ConcurrentChange,
-    /// No such tenant.
     #[error("no such tenant")]
     UnknownTenant,
-    /// The tenant name is taken.
     #[error("a different tenant with this name already exists")]
     TenantNameTaken,
-    /// The registry belongs to another tenant.
     #[error("this registry belongs to another tenant")]
     #[serde(rename = "NotTheirs")]
     OtherTenant,
-    /// No such rule.
     #[error("no such rule")]
     UnknownRule,
-    /// The rule ID is taken.
     #[error("a different rule with this ID already exists")]
     RuleIdTaken,
     /// The rule is invalid. Routers validate rules, so this indicates a bug.
@@ -102,7 +92,6 @@ pub enum CatalogRejection {
     /// The active version and its predecessor cannot be discarded.
     #[error("this version is active or was active a moment ago, so it cannot be discarded")]
     IsActive,
-    /// The version was discarded.
     #[error("this version was discarded")]
     IsDiscarded,
     /// A different shard map is already in place.
@@ -112,7 +101,6 @@ pub enum CatalogRejection {
     #[error("the shard map does not match the cluster")]
     #[serde(rename = "BadShardMap")]
     InvalidShardMap,
-    /// No such node.
     #[error("there is no node {0}")]
     UnknownNode(NodeId),
     /// A serving node cannot be retired.
@@ -130,24 +118,19 @@ pub enum CatalogRejection {
     /// The node has no repair in the state that this change requires.
     #[error("node {0} has not requested to discard its data, or was already replaced")]
     NoRepair(NodeId),
-    /// A rebalancing plan is in progress.
     #[error("another plan is in progress; wait for it or cancel it")]
     #[serde(rename = "PlanUnderWay")]
     PlanInProgress,
-    /// The plan cannot be executed.
     #[error("invalid plan: {0}")]
     #[serde(rename = "BadPlan")]
     InvalidPlan(String),
-    /// No such plan.
     #[error("no such plan")]
     UnknownPlan,
     /// A backup can be restored only into an empty cluster.
     #[error("the cluster is not empty: {0}; restore the backup into a new cluster")]
     NotEmpty(String),
-    /// The change is not allowed during a restore.
     #[error("the cluster is being restored from a backup; no other changes are allowed until the restore finishes")]
     Restoring,
-    /// No restore of this backup was started.
     #[error("no restore of this backup is in progress")]
     NoRestore,
     /// The backup's catalog is inconsistent or exceeds a limit.
@@ -173,10 +156,8 @@ pub enum CatalogRejection {
     #[error("cannot recover: {0}")]
     #[serde(rename = "BadRecovery")]
     InvalidRecovery(String),
-    /// No such voter.
     #[error("there is no meta voter {0}")]
     UnknownVoter(u64),
-    /// The meta voter cannot be replaced, for the given reason.
     #[error("cannot replace meta voter {0}: {1}")]
     #[serde(rename = "VoterStays")]
     VoterNotReplaced(u64, String),
@@ -187,14 +168,11 @@ pub enum CatalogRejection {
     )]
     #[serde(rename = "LevelStays")]
     LevelNotRaised {
-        /// The cluster's current level.
         #[serde(rename = "now")]
         current: u32,
-        /// The requested level.
         #[serde(rename = "asked")]
         requested: u32,
     },
-    /// The feature level can never be lowered.
     #[error("the cluster's feature level is already {0} and cannot be lowered")]
     #[serde(rename = "LevelRaised")]
     LevelAlreadyRaised(u32),
@@ -222,13 +200,11 @@ pub enum CatalogRejection {
          members (see `dnc cluster upgrade`)"
     )]
     LevelTooLow {
-        /// The cluster's current level.
         #[serde(rename = "now")]
         current: u32,
         /// The lowest level that supports the change.
         needed: u32,
     },
-    /// No such key.
     #[error("there is no API key with this ID")]
     UnknownKey,
     /// An expired or revoked key cannot be rotated.
@@ -258,10 +234,8 @@ pub enum CatalogRejection {
     /// This registry type cannot be rolled out gradually.
     #[error("litigation lists and opt-outs are always enforced")]
     AlwaysEnforced,
-    /// No such webhook.
     #[error("there is no webhook of this name")]
     UnknownWebhook,
-    /// Another webhook has this name.
     #[error("a webhook with this name already exists")]
     WebhookNameTaken,
     /// The tenant has used up its share of the named resource.

@@ -16,7 +16,6 @@ use crate::tenant::{Tenant, Tenants};
 /// The staged catalog content of a restore in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingRestore {
-    /// The backup's ID.
     pub backup: RequestId,
     /// The tenants staged so far.
     pub tenants: Tenants,
@@ -30,18 +29,15 @@ pub struct PendingRestore {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "one part is handled at a time")]
 pub enum RestorePart {
-    /// A tenant.
     Tenant(Tenant),
     /// A registry. It has at most its active version, which must be complete and have no parent.
     Registry(Box<Registry>),
-    /// A rule.
     Rule(Rule),
 }
 
 /// The permanent record of a completed restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreRecord {
-    /// The backup's ID.
     pub backup: RequestId,
     /// The ID of the source cluster.
     pub cluster: u128,

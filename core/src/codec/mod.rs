@@ -30,10 +30,8 @@ const VERSION: u8 = 4;
 /// The bytes cannot be decoded as the expected type.
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
-    /// The input is empty.
     #[error("encoded value is empty")]
     Empty,
-    /// The value uses a newer codec version.
     #[error(
         "encoded value has version {0}, but this release supports versions up to {VERSION}: a newer release wrote it"
     )]
@@ -44,7 +42,6 @@ pub enum CodecError {
     /// MessagePack decoding failed.
     #[error("encoded value is damaged or requires a newer release")]
     Corrupt(#[source] rmp_serde::decode::Error),
-    /// Codec 3 (bincode) decoding failed.
     #[error("encoded value of codec 3 is damaged")]
     CorruptCodec3(#[source] bincode::error::DecodeError),
     /// Extra bytes follow the value.

@@ -42,10 +42,7 @@ pub enum ShardReply {
         entries: u64,
     },
     /// The exemption is active.
-    Granted {
-        /// The exemption's ID.
-        id: RequestId,
-    },
+    Granted { id: RequestId },
     /// Exemptions were revoked.
     Revoked {
         /// The number of exemptions revoked.
@@ -119,20 +116,17 @@ pub enum ShardRejection {
     /// Blocks were sent for a version that is already complete.
     #[error("this version is sealed and accepts no more data")]
     Sealed,
-    /// The version was discarded.
     #[error("this version was discarded")]
     Dropped,
     /// The staged or edited blocks are out of order, out of range, or belong to another shard.
     #[error("a run's blocks must be in order, within its range and in this shard")]
     #[serde(rename = "BadRun")]
     InvalidBlocks,
-    /// The number's block belongs to another shard.
     #[error("this number belongs to another shard")]
     WrongShard,
     /// The ID belongs to a different request. Treating this one as a retry would silently skip it.
     #[error("this request ID was already used for a different request; use a new ID for each request")]
     RequestReused,
-    /// The number has too many entries.
     #[error("a number can have at most {0} entries in a registry")]
     TooManyEntries(u32),
     /// The batch is empty or too large.

@@ -15,7 +15,6 @@ pub fn mix(value: u64) -> u64 {
 }
 
 impl Random {
-    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }

@@ -20,17 +20,13 @@ pub struct Regions {
 /// An invalid area specification for a registry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RegionError {
-    /// The input is not an area code, a country or a state.
     #[error(
         "invalid area `{0}`: expected an area code such as 201, a country such as +44 or GB, or a state such as US-TX"
     )]
     Unknown(String),
-    /// The input is outside the registry's jurisdiction.
     #[error("`{input}` is outside this registry's jurisdiction, {jurisdiction}{hint}")]
     Outside {
-        /// The rejected input.
         input: String,
-        /// The registry's jurisdiction.
         jurisdiction: Jurisdiction,
         /// A message suffix that suggests the state a 2-letter code may have meant, or empty.
         hint: String,

@@ -36,13 +36,10 @@ pub enum NamePatternError {
     /// The pattern exceeds the length limit.
     #[error("longer than {MAX_BYTES} bytes")]
     TooLong,
-    /// The pattern has no placeholder or wildcard.
     #[error("the pattern needs {{date}}, {{area}} or * where file names differ, such as tx_{{date}}.zip")]
     NoPlaceholder,
-    /// A placeholder is neither `{date}` nor `{area}`.
     #[error("unknown placeholder {{{0}}}: use {{date}}, {{date:%m%d%Y}} or {{area}}")]
     UnknownPlaceholder(String),
-    /// A brace has no counterpart.
     #[error("unmatched brace")]
     UnmatchedBrace,
     /// A placeholder or date field appears twice.
@@ -51,7 +48,6 @@ pub enum NamePatternError {
     /// The date format has an unsupported specifier.
     #[error("unknown date field %{0}: use %Y %y %m %d %b %B (month name) or %q (quarter)")]
     UnknownDateField(String),
-    /// The date format has no year.
     #[error("the date needs a year, %Y or %y")]
     NoYear,
 }

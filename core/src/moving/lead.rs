@@ -12,7 +12,6 @@ const MAX_IMBALANCE: usize = 1;
 pub struct ShardLeadership {
     /// The shard that `leader` leads.
     pub shard: ShardId,
-    /// The current leader.
     pub leader: NodeId,
     /// The voters that could lead, including the leader: those that respond and are nearly caught up.
     pub eligible: BTreeSet<NodeId>,

@@ -13,9 +13,7 @@ use crate::ids::{NodeId, ShardId};
 /// The planner's view of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanNode {
-    /// The node's ID.
     pub node: NodeId,
-    /// The node's failure zone.
     pub zone: String,
     /// Why the node cannot accept replicas, or `None` if it can.
     pub ineligibility: Option<Ineligibility>,
@@ -41,7 +39,6 @@ pub enum Ineligibility {
 /// Planning failed because a replica must move and no node can accept it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoTargetError {
-    /// The replica's shard.
     pub shard: ShardId,
     /// The node that the replica must leave.
     pub from: NodeId,

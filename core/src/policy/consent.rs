@@ -24,7 +24,6 @@ named_enum! {
 pub struct ConsentRule {
     /// The UTC date on which the rule takes effect, if known.
     pub effective: Option<Date>,
-    /// The purpose of the call.
     pub purpose: Purpose,
     /// The call's technology, as returned by [`Technology::legal_category`].
     pub technology: Technology,

@@ -22,7 +22,6 @@ pub struct Holiday {
     offset_days: i16,
     years: RangeInclusive<i16>,
     in_even_years_only: bool,
-    /// The holiday's name.
     pub name: &'static str,
     /// The law that makes it a holiday.
     pub citation: &'static str,

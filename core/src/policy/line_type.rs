@@ -10,7 +10,6 @@ use crate::tenant::Tenant;
 use crate::view::View;
 
 named_enum! {
-    /// The type of a number's line.
     #[derive(Default)]
     LineType, "wireless, landline or unknown" {
         /// A file is missing or too old. The number is treated as wireless.

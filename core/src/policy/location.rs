@@ -148,7 +148,6 @@ impl LocationId {
         row.exchanges.as_ref().map_or(row.location, |exchanges| exchanges[(number.to_u64() / 10_000 % 1_000) as usize])
     }
 
-    /// The number of IDs.
     pub fn count() -> usize {
         TABLE.locations.len()
     }

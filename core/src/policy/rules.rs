@@ -55,9 +55,7 @@ pub struct HoursRule {
     pub automated_only: bool,
     /// Monday to Friday.
     pub weekdays: Window,
-    /// Saturday.
     pub saturday: Window,
-    /// Sunday.
     pub sunday: Window,
     /// A further limit on legal holidays.
     pub holidays: Option<Window>,
@@ -83,9 +81,7 @@ pub struct Closure {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PolicyRules {
-    /// Calling hours.
     pub hours: Vec<HoursRule>,
-    /// Consent requirements.
     pub consent: Vec<ConsentRule>,
     /// No-call periods.
     pub closures: Vec<Closure>,

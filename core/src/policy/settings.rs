@@ -22,7 +22,6 @@ named_enum! {
     }
 }
 
-/// A tenant's policy settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PolicySettings {

@@ -26,7 +26,6 @@ pub enum Format {
     Vcard,
 }
 
-/// An error parsing a [`Format`] name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("unknown list format: expected ftc_flat, digits, xml, csv, vcard, change or mapped")]
 pub struct ParseFormatError;

@@ -84,7 +84,6 @@ pub struct Registry {
     /// A version that nodes should load into memory, so that it can be reactivated.
     #[serde(rename = "summoned")]
     pub preloading: Option<VersionId>,
-    /// All versions, by ID.
     pub versions: BTreeMap<VersionId, Version>,
     /// The sync status and history.
     pub sync: SyncState,
@@ -100,7 +99,6 @@ pub struct Registry {
 pub enum RegistryState {
     /// Enabled and used in checks.
     Active,
-    /// Disabled.
     Inactive,
     /// A router is fetching its list.
     Syncing,
@@ -110,7 +108,6 @@ pub enum RegistryState {
     Retired,
 }
 
-/// An error parsing a [`RegistryKind`].
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error(
     "the registry type must be federal, state, internal, litigation, wireless, partner, wireless_blocks, \
@@ -121,13 +118,10 @@ pub struct ParseRegistryKindError;
 /// An invalid registry name.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum NameError {
-    /// The name is empty.
     #[error("a registry needs a name")]
     Empty,
-    /// The name is longer than [`MAX_NAME_LEN`].
     #[error("a name must be at most {MAX_NAME_LEN} characters")]
     TooLong,
-    /// The name contains a disallowed character, or starts with punctuation.
     #[error(
         "a name may contain only lowercase letters, digits, '-', '_' and '.', and must start with a \
          letter or digit"
@@ -245,7 +239,6 @@ impl RegistryState {
 // === impl Registry ===
 
 impl Registry {
-    /// Returns the ID and content summary of the active version.
     pub fn active_version(&self) -> Option<(VersionId, &ContentSummary)> {
         let id = self.active?;
         Some((id, self.versions.get(&id)?.content()?))

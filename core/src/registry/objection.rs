@@ -16,7 +16,6 @@ const MAX_AREAS_SHOWN: usize = 10;
 pub enum Objection {
     /// The imported list is older than the active version.
     Older {
-        /// The affected areas.
         areas: Vec<Area>,
         /// The date of the imported list.
         #[serde(rename = "list")]
@@ -27,7 +26,6 @@ pub enum Objection {
     },
     /// Change lists may be missing between the active version and the imported changes.
     Gap {
-        /// The affected areas.
         areas: Vec<Area>,
         /// The date through which the active version has data.
         #[serde(rename = "known")]
@@ -57,10 +55,7 @@ pub enum Objection {
         after: u64,
     },
     /// The list has no numbers in areas that it covers, so every number there would be CLEAR.
-    Empty {
-        /// The affected areas.
-        areas: Vec<Area>,
-    },
+    Empty { areas: Vec<Area> },
     /// The version was imported by an older release that did not run all of these checks.
     #[serde(rename = "Unjudged")]
     Unchecked,

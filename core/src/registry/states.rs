@@ -172,7 +172,6 @@ impl Registry {
 // === impl Settings ===
 
 impl Settings {
-    /// Returns the default settings for a registry kind and jurisdiction.
     pub fn defaults_for(kind: RegistryKind, jurisdiction: &str) -> Settings {
         Settings { jurisdiction: jurisdiction.into(), ..Settings::default() }.with_jurisdiction_defaults(kind)
     }

@@ -52,12 +52,10 @@ pub struct CoverageUnion {
 /// The catalog's record of one list version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
-    /// The version's ID.
     pub id: VersionId,
     /// The versions that this one is derived from, newest first. A block (10,000 consecutive numbers) that this version
     /// does not store is read from the first ancestor that does.
     pub ancestry: Vec<VersionId>,
-    /// The lifecycle state.
     pub state: VersionState,
     /// The ID of the import. It makes the request that starts the version idempotent.
     #[serde(rename = "load")]
@@ -69,7 +67,6 @@ pub struct Version {
     pub activated_ms: u64,
 }
 
-/// The lifecycle state of a version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "nearly all versions are complete")]
 pub enum VersionState {
@@ -119,7 +116,6 @@ pub struct ImportReport {
     pub unchanged: u64,
     /// The count of invalid lines that were skipped.
     pub failed: u64,
-    /// The duration of the import.
     pub duration_ms: u64,
     /// Whether an operator overrode the safety checks.
     pub forced: bool,

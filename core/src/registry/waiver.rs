@@ -28,7 +28,6 @@ pub struct Waiver {
 // === impl Waiver ===
 
 impl Waiver {
-    /// Returns whether `area` is waived.
     pub fn contains(&self, area: Area) -> bool {
         self.areas.contains(area) && !self.except.contains(&area)
     }

@@ -44,12 +44,10 @@ impl Tenants {
         self.by_name.insert(name, id);
     }
 
-    /// Returns whether a tenant has this ID.
     pub fn contains_key(&self, id: &TenantId) -> bool {
         self.by_id.contains_key(id)
     }
 
-    /// Returns the number of tenants.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
@@ -69,7 +67,6 @@ impl Tenants {
         self.by_id.values()
     }
 
-    /// Returns the underlying map.
     pub fn by_id(&self) -> &SharedMap<TenantId, Arc<Tenant>> {
         &self.by_id
     }

@@ -24,9 +24,7 @@ pub struct TenantOptions {
     pub require_tenant: bool,
     /// Shared state and litigation registries that the tenant has chosen to ignore in areas it does not subscribe to.
     pub declines: BTreeSet<RegistryId>,
-    /// The tenant's declared brands.
     pub brands: DeclaredNames,
-    /// The tenant's declared campaigns.
     pub campaigns: DeclaredNames,
     /// A consumer's opt-out from one campaign applies to all.
     pub opt_outs_across_campaigns: bool,

@@ -19,7 +19,6 @@ const CLUSTER_WRITE: Access = Access { permission: Permission::Write, scope: Acc
 /// New values for some of a tenant's settings. They are applied together or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingsPatch {
-    /// The tenant to change.
     pub tenant: TenantId,
     /// If set, the patch may change the tenant only at this edition (resource version).
     pub edition: Option<u64>,

@@ -17,7 +17,6 @@ use crate::view::{ListAvailability, RegistryCoverage, View, ViewRegistry};
 pub struct MissingList {
     /// The registry that lacks the list, or `None` if there is no registry for the number's country.
     pub registry: Option<String>,
-    /// The type of the list.
     pub kind: RegistryKind,
     /// Why the list cannot be used.
     pub fault: ListFault,
@@ -34,7 +33,6 @@ pub enum ListFault {
     NotSubscribed,
     /// The registry has no valid jurisdiction.
     NoJurisdiction,
-    /// The registry is disabled.
     Disabled,
     /// The registry never had a list.
     NeverLoaded,

@@ -11,7 +11,6 @@ pub struct AreaBitSet([u64; WORDS]);
 // === impl AreaBitSet ===
 
 impl AreaBitSet {
-    /// Returns whether `area` is in the set.
     #[inline]
     pub fn contains(&self, area: Area) -> bool {
         let code = usize::from(area.to_u16());

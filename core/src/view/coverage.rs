@@ -35,7 +35,6 @@ pub enum ListAvailability {
     Loaded,
     /// The registry has never had a list.
     NeverLoaded,
-    /// The registry is disabled.
     Disabled,
     /// The registry was retired, and no longer has to cover anything.
     Retired,

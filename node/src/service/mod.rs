@@ -50,7 +50,6 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Responses are limited to well below this size.
 const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
-/// The service of one node.
 #[derive(Clone)]
 pub struct Service {
     identity: Identity,
@@ -115,7 +114,6 @@ pub async fn serve(
 // === impl Service ===
 
 impl Service {
-    /// Creates the service for the node with this `identity`.
     pub fn new(identity: Identity, hosting: Hosting, cache: CatalogCache, disk: DiskMonitor, tls: Tls) -> Service {
         let scan_permits = Arc::new(Semaphore::new(query::MAX_CONCURRENT_SCANS));
         Service { identity, hosting, cache, disk, tls, scan_permits, corrupt_reads: Arc::default() }

@@ -59,7 +59,6 @@ pub struct FilterStats {
     pub numbers: u64,
     /// How many numbers the filter is sized for.
     pub capacity: u64,
-    /// The estimated false positive rate.
     pub false_positive_rate: f64,
     /// The size in bytes.
     pub bytes: u64,

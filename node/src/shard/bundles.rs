@@ -70,7 +70,6 @@ pub fn shared_record<'s>(
 // === impl IndexedFields ===
 
 impl IndexedFields {
-    /// Extracts the indexed fields of `suppression`.
     pub fn from_suppression(suppression: &Suppression) -> Result<IndexedFields, ShardError> {
         let details = suppression_details(suppression)?;
         let Suppression { tenant, added_ms, verified_ms, .. } = *suppression;
@@ -112,7 +111,6 @@ impl IndexedFields {
         Ok(count(keys::BY_ADDED_TIME, self.added_ms)?.max(count(keys::BY_VERIFIED_TIME, self.verified_ms)?))
     }
 
-    /// The index keys of a bundle.
     pub fn bundle_keys(&self, id: BundleId) -> [Vec<u8>; 4] {
         self.indexes().map(|(table, hash, ms)| id.index_key(table, self.tenant, hash, ms))
     }

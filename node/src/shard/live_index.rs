@@ -136,7 +136,6 @@ impl IndexBuilder {
         self.entries.push(self.shared.entry(number, id, effect));
     }
 
-    /// Builds the index.
     pub fn build(self) -> LiveIndex {
         LiveIndex { entries: self.entries.into_iter().collect(), shared: self.shared }
     }
@@ -145,13 +144,11 @@ impl IndexBuilder {
 // === impl Effect ===
 
 impl Effect {
-    /// The effect of a suppression in `registry`.
     pub fn from_suppression(registry: RegistryId, suppression: &Suppression) -> Effect {
         let Suppression { tenant, ref scope, origin, .. } = *suppression;
         Effect::Suppression { registry, tenant, scope: scope.clone(), origin }
     }
 
-    /// The effect of an exemption.
     pub fn from_exemption(exemption: &Exemption) -> Effect {
         let Exemption { tenant, basis, since, expires_ms, id: _, granted_ms: _, details: _ } = *exemption;
         Effect::Exemption { tenant, basis, since, expires_ms, details: exemption.details_for_checks().into() }

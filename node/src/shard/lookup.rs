@@ -54,13 +54,11 @@ pub struct PendingLookup<'a> {
 /// The requested numbers that one imported list contains.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListHits {
-    /// The list's registry.
     pub registry: RegistryId,
     /// One bit per requested number.
     pub numbers: Bits,
 }
 
-/// A suppression of a number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SuppressionHit {
     /// Index of the number in the request.
@@ -69,7 +67,6 @@ pub struct SuppressionHit {
     pub finding: OptOutFinding,
 }
 
-/// An exemption of a number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExemptionHit {
     /// Index of the number in the request.

@@ -64,13 +64,11 @@ pub enum ShardError {
     /// The replica has not loaded its state yet.
     #[error("the replica is starting")]
     Starting,
-    /// A requested number belongs to another shard.
     #[error("a number belongs to another shard")]
     WrongShard,
     /// The unapplied log entry at this index cannot be decoded. It could contain an opt-out.
     #[error("failed to decode log entry {0}")]
     UnreadableEntry(u64),
-    /// Reading from the store failed.
     #[error("failed to read the replica's state")]
     Store(#[from] dnc_consensus::StoreError),
     /// A stored value cannot be decoded.
@@ -79,25 +77,19 @@ pub enum ShardError {
     /// The details of a stored entry are not a valid protobuf message.
     #[error("failed to decode the details of an entry")]
     Details(#[from] prost::DecodeError),
-    /// A stored list block is malformed.
     #[error("failed to decode a stored block")]
     Block(#[from] dnc_core::block::BlockError),
     /// A stored list version does not match the checksum recorded when it was sealed (completed).
     #[error("version {1} of registry {0} does not match its checksum")]
     ChecksumMismatch(RegistryId, VersionId),
-    /// A version that should be complete is not.
     #[error("version {1} of registry {0} is not complete on this replica")]
     NotSealed(RegistryId, VersionId),
-    /// A stored key of this length is malformed.
     #[error("stored key of {0} bytes is malformed")]
     MalformedKey(usize),
-    /// Records are inconsistent with their indexes or counts.
     #[error("stored records do not match their indexes")]
     Inconsistent,
-    /// A query's pagination position is not valid for its index.
     #[error("the position is not valid for the requested index")]
     InvalidPosition,
-    /// The response would exceed the size limit.
     #[error("the response would exceed {0} bytes: request fewer results")]
     ResponseTooLarge(usize),
     /// One number has more retained events than fit in a response.

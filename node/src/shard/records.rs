@@ -39,7 +39,6 @@ impl StoredType for EntryValue {
     type Codec3 = LegacyEntryValue;
 }
 
-/// A removed suppression and its removal.
 pub type RemovedSuppression = (Suppression, Removal);
 
 /// An exemption, and its removal if it has ended.

@@ -87,7 +87,6 @@ impl Fingerprint {
 // === impl AppliedOutcome ===
 
 impl AppliedOutcome {
-    /// The reply to the request.
     pub fn to_reply(self, request: RequestId) -> ShardReply {
         match self {
             AppliedOutcome::Suppressed => ShardReply::Suppressed { id: request, exemptions_ended: 0 },

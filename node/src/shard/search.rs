@@ -140,7 +140,6 @@ impl IndexScan<'_> {
         })
     }
 
-    /// The position at which the scan starts.
     fn start_position(&self, index: &SearchIndex, after: Option<&[u8]>) -> Result<Vec<u8>, ShardError> {
         let Some(after) = after else { return Ok(self.first.clone()) };
         let position = IndexPosition::parse(after).map_err(|_| ShardError::InvalidPosition)?;

@@ -195,7 +195,6 @@ mod tests {
         }
     }
 
-    /// Applies `difference` to the staged blocks.
     fn apply_difference(staged: &mut Blocks, difference: &Difference) {
         staged.extend(difference.changed.iter().cloned());
         difference.unchanged.iter().for_each(|id| drop(staged.remove(id)));

@@ -39,16 +39,12 @@ pub struct AuthenticatedPeer {
     certificate: Certificate,
 }
 
-/// An error parsing a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum ParseCertificateError {
-    /// The input is not a valid PEM certificate.
     #[error("not a certificate in PEM format")]
     Pem(#[source] pem::Error),
-    /// The DER data is not a valid X.509 certificate.
     #[error("not an X.509 certificate")]
     X509(#[source] x509_cert::der::Error),
-    /// The input contains no certificate.
     #[error("no certificate found")]
     None,
 }

@@ -34,25 +34,19 @@ pub enum LoadError {
     /// Only some of the paths are set.
     #[error("tls.{0} is missing: set all of tls.cert, tls.key and tls.ca, or none of them")]
     Missing(&'static str),
-    /// A file cannot be read.
     #[error("failed to read {}", .0.display())]
     Read(PathBuf, #[source] io::Error),
-    /// A certificate file cannot be parsed.
     #[error("failed to read the certificates in tls.{0}")]
     Certificate(&'static str, #[source] ParseCertificateError),
-    /// The key file contains no private key.
     #[error("tls.key contains no private key in PEM format")]
     Key(#[source] rustls::pki_types::pem::Error),
-    /// The certificate contains no process identity.
     #[error(
         "tls.cert does not identify a cluster process: it needs a URI such as dnc://<cluster>/{}/<name>, which \
          `dnc cert issue` adds", .0.as_str()
     )]
     NoIdentity(Role),
-    /// The certificate is for a different role.
     #[error("tls.cert identifies {0}, but this process is a {role}", role = .1.as_str())]
     WrongRole(Identity, Role),
-    /// The certificate is not signed by a trusted CA.
     #[error("tls.cert is not signed by any CA in tls.ca, so peers would not trust this process")]
     UntrustedCa(#[source] rustls::Error),
     /// The files do not match, for example because the key belongs to another certificate.

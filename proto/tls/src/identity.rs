@@ -16,7 +16,6 @@ const MAX_NAME_LEN: usize = 64;
 pub enum Role {
     /// A member of the Raft group that stores the cluster metadata.
     Meta,
-    /// A storage node.
     Node,
     /// A stateless process that serves API clients.
     Router,
@@ -57,7 +56,6 @@ pub(crate) fn is_valid_name(text: &str) -> bool {
 // === impl Role ===
 
 impl Role {
-    /// All roles.
     pub const ALL: [Role; 4] = [Role::Meta, Role::Node, Role::Router, Role::Operator];
 
     /// The role's name in identity URIs.

@@ -33,7 +33,6 @@ pub struct Authority {
 pub struct IssuedCertificate {
     /// The X.509 certificate, without its CA.
     pub cert: String,
-    /// The private key.
     pub key: String,
 }
 
@@ -46,7 +45,6 @@ pub struct SigningRequest {
 /// The process that a certificate is issued to.
 #[derive(Clone, Copy, Debug)]
 pub struct CertificateHolder<'a> {
-    /// The process's role.
     pub role: Role,
     /// The process's name, for display and logs.
     pub name: &'a str,
@@ -57,19 +55,15 @@ pub struct CertificateHolder<'a> {
 /// An error loading a CA or issuing a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum IssueError {
-    /// The cluster or process name is invalid.
     #[error("invalid name {0:?}: must be 1 to 64 letters, digits, '-', '_' or '.'")]
     InvalidName(String),
     /// No host was given, so peers could not verify the process.
     #[error("a {0} certificate needs the host names or IP addresses at which the process is reached")]
     NoHost(Role),
-    /// A host name or IP address is invalid.
     #[error("{0:?} is not a host name or IP address")]
     InvalidHost(String),
-    /// The CA certificate cannot be parsed.
     #[error("failed to read the CA certificate")]
     InvalidCa(#[from] ParseCertificateError),
-    /// The CA certificate does not name a dnc cluster.
     #[error("this is not a CA certificate created by `dnc cert ca` or the Helm chart")]
     NotClusterCa,
     /// The key does not match the CA certificate, so its signatures could not be verified.

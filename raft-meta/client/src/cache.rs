@@ -81,7 +81,6 @@ pub enum OfferError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the catalog did not reach the expected state within {timeout:?}; it is at revision {revision}")]
 pub struct CatalogTimeoutError {
-    /// The timeout that elapsed.
     pub timeout: Duration,
     /// The catalog revision at the timeout.
     pub revision: u64,

@@ -55,14 +55,11 @@ const MAX_MESSAGE_BYTES: usize = 64 << 20;
 /// The limit of cached connections, including those opened for leader hints.
 const MAX_CHANNELS: usize = 32;
 
-/// A change to one voter's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoterChange {
-    /// Adds the voter to the group.
     Add,
     /// Readmits a voter that lost its data directory and has a new one.
     Replace,
-    /// Removes the voter from the group.
     Remove,
 }
 
@@ -99,7 +96,6 @@ pub enum ProposeError {
     TimedOut {
         /// The time allowed for all attempts.
         total_timeout: Duration,
-        /// The error of the last attempt.
         last_error: String,
     },
     /// The change is invalid, or the voter belongs to another cluster. It was not applied, and a retry cannot help.

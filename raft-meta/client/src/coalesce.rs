@@ -29,7 +29,6 @@ pub struct CoalescedWrites<S> {
 // === impl CoalescedWrites ===
 
 impl<S: AsyncWrite + Unpin> CoalescedWrites<S> {
-    /// Wraps `connection`.
     pub fn new(connection: S) -> Self {
         Self { connection, has_yielded: false }
     }

@@ -203,7 +203,6 @@ impl Connectivity {
     }
 }
 
-/// Applies one watch event to the cache.
 pub fn apply_event(cache: &CatalogCache, event: WatchEvent) -> Result<(), WatchEventError> {
     match event.event {
         Some(Event::Snapshot(catalog)) => {

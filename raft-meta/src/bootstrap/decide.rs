@@ -75,30 +75,19 @@ pub enum JoinRejection {
         "voter {voter} was replaced: cluster {cluster:032x} will never accept this data directory again; start \
          the voter with the directory that replaced it, or with an empty one"
     )]
-    Replaced {
-        /// This voter's ID.
-        voter: u64,
-        /// The cluster ID.
-        cluster: u128,
-    },
+    Replaced { voter: u64, cluster: u128 },
     /// The voter was removed from the group.
     #[error(
         "voter {voter} was removed from cluster {cluster:032x}; remove it from the voter lists, or, to add it \
          again, start it with an empty data directory and run: dnc cluster add-voter {voter}"
     )]
-    Removed {
-        /// This voter's ID.
-        voter: u64,
-        /// The cluster ID.
-        cluster: u128,
-    },
+    Removed { voter: u64, cluster: u128 },
     /// The voter's data directory belongs to a different cluster than its peers.
     #[error(
         "the data directory of voter {voter} belongs to cluster {cluster}, but the other voters belong to cluster \
          {theirs}: configure the addresses of its own cluster's voters, or use an empty directory"
     )]
     OtherCluster {
-        /// This voter's ID.
         voter: u64,
         /// The data directory's cluster.
         cluster: ClusterId,

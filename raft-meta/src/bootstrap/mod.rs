@@ -43,7 +43,6 @@ pub struct Identity {
 /// The cluster ID and the initial voters, as agreed at bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bootstrap {
-    /// The cluster ID.
     pub cluster: u128,
     /// The incarnation of each initial voter, by voter ID.
     pub voters: BTreeMap<u64, u128>,
@@ -70,7 +69,6 @@ pub enum BootstrapError {
     /// The data directory is unusable.
     #[error(transparent)]
     Storage(#[from] VoterStorageError),
-    /// A voter's address is invalid.
     #[error("voter {voter}: {reason}")]
     Address {
         /// The ID of the voter with the invalid address.

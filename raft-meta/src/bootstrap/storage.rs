@@ -16,13 +16,10 @@ const JOIN_POSITION_KEY: &[u8] = b"meta/since";
 /// The voter's data directory is unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum VoterStorageError {
-    /// The store failed.
     #[error("failed to access the voter's stored identity")]
     Store(#[from] StoreError),
-    /// A stored value cannot be decoded.
     #[error("failed to decode the voter's stored state")]
     Decode(#[from] CodecError),
-    /// The directory belongs to another voter.
     #[error("this data directory belongs to voter {theirs}, but this is voter {ours}")]
     OtherVoter {
         /// The voter that owns the directory.

@@ -34,13 +34,10 @@ pub struct Issuer {
 /// Why a certificate could not be issued.
 #[derive(Debug, thiserror::Error)]
 pub enum IssuerError {
-    /// A file cannot be read.
     #[error("failed to read {}", .0.display())]
     Read(PathBuf, #[source] io::Error),
-    /// The CA failed to issue the certificate.
     #[error("failed to issue a certificate with the CA in tls.issuer_cert and tls.issuer_key")]
     Issue(#[from] IssueError),
-    /// The join token file is malformed.
     #[error("invalid join token file {}", .0.display())]
     Tokens(PathBuf, #[source] ParseTokenError),
 }

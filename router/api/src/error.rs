@@ -6,7 +6,6 @@ use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason};
 use dnc_proto::v1;
 
-/// The result of an operation.
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// The error of an operation. The error types of the services convert to it.

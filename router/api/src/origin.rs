@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 #[serde(try_from = "String", into = "String")]
 pub struct Origin(String);
 
-/// A string that is not a valid origin.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid origin `{0}`: expected a URL without a path, such as https://crm.example or http://localhost:3000")]
 pub struct ParseOriginError(String);

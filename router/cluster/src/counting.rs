@@ -69,7 +69,6 @@ impl CheckCounters {
         stripe.entry((today(), tenant)).or_default().add(counts);
     }
 
-    /// Counts a tenant's added and removed suppressions.
     pub fn add_suppressions(&self, tenant: TenantId, added: u64, removed: u64) {
         let counts = Counts { suppressions_added: added, suppressions_removed: removed, ..Counts::default() };
         self.add(tenant, &counts);

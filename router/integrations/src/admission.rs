@@ -16,7 +16,6 @@ use crate::error::AdapterError;
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(20);
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// Checking numbers.
 pub const CHECK_ENDPOINT: Endpoint = for_tenant(Permission::Check, Weight::Check);
 /// Operations that need a dialer's key but do not count as checks: logging in, buffering input and reading opt-outs.
 pub const LOGIN_ENDPOINT: Endpoint = Endpoint { while_suspended: true, ..for_tenant(Permission::Check, Weight::Light) };

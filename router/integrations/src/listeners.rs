@@ -28,7 +28,6 @@ pub struct Sockets {
     pub http: Option<TcpListener>,
     /// For the Redis protocol.
     pub resp: Option<TcpListener>,
-    /// For SIP.
     pub sip: Option<SipSockets>,
     /// For SIP over TLS.
     pub sip_tls: Option<TcpListener>,
@@ -59,7 +58,6 @@ pub struct Listeners {
 pub struct Listener {
     /// The socket's local address, with the actual port if port 0 was requested.
     pub address: SocketAddr,
-    /// Whether the listener uses TLS.
     pub tls: bool,
 }
 

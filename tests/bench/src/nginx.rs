@@ -13,7 +13,6 @@ use crate::server::{self, Server};
 use crate::setup::Transport;
 use crate::wrk::{self, Endpoint};
 
-/// A running nginx.
 pub struct Nginx {
     plaintext: SocketAddr,
     tls: SocketAddr,

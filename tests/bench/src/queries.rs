@@ -42,7 +42,6 @@ impl QueryPool {
         Ok(list.shuffled().filter(|number| !queried.contains(&number.to_u64())).take(count).collect())
     }
 
-    /// Returns the next query.
     pub fn next_query(&mut self) -> Query {
         self.next_batch(1)[0]
     }

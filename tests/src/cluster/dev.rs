@@ -62,12 +62,10 @@ impl DevCluster {
         Ok(dev)
     }
 
-    /// The router's REST address.
     pub fn rest_addr(&self) -> SocketAddr {
         self.process.http
     }
 
-    /// The router's gRPC address.
     pub fn grpc_addr(&self) -> SocketAddr {
         self.process.grpc
     }

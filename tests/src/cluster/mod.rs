@@ -56,18 +56,15 @@ const MAX_START_ATTEMPTS: usize = 3;
 pub struct ClusterSize {
     /// Voters of the meta group, the Raft group that stores the cluster's metadata.
     pub meta: usize,
-    /// Storage nodes.
     pub nodes: usize,
     /// Stateless processes that serve clients.
     pub routers: usize,
 }
 
-/// A running cluster.
 #[derive(Debug)]
 pub struct Cluster {
     /// Voters of the meta group.
     pub meta: Vec<Process>,
-    /// Storage nodes.
     pub nodes: Vec<Process>,
     /// Stateless processes that serve clients.
     pub routers: Vec<Process>,

@@ -67,7 +67,6 @@ impl Network {
         Ipv4Addr::new(a, b, c, host)
     }
 
-    /// The namespace of a process.
     pub fn namespace(&self, process: ProcessRef) -> String {
         format!("{}-{}{}", self.prefix, process.role.as_str(), process.index)
     }

@@ -23,14 +23,12 @@ pub struct Event {
     pub started: Moment,
     /// When the client received the result or stopped waiting.
     pub ended: Moment,
-    /// The operation and its result.
     pub operation: Operation,
 }
 
 /// The error recorded when one bulk check was evaluated at more than one catalog revision.
 pub const MIXED_REVISIONS_ERROR: &str = "one bulk check was evaluated at several revisions";
 
-/// An operation and its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// A check, with its verdict or error message.

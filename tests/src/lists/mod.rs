@@ -35,7 +35,6 @@ pub struct Changes {
 // === impl ListGenerator ===
 
 impl ListGenerator {
-    /// Creates a generator for this seed.
     pub fn new(seed: u64) -> ListGenerator {
         ListGenerator { seed }
     }

@@ -38,7 +38,6 @@ impl VersionTracker {
         VersionTracker { versions, started: AtomicUsize::new(0), acknowledged: AtomicUsize::new(0) }
     }
 
-    /// Returns the numbers in a version.
     pub fn contents(&self, version: usize) -> &ListContents {
         &self.versions[version]
     }

@@ -36,13 +36,10 @@ pub struct RestQuery {
     pub path: String,
 }
 
-/// A query and its response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RecordedResponse {
-    /// The query that was sent.
     #[serde(flatten)]
     pub query: RestQuery,
-    /// The JSON response body.
     #[serde(rename = "answer")]
     pub body: Value,
 }

@@ -49,7 +49,6 @@ pub struct WorkloadConfig {
     pub seed: u64,
 }
 
-/// A running workload.
 #[derive(Debug)]
 pub struct Workload {
     recorder: Arc<Recorder>,

@@ -16,13 +16,11 @@ use crate::history::{MIXED_REVISIONS_ERROR, WriteOutcome};
 
 /// A system that serves checks and writes.
 pub trait Target: Send + Sync + 'static {
-    /// Checks one number.
     fn check(&self, number: PhoneNumber) -> impl Future<Output = Result<Verdict, String>>;
 
     /// Checks several numbers in one request, and returns one result per number, in order.
     fn check_all(&self, numbers: &[PhoneNumber]) -> impl Future<Output = Vec<Result<Verdict, String>>>;
 
-    /// Suppresses a number.
     fn suppress(&self, number: PhoneNumber) -> impl Future<Output = WriteOutcome>;
 
     /// Removes all suppressions of a number.

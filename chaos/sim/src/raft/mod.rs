@@ -43,7 +43,6 @@ pub struct Reply(pub Vec<u8>);
 pub type LogId = LogIdOf<TypeConfig>;
 /// A Raft log entry.
 pub type Entry = EntryOf<TypeConfig>;
-/// A Raft vote.
 pub type Vote = VoteOf<TypeConfig>;
 /// A membership with its log ID.
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;

@@ -42,7 +42,6 @@ pub enum Command {
     Close(ClientArgs),
 }
 
-/// Runs the subcommand.
 pub fn run(command: Command) -> crate::CommandFuture {
     Box::pin(async move {
         match command {

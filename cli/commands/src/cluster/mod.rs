@@ -198,7 +198,6 @@ struct PreviewArgs {
     client_args: ClientArgs,
 }
 
-/// Runs the subcommand.
 pub fn run(args: ClusterArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

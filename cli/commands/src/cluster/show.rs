@@ -42,7 +42,6 @@ pub async fn status(client_args: &ClientArgs) -> Result<ExitCode> {
     Ok(if status.healthy { ExitCode::SUCCESS } else { ExitCode::from(EXIT_UNHEALTHY) })
 }
 
-/// Lists the nodes.
 pub async fn nodes(client_args: &ClientArgs) -> Result<()> {
     let response = connect(client_args)?.list_nodes().await.map_err(user_error).context("failed to list the nodes")?;
     match client_args.output {
@@ -51,7 +50,6 @@ pub async fn nodes(client_args: &ClientArgs) -> Result<()> {
     }
 }
 
-/// Lists the shards.
 pub async fn shards(client_args: &ClientArgs) -> Result<()> {
     let response =
         connect(client_args)?.list_shards().await.map_err(user_error).context("failed to list the shards")?;

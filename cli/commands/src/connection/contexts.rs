@@ -70,7 +70,6 @@ enum ContextCommand {
     },
 }
 
-/// Runs the subcommand.
 pub fn run(args: ContextArgs) -> Result<ExitCode> {
     let mut config = Contexts::read()?;
     let message = match args.command {

@@ -158,7 +158,6 @@ impl BasisArg {
     }
 }
 
-/// Runs the subcommand.
 pub fn run(args: ExemptArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

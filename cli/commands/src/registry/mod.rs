@@ -91,7 +91,6 @@ struct UpdateArgs {
     client_args: ClientArgs,
 }
 
-/// Runs the subcommand.
 pub fn run(args: RegistryArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

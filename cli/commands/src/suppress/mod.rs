@@ -61,7 +61,6 @@ enum Origin {
 /// The exit code of a command that succeeded only in part. Its output lists what failed.
 pub(super) const EXIT_PARTIAL: u8 = 1;
 
-/// Runs the subcommand.
 pub fn run(args: SuppressArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

@@ -7,7 +7,6 @@ use serde_json::json;
 use crate::args::OutputFormat;
 use crate::output;
 
-/// Prints the preview.
 pub fn print(format: OutputFormat, report: &ScanReport) -> Result<()> {
     let columns: Vec<_> = report.columns.iter().map(|(name, meaning)| vec![name.clone(), meaning.clone()]).collect();
     let (numbers, invalid) = (report.numbers - report.invalid, report.invalid);

@@ -70,7 +70,6 @@ struct Batch {
 /// The response to a batch, or `None` if the request was abandoned at shutdown.
 type BatchResponse = Option<Result<Vec<SuppressionResult>, Error>>;
 
-/// The state of an upload in progress.
 struct UploadState<'a> {
     tally: UploadTally,
     rejects: RejectFile,

@@ -102,7 +102,6 @@ struct SubscriptionFlags {
     requires_federal: Option<bool>,
 }
 
-/// Runs the subcommand.
 pub fn run(args: TenantArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {

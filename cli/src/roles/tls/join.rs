@@ -52,7 +52,6 @@ pub struct CertificateClient {
 
 /// How a process authenticates to a voter.
 enum Credential<'a> {
-    /// A join token.
     Token(String),
     /// The current certificate.
     Certificate(&'a Tls),

@@ -179,7 +179,6 @@ impl SuppressionKey {
         key.u32(self.registry.0).u32(self.tenant.0).u128(self.id.0).0
     }
 
-    /// The suppression's position in an index.
     pub fn position(&self, ms: Option<u64>) -> IndexPosition {
         IndexPosition { ms, number: self.number, registry: self.registry, id: self.id }
     }
@@ -223,7 +222,6 @@ impl BundleId {
 // === impl ExemptionKey ===
 
 impl ExemptionKey {
-    /// The key of the exemption's record.
     pub fn record_key(&self) -> Vec<u8> {
         KeyBuilder(exemptions(self.tenant, self.number)).u128(self.id.0).0
     }
@@ -251,7 +249,6 @@ impl EntryKey {
         }
     }
 
-    /// The entry's phone number.
     pub fn number(&self) -> PhoneNumber {
         match self {
             EntryKey::Suppression(entry_key) => entry_key.number,

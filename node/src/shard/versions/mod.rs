@@ -25,7 +25,6 @@ use super::resident::ResidentVersion;
 use super::stage::Blocks;
 use super::{ShardError, keys, records, scan};
 
-/// Identifies a version of a registry.
 pub type VersionKey = (RegistryId, VersionId);
 
 /// The stored metadata of a version.
@@ -33,7 +32,6 @@ pub type VersionKey = (RegistryId, VersionId);
 pub struct VersionMeta {
     /// The versions that this one derives from, newest first.
     pub ancestry: Vec<VersionId>,
-    /// The version's lifecycle state.
     pub state: VersionPhase,
 }
 
@@ -266,7 +264,6 @@ impl Versions {
     }
 }
 
-/// Reads a version's metadata.
 pub fn read_meta(state: &Keyspace, key: VersionKey) -> Result<Option<VersionMeta>, ShardError> {
     records::read(state, &keys::version(key.0, key.1))
 }

@@ -61,7 +61,6 @@ impl Handshake {
         bytes
     }
 
-    /// Reads the handshake from a new connection.
     pub async fn read(connection: &mut (impl AsyncRead + Unpin)) -> io::Result<Handshake> {
         let mut magic = [0; MAGIC.len()];
         connection.read_exact(&mut magic).await?;

@@ -45,7 +45,6 @@ pub trait CheckHandler: Clone + Send + Sync + 'static {
     /// Accepts or rejects a channel, given the cluster and node that its client expects to reach.
     fn admit(&self, cluster: u128, node: NodeId) -> Result<(), Status>;
 
-    /// Serves one check request.
     fn handle_check(&self, request: NodeCheckRequest)
     -> impl Future<Output = Result<NodeCheckResponse, Status>> + Send;
 }

@@ -19,7 +19,6 @@ use crate::Call;
 /// The length limit of an error message that quotes part of a body.
 const MAX_DETAIL_CHARS: usize = 300;
 
-/// A JSON body.
 pub struct Body<T>(pub T);
 
 /// A JSON body that may be omitted or `null`, as the OpenAPI document specifies.

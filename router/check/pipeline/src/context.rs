@@ -60,7 +60,6 @@ pub struct RequestContext {
 pub struct BulkResult {
     /// The catalog revision of all results.
     pub revision: u64,
-    /// The time of the check.
     pub checked_at: Timestamp,
     /// One for each input, in order.
     pub items: Vec<Result<NumberResult, NumberError>>,
@@ -71,7 +70,6 @@ pub struct BulkResult {
 pub struct PackedResult {
     /// The catalog revision of all results.
     pub revision: u64,
-    /// The time of the check.
     pub checked_at: Timestamp,
     /// One for each valid number, in order.
     pub evaluations: Evaluations,
@@ -111,7 +109,6 @@ impl RequestContext {
         self.with_hours
     }
 
-    /// The name of the request's tenant.
     pub fn tenant_name(&self) -> &str {
         self.ticket.tenant_name().and_then(|(name, _)| name.to_str().ok()).unwrap_or_default()
     }

@@ -62,7 +62,6 @@ pub(crate) struct Lookup<'a> {
     pub retry_at: Option<Instant>,
 }
 
-/// The result of a [`Lookup`].
 pub(crate) struct LookupResult {
     pub revision: u64,
     pub checked_at: Timestamp,

@@ -89,7 +89,6 @@ pub struct CheckRecord<'a> {
     pub ids: &'a [AuditIds<'a>],
     /// The API that was called.
     pub api: &'static str,
-    /// The checked numbers.
     pub numbers: &'a [PhoneNumber],
     /// One evaluation for each number.
     pub evaluations: &'a Evaluations,

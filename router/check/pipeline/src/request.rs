@@ -20,7 +20,6 @@ pub enum Api {
     Grpc,
     /// A gRPC stream of checks.
     Stream,
-    /// REST.
     Rest,
     /// The DNCScrub-compatible endpoints.
     DncScrub,
@@ -69,7 +68,6 @@ pub enum Rejection {
     /// The request alone would need more memory than a request may use.
     #[error(transparent)]
     TooLarge(#[from] RequestTooLarge),
-    /// A field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
 }
@@ -90,19 +88,15 @@ impl Failure for RequestTooLarge {
 /// Why a request's tenant cannot be served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TenantError {
-    /// No tenant has this name.
     #[error("no tenant has this name")]
     NotFound,
-    /// This router has not loaded the catalog yet.
     #[error("this router has not loaded the tenants yet; retry shortly")]
     NotReady,
-    /// The request names no tenant, and the cluster requires one.
     #[error(
         "this cluster requires every request to name its tenant; send the header x-dnc-tenant, or use a tenant's \
          API key"
     )]
     Missing,
-    /// The tenant is suspended.
     #[error(
         "this tenant is suspended and can only record opt-outs, revocations and calls; contact the cluster's administrator"
     )]

@@ -24,7 +24,6 @@ pub struct SharedEvaluation {
 // === impl SharedEvaluation ===
 
 impl SharedEvaluation {
-    /// The underlying evaluation.
     pub fn evaluation(&self) -> &Evaluation {
         &self.evaluation
     }

@@ -16,9 +16,7 @@ use serde::Serialize;
 /// A restriction on the call itself, as opposed to a listing of the number.
 #[derive(Clone, Copy, Debug)]
 pub enum PolicyKind {
-    /// Calling hours.
     Hours,
-    /// Consent.
     Consent,
 }
 
@@ -65,7 +63,6 @@ pub struct PolicyColumns {
     pub consents: Vec<Option<SharedConsent>>,
 }
 
-/// Parses the options of a request.
 pub fn parse_options(options: &v1::CallOptions) -> Result<CallOptions, InvalidField> {
     let v1::CallOptions { channel, purpose, technology, state, zip, time_zone } = options;
     Ok(CallOptions {

@@ -24,16 +24,13 @@ const MAX_ECHO_CHARS: usize = 64;
 /// The approximate size of an encoded response with the evidence of one list.
 pub const TYPICAL_RESPONSE_BYTES: usize = 512;
 
-/// The result of checking one number.
 #[derive(Clone, Debug)]
 pub struct NumberResult {
-    /// The checked number.
     pub number: PhoneNumber,
     /// The verdict, with reasons and evidence.
     pub evaluation: Arc<SharedEvaluation>,
     /// The catalog revision that the number was evaluated against.
     pub revision: u64,
-    /// The time of the check.
     pub checked_at: Timestamp,
     /// The calling hours and consent.
     pub policy: PolicyResults,

@@ -15,7 +15,6 @@ use crate::framing::{self, MessageError, PREFIX_LEN, parse_timeout};
 pub struct Call {
     /// The HTTP/2 stream ID.
     pub stream: u32,
-    /// The gRPC method.
     pub method: Method,
     /// The metadata from the request headers.
     pub metadata: CallMetadata,
@@ -37,7 +36,6 @@ pub enum Method {
 /// A decoded request message.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
-    /// Checks one number.
     Check(v1::CheckRequest),
     /// Decides whether a phone call to one number is allowed.
     Gate(v1::CheckRequest),

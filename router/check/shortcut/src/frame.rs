@@ -21,7 +21,6 @@ pub mod kind {
     pub const CONTINUATION: u8 = 9;
 }
 
-/// Frame flags.
 pub mod flag {
     pub const ACK: u8 = 1;
     pub const END_STREAM: u8 = 1;
@@ -64,14 +63,12 @@ impl FrameHeader {
         out.extend_from_slice(&self.to_bytes());
     }
 
-    /// Encodes the header.
     pub fn to_bytes(self) -> [u8; HEADER_LEN] {
         let [_, a, b, c] = u32::try_from(self.length).expect("a frame length fits in u32").to_be_bytes();
         let [d, e, f, g] = self.stream.to_be_bytes();
         [a, b, c, self.kind, self.flags, d, e, f, g]
     }
 
-    /// Whether a flag is set.
     pub fn has(self, flag: u8) -> bool {
         self.flags & flag != 0
     }

@@ -14,7 +14,6 @@ pub enum MessageError {
     /// The data ends before a complete message.
     #[error("the request has no message")]
     Missing,
-    /// The message is compressed, but the headers declare no encoding.
     #[error("the message is compressed, but the request has no grpc-encoding header")]
     Compressed,
     /// The message exceeds this limit in bytes.

@@ -21,13 +21,10 @@ const RETRY: RetryPolicy = RetryPolicy::without_jitter(Duration::from_millis(10)
 /// Why a shard query failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
-    /// No leader responded by the deadline.
     #[error("no leader of shard {0} responded in time")]
     NoResponse(ShardId),
-    /// The shards are not assigned to nodes yet.
     #[error("the shards are not placed yet")]
     NotPlaced,
-    /// The response cannot be decoded.
     #[error("failed to decode the response of shard {0}")]
     InvalidResponse(ShardId),
 }

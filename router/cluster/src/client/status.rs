@@ -24,7 +24,6 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// The progress of a list version on one node.
 #[derive(Clone, Debug)]
 pub struct NodeVersionStatus {
-    /// The queried node.
     pub node: NodeId,
     /// The progress of each of the node's replicas, or an error message.
     pub result: Result<Vec<wire::ShardVersion>, String>,
@@ -33,7 +32,6 @@ pub struct NodeVersionStatus {
 /// The status of the replicas on one node.
 #[derive(Clone, Debug)]
 pub struct NodeReplicas {
-    /// The queried node.
     pub node: NodeId,
     /// The node's response, or an error message.
     pub result: Result<wire::ReplicasResponse, String>,
@@ -44,7 +42,6 @@ pub struct NodeReplicas {
 /// The data that one node loaded into memory.
 #[derive(Clone, Debug)]
 pub struct NodeWarmResult {
-    /// The queried node.
     pub node: NodeId,
     /// The result for each shard, or an error message.
     pub result: Result<Vec<wire::Warmed>, String>,

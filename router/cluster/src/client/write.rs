@@ -30,18 +30,14 @@ pub enum WriteError {
     /// Definitely not applied: the leader is not accepting writes, and no other replica took over in time.
     #[error("shard {shard} is not accepting writes: {reason}")]
     NotAccepting {
-        /// The target shard.
         shard: ShardId,
         /// The error message from the leader's node.
         reason: String,
     },
-    /// The write may have been applied, or may still be. It is safe to retry.
     #[error("shard {0} did not respond in time; the write may have been applied, and it is safe to retry")]
     OutcomeUnknown(ShardId),
-    /// The shards are not assigned to nodes yet.
     #[error("the shards are not placed yet")]
     NotPlaced,
-    /// The reply cannot be decoded.
     #[error("failed to decode the response of shard {0}")]
     InvalidReply(ShardId),
 }

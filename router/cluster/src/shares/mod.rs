@@ -18,7 +18,6 @@ use self::retry_schedule::RetrySchedule;
 /// The party that usage is charged to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Account {
-    /// A tenant.
     Tenant(TenantId),
     /// The cluster's administrators.
     Cluster,

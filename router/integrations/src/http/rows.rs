@@ -52,7 +52,6 @@ pub struct Entry<'a> {
     id: &'a str,
 }
 
-/// The result for one entry.
 #[derive(Clone, Copy)]
 pub enum RowResult<'a> {
     Checked(PhoneNumber, &'a Evaluation),

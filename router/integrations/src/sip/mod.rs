@@ -47,10 +47,8 @@ pub struct SipServer {
 /// A configuration error that prevents the SIP server from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum SipSettingsError {
-    /// A peer's settings are wrong.
     #[error("sip.peers.{0}: {1}")]
     Peer(String, String),
-    /// A peer's key cannot be read.
     #[error("sip.peers.{0}.key_file")]
     Key(String, #[source] ApiKeyFileError),
     /// No switch would get a response.
@@ -59,10 +57,8 @@ pub enum SipSettingsError {
          authentication is required"
     )]
     NoPeers,
-    /// The TLS listener has no certificate.
     #[error("sip_tls_listen needs sip.tls_cert and sip.tls_key")]
     NoCertificate,
-    /// A TLS file is unusable.
     #[error("failed to load {file}: {1}", file = .0.display())]
     Tls(PathBuf, String),
 }

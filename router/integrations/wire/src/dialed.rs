@@ -25,7 +25,6 @@ pub struct DialPrefix {
     is_international: bool,
 }
 
-/// The error for an invalid dial prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid dial prefix: expected 1 to {MAX_PREFIX_BYTES} digits, * or #, and then + if a country code follows it"

@@ -150,7 +150,6 @@ impl Replies {
         self.line('-', format_args!("{code} {}", message.replace(['\r', '\n'], " ")));
     }
 
-    /// Appends an integer.
     pub fn integer(&mut self, value: usize) {
         self.line(':', value);
     }

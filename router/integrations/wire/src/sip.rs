@@ -37,7 +37,6 @@ pub struct Message {
 pub struct Request {
     /// The method from the start line.
     pub method: Method,
-    /// The Request-URI.
     pub uri: String,
     /// The port in the top Via, if it is readable.
     via_port: Option<u16>,
@@ -65,7 +64,6 @@ pub enum Method {
 /// A final response.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Response<'a> {
-    /// The status code.
     pub status: u16,
     /// The result of the check, for an INVITE.
     pub outcome: Option<DialOutcome>,
@@ -80,7 +78,6 @@ pub fn head_len(input: &[u8]) -> Option<usize> {
     memchr::memmem::find(&input[..input.len().min(MAX_HEAD_BYTES)], b"\r\n\r\n").map(|index| index + 4)
 }
 
-/// The reason phrase of a status code.
 pub fn reason_phrase(status: u16) -> &'static str {
     match status {
         200 => "OK",
@@ -155,7 +152,6 @@ fn request_line(line: &str) -> Option<(Method, &str)> {
 // === impl Request ===
 
 impl Request {
-    /// The Call-ID.
     pub fn call_id(&self) -> &str {
         self.call_id.value.trim()
     }

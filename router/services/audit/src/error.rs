@@ -33,7 +33,6 @@ pub enum Error {
     /// The record does not exist, or belongs to another tenant.
     #[error("record not found; it may have been erased or have expired")]
     RecordNotFound,
-    /// A legal hold forbids the erasure.
     #[error("the tenant is under a legal hold; records cannot be erased until it is lifted")]
     LegalHold,
     /// An operation on the archive's directory or bucket failed.
@@ -83,7 +82,6 @@ pub enum Error {
     /// A report cannot sort its records.
     #[error("failed to use a temporary file in the router's spool_dir: {0}")]
     Spool(#[from] std::io::Error),
-    /// An export cannot be written.
     #[error("failed to write the export: {0}")]
     Export(String),
     /// All slots for long-running jobs are in use.
@@ -92,7 +90,6 @@ pub enum Error {
     /// A job exceeded this time limit.
     #[error("timed out after {} s", .0.as_secs())]
     TimedOut(Duration),
-    /// The router is shutting down.
     #[error("this router is shutting down")]
     Stopping,
     /// A catalog change failed.

@@ -142,7 +142,6 @@ impl Audit {
         &self.recorder
     }
 
-    /// Whether this router has the archive.
     pub fn has_archive(&self) -> bool {
         self.archiver.is_some()
     }

@@ -25,11 +25,9 @@ pub const CATALOG_FILE: &str = "catalog.json";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CatalogBackup {
-    /// All tenants.
     pub tenants: Vec<Tenant>,
     /// All registries, with the metadata of their versions. List provider credentials are encrypted.
     pub registries: Vec<Registry>,
-    /// All rules.
     pub rules: Vec<Rule>,
     /// The ID counters: the most recently assigned IDs.
     #[serde(rename = "next")]

@@ -22,10 +22,8 @@ pub enum Error {
     /// The backup has settings that the cluster's feature level does not support.
     #[error("the backup needs feature level {0}; finish the upgrade (`dnc cluster upgrade`), and restore again")]
     NeedsLevel(u32),
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
-    /// The backup location cannot be opened.
     #[error("failed to open the backup location: {0}")]
     Location(#[from] SourceError),
     /// An I/O operation on the backup location failed.
@@ -38,13 +36,10 @@ pub enum Error {
         /// The underlying error message.
         reason: String,
     },
-    /// No such backup.
     #[error("backup {0} was not found in this location")]
     NotFound(String),
-    /// The backup has no manifest.
     #[error("backup {0} is incomplete: it has no manifest, because it is still being created or was interrupted")]
     Incomplete(String),
-    /// This release cannot read the backup's format version.
     #[error("the backup has format {0}, which this release cannot read")]
     UnsupportedFormat(u32),
     /// The backup's feature level is higher than this release supports.
@@ -58,7 +53,6 @@ pub enum Error {
         /// The feature level of the source cluster.
         level: u32,
     },
-    /// The router does not have the backup's encryption key.
     #[error(
         "the backup is encrypted with key {0}, which this router does not have: add it to the file set in \
          backup.key_file"
@@ -70,7 +64,6 @@ pub enum Error {
     /// A backup file is missing or fails validation.
     #[error("backup file {file} is corrupt: {reason}; no further changes were made")]
     Corrupt {
-        /// The file name.
         file: String,
         /// The check that failed.
         reason: String,
@@ -89,7 +82,6 @@ pub enum Error {
     /// Another backup operation is running on this router.
     #[error("this router is already creating, verifying or restoring a backup; retry when that has finished")]
     Busy,
-    /// The router has no usable catalog yet.
     #[error("this router has no cluster metadata yet, or the shards are not placed; retry later")]
     NotReady,
     /// The cluster cannot be backed up while a restore is in progress.
@@ -105,23 +97,14 @@ pub enum Error {
     /// Restoring API keys requires an admin. Otherwise, write access to a backup would grant admin access.
     #[error("only an admin key may restore API keys")]
     KeysNeedAdmin,
-    /// The cluster to restore into already has data.
     #[error("the cluster is not empty: {0}; restore the backup into a new cluster")]
     NotEmpty(String),
-    /// A shard query failed.
     #[error("{0}")]
     Query(#[from] QueryError),
-    /// A shard write failed.
     #[error("{0}; it is safe to retry the restore")]
     Write(#[from] WriteError),
-    /// A shard rejected restored data.
     #[error("shard {shard} rejected part of the backup: {reason}")]
-    Rejected {
-        /// The rejecting shard.
-        shard: ShardId,
-        /// The shard's reason.
-        reason: ShardRejection,
-    },
+    Rejected { shard: ShardId, reason: ShardRejection },
     /// A catalog change failed.
     #[error(transparent)]
     Change(#[from] ChangeError),
@@ -134,13 +117,10 @@ pub enum Error {
     /// The shards' data for a list version does not match the checksum in the catalog.
     #[error("the stored data of the active version of {0} does not match its checksum")]
     ChecksumMismatch(String),
-    /// The client disconnected.
     #[error("the client disconnected")]
     ClientDisconnected,
-    /// The router is shutting down.
     #[error("the router is shutting down")]
     ShuttingDown,
-    /// The operation exceeded its time limit.
     #[error("the operation timed out after 24 hours")]
     TimedOut,
     /// A shard or the meta group returned an unexpected response.
@@ -151,7 +131,6 @@ pub enum Error {
 // === impl Error ===
 
 impl Error {
-    /// Creates an [`Error::Corrupt`] for `file`.
     pub fn corrupt(file: &str, reason: impl Into<String>) -> Self {
         Error::Corrupt { file: file.into(), reason: reason.into() }
     }

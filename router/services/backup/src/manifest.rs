@@ -74,7 +74,6 @@ pub struct Manifest {
 pub struct BackupFile {
     /// The file name within the backup's directory.
     pub name: String,
-    /// The kind of data in the file.
     #[serde(rename = "holds")]
     pub kind: BackupFileKind,
     /// The size as stored.
@@ -87,7 +86,6 @@ pub struct BackupFile {
     pub numbers: u64,
 }
 
-/// The kind of data in a backup file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BackupFileKind {
@@ -236,7 +234,6 @@ pub fn parse_time_ms(time: &str) -> Option<u64> {
     time.parse::<jiff::Timestamp>().ok()?.as_millisecond().try_into().ok()
 }
 
-/// The name of a table's file.
 pub fn table_file(table: Table) -> &'static str {
     match table {
         Table::Active => "suppressions.jsonl",

@@ -28,7 +28,6 @@ pub struct RestorePlan {
     pub id: RequestId,
     pub target: RestoreTarget,
     pub manifest: Manifest,
-    /// The catalog to restore.
     pub catalog: CatalogBackup,
     pub replay: Replay,
     /// Changes after this time may be missing.

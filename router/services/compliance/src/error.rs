@@ -6,13 +6,11 @@ use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 /// Why a call log was not imported, or evidence was not produced.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
     /// The audit log cannot be read or written.
     #[error(transparent)]
     Audit(#[from] dnc_audit::Error),
-    /// The range has too many records for one evidence file.
     #[error("the range has more than {0} calls and related records; request a shorter range")]
     TooManyRecords(usize),
     /// A call log cannot be read.

@@ -9,7 +9,6 @@ use dnc_optouts::suppress;
 /// A failure to subscribe, to manage a webhook or review, or to process an inbound message.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
     /// The API key lacks permission for a requested event type.
@@ -21,10 +20,8 @@ pub enum Error {
          opt-outs again"
     )]
     ForeignCursor,
-    /// The router's or the tenant's subscriber limit is reached.
     #[error("this router has reached its subscriber limit, in total or for this tenant; use another router")]
     TooManySubscribers,
-    /// The tenant has too many inbound messages in progress.
     #[error("too many inbound messages for this tenant are in progress; retry shortly")]
     Busy,
     /// The catalog or the end positions of the event feeds are not available yet.
@@ -39,7 +36,6 @@ pub enum Error {
     /// The customer's own URL did not accept a forwarded request.
     #[error("any opt-out is recorded, but forwarding the request failed: {0}")]
     NotForwarded(String),
-    /// No matching text reply is waiting for a review.
     #[error("this number has no such reply waiting for a review")]
     ReviewNotFound,
     /// A webhook secret cannot be encrypted or decrypted.

@@ -43,7 +43,6 @@ pub enum ScheduleError {
     /// Not a valid 5-field cron expression.
     #[error("a schedule must have 5 cron fields: minute, hour, day of month, month, day of week")]
     InvalidCron,
-    /// No such time zone.
     #[error("unknown time zone: use an IANA name, such as America/New_York")]
     UnknownTimeZone,
     /// The expression never matches, such as February 30.

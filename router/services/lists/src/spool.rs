@@ -40,7 +40,6 @@ impl Spool {
         Ok(Self { file: tempfile::tempfile_in(dir)?, hash: Sha256::new(), bytes: 0 })
     }
 
-    /// Appends a chunk.
     pub async fn write(mut self, chunk: Bytes) -> io::Result<Self> {
         // Files are large and disks can be slow, so keep this off the threads that serve checks.
         let written = tokio::task::spawn_blocking(move || {

@@ -190,7 +190,6 @@ fn shard_problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
 pub const DISK_ADVICE: &str =
     "free up disk space or replace the disk; writes resume automatically several seconds after it is healthy";
 
-/// Returns the problems of one node.
 pub fn node_problems(snapshot: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
     let id = node.id;
     let shards_in_state = |state: ReplicaHealth| -> Vec<ShardId> {

@@ -71,19 +71,15 @@ type TimedStatus = (Instant, Arc<v1::ClusterStatus>);
 /// An error from a cluster administration request.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
     /// This router has no catalog yet, or the shards are not assigned to nodes yet.
     #[error("this router has no cluster metadata yet, or the shards are not placed")]
     NotReady,
-    /// No such node.
     #[error("there is no node {0}")]
     UnknownNode(NodeId),
-    /// No such shard.
     #[error("there is no shard {0}")]
     UnknownShard(u32),
-    /// No rebalance plan is running.
     #[error("no plan is running")]
     NoPlan,
     /// No node can accept one of the replicas that must move.
@@ -107,7 +103,6 @@ pub enum Error {
     PlanNotStarted {
         /// The node whose mode was changed.
         node: NodeId,
-        /// The node's new mode.
         mode: NodeMode,
         /// The error from proposing the plan.
         #[source]

@@ -47,9 +47,7 @@ pub struct ShardStatus {
 /// The observed state of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaHealth {
-    /// The Raft leader.
     Leader,
-    /// A Raft follower.
     Follower,
     /// The replica votes, but has not loaded the active lists into memory.
     Loading,

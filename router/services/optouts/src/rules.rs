@@ -34,7 +34,6 @@ pub struct Rules {
 /// An error from reading, adding or removing a rule.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
     /// The rule does not exist, or belongs to another tenant.
@@ -77,7 +76,6 @@ impl Failure for Error {
 // === impl Rules ===
 
 impl Rules {
-    /// Creates the service for `cluster`.
     pub fn new(cluster: SharedCluster) -> Self {
         Self { cluster }
     }

@@ -51,7 +51,6 @@ pub struct Reports {
 /// The tenants that a report covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReportScope {
-    /// One tenant.
     Tenant(TenantId),
     /// All tenants combined.
     All,
@@ -63,10 +62,8 @@ pub enum Error {
     /// A date or another field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
-    /// A tenant other than the default one requested data for all tenants.
     #[error("only the default tenant can request data for all tenants")]
     DefaultTenantRequired,
-    /// The router has no catalog yet.
     #[error("this router has no cluster metadata yet")]
     NotReady,
     /// A shard did not respond, and a total without it would be wrong.

@@ -50,13 +50,11 @@ pub struct IssuedKey {
 /// An error from creating, rotating or revoking a key.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
     /// The key does not exist, or is not visible to the principal.
     #[error("there is no API key with this ID")]
     NotFound,
-    /// The new key would have more permissions than the principal.
     #[error("cannot create a key with more permissions than your own: {0}")]
     Denied(#[from] AccessDeniedError),
     /// A key tried to revoke itself, which would lock its user out.
@@ -88,7 +86,6 @@ impl Failure for Error {
 // === impl ApiKeys ===
 
 impl ApiKeys {
-    /// Creates the key service for `cluster`.
     pub fn new(cluster: SharedCluster) -> Self {
         Self { cluster }
     }

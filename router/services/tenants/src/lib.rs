@@ -53,10 +53,8 @@ pub struct TenantSnapshot {
 /// An error from looking up or changing a tenant.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
-    /// No such tenant.
     #[error("there is no tenant of this name")]
     NotFound,
     /// The key does not allow changing this setting.
@@ -65,16 +63,13 @@ pub enum Error {
     /// The key does not allow a change that can turn listed numbers CLEAR.
     #[error("this change can turn listed numbers CLEAR, so it needs a cluster-wide key with dnc:write: {0}")]
     LooseningDenied(#[source] AccessDeniedError),
-    /// The audit retention would shrink.
     #[error(
         "this shortens the audit retention, and older records would be destroyed within an hour: set the \
          `shorten` option to confirm"
     )]
     ShortensRetention,
-    /// A legal hold forbids the change.
     #[error("a legal hold forbids shortening the audit retention and turning recording off; lift the hold first")]
     LegalHold,
-    /// The cluster's feature level is too low.
     #[error("this setting needs feature level {LEVEL_5}; `dnc cluster upgrade` shows the remaining steps")]
     NotUpgraded,
     /// The change was not committed, or not confirmed by every shard.
@@ -122,7 +117,6 @@ impl TenantSnapshot {
 // === impl Tenants ===
 
 impl Tenants {
-    /// Creates the tenant service for `cluster`.
     pub fn new(cluster: SharedCluster) -> Self {
         Self { cluster }
     }

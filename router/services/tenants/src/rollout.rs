@@ -28,7 +28,6 @@ pub struct Rollouts {
 /// An error from reporting on a rollout.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
     /// Reading the counters failed.
@@ -44,7 +43,6 @@ pub fn stage_name(stage: Option<RolloutStage>) -> String {
 // === impl Rollouts ===
 
 impl Rollouts {
-    /// Creates the rollout service for `cluster`.
     pub fn new(cluster: SharedCluster, reports: Reports) -> Rollouts {
         Rollouts { cluster, reports }
     }

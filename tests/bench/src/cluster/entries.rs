@@ -25,7 +25,6 @@ pub enum EntryKind {
     Exemptions,
 }
 
-/// The field that a search filters on.
 #[derive(Clone, Copy)]
 pub enum SearchField {
     /// A phone number prefix.
@@ -60,7 +59,6 @@ impl BulkAdd {
 // === impl BenchCluster ===
 
 impl BenchCluster {
-    /// Creates a client for entries of this kind.
     pub fn entry_client(&self, kind: EntryKind) -> Result<EntryClient> {
         Ok(EntryClient { client: self.client()?, kind })
     }

@@ -77,7 +77,6 @@ pub struct DataPoint {
     node_disk: u64,
 }
 
-/// Latency percentiles.
 #[derive(Clone, Copy, Debug, serde::Serialize)]
 pub struct Latency {
     p50_ms: f64,

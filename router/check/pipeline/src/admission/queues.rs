@@ -15,7 +15,6 @@ static BULK_WINDOW: LazyLock<u32> =
 /// A bulk check that takes longer is probably waiting for a shard, and gives its part of the window back.
 const MAX_BULK_HOLD: Duration = Duration::from_millis(100);
 
-/// One tenant's queues.
 pub struct TenantQueues {
     cpu: Semaphore,
     bulk_window: Semaphore,

@@ -65,16 +65,13 @@ pub struct Authentication {
 /// Why a request failed authentication, authorization or rate limiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
-    /// The request has no credential.
     #[error("an API key is required; send it as `authorization: Bearer dnck_...`")]
     NoKey,
     /// The credential is not a well-formed API key.
     #[error(transparent)]
     MalformedKey(#[from] ParseApiKeyError),
-    /// The key is not in the catalog.
     #[error("unknown API key")]
     UnknownKey,
-    /// The key or token has expired or was revoked.
     #[error("this API key or token has expired or was revoked")]
     Expired,
     /// The key or token expired or was revoked while the request was in flight.
@@ -86,16 +83,13 @@ pub enum AuthError {
     /// The credential is a JWT that failed validation.
     #[error(transparent)]
     InvalidToken(#[from] TokenError),
-    /// This router has not loaded the catalog yet.
     #[error("this router has not loaded the API keys yet; retry shortly")]
     NotReady,
-    /// The endpoint has no declared permission.
     #[error("this endpoint declares no permission, so no API key can access it")]
     UndeclaredEndpoint,
     /// The client's role lacks the required permission.
     #[error(transparent)]
     Denied(#[from] AccessDeniedError),
-    /// The request names a tenant other than the key's.
     #[error("this API key belongs to a different tenant than the one in the request")]
     OtherTenant,
     /// The request concerns all tenants, and the key is one tenant's.

@@ -26,7 +26,6 @@ pub struct PeerState {
 }
 
 impl PeerState {
-    /// Creates the state for a new connection from `address`.
     pub fn new(address: Option<SocketAddr>) -> Self {
         Self {
             address,

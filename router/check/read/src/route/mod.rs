@@ -80,7 +80,6 @@ struct Inner {
     evaluation_cache: ArcSwapOption<EvaluationCache>,
 }
 
-/// The results of one check.
 #[derive(Clone, Debug)]
 pub struct CheckResults {
     /// The view that all numbers were evaluated against.

@@ -70,7 +70,6 @@ pub enum ReplicaError {
     /// The replica cannot serve this read.
     #[error("the replica returned no result: {0}")]
     NoResult(&'static str),
-    /// The response violates the protocol.
     #[error("malformed response: {0}")]
     Malformed(&'static str),
 }
@@ -90,7 +89,6 @@ impl<'a> ShardRead<'a> {
         ShardRead { shard, generation, hosts, positions, numbers, plain: None, statuses, responses, decision }
     }
 
-    /// The shard that is read.
     pub fn shard(&self) -> ShardId {
         self.shard
     }
@@ -111,7 +109,6 @@ impl<'a> ShardRead<'a> {
         self.numbers.len()
     }
 
-    /// Adds this read's shard and numbers to a node request.
     pub fn add_to_request(&self, request: &mut wire::NodeCheckRequest) {
         request.push_shard(self.shard.0, self.generation, self.numbers.iter().map(|number| number.to_u64()));
     }

@@ -113,7 +113,6 @@ fn append(buffered: Bytes, chunk: Bytes) -> Bytes {
 // === impl Requests ===
 
 impl<B> Requests<B> {
-    /// Decodes requests from `body`.
     pub fn new(body: B) -> Self {
         Self { body, buffer: Bytes::new() }
     }

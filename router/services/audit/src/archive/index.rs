@@ -64,13 +64,11 @@ pub fn checksum(file: &[u8]) -> u64 {
 }
 
 impl Archive {
-    /// The tenant's segments that have a key.
     pub async fn segments_with_keys(&self, tenant: &str) -> Result<Vec<SegmentName>, Error> {
         let files = self.keys.storage.subdir(INDEX_KEYS_DIR).list(tenant).await?;
         Ok(files.iter().filter_map(|file| SegmentName::parse(file)).collect())
     }
 
-    /// The tenant's segments that have a file.
     pub async fn segments_with_files(&self, tenant: &str) -> Result<Vec<SegmentName>, Error> {
         Ok(self
             .storage

@@ -75,7 +75,6 @@ pub async fn read_edge(storage: &ArchiveStorage, tree: &Tree) -> Result<Edge, Er
 // === impl Log ===
 
 impl Log {
-    /// Opens the log at `checkpoint`.
     pub async fn open(storage: &ArchiveStorage, checkpoint: Checkpoint) -> Result<Log, Error> {
         let edge = read_edge(storage, &checkpoint.tree()).await?;
         Ok(Log { storage: storage.clone(), edge, checkpoint, tile_cache: Mutex::default() })

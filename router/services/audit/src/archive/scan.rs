@@ -36,7 +36,6 @@ pub struct ScanScope {
 /// A block's name and contents. The contents are `None` if the block does not contain the scope's phone number.
 pub type ScannedBlock = (BlockName, Option<Block>);
 
-/// A block and the result of opening it.
 type OpenResult = (BlockName, Result<Option<Block>, Error>);
 
 /// An async iterator over the log's blocks in a [`ScanScope`].

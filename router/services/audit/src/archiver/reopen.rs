@@ -117,7 +117,6 @@ impl Archiver {
     }
 }
 
-/// The time of a log's last entry.
 async fn last_entry_time(log: &Log) -> Result<Timestamp, Error> {
     let entry = log.entry(log.size().saturating_sub(1)).await?;
     Ok(entry.and_then(|entry| Entry::decode(entry.as_bytes())).map_or(Timestamp::UNIX_EPOCH, |entry| entry.at))

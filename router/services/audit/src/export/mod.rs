@@ -64,7 +64,6 @@ pub struct Export {
     pub chunks: BoxStream<'static, Result<Vec<u8>, Error>>,
 }
 
-/// The format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuditExportFormat {
     /// RFC 4180, with a header row.

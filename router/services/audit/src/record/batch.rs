@@ -29,7 +29,6 @@ pub struct Batch {
 /// Records that were dropped because the router's queue was full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DroppedRecords {
-    /// The number of dropped records.
     pub records: u64,
     /// The time of the first one, in Unix milliseconds.
     pub from_ms: u64,

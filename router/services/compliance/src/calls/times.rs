@@ -18,7 +18,6 @@ const ZONES: [(&str, i8); 9] = [
     (" UTC", 0),
 ];
 
-/// An error in the time of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallTimeError {
     #[error("the file has local times; specify the dialer's time zone")]

@@ -51,7 +51,6 @@ pub enum UndeterminedCause {
     WrongClock,
 }
 
-/// The verdict of a call.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct CallVerdict {
     evaluation: Result<Evaluation, UndeterminedCause>,

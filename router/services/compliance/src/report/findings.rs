@@ -35,7 +35,6 @@ const MAX_CHECK_LEAD_MS: u64 = 3_600_000;
 /// Limits the checks of one number, and the calls to it within a second, that are kept in memory.
 const MAX_RECENT: usize = 10_000;
 
-/// A type of violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ViolationKind {
     Unchecked,

@@ -176,7 +176,6 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
     tables.into_iter().filter(|table| audit.complete && !table.rows.is_empty()).collect()
 }
 
-/// Renders the report as HTML.
 pub fn render(report: &v1::ComplianceReport) -> String {
     let period = report.period.clone().unwrap_or_default();
     let company =

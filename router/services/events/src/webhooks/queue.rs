@@ -261,7 +261,6 @@ impl<Checkpoint: Clone> DeliveryQueue<Checkpoint> {
         (self.pending.len(), self.pending.values().map(|(_, at_ms)| *at_ms).min())
     }
 
-    /// All parked events.
     pub fn parked(&self) -> impl Iterator<Item = &OutgoingEvent> {
         self.parked.values().flat_map(|queue| queue.events.iter().map(|(_, event)| event))
     }

@@ -29,7 +29,6 @@ const MANUAL_ACTIVATION_MESSAGE: &str = "activated manually";
 /// The result of an activation or rollback.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Activation {
-    /// The registry's name.
     pub registry: String,
     /// The version that is now active.
     pub version: VersionId,

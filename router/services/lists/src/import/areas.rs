@@ -85,7 +85,6 @@ pub fn estimate_after_edits(before: &AreaCounts, changes: &Settled) -> AreaCount
     counts
 }
 
-/// Returns the areas that an import covers.
 fn covered_areas(scope: &ImportScope, before: Option<&ContentSummary>, after: &AreaCounts) -> BTreeSet<Area> {
     match scope {
         ImportScope::Areas(areas) => areas.keys().copied().collect(),

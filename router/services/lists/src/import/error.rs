@@ -33,7 +33,6 @@ pub enum Error {
     /// A file cannot be parsed as a list.
     #[error("{}; nothing was changed", format_chain(.0))]
     List(#[from] ListFileError),
-    /// The import mixes full lists and change lists.
     #[error("{0}: full lists and change lists must be imported separately; nothing was changed")]
     MixedKinds(String),
     /// The order of conflicting changes cannot be determined.
@@ -53,7 +52,6 @@ pub enum Error {
         format_remedies(.objections)
     )]
     Held {
-        /// The registry's name.
         registry: String,
         /// The version that awaits review instead of being activated.
         version: VersionId,
@@ -66,13 +64,11 @@ pub enum Error {
     /// There is no version to roll back to.
     #[error("{0}; nothing was changed")]
     NoRollbackTarget(&'static str),
-    /// No such registry.
     #[error("there is no registry of this name")]
     UnknownRegistry,
     /// The registry stores individual opt-outs instead of list versions.
     #[error("cannot import a list into a registry of type {0}; import the file as opt-outs instead")]
     OptOutRegistry(RegistryKind),
-    /// All import slots are in use.
     #[error("too many imports are running (limit: {max}); try again later")]
     TooManyImports {
         /// The limit on concurrent imports.
@@ -81,19 +77,15 @@ pub enum Error {
     /// This router has no usable catalog yet.
     #[error("this router is not connected to the cluster yet; nothing was changed, try again shortly")]
     NotReady,
-    /// The upload failed or was incomplete.
     #[error("the upload failed: {0}; nothing was changed")]
     UploadFailed(String),
     /// The client sent nothing for this many seconds.
     #[error("the upload timed out after {0} seconds without data; nothing was changed")]
     IdleTimeout(u64),
-    /// The client disconnected.
     #[error("the client disconnected; nothing was changed")]
     ClientDisconnected,
-    /// The router is shutting down.
     #[error("this router is shutting down; nothing was changed, try again")]
     ShuttingDown,
-    /// The import exceeded its time limit.
     #[error("the import timed out; nothing was changed")]
     TimedOut,
     /// The files cannot be written to the local spool directory.
@@ -105,17 +97,10 @@ pub enum Error {
     /// The meta group rejected a catalog change.
     #[error("{0}; nothing was changed")]
     Rejected(CatalogRejection),
-    /// A write to a shard failed.
     #[error("{}; nothing was changed, try again", format_write_error(.0))]
     Write(#[from] WriteError),
-    /// A shard rejected a write.
     #[error("shard {shard} rejected its part of the list: {cause}; nothing was changed")]
-    ShardRejected {
-        /// The shard that rejected the write.
-        shard: ShardId,
-        /// The reason for the rejection.
-        cause: ShardRejection,
-    },
+    ShardRejected { shard: ShardId, cause: ShardRejection },
     /// Replicas did not become ready in time, or their checksums do not match.
     #[error("{0}; nothing was changed, try again")]
     NotVerified(String),

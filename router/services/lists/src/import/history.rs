@@ -20,7 +20,6 @@ const MAX_MESSAGE_CHARS: usize = 500;
 /// Identifies an import or activation in the history.
 #[derive(Clone, Copy, Debug)]
 pub struct Job {
-    /// The job's unique ID.
     pub id: u128,
     /// How the job was started.
     pub trigger: SyncTrigger,

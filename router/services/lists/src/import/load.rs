@@ -45,11 +45,9 @@ pub struct SpooledImport<'a> {
     pub request: ImportSpec,
     /// The registry that receives the new version.
     pub registry: Registry,
-    /// The files to import.
     pub files: Vec<SpooledList>,
     /// Reports progress to the client.
     pub progress: &'a Progress,
-    /// The unique ID of this import.
     pub import_id: u128,
     /// When the import started. Its time limit counts from here.
     pub started: Instant,

@@ -88,7 +88,6 @@ impl<B> StagingPlan<B> {
         (0..count).map(ShardId)
     }
 
-    /// Returns the batches of one shard.
     pub fn batches(&self, shard: ShardId) -> &[B] {
         self.shards.get(shard.0 as usize).map_or(&[], Vec::as_slice)
     }

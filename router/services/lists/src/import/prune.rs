@@ -41,13 +41,11 @@ pub enum Error {
     /// A write to a shard failed.
     #[error(transparent)]
     Write(#[from] WriteError),
-    /// A shard rejected the command.
     #[error("shard {0} rejected the request: {1}")]
     ShardRejected(ShardId, ShardRejection),
     /// The meta group rejected the removal of the versions.
     #[error("{0}")]
     CatalogRejected(CatalogRejection),
-    /// The meta group did not respond.
     #[error("the meta group did not respond")]
     MetaUnavailable,
     /// A response had the wrong type, or paging did not advance.

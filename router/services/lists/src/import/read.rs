@@ -20,9 +20,7 @@ use crate::spool::SpooledList;
 pub struct ReadOptions {
     /// Applies to each file, except that `max_bad_lines` is the total for all files.
     pub options: dnc_files::Options,
-    /// The maximum number of blocks.
     pub max_blocks: usize,
-    /// The maximum number of changes.
     pub max_changes: usize,
     /// Whether to collect the first rows of each list.
     pub preview: bool,
@@ -56,11 +54,9 @@ pub enum Entries {
 
 /// One uploaded file: a list, or an archive of lists.
 pub struct ParsedFile {
-    /// The file name.
     pub name: String,
     /// The hash of the file as uploaded.
     pub sha256: [u8; 32],
-    /// The lists in it.
     pub lists: Vec<FileSummary>,
 }
 

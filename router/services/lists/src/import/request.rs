@@ -17,7 +17,6 @@ const MAX_COLUMN_NAME_BYTES: usize = 256;
 /// The validated options of an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImportSpec {
-    /// The registry's name.
     pub registry: String,
     /// The declared coverage and date of the files.
     pub declaration: Declaration,

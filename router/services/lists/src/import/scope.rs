@@ -36,7 +36,6 @@ const MAX_FILE_NAMES_BYTES: usize = 1_024;
 /// The areas that an import covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ImportScope {
-    /// All areas.
     Everywhere(AreaSource),
     /// Only these areas.
     Areas(BTreeMap<Area, AreaSource>),
@@ -111,7 +110,6 @@ impl ImportScope {
         }
     }
 
-    /// Returns whether the import covers `area`.
     pub fn covers(&self, area: Area) -> bool {
         match self {
             ImportScope::Everywhere(_) => true,

@@ -31,7 +31,6 @@ const MAX_PAUSE: Duration = Duration::from_millis(100);
 
 /// Writes one version to the shards.
 pub struct Stager<'a> {
-    /// The cluster to write to.
     pub cluster: &'a SharedCluster,
     /// The version being written.
     pub staging: &'a StagingVersion,

@@ -33,7 +33,6 @@ const CLOCK_SKEW_GRACE_MS: u64 = 5 * 60 * 1_000;
 /// A version that an import is writing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StagingVersion {
-    /// The registry that the version belongs to.
     pub registry: RegistryId,
     /// The ID that the catalog assigned.
     pub version: VersionId,
@@ -41,7 +40,6 @@ pub struct StagingVersion {
     pub ancestry: Vec<VersionId>,
     /// The parent version's content, if there is a parent.
     pub parent: Option<ContentSummary>,
-    /// The unique ID of the import.
     pub import_id: u128,
 }
 

@@ -40,10 +40,8 @@ pub struct RegistryRef {
 /// Why reading or changing a registry failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
-    /// No such registry.
     #[error("there is no registry of this name or ID")]
     NotFound,
     /// The change was not committed, or not confirmed by all shards.
@@ -55,7 +53,6 @@ pub enum Error {
          ones"
     )]
     HasOptOuts(u64),
-    /// Counting the registry's opt-outs failed.
     #[error("cannot determine whether the registry contains opt-outs: {0}; nothing was changed, try again")]
     CountFailed(QueryError),
     /// A shard sent a response of the wrong type.

@@ -25,7 +25,6 @@ pub const NOTICE_DAYS: i64 = 7;
 /// The age of the oldest list in a registry's active version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListAge {
-    /// The registry's name.
     pub registry: String,
     /// Days since the date of that list.
     pub days: i64,

@@ -7,28 +7,23 @@ use dnc_diagnostic::{Diagnose, Reason, reason};
 /// Why starting a sync or looking up a number failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
-    /// No such registry.
     #[error("there is no such registry")]
     UnknownRegistry,
     /// No registry of the requested type and jurisdiction can be synced.
     #[error("there is no {0} with a source URL")]
     NoMatchingRegistry(String),
-    /// The registry has no source URL.
     #[error("registry {0} has no source URL; set one")]
     NoSource(String),
     /// The registry stores individual opt-outs instead of list versions.
     #[error("registry {0} cannot be synced: its entries are added individually")]
     OptOutRegistry(String),
-    /// The registry is disabled or retired.
     #[error("registry {0} cannot be synced because it is disabled or retired")]
     Inactive(String),
     /// The named router is already syncing the registry.
     #[error("router {0} is syncing this registry; wait for it to finish")]
     AlreadySyncing(String),
-    /// All of this router's sync slots are in use.
     #[error("too many syncs are running on this router (limit: {max}); try again later")]
     TooManySyncs {
         /// The limit on concurrent syncs.
@@ -43,13 +38,10 @@ pub enum Error {
     /// The meta group sent a response of the wrong type.
     #[error("unexpected response from the meta group")]
     Unexpected,
-    /// This router is shutting down.
     #[error("this router is shutting down")]
     ShuttingDown,
-    /// The registry has no lookup URL.
     #[error("registry {0} has no lookup URL; set one")]
     NoLookupUrl(String),
-    /// The lookup would exceed the registry's rate limit.
     #[error("lookups in registry {0} exceed its rate limit; try again later")]
     RateLimited(String),
     /// The list's provider gave no usable response.

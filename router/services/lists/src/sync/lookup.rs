@@ -26,11 +26,9 @@ const MAX_RESPONSE_BYTES: usize = 64 << 10;
 /// A number's status at the provider and in this cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LookupResult {
-    /// The registry's name.
     pub registry: String,
     /// The number that was looked up.
     pub number: PhoneNumber,
-    /// Whether the provider lists the number.
     pub provider_listed: bool,
     /// The number's status in the imported list.
     pub local: LocalStatus,

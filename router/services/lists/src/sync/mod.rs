@@ -90,18 +90,13 @@ struct SharedState {
 /// Identifies a sync that was just started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncHandle {
-    /// The registry being synced.
     pub registry: RegistryId,
-    /// The registry's name.
     pub name: String,
-    /// The unique ID of the sync.
     pub sync_id: u128,
 }
 
-/// The status of a sync in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncStatus {
-    /// The unique ID of the sync.
     pub sync_id: u128,
     /// The address of the router that runs the sync.
     pub router: String,

@@ -9,10 +9,8 @@ use parking_lot::Mutex;
 #[derive(Clone, Debug, Default)]
 pub struct ProgressHandle(Arc<Mutex<SyncProgress>>);
 
-/// A snapshot of a sync's progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncProgress {
-    /// The current phase.
     pub phase: SyncPhase,
     /// The completed work, in the phase's unit: bytes, batches or shards.
     pub done: u64,
@@ -20,7 +18,6 @@ pub struct SyncProgress {
     pub total: u64,
 }
 
-/// A stage of a sync.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SyncPhase {
     /// Listing the source's files.
@@ -35,7 +32,6 @@ pub enum SyncPhase {
 // === impl ProgressHandle ===
 
 impl ProgressHandle {
-    /// Returns the current progress.
     pub fn get(&self) -> SyncProgress {
         *self.0.lock()
     }

@@ -87,12 +87,10 @@ pub enum SyncRunError {
     /// The `stop` token was canceled.
     #[error("stopped")]
     Canceled,
-    /// Importing the files failed.
     #[error("importing {files}: {cause}")]
     Import {
         /// A summary of the file names.
         files: String,
-        /// The import's error.
         #[source]
         cause: import::Error,
     },

@@ -62,13 +62,10 @@ pub struct RevokeResult {
 /// An error from granting, revoking or listing exemptions.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
-    /// The shard rejected the write.
     #[error(transparent)]
     Rejected(ShardRejection),
-    /// Nothing was written.
     #[error("{reason}; nothing was changed, so it is safe to retry (request_id {request_id})")]
     NotApplied {
         /// The cause of the failure.
@@ -76,7 +73,6 @@ pub enum Error {
         /// The ID to use for a retry.
         request_id: RequestId,
     },
-    /// The write may or may not have been applied.
     #[error(
         "the write was not confirmed in time and may have been applied; it is safe to retry with request_id \
          {request_id}"
@@ -85,7 +81,6 @@ pub enum Error {
         /// The ID that makes a retry idempotent.
         request_id: RequestId,
     },
-    /// This router has not loaded the catalog yet.
     #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
     NotReady,
     /// The change could conflict with the backup's exemptions.
@@ -93,10 +88,8 @@ pub enum Error {
         "exemptions cannot be changed until the cluster is restored from its backup; nothing was changed, so retry later"
     )]
     NotRestored,
-    /// A shard query failed.
     #[error("{0}; try again")]
     Query(#[from] QueryError),
-    /// The shard returned the wrong type of response.
     #[error("the shard returned an unexpected response")]
     Unexpected,
 }
@@ -216,14 +209,12 @@ impl Exemptions {
         Self { limiter: suppressions.limiter().clone(), ..self }
     }
 
-    /// Grants an exemption for one number.
     pub async fn grant(&self, tenant: TenantId, grant: Grant) -> Result<v1::Exemption, Error> {
         let result = self.try_grant(tenant, grant).await;
         telemetry::count_exemptions("grant", result.is_ok(), 1);
         result
     }
 
-    /// Revokes exemptions of one number.
     pub async fn revoke(&self, tenant: TenantId, revocation: Revocation) -> Result<RevokeResult, Error> {
         let result = self.try_revoke(tenant, revocation).await;
         telemetry::count_exemptions("revoke", result.is_ok(), 1);

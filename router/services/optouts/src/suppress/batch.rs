@@ -8,7 +8,6 @@ use tokio::time::Instant;
 
 use super::{Suppressions, commands, ids};
 
-/// One entry to be written.
 #[derive(Clone, Debug)]
 pub struct PendingEntry {
     /// The item's index in a bulk request, or its line number in an import.
@@ -17,7 +16,6 @@ pub struct PendingEntry {
     pub addition: Addition,
 }
 
-/// The outcome of writing one item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BulkItemOutcome {
     /// The write is durable.

@@ -25,7 +25,6 @@ pub const MAX_BULK_ITEMS: usize = 10_000;
 
 const MAX_CONCURRENT_REMOVALS: usize = 32;
 
-/// The result of a bulk write.
 #[derive(Clone, Debug)]
 pub struct BulkWriteResult {
     /// The ID that makes a retry idempotent.
@@ -36,7 +35,6 @@ pub struct BulkWriteResult {
     pub notes: BTreeSet<Diagnostic>,
 }
 
-/// The result for one item of a bulk write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BulkItemResult {
     /// Whether the item was applied.

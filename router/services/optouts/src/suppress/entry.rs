@@ -76,7 +76,6 @@ pub fn removal_to_proto(removal: suppression::Removal) -> v1::Removal {
     }
 }
 
-/// Parses the `phone_number` field.
 pub fn parse_number(text: &str) -> Result<PhoneNumber, InvalidField> {
     let invalid = |error: NumberError| InvalidField::new("phone_number", format!("not a phone number: {error}"));
     PhoneNumber::parse(text).map_err(invalid)

@@ -12,7 +12,6 @@ use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 /// An error from reading or writing opt-outs. Bulk writes, uploads and searches of exemptions use it too.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request field is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
     /// Some items of a bulk request are invalid. Nothing was written.
@@ -40,10 +39,8 @@ pub enum Error {
         .0.join(", ")
     )]
     SeveralScopes(Vec<String>),
-    /// The shard rejected the write.
     #[error(transparent)]
     Rejected(ShardRejection),
-    /// Nothing was written.
     #[error("{reason}; nothing was changed, so it is safe to retry (request_id {request_id})")]
     NotApplied {
         /// The cause of the failure.
@@ -51,7 +48,6 @@ pub enum Error {
         /// The ID to use for a retry.
         request_id: RequestId,
     },
-    /// The write may or may not have been applied.
     #[error(
         "the write was not confirmed in time and may have been applied; it is safe to retry with request_id \
          {request_id}"
@@ -66,13 +62,11 @@ pub enum Error {
     /// Some processes in the cluster do not support the operation yet.
     #[error(transparent)]
     LevelTooLow(CatalogRejection),
-    /// A legal hold forbids erasure.
     #[error("the tenant is under a legal hold; nothing can be erased until it is lifted")]
     LegalHold,
     /// The latest catalog could not be read to check for a legal hold.
     #[error("cannot check for a legal hold, so nothing was erased: {0}")]
     HoldCheckFailed(#[source] ChangeError),
-    /// This router has not loaded the catalog yet.
     #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
     NotReady,
     /// The registry is unavailable until the restore finishes.
@@ -81,7 +75,6 @@ pub enum Error {
     /// See [`crate::exempt::Error::NotRestored`].
     #[error("{}", crate::exempt::Error::NotRestored)]
     NotRestored,
-    /// A shard query failed.
     #[error("{0}; try again")]
     Query(#[from] QueryError),
     /// Too many concurrent exports and imports.
@@ -110,7 +103,6 @@ pub enum Error {
     /// An export stopped partway, so the data sent is incomplete.
     #[error("the export ended early: {0}")]
     ExportIncomplete(String),
-    /// The shard returned the wrong type of response.
     #[error("the shard returned an unexpected response")]
     Unexpected,
 }

@@ -31,7 +31,6 @@ const EXPORT_TIMEOUT: Duration = Duration::from_secs(4 * 3_600);
 /// The approximate number of entries requested at a time, across all shards.
 const FETCH_ENTRIES: usize = 8_192;
 
-/// A running export.
 pub struct Export {
     chunks: mpsc::Receiver<Chunk>,
 }

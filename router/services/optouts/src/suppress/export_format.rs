@@ -53,7 +53,6 @@ const REQUIRED_COLUMNS: [&str; 3] = ["suppression_id", "phone_number", "added_at
 // === impl Format ===
 
 impl Format {
-    /// Returns the format's MIME type.
     pub fn media_type(self) -> &'static str {
         match self {
             Format::Csv => "text/csv",

@@ -31,7 +31,6 @@ pub struct RecordTooLongError {
 // === impl RecordSplitter ===
 
 impl RecordSplitter {
-    /// Creates an empty splitter.
     pub fn new(format: Format) -> Self {
         Self { format, buffer: Vec::new(), start: 0, scanned: 0, in_quotes: false, line: 1, quoted_newlines: 0 }
     }

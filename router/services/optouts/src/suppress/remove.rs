@@ -39,14 +39,12 @@ pub struct RemoveResult {
     pub kept: u64,
     /// The phone number from the request.
     pub number: PhoneNumber,
-    /// The name of the registry.
     pub registry: String,
 }
 
 /// Selects the entries to remove.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntrySelector {
-    /// The entries with these IDs.
     ById(Vec<RequestId>),
     /// The active entries in the scope that were added no later than this time, in Unix milliseconds. `None` means no
     /// cutoff.
@@ -58,9 +56,7 @@ pub enum EntrySelector {
 pub enum ScopeFilter {
     /// The only scope that has entries. If there are several, the removal fails and the client must choose.
     Unspecified,
-    /// Exactly this scope.
     Exact(Scope),
-    /// Every scope.
     All,
 }
 

@@ -16,7 +16,6 @@ pub struct VerifyResult {
     pub entries: u64,
     /// The phone number from the request.
     pub number: PhoneNumber,
-    /// The name of the registry.
     pub registry: String,
     /// The verification time, in Unix milliseconds.
     pub verified_ms: u64,

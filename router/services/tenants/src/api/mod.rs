@@ -23,7 +23,6 @@ dnc_api::from_failures!(crate::Error, crate::keys::Error, crate::rollout::Error)
 pub struct TenantsApi {
     /// Settings and policies.
     pub tenants: Tenants,
-    /// API keys.
     pub keys: ApiKeys,
     /// Reports on the gradual enforcement of registries on live calls.
     pub rollouts: Rollouts,

@@ -26,7 +26,6 @@ pub struct Claims {
     others: Map<String, Value>,
 }
 
-/// The tenants that a token is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenTenants {
     /// The token has a cluster-wide role.
@@ -56,7 +55,6 @@ impl TokenTenants {
         })
     }
 
-    /// The tenant names in the token.
     pub fn into_names(self) -> Vec<String> {
         if let Self::OneOf(names) = self { names } else { Vec::new() }
     }

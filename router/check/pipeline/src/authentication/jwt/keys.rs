@@ -60,19 +60,15 @@ enum Source {
 /// Why the key set could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum JwksError {
-    /// The file cannot be read.
     #[error("failed to read the JWKS from {}", .0.display())]
     File(PathBuf, #[source] std::io::Error),
-    /// The HTTP request failed.
     #[error("failed to fetch the JWKS")]
     Url(#[from] reqwest::Error),
-    /// The CA certificates cannot be read.
     #[error("jwt.ca_file: {} is not a readable PEM file with certificates", .0.display())]
     CaFile(PathBuf),
     /// The key set exceeds the size limit.
     #[error("the JWKS is larger than {MAX_BYTES} bytes")]
     TooLarge,
-    /// The content is not a JWKS.
     #[error("not a valid JSON Web Key Set (JWKS)")]
     Malformed(#[from] serde_json::Error),
     /// None of the keys can be used.

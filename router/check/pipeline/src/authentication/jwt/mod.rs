@@ -100,7 +100,6 @@ pub enum TokenError {
     /// This router has not loaded the signing keys or the catalog yet.
     #[error("this router has not loaded the token signing keys (JWKS) yet; retry shortly")]
     NotReady,
-    /// The signing key is not in the JWKS.
     #[error("this token is signed with a key that is not in the router's JWKS")]
     UnknownSigner,
     /// The token was forged or modified.
@@ -115,7 +114,6 @@ pub enum TokenError {
     /// The `exp` claim is in the past.
     #[error("this token has expired")]
     Expired,
-    /// The token has no recognized role.
     #[error(
         "this token has no known role; its role claim needs admin, compliance, telephony, security, operator, reader, or a name in jwt.role_map"
     )]
@@ -188,7 +186,6 @@ impl JwtOptions {
 // === impl TokenVerifier ===
 
 impl TokenVerifier {
-    /// Creates a verifier for tokens that are signed with `keys`.
     pub fn new(options: JwtOptions, keys: PublicKeys) -> Self {
         signature::install();
         Self { options, keys, provider: Provider::default() }

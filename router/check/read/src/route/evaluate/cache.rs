@@ -68,7 +68,6 @@ pub(super) struct CacheReader<'a> {
 // === impl EvaluationCache ===
 
 impl EvaluationCache {
-    /// Creates an empty cache.
     pub fn new(view: Arc<View>, today: Date) -> EvaluationCache {
         EvaluationCache { view, today, entries: RwLock::default() }
     }

@@ -29,7 +29,6 @@ use crate::import::{MAX_CHUNK_BYTES, Progress};
 /// How many body chunks can be queued for the spool file.
 const MAX_QUEUED_CHUNKS: usize = 4;
 
-/// Returns the import route.
 pub fn routes() -> OpenApiRouter<Arc<ListsApi>> {
     OpenApiRouter::new().routes(routes!(import))
 }

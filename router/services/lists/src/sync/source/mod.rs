@@ -22,11 +22,9 @@ pub const MAX_SOURCE_FILES: usize = 10_000;
 
 /// A client for one source of list files.
 pub enum Source {
-    /// A local directory.
     Local(local::LocalSource),
     /// One file over HTTP.
     Http(http::HttpSource),
-    /// An S3 bucket.
     S3(s3::S3Source),
     /// A directory on an SFTP server.
     Sftp(sftp::SftpSource),

@@ -82,7 +82,6 @@ impl MockServer {
         Self { address, requests }
     }
 
-    /// Returns the URL of `path` on this server.
     pub fn url(&self, path: &str) -> String {
         format!("http://{}{path}", self.address)
     }
