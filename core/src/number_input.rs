@@ -7,7 +7,7 @@
 const MAX_EXTENSION_DIGITS: usize = 7;
 /// The minimum number of digits before an extension.
 const MIN_DIGITS: usize = 7;
-/// The markers between a number and its extension. A marker comes before any other that is its suffix.
+/// The markers between a number and its extension. The first match wins.
 const EXTENSION_MARKERS: [&str; 6] = ["extension", "extn", "ext", "x", "#", ",,"];
 
 /// Replaces Unicode lookalikes with ASCII and removes invisible characters. Returns `None` if any other non-ASCII

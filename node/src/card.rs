@@ -34,6 +34,7 @@ pub struct NodeCard {
 }
 
 impl StoredType for NodeCard {
+    // Values that release 0.1 stored in its encoding (codec 3) decode directly as this type.
     type Codec3 = NodeCard;
 }
 

@@ -1,5 +1,7 @@
 //! A meta voter's gRPC service. It always serves the voter's identity. Once the Raft group is running, it also serves
 //! proposals, catalog watches and voter status.
+//!
+//! An *incarnation* is the random ID of a data directory.
 
 mod permission;
 mod voters;

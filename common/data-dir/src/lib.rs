@@ -40,6 +40,7 @@ pub struct NodeIdentity {
 }
 
 impl StoredType for NodeIdentity {
+    // Values that release 0.1 stored in its encoding (codec 3) decode directly as this type.
     type Codec3 = NodeIdentity;
 }
 

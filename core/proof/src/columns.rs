@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::{Records, StoredHead};
 
-/// Decoding limits: the record count, and the decompressed size of the heads and strings.
+/// A limit on decoding.
 const MAX_RECORDS: usize = 1 << 20;
+/// A limit on decoding: the decompressed size of the heads and strings.
 const MAX_INFLATED_BYTES: u64 = 256 << 20;
 
 /// The bytes are not a valid encoding of records.

@@ -16,8 +16,9 @@ use crate::number::{MAX_DIGITS, PhoneNumber};
 /// The digit to try first at each position. Numbers from 555-0100 up are reserved for fictitious use.
 const PREFERRED_DIGITS: [u64; 11] = [1, 2, 0, 1, 5, 5, 5, 0, 1, 0, 0];
 
-/// The search budget: DFA transitions, and the size of the DFA cache.
+/// The search budget, in DFA transitions.
 const MAX_STEPS: u32 = 200_000;
+/// The size limit of the DFA cache.
 const MAX_CACHE_BYTES: usize = 4 << 20;
 
 /// The state of the DFA after a prefix.

@@ -54,6 +54,7 @@ pub struct AppliedRequest {
 }
 
 impl StoredType for AppliedRequest {
+    // Values that release 0.1 stored in its encoding (codec 3) decode directly as this type.
     type Codec3 = AppliedRequest;
 }
 

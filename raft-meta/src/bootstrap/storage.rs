@@ -30,6 +30,7 @@ pub enum VoterStorageError {
 }
 
 impl StoredType for Identity {
+    // Values that release 0.1 stored in its encoding (codec 3) decode directly as this type.
     type Codec3 = Identity;
 }
 

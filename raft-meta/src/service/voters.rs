@@ -1,5 +1,7 @@
 //! The meta service's handlers for voter status and membership changes. Operators use them, and so do voters that check
 //! their own membership.
+//!
+//! An *incarnation* is the random ID of a data directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

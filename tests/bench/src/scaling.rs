@@ -22,8 +22,9 @@ use crate::{lists, pin};
 
 const SEED: u64 = 1;
 const WORKLOAD_NAMES: [&str; 5] = ["packed_bulk", "stream", "unary", "unary_frames", "json_bulk"];
-/// The servers' dedicated core, and the core that they share with the load generator.
+/// Runs only servers.
 const DEDICATED_CORE: usize = 1;
+/// Runs the load generator, and servers in some layouts.
 const SHARED_CORE: usize = 0;
 
 /// The cores of each process of a role.

@@ -20,8 +20,9 @@ const ROUTER_BASE_PORT: u16 = 7_500;
 const RAFT_PORT: u16 = 7_401;
 const HTTP_PORT: u16 = 7_402;
 
-/// The last octet of the clients' address, and of the first process's address.
+/// The last octet of the clients' address.
 const CLIENT_HOST: u8 = 1;
+/// The last octet of the first process's address.
 const FIRST_PROCESS_HOST: u8 = 10;
 
 /// The namespaces and their bridge.

@@ -17,8 +17,9 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::{Cluster, Credentials};
 
-/// The timeouts for subscribing overall, and for one attempt on one router.
+/// Covers all attempts.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Covers one attempt on one router.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
 
 trait Transport: AsyncRead + AsyncWrite + Unpin + Send {}

@@ -11,7 +11,7 @@ use dnc_tests::cluster::DevCluster;
 use dnc_tests::ordinary::days_ago;
 use tempfile::TempDir;
 
-/// A number on the federal list, and two that are not.
+/// On the federal list, unlike [`ANN`] and [`BOB`].
 const LISTED: &str = "3125550100";
 const ANN: &str = "3125559001";
 const BOB: &str = "3125559002";

@@ -1,5 +1,7 @@
 //! The flags for a tenant's settings other than its subscriptions, and the output of all its settings. In the API,
 //! `holds` are the subscriptions, and `edition` is the resource version.
+//!
+//! A *rollout* enforces a registry gradually: its stage is `shadow`, a percentage, or `enforce`.
 
 use anyhow::{Context, Result};
 use clap::builder::NonEmptyStringValueParser;

@@ -5,6 +5,8 @@
 //!
 //! A tenant's *terms* are its list subscriptions and coverage requirements. A *feature level* identifies the features
 //! that every member of the cluster supports.
+//!
+//! An *incarnation* is the random ID of a data directory.
 
 mod audit;
 mod cluster;

@@ -36,6 +36,7 @@ pub struct VersionMeta {
 }
 
 impl StoredType for VersionMeta {
+    // Values that release 0.1 stored in its encoding (codec 3) decode directly as this type.
     type Codec3 = VersionMeta;
 }
 

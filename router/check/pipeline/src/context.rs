@@ -20,8 +20,9 @@ use crate::admission::{Overloaded, count_rejection};
 use crate::evaluate::{Lookup, LookupResult, evaluate};
 use crate::{Api, AuditIds, CheckKind, Rejection, Session, Stages, Ticket, batch, telemetry};
 
-/// The memory for one number of a bulk check with its result and evidence, and for one of a packed check.
+/// The memory for one number of a bulk check, with its result and evidence.
 const RESULT_BYTES: usize = 1_024;
+/// The memory for one number of a packed check.
 pub(crate) const PACKED_RESULT_BYTES: usize = 64;
 
 /// The client's description of the phone call. Every field may be empty.

@@ -73,6 +73,7 @@ pub(crate) fn apply(
     // A packed response has no field for report-only results, so they are skipped unless the audit log records them.
     let skip_reports = lookup.kind == CheckKind::Packed && !has_audit_log;
     let effective_mode = |mode| if mode == PolicyMode::Report && skip_reports { PolicyMode::Off } else { mode };
+    // Calling hours never block calls that will be made later. `with_hours` requests them in the response.
     let hours = match (lookup.call_later, context.with_hours) {
         (true, true) => PolicyMode::Report,
         (true, false) => PolicyMode::Off,

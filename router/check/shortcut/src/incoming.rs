@@ -15,8 +15,9 @@ use super::streams::{FastStream, Streams};
 const MAX_HEADER_BLOCK_BYTES: usize = 64 << 10;
 /// Re-encoding a header block stops at this size. The server's limit is lower, so it rejects a truncated request.
 const MAX_LITERAL_BYTES: usize = 32 << 10;
-/// Setting IDs (RFC 9113, section 6.5.2): the client's HPACK table size, and its initial stream window.
+/// The setting ID of the client's HPACK table size (RFC 9113, section 6.5.2).
 const HEADER_TABLE_SIZE: u16 = 1;
+/// The setting ID of the client's initial stream window.
 const INITIAL_WINDOW_SIZE: u16 = 4;
 /// The default value of `HEADER_TABLE_SIZE` in bytes.
 const DEFAULT_TABLE_SIZE: u32 = 4_096;

@@ -20,11 +20,13 @@ use tonic::Status;
 
 use super::{MAX_REQUEST_BYTES, status, stream};
 
-/// The message size limits for ordinary methods, and for methods that need no API key.
+/// The message size limit for ordinary methods.
 const MAX_ORDINARY_BYTES: usize = 4 << 20;
+/// The message size limit for methods that need no API key.
 const MAX_UNAUTHENTICATED_BYTES: usize = 64 << 10;
-/// Idle timeouts: for the client streams of authenticated methods, and for other requests.
+/// Applies to the client streams of authenticated methods.
 const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// Applies to all other requests.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A health probe takes no admission slot, so only this timeout limits how many probes can be stalled.
 const PROBE_IDLE_TIMEOUT: Duration = Duration::from_secs(1);

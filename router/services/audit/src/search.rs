@@ -24,8 +24,9 @@ use crate::{Audit, Error, JOB_TIMEOUT, ReadAccess, convert};
 
 const DEFAULT_PAGE_SIZE: u32 = 100;
 const MAX_PAGE_SIZE: u32 = 1_000;
-/// The time allowed for archiving queued records before a read, and then for filling one page.
+/// The time allowed for archiving queued records before a read.
 pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time allowed for filling one page, after catching up.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A block's contexts (who made a request) and outcomes (its result), decoded once for all of its records.

@@ -24,9 +24,11 @@ use tracing::info;
 /// How long a rotated key stays valid alongside its successor, by default.
 const DEFAULT_OVERLAP_SECS: u64 = 24 * 3_600;
 const MIN_OVERLAP_SECS: u64 = 60;
-/// The upper limits of request fields: 1 year of overlap, a lifetime of 100 years, and the rate limit.
+/// 1 year.
 const MAX_OVERLAP_SECS: u64 = 366 * 24 * 3_600;
+/// 100 years.
 const MAX_LIFETIME_SECS: u64 = 100 * MAX_OVERLAP_SECS;
+/// The highest rate limit that a request can set.
 const MAX_NUMBERS_PER_SEC: u32 = 1_000_000_000;
 
 /// Manages a cluster's API keys.

@@ -47,6 +47,7 @@ impl PendingCheck for SingleCheck {
 
     /// An unresponsive shard delays the checks of other shards by at most the first of [`ATTEMPT_TIMEOUTS`].
     async fn run(mut batch: Vec<Self>) {
+        // The batch must finish within the shortest time limit of its checks.
         let deadline =
             Instant::now() + batch.iter().map(|check| check.context.ticket.0.budget).min().unwrap_or_default();
         let mut timeouts = ATTEMPT_TIMEOUTS.backoff();
@@ -56,7 +57,9 @@ impl PendingCheck for SingleCheck {
                 Some(Instant::now() + timeouts.next_delay()).filter(|retry_at| batch.len() > 1 && *retry_at < deadline);
             let numbers: Vec<PhoneNumber> = batch.iter().map(|check| check.number).collect();
             let ids: Vec<_> = batch.iter().map(|check| check.context.audit_ids()).collect();
+            // The called parties' postal addresses.
             let addresses: Vec<_> = batch.iter().map(|check| check.context.options.address).collect();
+            // `call_later` means that the calls are not made now, so calling hours do not block them.
             let (kind, call_later) = (CheckKind::Single, first.context.call_later);
             let lookup = Lookup {
                 kind,
@@ -65,6 +68,7 @@ impl PendingCheck for SingleCheck {
                 ids: &ids,
                 addresses: &addresses,
                 call_later,
+                // Ignored for single checks, which count as one request each.
                 requests: 1,
                 deadline,
                 retry_at,

@@ -11,8 +11,9 @@ use super::Archive;
 use super::name::tag;
 use crate::Error;
 
-/// The segment directory, and the directory of their keys within the key storage. `_index` cannot be a tenant name.
+/// The directory of the segments.
 pub const INDEX_DIR: &str = "index";
+/// The directory of the segments' keys within the key storage. `_index` cannot be a tenant name.
 const INDEX_KEYS_DIR: &str = "_index";
 
 /// A segment's file name, which describes the blocks that it was built from.

@@ -17,8 +17,9 @@ use super::name::BlockName;
 use super::storage::ArchiveStorage;
 use crate::Error;
 
-/// The files with the newest checkpoint, and with the newest one that witnesses have signed.
+/// Contains the newest checkpoint.
 pub const CHECKPOINT_FILE: &str = "checkpoint";
+/// Contains the newest checkpoint that witnesses have signed.
 pub const WITNESSED_FILE: &str = "witnessed";
 /// Limits the cache of full tiles to 8 MB.
 const MAX_CACHED_TILES: usize = 1_024;

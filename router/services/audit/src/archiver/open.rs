@@ -52,7 +52,8 @@ impl Archiver {
         }
         let (storage, cluster) = (&self.archive.storage, format!("{:032x}", bootstrap.cluster));
         let owner = self.owner().await?;
-        // Report the predecessor before a takeover, which removes the only trace of that cluster.
+        // An archive with another owner shows that this cluster replaces an earlier one (its predecessor). Report it
+        // before a takeover, which removes the only trace of that cluster.
         if let Some(other) = owner.as_deref().and_then(|id| u128::from_str_radix(id, 16).ok())
             && catalog.audit.log.is_none()
         {

@@ -140,6 +140,7 @@ impl BatchBuilder {
         let (policies, mut next, mut bytes) = (record.evaluations.policies(), first, self.bytes);
         let (mut has_head, ids_per_number) = (false, record.ids.len() > 1);
         for (number, index) in record.numbers[first..].iter().zip(record.evaluations.indices().skip(first)) {
+            // The current calling hours do not apply to calls that will be made later.
             let hours = policies.hours(next).filter(|_| !record.call_later);
             next += 1;
             if record.will_retry && distinct[index].verdict() == Verdict::Unknown(Cause::Unavailable) {

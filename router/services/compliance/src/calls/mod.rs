@@ -34,8 +34,9 @@ const MAX_CALLS: usize = 10_000;
 /// Records are queued in parts of at most this many calls, or about this many bytes of text.
 const MAX_PART_CALLS: usize = 1_000;
 const MAX_PART_BYTES: usize = 256 << 10;
-/// The maximum age of a reported call, and how far the client's clock may be ahead.
+/// The maximum age of a reported call.
 const MAX_AGE_MS: u64 = 400 * 86_400_000;
+/// How far the client's clock may be ahead.
 const MAX_CLOCK_SKEW_MS: u64 = 300_000;
 /// The detail of a call's record that contains the time when it was reported.
 pub const REPORTED_AT: &str = "reported_at";

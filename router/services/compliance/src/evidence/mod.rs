@@ -39,8 +39,8 @@ use crate::report::findings::{CHECK_VALIDITY_DAYS, CHECK_VALIDITY_MS, CallFindin
 use crate::report::recording::RecordingTimeline;
 use crate::{ComplianceService, Error};
 
-/// The limits on the records that are read, and on those that are shown and proven.
 const MAX_RECORDS_READ: usize = 100_000;
+/// The limit on the records that are shown and proven.
 const MAX_RECORDS_SHOWN: usize = 1_000;
 /// The change events that affect whether a number may be called, and the erasure of its personal details
 /// (`words_erased`).

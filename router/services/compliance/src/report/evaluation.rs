@@ -28,8 +28,9 @@ use crate::ComplianceService;
 
 /// Events that are sorted in memory at a time: 50 to 100 MB.
 pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 500_000 };
-/// The size of the filter: 10 bits for each record, and at most 64 MiB.
+/// The filter has this many bits for each record.
 const BITS_PER_NUMBER: u64 = 10;
+/// 64 MiB.
 const MAX_FILTER_BITS: u64 = 1 << 29;
 
 /// The records of a period, ready for matching calls with checks and opt-outs.

@@ -11,8 +11,8 @@
 //! - Activate it with one catalog change ([`version`]).
 //!
 //! Number checks see no change before the last step. If an earlier step fails, the version is discarded, or held for
-//! review if it failed a safety check. The contents of a line are never logged, and are returned only to the uploader,
-//! in a dry run's preview or as the invalid lines that it requested.
+//! review if it failed a safety check. A file's lines are never logged, and are returned only to the uploader, in a dry
+//! run's preview or as the invalid lines that it requested.
 //!
 //! [`activate`] activates held and older versions, [`prune`] deletes unneeded blocks, and [`history`] records results.
 

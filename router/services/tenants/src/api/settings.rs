@@ -3,6 +3,8 @@
 //!
 //! In the API, `edition` is the resource version, `holds` is the tenant's subscriptions, `keep_held` adds to them
 //! instead of replacing them, and `declines` are the registries that it has chosen not to use.
+//!
+//! A *rollout* enforces a registry gradually at the gate, the endpoint that allows or denies calls.
 
 use dnc_api::{Call, Result};
 use dnc_core::failure::InvalidField;
