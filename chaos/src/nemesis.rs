@@ -277,7 +277,7 @@ impl Nemesis {
                 ensure!(!process.is_running(), "{} is still running", process.name());
                 corrupt::flip_bits(&process.data_dir, *kind, *permille)
             }),
-            Action::TearLog(target_set, bytes) => self.for_each_process(targets, target_set, |process| {
+            Action::AppendPartialRecord(target_set, bytes) => self.for_each_process(targets, target_set, |process| {
                 ensure!(!process.is_running(), "{} is still running", process.name());
                 corrupt::append_torn_record(&process.data_dir, *bytes)
             }),

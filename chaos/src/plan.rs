@@ -107,7 +107,7 @@ pub enum Action {
     /// stopped.
     FlipBits(TargetSet, FileKind, u64),
     /// Appends a partial record of the given size in bytes to the write-ahead log. The processes must be stopped.
-    TearLog(TargetSet, u64),
+    AppendPartialRecord(TargetSet, u64),
     /// Waits until each node has detected its corruption, discarded its data, and been rebuilt automatically.
     WaitRepaired(TargetSet),
     /// Waits until these nodes, whose disks are faulty, lead no shard. They must stay ready and report the fault.
@@ -353,7 +353,7 @@ impl fmt::Display for Action {
             Action::FlipBits(set, kind, permille) => {
                 write!(f, "flip a bit in each .{} of {set}, at {permille} of 1000", kind.extension())
             }
-            Action::TearLog(set, bytes) => {
+            Action::AppendPartialRecord(set, bytes) => {
                 write!(f, "leave {bytes} bytes of a record at the end of the log of {set}")
             }
             Action::WaitRepaired(set) => write!(f, "wait until {set} has detected the corruption and is repaired"),

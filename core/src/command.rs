@@ -293,7 +293,7 @@ impl ShardCommand {
     }
 
     /// Whether the command can change an opt-out or an exemption, and so produces events and audit records.
-    pub fn is_recorded(&self) -> bool {
+    pub fn changes_entries(&self) -> bool {
         match self {
             ShardCommand::Suppress(_)
             | ShardCommand::SuppressMany { .. }

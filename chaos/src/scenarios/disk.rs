@@ -93,7 +93,7 @@ pub const SCENARIOS: &[Scenario] = &[
             let (cut, start) = (Action::PowerCut(leader.clone()), Action::Start(leader.clone()));
             vec![
                 cut,
-                Action::TearLog(leader, rng.random_range(1..=300)),
+                Action::AppendPartialRecord(leader, rng.random_range(1..=300)),
                 Action::Sleep(random_ms(rng, 0, 2_000)),
                 start,
                 WAIT_HEALTHY,

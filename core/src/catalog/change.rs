@@ -399,7 +399,7 @@ impl Change {
     }
 
     /// Whether the change is recorded in the audit log. Intermediate steps and housekeeping are not.
-    pub fn is_recorded(&self) -> bool {
+    pub fn is_audited(&self) -> bool {
         !matches!(
             self,
             Change::Read

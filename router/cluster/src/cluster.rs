@@ -146,7 +146,7 @@ impl Cluster for ClusterClient {
     async fn write(&self, shard: ShardId, command: &ShardCommand, deadline: Instant) -> Result<ShardReply, WriteError> {
         let snapshot = self.snapshot();
         // A command that produces events and audit records must identify its author.
-        if command.is_recorded() && snapshot.catalog.level >= feed::EVENTS_LEVEL {
+        if command.changes_entries() && snapshot.catalog.level >= feed::EVENTS_LEVEL {
             let attribution = Attribution { actor: actor::current(), is_audited: snapshot.catalog.audit.log.is_some() };
             let attributed = ShardCommand::Attributed { attribution, command: Box::new(command.clone()) };
             // The wrapper selects the rules of feature level 5, such as per-tenant request IDs. Older replicas cannot
@@ -190,7 +190,7 @@ impl Cluster for ClusterClient {
         }
         // This cluster may replace a lost one (its predecessor), whose backup can only be restored while it is empty.
         // So wait until the router has searched for one. The token is a latch: canceled means finished.
-        if let Some(checked) = self.predecessor_checked.as_ref().filter(|_| change.prevents_restore()) {
+        if let Some(checked) = self.predecessor_search_done.as_ref().filter(|_| change.prevents_restore()) {
             let still_starting = |_| ProposeError::TimedOut {
                 total_timeout: timeout,
                 last_error: "the router is still starting".into(),
@@ -198,7 +198,7 @@ impl Cluster for ClusterClient {
             tokio::time::timeout(timeout, checked.cancelled()).await.map_err(still_starting)?;
         }
         // A change that appears in the audit log must identify its author.
-        if change.is_recorded() && self.snapshot().catalog.audit.log.is_some() {
+        if change.is_audited() && self.snapshot().catalog.audit.log.is_some() {
             let audited = Change::Audited { actor: actor::current(), change: Box::new(change.clone()) };
             return self.meta().propose(&audited, timeout).await;
         }

@@ -9,7 +9,7 @@ use crate::ids::{RegistryId, TenantId};
 impl Catalog {
     /// Applies a change, and queues its audit record if it modified the catalog.
     pub(super) fn apply_and_record(&mut self, actor: Option<Actor>, change: Change) -> Decision {
-        if self.audit.log.is_none() || !change.is_recorded() {
+        if self.audit.log.is_none() || !change.is_audited() {
             return self.dispatch(change);
         }
         // An archive backlog must not block revoking a stolen key, closing the log, fully enforcing a registry, or the

@@ -56,7 +56,7 @@ impl Catalog {
     /// changes are also tracked in the undo history.
     pub fn apply(&mut self, change: Change) -> Decision {
         let (actor, change) = change.into_parts();
-        if self.level < LEVEL_5 || !change.is_recorded() {
+        if self.level < LEVEL_5 || !change.is_audited() {
             return self.apply_and_record(actor, change);
         }
         let (revision, tenant, at_ms) =

@@ -195,7 +195,7 @@ impl RequestContext {
 
     /// Builds the lookup parameters for one request. Its time budget starts now.
     pub(crate) fn new_lookup<'a>(&self, kind: CheckKind, numbers: &'a [PhoneNumber]) -> Lookup<'a> {
-        let deadline = Instant::now() + self.ticket.0.budget;
+        let deadline = Instant::now() + self.ticket.0.check_timeout;
         Lookup {
             kind,
             numbers,
@@ -241,7 +241,7 @@ impl RequestContext {
         result_bytes: usize,
     ) -> Result<LookupResult, Overloaded> {
         let Some(queues) = self.ticket.queues() else { return Ok(evaluate(self, lookup).await) };
-        let (permit, budget) = (queues.reserve_bulk(lookup.numbers.len() * result_bytes), self.ticket.0.budget);
+        let (permit, budget) = (queues.reserve_bulk(lookup.numbers.len() * result_bytes), self.ticket.0.check_timeout);
         let permit = if lookup.kind == CheckKind::Stream {
             let permit = permit.await;
             lookup.deadline = Instant::now() + budget;

@@ -36,7 +36,7 @@ pub(crate) struct TicketData {
     pub request_id: String,
     pub session: Option<Session>,
     /// The time limit for each check.
-    pub budget: Duration,
+    pub check_timeout: Duration,
     tenant: Result<TenantId, TenantError>,
     /// The tenant's name, if the endpoint is for one tenant.
     tenant_name: Option<HeaderValue>,
@@ -81,7 +81,7 @@ impl Ticket {
             stages: Arc::clone(stages),
             api: head.api,
             request_id: head.request_id.to_owned(),
-            budget: time_budget(head.timeout, stages.limits.deadline),
+            check_timeout: time_budget(head.timeout, stages.limits.deadline),
             is_defaulted: AtomicBool::new(is_for_tenant && requested.is_none() && snapshot.catalog.tenants.len() > 1),
             is_check: endpoint.weight == Weight::Check,
             memory: Mutex::default(),

@@ -26,20 +26,20 @@ pub struct ClusterClient {
     shards: ShardClient,
     barriers: Arc<Barriers>,
     /// Canceled once the router has searched for a predecessor: an earlier cluster whose data must be restored first.
-    pub(crate) predecessor_checked: Option<CancellationToken>,
+    pub(crate) predecessor_search_done: Option<CancellationToken>,
 }
 
 impl ClusterClient {
     /// Delays the changes that would prevent a restore until the router has searched for a predecessor and canceled the
     /// token.
-    pub fn delay_changes_until(self, predecessor_checked: CancellationToken) -> Self {
-        Self { predecessor_checked: Some(predecessor_checked), ..self }
+    pub fn delay_changes_until(self, predecessor_search_done: CancellationToken) -> Self {
+        Self { predecessor_search_done: Some(predecessor_search_done), ..self }
     }
 }
 
 impl From<ShardClient> for ClusterClient {
     fn from(shards: ShardClient) -> Self {
-        Self { shards, barriers: Arc::default(), predecessor_checked: None }
+        Self { shards, barriers: Arc::default(), predecessor_search_done: None }
     }
 }
 

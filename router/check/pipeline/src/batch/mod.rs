@@ -71,5 +71,5 @@ fn can_share_lookup(candidate: &RequestContext, first: &RequestContext) -> bool 
         && candidate.scope == first.scope
         && candidate.options.profile == first.options.profile
         && (candidate.call_later, candidate.with_hours) == (first.call_later, first.with_hours)
-        && candidate.ticket.0.budget.abs_diff(first.ticket.0.budget) <= first.ticket.0.budget / 16
+        && candidate.ticket.0.check_timeout.abs_diff(first.ticket.0.check_timeout) <= first.ticket.0.check_timeout / 16
 }

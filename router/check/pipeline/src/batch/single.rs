@@ -49,7 +49,7 @@ impl PendingCheck for SingleCheck {
     async fn run(mut batch: Vec<Self>) {
         // The batch must finish within the shortest time limit of its checks.
         let deadline =
-            Instant::now() + batch.iter().map(|check| check.context.ticket.0.budget).min().unwrap_or_default();
+            Instant::now() + batch.iter().map(|check| check.context.ticket.0.check_timeout).min().unwrap_or_default();
         let mut timeouts = ATTEMPT_TIMEOUTS.backoff();
         // Nodes see the request id of the first check.
         while let Some(first) = batch.first() {

@@ -80,7 +80,7 @@ impl ChangeLog {
     pub async fn open_list(&self, registry: RegistryId, version: VersionId) -> Result<Option<FileSource>, Error> {
         let (directory, name) = (self.lists_dir(), file_name(registry, version));
         match self.store.size(&format!("{directory}/{name}")).await? {
-            Some(_) => self.store.read_unlisted(&directory, &name).await.map(Some),
+            Some(_) => self.store.read_without_manifest(&directory, &name).await.map(Some),
             None => Ok(None),
         }
     }

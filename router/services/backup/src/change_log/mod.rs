@@ -205,7 +205,8 @@ impl ChangeLog {
     }
 
     async fn read_segment(&self, name: String) -> Result<Segment, Error> {
-        let bytes = self.store.read_unlisted(&self.directory, &name).await?.read_to_end(MAX_SEGMENT_BYTES).await?;
+        let bytes =
+            self.store.read_without_manifest(&self.directory, &name).await?.read_to_end(MAX_SEGMENT_BYTES).await?;
         let decoding = tokio::task::spawn_blocking(move || {
             if parse_segment_name(&name).is_none_or(|(_, expected)| expected != digest(&bytes)) {
                 return Err(Error::corrupt(&name, "its SHA-256 does not match its name"));

@@ -50,7 +50,7 @@ impl BackupStore {
     }
 
     /// Reads a file that no manifest lists, and decrypts it if it is encrypted. The caller verifies its content.
-    pub async fn read_unlisted(&self, directory: &str, file: &str) -> Result<FileSource, Error> {
+    pub async fn read_without_manifest(&self, directory: &str, file: &str) -> Result<FileSource, Error> {
         let pending_detection = Some((self.keys.clone(), format!("{directory}/{file}")));
         Ok(FileSource { pending_detection, ..self.open_source(directory, file).await?.0 })
     }
