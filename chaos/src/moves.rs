@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use dnc_client::Client;
 use dnc_core::ids::NodeId;
 use dnc_proto::v1::{DrainNodeRequest, PlanProgress, ReplaceNodeRequest};
@@ -10,8 +10,13 @@ use dnc_tests::cluster::{Cluster, ClusterId, RouterEndpoint};
 use dnc_tests::wait::until;
 use uuid::Uuid;
 
+use crate::nemesis::RoundError;
+
 /// Includes time during which a node is down.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The meta leader waits 1 minute for the target of a repair.
+const REPLAN_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// A rebalance plan in progress.
 pub struct Rebalance {
@@ -85,6 +90,24 @@ impl Rebalance {
             Ok(Some(()))
         })
         .await
+    }
+
+    /// Waits until this replacement was canceled and the lost node has no replicas left, and retires that node.
+    pub async fn finish_after_replanning(&self) -> Result<(), RoundError> {
+        let SourceNode::Lost(node) = self.source else {
+            return Err(RoundError::InjectionFailed(anyhow!("only a replacement is planned again")));
+        };
+        let ended = until(REPLAN_TIMEOUT, "the repair to be planned again and to finish", || async {
+            let progress = self.progress().await?;
+            ensure!(progress.ended_at.is_some(), "its plan is {}, with {} moves left", progress.state, progress.left);
+            // This is rejected while the node has replicas.
+            self.client.retire_node(node).await?;
+            Ok(Some(progress))
+        });
+        match ended.await.map_err(RoundError::NotRecovered)?.dropped {
+            0 => Err(RoundError::InjectionFailed(anyhow!("the plan finished before its target was killed"))),
+            _ => Ok(()),
+        }
     }
 
     async fn progress(&self) -> Result<PlanProgress> {

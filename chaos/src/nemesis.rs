@@ -207,6 +207,7 @@ impl Nemesis {
             Action::WaitRebalanced => {
                 self.rebalance()?.finish(&self.cluster, &self.cluster_id).await.map_err(RoundError::NotRecovered)
             }
+            Action::WaitReplanned => self.rebalance()?.finish_after_replanning().await,
             Action::StartFlood(config) => {
                 self.workloads.start_flood(*config, &routers).await.map_err(RoundError::InjectionFailed)
             }
@@ -323,6 +324,7 @@ impl Nemesis {
             | Action::ReplaceNode { .. }
             | Action::WaitMoves(_)
             | Action::WaitRebalanced
+            | Action::WaitReplanned
             | Action::StartFlood(..)
             | Action::StopFlood => bail!("{action} is not an immediate action"),
         }

@@ -156,6 +156,9 @@ pub enum Action {
     WaitMoves(u32),
     /// Waits until all replicas have moved. A drained node must be empty, and a lost node's old ID is retired.
     WaitRebalanced,
+    /// Waits until the cluster has canceled the replacement and rebuilt the rest of the lost node's replicas without
+    /// an operator. Then retires the lost node's old ID.
+    WaitReplanned,
     /// Starts a flood of check requests.
     StartFlood(FloodConfig),
     /// Stops the flood's clients.
@@ -376,6 +379,7 @@ impl fmt::Display for Action {
             }
             Action::WaitMoves(moves) => write!(f, "wait until {moves} replicas have moved"),
             Action::WaitRebalanced => f.write_str("wait until all replicas have left their old node"),
+            Action::WaitReplanned => f.write_str("wait until the plan is canceled and another has finished the repair"),
             Action::StartFlood(FloodConfig { load_factor, tenant, backs_off }) => {
                 let prefix = if *backs_off { "" } else { "im" };
                 write!(

@@ -68,6 +68,10 @@ pub struct AuditState {
     /// Unarchived changes, keyed by the catalog revision that each produced.
     #[serde(rename = "waiting")]
     pub unarchived: SharedMap<u64, Arc<UnarchivedChange>>,
+    /// The cluster that owns the archive, while that keeps this one from opening a log. Shards queue the records of
+    /// opt-outs and exemptions meanwhile. Needs feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaited_archive: Option<u128>,
 }
 
 /// The audit log that currently receives records.
@@ -136,6 +140,6 @@ impl TenantAuditPolicy {
 impl AuditState {
     /// Whether there is no state to serialize.
     pub fn is_empty(&self) -> bool {
-        self.log.is_none() && self.unarchived.is_empty()
+        self.log.is_none() && self.unarchived.is_empty() && self.awaited_archive.is_none()
     }
 }

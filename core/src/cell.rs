@@ -20,8 +20,11 @@ pub enum CellName {
     DeliveryLog(RequestId),
     /// The last message and the last rejection of each inbound webhook.
     InboundActivity,
-    /// When a router last started a scheduled backup.
+    /// The claim of the router that is creating a scheduled backup or replaying the change log.
     BackupStart,
+    /// Advanced by the routers that have served without a break since before an inferred replacement mark. Needs feature
+    /// level 6.
+    UnbrokenService,
 }
 
 /// A cell's versioned value, which is opaque to nodes.

@@ -33,13 +33,18 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// | 3 | erasure of personal data in shards ([`crate::erasure`]) |
 /// | 4 | the audit log ([`crate::audit`]); feeds, webhooks and rollouts ([`crate::feed`]) |
 /// | 5 | see [`LEVEL_5`] |
-pub const MAX_FEATURE_LEVEL: u32 = 5;
+/// | 6 | see [`LEVEL_6`] |
+pub const MAX_FEATURE_LEVEL: u32 = 6;
 
 /// The level that enables tenant settings ([`crate::tenant::TenantOptions`]), per-tenant shares of the catalog's
 /// limits, the shard rules of [`ShardCommand::Level5`](crate::command::ShardCommand), preserved additions to litigation
 /// lists, per-country defaults, opt-out request dates, verdicts for reported calls, clock jump detection, continuous
 /// backups, waiting for a restore, policy settings, line type registries, express consent, and per-brand exemptions.
 pub const LEVEL_5: u32 = 5;
+
+/// The level that enables the catalog's records of successors and restore kinds, archive takeover by command, backup
+/// key tracking, and replaying the change log after a shard recovery.
+pub const LEVEL_6: u32 = 6;
 
 /// The release that a process runs. A process that reports none runs release 0.1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -49,7 +49,8 @@ pub enum Cause {
     Stale,
     /// Too few replicas responded.
     Unavailable,
-    /// The cluster was restored from a backup, and no operator has confirmed that later opt-outs were re-entered.
+    /// The cluster was restored from a backup or the number's shard was recovered, and no operator has confirmed that
+    /// the missing opt-outs were re-entered.
     Restored,
     /// The lists allow the call, but the enforced calling hours do not.
     OutsideHours,
@@ -240,13 +241,17 @@ pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &Ca
     let (mut uncovered, waivers) = coverage.finish();
     uncovered.retain(|list| missing.iter().all(|existing| existing.registry != list.registry));
     missing.extend(uncovered);
+    // A cluster that awaits its restore rejects lists, so advice to load one would mislead.
+    if view.restore_unconfirmed && view.versions().next().is_none() {
+        missing.clear();
+    }
     let verdict = match missing
         .iter()
         .any(|missing| !matches!(missing.fault, ListFault::Stale { .. } | ListFault::Future { .. }))
     {
         true => Verdict::Unknown(Cause::NotCovered),
         false if !missing.is_empty() => Verdict::Unknown(Cause::Stale),
-        false if view.restore_unconfirmed => Verdict::Unknown(Cause::Restored),
+        false if view.restore_unconfirmed || view.is_shard_unconfirmed(number) => Verdict::Unknown(Cause::Restored),
         false => Verdict::Clear,
     };
     if verdict == Verdict::Clear {

@@ -6,12 +6,13 @@
 mod areas;
 mod coverage;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub use self::coverage::{ListAvailability, RegistryCoverage};
 use crate::catalog::Catalog;
 use crate::exemption::RelationshipMonths;
-use crate::ids::{RegistryId, TenantId, VersionId};
+use crate::ids::{RegistryId, ShardId, TenantId, VersionId};
 use crate::number::PhoneNumber;
 use crate::registry::{Coverage, Registry, RegistryKind, Settings, SourceFile};
 use crate::rule::RuleSet;
@@ -28,6 +29,8 @@ pub struct View {
     pub rules: Arc<RuleSet>,
     /// Whether opt-outs may be missing because a restore is pending or unconfirmed.
     pub restore_unconfirmed: bool,
+    /// For each shard, whether it may lack opt-outs because its recovery is unconfirmed. Empty if none is.
+    pub unconfirmed_shards: Vec<bool>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +59,11 @@ pub struct ActiveVersion {
     pub coverage: Coverage,
 }
 
+/// One flag for each of `count` shards, or none if `shards` is empty.
+pub(crate) fn shard_flags(shards: &BTreeSet<ShardId>, count: u32) -> Vec<bool> {
+    if shards.is_empty() { Vec::new() } else { (0..count).map(|shard| shards.contains(&ShardId(shard))).collect() }
+}
+
 // === impl View ===
 
 impl View {
@@ -80,7 +88,14 @@ impl View {
             tenants: catalog.tenants.clone(),
             rules,
             restore_unconfirmed,
+            unconfirmed_shards: shard_flags(&catalog.recoveries.unconfirmed_shards(), catalog.shard_map.shards()),
         }
+    }
+
+    /// Whether the number's shard may lack opt-outs because its recovery is unconfirmed.
+    pub fn is_shard_unconfirmed(&self, number: PhoneNumber) -> bool {
+        let shards = u32::try_from(self.unconfirmed_shards.len()).expect("bounded by MAX_SHARDS");
+        shards > 0 && self.unconfirmed_shards[number.block().shard(shards) as usize]
     }
 
     /// Looks up a registry by ID.

@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::is_default;
 use crate::ids::RequestId;
 use crate::registry::SealedKey;
 
@@ -95,10 +96,6 @@ pub struct InboundOptions {
     pub previous_secret: Option<(SealedKey, u64)>,
     /// The URL that every request is forwarded to. Empty disables forwarding.
     pub forward_url: String,
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 impl Webhook {

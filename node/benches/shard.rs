@@ -66,6 +66,7 @@ fn view(with_list: bool) -> View {
         tenants: Default::default(),
         rules: Default::default(),
         restore_unconfirmed: false,
+        unconfirmed_shards: Vec::new(),
     }
 }
 

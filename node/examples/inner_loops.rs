@@ -129,6 +129,7 @@ fn view() -> View {
         tenants: [Tenant::new(DEFAULT_TENANT_ID, "default", ListTerms::everything())].into_iter().collect(),
         rules: Default::default(),
         restore_unconfirmed: false,
+        unconfirmed_shards: Vec::new(),
     }
 }
 

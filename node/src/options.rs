@@ -28,6 +28,9 @@ pub struct Options {
     pub scrub: ScrubOptions,
     /// Raft timeouts and limits.
     pub raft: HostOptions,
+    /// Whether the whole cluster runs in this process, which stops its router before its nodes.
+    #[serde(skip)]
+    pub is_one_process: bool,
 }
 
 /// Settings of the background checksum scan, which finds corrupt data before a request needs it.
@@ -66,6 +69,7 @@ impl Default for Options {
             disk: DiskOptions::default(),
             scrub: ScrubOptions::default(),
             raft: HostOptions::default(),
+            is_one_process: false,
         }
     }
 }

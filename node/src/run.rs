@@ -23,6 +23,9 @@ use crate::peers::CatalogPeers;
 use crate::{Error, Hosting, Listeners, Options, catalog_copy, gauges, repair, scrub, service};
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a node keeps serving after a shutdown request. If the whole cluster is stopping, its routers use this time to
+/// copy the last changes to the backup location.
+const CHANGE_LOG_GRACE: Duration = Duration::from_secs(3);
 
 /// Background tasks, none of which may exit before the node stops.
 struct Tasks {
@@ -252,7 +255,11 @@ impl Session<'_> {
                 should_reopen
             }
         };
-        let graceful_shutdown = shut_down_gracefully(&draining, &stop, ready, &host);
+        let has_change_log = {
+            let cache = cache.clone();
+            move || shutdown.is_cancelled() && !options.is_one_process && cache.get().catalog.backup_key.is_some()
+        };
+        let graceful_shutdown = shut_down_gracefully(&draining, &stop, ready, &host, has_change_log);
         let serving = serve(
             options,
             listeners,
@@ -384,12 +391,16 @@ async fn shut_down_gracefully(
     stop: &CancellationToken,
     ready: &watch::Sender<bool>,
     host: &Host,
+    has_change_log: impl FnOnce() -> bool,
 ) {
     tokio::select! {
         () = stop.cancelled() => return,
         () = shutdown.cancelled() => {}
     }
     ready.send_replace(false);
+    if has_change_log() {
+        stop.run_until_cancelled(tokio::time::sleep(CHANGE_LOG_GRACE)).await;
+    }
     host.hand_over().await;
     stop.cancel();
 }

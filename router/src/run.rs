@@ -2,21 +2,22 @@
 //! within a time limit.
 //!
 //! Before it is ready, a router searches the backups and the audit archive for a predecessor: an earlier cluster that
-//! this one replaces.
+//! this one replaces. It also looks, then and later, for a mark that this cluster was itself replaced.
 
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_backup::ContinuousBackup;
+use dnc_backup::{ContinuousBackup, GuardSources};
 use dnc_clock as clock;
 use dnc_cluster::{ClusterClient, SharedCluster, actor, can_serve};
+use dnc_core::catalog::Fence;
 use dnc_integrations::{HttpPort, Integrations, RespServer, SipServer, SipSettingsError, Sockets};
 use dnc_keyring::Keyring;
 use dnc_keyring::api_key::{ApiKeyFileError, read_key};
 use dnc_keyring::secrets::{SecretKeyError, Secrets};
-use dnc_meta_client::{CatalogCache, DiscoveryError, MetaClient};
+use dnc_meta_client::{CatalogCache, DiscoveryError, LocalState, MetaClient};
 use dnc_pipeline::AuthMode;
 use dnc_pipeline::jwt::{JwksError, PublicKeys, TokenVerifier};
 use dnc_read::route::{ReadPolicy, ShardClient, gossip};
@@ -141,6 +142,7 @@ async fn run_inner(
     let sip = SipServer::load(&options.sip, sip, sip_tls, settings.needs_key)?;
 
     let cache = CatalogCache::new();
+    cache.update_local(|local| *local = LocalState { fence: Some(Fence::Starting), is_searching: true });
     let tls = listeners.tls;
     let meta = MetaClient::with_tls(tls.clone(), options.meta.clone());
     let predecessor_search_done = CancellationToken::new();
@@ -168,7 +170,7 @@ async fn run_inner(
     let mut background: JoinSet<()> = services.all.iter().flat_map(|service| service.tasks(context)).collect();
     background.spawn(gossip::load_from_seeds(meta, cache.clone(), seeds, stop_serving.clone()));
     background.spawn(services.counters.clone().run(cluster.clone(), stop_serving.clone()));
-    background.spawn(look_for_predecessor(Arc::clone(&services), options.expected_cluster()));
+    background.spawn(watch_succession(Arc::clone(&services), options.expected_cluster()));
     // These tasks outlast the servers: a check with strict auditing that is in flight waits for its audit record.
     let (mut recorders, mut change_log) = (JoinSet::new(), JoinSet::new());
     recorders.spawn(services.audit.recorder().clone().run());
@@ -264,10 +266,13 @@ fn integration_services(services: &Services, ready: watch::Receiver<bool>) -> dn
     }
 }
 
-async fn look_for_predecessor(services: Arc<Services>, expected: Option<u128>) {
+/// Looks for a cluster that this one replaces, and for one that has replaced it.
+async fn watch_succession(services: Arc<Services>, expected: Option<u128>) {
     let Services { context, audit, backups, .. } = &*services;
     let search = backups.look_for_predecessor(expected, audit.archive_owner(), context.predecessor_search_done.clone());
-    context.stop.run_until_cancelled(search).await;
+    let archive_successor = || audit.archive_successor();
+    let guard = backups.guard(GuardSources { expected, archive_successor: &archive_successor });
+    context.stop.run_until_cancelled(futures::future::join(search, guard)).await;
 }
 
 /// Starts the metrics that alerts use at zero, so that their first increase is visible.
@@ -299,6 +304,10 @@ async fn log_while_not_ready(
             () = tokio::time::sleep(delay) => delay = NOT_READY_LOG_INTERVAL,
         }
         let snapshot = cache.get();
+        if let Some(fence) = snapshot.fence.filter(|fence| *fence != Fence::Starting) {
+            warn!("router is not ready: {fence}; see `dnc cluster status`");
+            continue;
+        }
         let reason = match &snapshot.catalog {
             catalog if catalog.revision == 0 => {
                 "no meta voter or node has sent the catalog; check that one is running at these addresses"
@@ -314,8 +323,8 @@ async fn log_while_not_ready(
     }
 }
 
-/// Updates `ready` and the gRPC health status: true once the router can serve checks, and false again when it stops or
-/// its release becomes too old for the cluster.
+/// Updates `ready` and the gRPC health status: true once the router can serve checks, and false while it is fenced,
+/// when it stops, and when its release becomes too old for the cluster.
 async fn report_readiness(
     cache: CatalogCache,
     audit: dnc_audit::Audit,
@@ -346,11 +355,22 @@ async fn report_readiness(
     if stop.run_until_cancelled(audit.wait_open()).await.is_none() {
         return;
     }
-    grpc::report_health(&health, /* ready */ true).await;
-    ready.send_replace(true);
-    info!(revision = cache.get().catalog.revision, "router ready");
-    // If this release becomes too old, send clients to other routers, which may have a newer catalog.
-    let _ = stop.run_until_cancelled(cache.wait_until_too_old()).await;
+    let mut is_ready = false;
+    while let Some(snapshot) = stop
+        .run_until_cancelled(
+            cache.wait_for_snapshot(move |snapshot| {
+                (snapshot.fence.is_none() && snapshot.too_old.is_none()) != is_ready
+            }),
+        )
+        .await
+    {
+        is_ready = !is_ready;
+        grpc::report_health(&health, is_ready).await;
+        ready.send_replace(is_ready);
+        if is_ready {
+            info!(revision = snapshot.catalog.revision, "router ready");
+        }
+    }
     ready.send_replace(false);
     grpc::report_health(&health, /* ready */ false).await;
 }

@@ -35,6 +35,34 @@ pub const SCENARIOS: &[Scenario] = &[
         ..DEFAULTS
     },
     Scenario {
+        name: "repair-target-dies",
+        proves: "the node that receives a lost node's replicas is lost too: the repair finishes on a spare without an operator, and no check fails",
+        single_round: true,
+        // With fewer shards, all moves could finish before the target is killed.
+        meta_settings: &[("DNC_SHARDS", "16")],
+        round: |rng| {
+            // Each time the process starts without its data, it joins as a new node.
+            let (node, machine) = (Target::Follower, TargetSet::one(Target::Follower));
+            vec![
+                Action::Kill(machine.clone()),
+                Action::Wipe(machine.clone()),
+                Action::Start(machine.clone()),
+                Action::ReplaceNode { node, router: 0 },
+                Action::WaitMoves(rng.random_range(1..=4)),
+                Action::Kill(machine.clone()),
+                Action::Wipe(machine.clone()),
+                Action::AddNode,
+                Action::WaitReplanned,
+                // The replicas that had already reached the target were lost with it.
+                Action::Start(machine),
+                Action::ReplaceNode { node, router: 1 },
+                Action::WaitRebalanced,
+                WAIT_HEALTHY,
+            ]
+        },
+        ..DEFAULTS
+    },
+    Scenario {
         name: "moved-away",
         proves: "a router that missed a move queries the drained node and a lagging one: it never returns CLEAR",
         may_fail: true,

@@ -44,7 +44,8 @@ pub enum Command {
     ///
     /// Everything is verified before anything changes, and no check is CLEAR until the restore is complete. If it is
     /// interrupted, run it again. Opt-outs that the new cluster has accepted are kept. Unlisted numbers stay UNKNOWN
-    /// until you run `dnc backup confirm`.
+    /// until you run `dnc backup take-over` or `dnc backup confirm`. Run it again with --latest to apply what the change
+    /// log has gained since.
     Restore {
         #[command(flatten)]
         location: LocationArg,
@@ -62,6 +63,14 @@ pub enum Command {
         /// ID of the cluster to restore, if the location has backups of several.
         #[arg(long, value_name = "ID")]
         cluster: Option<String>,
+        /// This cluster replaces the backed-up one. Mark that one in its backup location, so that it stops serving if it
+        /// runs.
+        #[arg(long, conflicts_with = "copy")]
+        replaces: bool,
+        /// This cluster is only a copy, such as for staging. Without --replaces or --copy, it is a copy if the backed-up
+        /// cluster's change log still advances.
+        #[arg(long)]
+        copy: bool,
         /// Also restore the API keys, so that dialers keep working. Needs an admin key.
         #[arg(long)]
         with_keys: bool,
@@ -80,6 +89,25 @@ pub enum Command {
     /// They include opt-outs, revoked exemptions, list loads, added litigators, rules, settings, legal holds and
     /// erasures.
     Confirm {
+        #[command(flatten)]
+        client_args: ClientArgs,
+    },
+    /// Finish replacing a lost cluster: continue its audit archive, resume its webhooks, and confirm the restore.
+    ///
+    /// First re-enter all changes since the restored backup, as for `dnc backup confirm`.
+    TakeOver {
+        #[command(flatten)]
+        client_args: ClientArgs,
+    },
+    /// Lift the mark by which another cluster has replaced this one, so that this one serves again.
+    ///
+    /// The opt-outs that were added in the other cluster do not apply here until you import them.
+    Reinstate {
+        #[command(flatten)]
+        client_args: ClientArgs,
+    },
+    /// Confirm that the router's new backup key is saved apart from the cluster, after the old key was lost.
+    ConfirmKey {
         #[command(flatten)]
         client_args: ClientArgs,
     },
@@ -129,11 +157,14 @@ pub fn run(command: Command) -> crate::CommandFuture {
                 let request = VerifyBackupRequest { place: location, name };
                 let result = connect(&client_args)?.verify_backup(request, |progress| bar.update(&progress)).await;
                 bar.finish();
-                print_result(
-                    &result.map_err(user_error).context("failed to verify the backup")?,
-                    "intact",
-                    client_args.output,
-                )?;
+                let result = result.map_err(user_error).context("failed to verify the backup")?;
+                let is_encrypted = result.backup.as_ref().is_some_and(|backup| !backup.encrypted_with.is_empty());
+                let status = match result.decrypted {
+                    true => "intact, and was decrypted",
+                    false if is_encrypted => "unchanged, but was NOT decrypted",
+                    false => "intact",
+                };
+                print_result(&result, status, client_args.output)?;
             }
             Command::Restore {
                 location: LocationArg { place: location },
@@ -141,6 +172,8 @@ pub fn run(command: Command) -> crate::CommandFuture {
                 latest,
                 until,
                 cluster,
+                replaces,
+                copy,
                 with_keys,
                 enforce_rollouts,
                 confirm,
@@ -154,6 +187,8 @@ pub fn run(command: Command) -> crate::CommandFuture {
                     latest,
                     until,
                     cluster_id,
+                    replaces,
+                    copy,
                     with_keys,
                     enforce_rollouts,
                 };
@@ -181,22 +216,62 @@ pub fn run(command: Command) -> crate::CommandFuture {
                     ))?,
                 }
             }
+            Command::TakeOver { client_args } => {
+                let result =
+                    connect(&client_args)?.take_over().await.map_err(user_error).context("failed to take over")?;
+                let audit = if result.audit_log_open { "the audit log is open" } else { "there is no audit log" };
+                let text = format!(
+                    "this cluster has taken over from cluster {}: {audit}; webhooks resumed: {}; numbers can be CLEAR again \
+                     as of revision {}",
+                    sanitize(&result.cluster_id),
+                    result.resumed_webhooks,
+                    result.revision
+                );
+                print(&result, &text, client_args.output)?;
+            }
+            Command::Reinstate { client_args } => {
+                let result =
+                    connect(&client_args)?.reinstate().await.map_err(user_error).context("failed to lift the mark")?;
+                let text = match sanitize(&result.cluster_ids.join(", ")) {
+                    ids if ids.is_empty() => "this cluster is not marked as replaced; nothing was changed".into(),
+                    ids => format!(
+                        "this cluster serves again. Opt-outs that were added in cluster {ids} do NOT apply here: export \
+                         them there (dnc suppress export), and import them here (dnc suppress import)"
+                    ),
+                };
+                print(&result, &text, client_args.output)?;
+            }
+            Command::ConfirmKey { client_args } => {
+                let result = connect(&client_args)?
+                    .confirm_backup_key()
+                    .await
+                    .map_err(user_error)
+                    .context("failed to confirm the key")?;
+                let text = match sanitize(&result.key) {
+                    key if key.is_empty() => "recorded that backups are not encrypted".into(),
+                    key => format!("recorded that backup key {key} is saved"),
+                };
+                print(&result, &text, client_args.output)?;
+            }
             Command::Confirm { client_args } => {
                 let result = connect(&client_args)?
                     .confirm_restore()
                     .await
                     .map_err(user_error)
                     .context("failed to confirm the restore")?;
-                match client_args.output {
-                    OutputFormat::Json | OutputFormat::Jsonl => output::json(&result)?,
-                    OutputFormat::Text => {
-                        output::line(format_args!("numbers can be CLEAR again as of revision {}", result.revision))?
-                    }
-                }
+                print(
+                    &result,
+                    &format!("numbers can be CLEAR again as of revision {}", result.revision),
+                    client_args.output,
+                )?;
             }
         }
         Ok(ExitCode::SUCCESS)
     })
+}
+
+fn print(result: &impl serde::Serialize, text: &str, format: OutputFormat) -> Result<()> {
+    if format == OutputFormat::Text { output::line(text) } else { output::json(result) }
 }
 
 fn print_result(result: &BackupResult, status: &str, format: OutputFormat) -> Result<()> {
@@ -216,10 +291,33 @@ fn print_result(result: &BackupResult, status: &str, format: OutputFormat) -> Re
     let Backup { name, revision, began_at: started_at, .. } = &backup;
     let bytes = output::thousands(backup.bytes);
     output::line(format_args!("{name} is {status}: {bytes} bytes, revision {revision}, started at {started_at}"))?;
-    if result.restored_at_revision > 0 {
-        restore_summary(result).into_iter().try_for_each(output::line)?;
-    }
-    Ok(())
+    let lines = if result.restored_at_revision > 0 { restore_summary(result) } else { notes(result) };
+    lines.into_iter().try_for_each(output::line)
+}
+
+fn notes(result: &BackupResult) -> Vec<String> {
+    crate::advice::notes(&result.diagnostics, &result.notes)
+        .iter()
+        .map(|note| format!("note: {}", sanitize(note)))
+        .collect()
+}
+
+/// Says whether a restore is a replacement or a copy. Routers of earlier releases do not report it.
+fn describe_kind(result: &BackupResult) -> Option<String> {
+    let source = sanitize(&result.backup.as_ref()?.cluster_id);
+    Some(match (result.kind.as_str(), result.kind_inferred) {
+        ("replacement", false) => format!("this cluster REPLACES cluster {source}"),
+        ("replacement", true) => format!(
+            "this cluster REPLACES cluster {source}, because that one's change log has stopped; if it is only a copy, run \
+             this command again with --copy"
+        ),
+        ("copy", false) => format!("this cluster is a COPY of cluster {source}"),
+        ("copy", true) => format!(
+            "this cluster is a COPY of cluster {source}, which was running when it was restored; to replace that cluster, \
+             run this command again with --replaces"
+        ),
+        _ => return None,
+    })
 }
 
 /// Describes what a restore recovered and what may be missing.
@@ -245,21 +343,20 @@ fn restore_summary(result: &BackupResult) -> Vec<String> {
             result.later_changes_through
         ));
     }
-    lines.extend(
-        crate::advice::notes(&result.diagnostics, &result.notes).iter().map(|note| format!("note: {}", sanitize(note))),
-    );
+    lines.extend(describe_kind(result));
+    lines.extend(notes(result));
     lines.push(format!("may be missing: changes from {through} until the old cluster stopped"));
     if result.unconfirmed {
-        lines.push(
+        let command = if result.kind == "replacement" { "take-over" } else { "confirm" };
+        lines.push(format!(
             "unlisted numbers are UNKNOWN. Re-enter what changed in that window:\n  \
              - opt-outs, removals, and granted or revoked exemptions\n  \
              - list loads, and numbers added to a list, such as litigators\n  \
              - rules, registries, tenants and their settings, policies, closures and webhooks\n  \
              - rollout stages: a registry that was enforced since is back at its earlier stage\n  \
              - legal holds, erasures, and created or revoked API keys\n\
-             then run: dnc backup confirm"
-                .into(),
-        );
+             then run: dnc backup {command}"
+        ));
     }
     lines
 }

@@ -106,6 +106,7 @@ impl DevCluster {
                 advertise_raft: raft.address.to_string(),
                 zone: format!("zone-{id}"),
                 meta: meta.clone(),
+                is_one_process: true,
                 ..dnc_node::Options::default()
             };
             let listeners =
@@ -154,6 +155,15 @@ impl DevCluster {
         let not_ready: Vec<&str> =
             self.ready.iter().filter(|(_, ready)| !*ready.borrow()).map(|(name, _)| name.as_str()).collect();
         bail!("not ready within {} s: {}", timeout.as_secs(), not_ready.join(", "))
+    }
+
+    /// Like [`Self::wait_ready`], but waits for the router without a time limit. A router that must not serve, such as
+    /// that of a replaced cluster, logs why, and has to stay up so that an operator can resolve that.
+    pub async fn wait_ready_or_fenced(&mut self, timeout: Duration) -> Result<bool> {
+        let router = self.ready.pop();
+        let result = self.wait_ready(timeout).await;
+        self.ready.extend(router);
+        if result? { self.wait_ready(Duration::MAX).await } else { Ok(false) }
     }
 
     /// Waits for all components to exit. If one exits unexpectedly, stops the others and returns an error.

@@ -73,7 +73,8 @@ pub struct Flags {
     /// File with the keys that encrypt backups (`backup.key_file`).
     #[arg(long, value_name = "FILE", env = "DNC_BACKUP__KEY_FILE")]
     backup_key_file: Option<PathBuf>,
-    /// Return UNKNOWN if the data directory belongs to another cluster, until you restore it or start fresh.
+    /// ID of the cluster that the data directory must belong to. If it does not, checks are UNKNOWN until you restore that
+    /// cluster or start fresh.
     #[arg(long, value_name = "ID", env = "DNC_EXPECTED_CLUSTER_ID")]
     expected_cluster_id: Option<String>,
 }
@@ -131,7 +132,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         let listeners =
             dnc_router::Listeners { grpc: grpc.listener, http: http.listener, integrations, tls: Tls::plaintext() };
         let mut cluster = DevCluster::start_with_listeners(&flags.data_dir, router, listeners, metrics, &stop)?;
-        match cluster.wait_ready(READY_TIMEOUT).await {
+        match cluster.wait_ready_or_fenced(READY_TIMEOUT).await {
             Ok(true) => output::line(banner)?,
             Ok(false) => {}
             Err(error) => {

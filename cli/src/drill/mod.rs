@@ -139,6 +139,7 @@ impl DrillArgs {
             latest: true,
             cluster_id,
             with_keys: true,
+            copy: true,
             ..Default::default()
         };
         let started = Instant::now();
@@ -152,13 +153,18 @@ impl DrillArgs {
     }
 
     /// Waits until the change log has advanced twice. This proves, without comparing clocks, that a logging round
-    /// started after this call. Returns true if the log is stuck, and false if it caught up or does not exist.
+    /// started after this call. Returns true if the log is stuck or does not exist.
     async fn wait_for_log(&self, temporary: &Client, cluster_id: &str) -> Result<bool> {
         let (deadline, mut watermarks) = (Instant::now() + CATCH_UP_TIMEOUT, Vec::<Timestamp>::new());
         while watermarks.len() < 3 {
             let response = temporary.list_backups(ListBackupsRequest { place: self.place.clone() }).await;
             let logs = response.map_err(user_error).context("failed to list the backups")?.change_logs;
-            let Some(log) = logs.iter().find(|log| log.cluster_id == cluster_id) else { return Ok(false) };
+            let Some(log) = logs.iter().find(|log| log.cluster_id == cluster_id) else {
+                output::warning(
+                    "the location has no change log of this cluster, so a restore would lose all later changes",
+                );
+                return Ok(true);
+            };
             watermarks.extend(log.complete_through.parse::<Timestamp>().ok());
             watermarks.dedup();
             if watermarks.len() < 3 && Instant::now() > deadline {
@@ -193,7 +199,7 @@ fn print(report: &Report) -> Result<()> {
     output::line(match report.passed {
         true => "the drill passed: the restored data is the same as the running cluster's",
         false => {
-            "THE DRILL FAILED: the restored data differs, or the change log is stuck; see the notes above and dnc doctor, and create a full backup: dnc backup create"
+            "THE DRILL FAILED: the restored data differs, or the change log is stuck or missing; see the notes above and dnc doctor, and create a full backup: dnc backup create"
         }
     })
 }

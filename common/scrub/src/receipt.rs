@@ -293,8 +293,8 @@ fn explain_unknown(result: &v1::PackedAnswer) -> (Diagnostic, String) {
         }
         (None, PackedVerdict::Restored) => (
             reason!("restore_unconfirmed"),
-            "the cluster was restored from a backup",
-            "re-enter the later opt-outs, then run `dnc backup confirm`",
+            "the cluster was restored from a backup, or its shards were recovered",
+            "re-enter the later opt-outs, then confirm as `dnc cluster status` advises",
         ),
         (None, PackedVerdict::NoConsent) => (
             reason!("no_consent"),

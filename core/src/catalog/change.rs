@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BootstrapConfig, CatalogRejection, Move, NodeMode, PlanInfo, PredecessorEvidence, RestorePart, RestoreRecord,
-    ShardMap, Survivor,
+    BootstrapConfig, CatalogRejection, Move, NodeMode, PlanInfo, PredecessorEvidence, Replacement, RestoreKind,
+    RestorePart, RestoreRecord, ShardMap, Survivor,
 };
 use crate::access::{KeyId, KeyRecord};
 use crate::audit::{Actor, TenantAuditPolicy};
@@ -371,6 +371,45 @@ pub enum Change {
         /// The notice. Its revision is filled in when the change is applied.
         notice: ExpiryNotice,
     },
+    /// Records whether this cluster replaces `cluster` or is a copy of it. This variant and those below need feature
+    /// level 6.
+    SetRestoreKind {
+        cluster: u128,
+        kind: RestoreKind,
+    },
+    /// Records how much of the source's change log a restore has applied.
+    ExtendRestore {
+        /// The new start of the window of missing changes, in Unix milliseconds. `None` leaves it unchanged.
+        complete_through_ms: Option<u64>,
+        /// The number of changes in that log.
+        source_changes: u64,
+    },
+    /// Lets the routers continue the audit archive of the cluster that this one replaces.
+    TakeOver,
+    /// Reports that the audit archive belongs to `owner`. Shards then queue audit records until a log is opened.
+    AwaitArchive {
+        owner: u128,
+    },
+    /// Records a mark by which `cluster` claims to have replaced this one.
+    SetSuccessor {
+        cluster: u128,
+        replacement: Replacement,
+    },
+    /// Records the name of the backup key that the operator has saved; empty if backups are not encrypted.
+    SetBackupKey {
+        key: String,
+    },
+    /// Records that the change log was replayed on the recovered shards.
+    RecordReplay {
+        /// The latest recovery when the replay started.
+        recovery: RequestId,
+        /// Changes after this time, in Unix milliseconds, may still be missing.
+        complete_through_ms: u64,
+    },
+    /// Confirms that the recovered shards have all opt-outs again, up to and including the given recovery.
+    ConfirmRecovery {
+        recovery: RequestId,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -413,6 +452,7 @@ impl Change {
                 | Change::RestorePart { .. }
                 | Change::RecordExpiryNotice { .. }
                 | Change::OpenAudit { .. }
+                | Change::AwaitArchive { .. }
                 | Change::TrimArchived { .. }
                 | Change::ObserveClock { confirm: false, .. }
         )

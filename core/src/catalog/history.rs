@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Catalog;
 use crate::codec;
-use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
+use crate::ids::{RegistryId, RequestId, ShardId, TenantId, VersionId};
 use crate::registry::{CoverageUnion, Registry, Settings};
 use crate::rule::Rule;
 use crate::shared_map::{Difference, SharedMap};
@@ -67,6 +67,8 @@ pub enum PreviousValue {
     Rule(Box<Rule>),
     #[serde(rename = "Unconfirmed")]
     RestoreUnconfirmed(bool),
+    /// Needs feature level 6.
+    UnconfirmedShards(BTreeSet<ShardId>),
 }
 
 /// The parts of a catalog that a view is built from.
@@ -75,6 +77,7 @@ pub(super) struct ViewParts {
     tenants: Tenants,
     rules: SharedMap<RequestId, Arc<Rule>>,
     restore_unconfirmed: bool,
+    unconfirmed_shards: BTreeSet<ShardId>,
 }
 
 /// Identifies the view of one tenant at one time: the revision of the first step to undo.
@@ -170,6 +173,7 @@ impl ViewParts {
             tenants: catalog.tenants.clone(),
             rules: catalog.rules.clone(),
             restore_unconfirmed: catalog.is_restore_unconfirmed(),
+            unconfirmed_shards: catalog.recoveries.unconfirmed_shards(),
         }
     }
 
@@ -210,6 +214,9 @@ impl ViewParts {
             (self.restore_unconfirmed != current.is_restore_unconfirmed())
                 .then_some(PreviousValue::RestoreUnconfirmed(self.restore_unconfirmed)),
         );
+        if self.unconfirmed_shards != current.recoveries.unconfirmed_shards() {
+            previous.push(PreviousValue::UnconfirmedShards(self.unconfirmed_shards.clone()));
+        }
         previous
     }
 }
@@ -259,6 +266,7 @@ impl Catalog {
         let mut covered: BTreeMap<RegistryId, CoverageUnion> =
             self.registries.iter().map(|(id, registry)| (*id, registry.ever_covered())).collect();
         let (mut restore_unconfirmed, steps) = (self.is_restore_unconfirmed(), self.history.steps.values());
+        let mut unconfirmed_shards = self.recoveries.unconfirmed_shards();
         let later: Vec<_> = steps.filter(|step| step.revision >= epoch.0 && step.affects(tenant)).collect();
         for replaced in later.into_iter().rev().flat_map(|step| &step.before).cloned() {
             let mut restore = |id, change: &dyn Fn(&mut Registry)| past.registries.get_mut(&id).map(change);
@@ -280,6 +288,7 @@ impl Catalog {
                 PreviousValue::NoRule(id) => drop(past.rules.remove(&id)),
                 PreviousValue::Rule(rule) => drop(past.rules.insert(rule.id, Arc::from(rule))),
                 PreviousValue::RestoreUnconfirmed(old) => restore_unconfirmed = old,
+                PreviousValue::UnconfirmedShards(old) => unconfirmed_shards = old,
             }
         }
         let mut deleted = Vec::new();
@@ -291,7 +300,11 @@ impl Catalog {
                 deleted.extend(registry.active.map(|version| (*id, version)));
             }
         }
-        PastView { view: View { restore_unconfirmed, ..View::from_previous(&past, current) }, deleted }
+        let unconfirmed_shards = crate::view::shard_flags(&unconfirmed_shards, self.shard_map.shards());
+        PastView {
+            view: View { restore_unconfirmed, unconfirmed_shards, ..View::from_previous(&past, current) },
+            deleted,
+        }
     }
 }
 

@@ -14,6 +14,7 @@ pub mod moves;
 pub mod recoveries;
 mod rejection;
 mod restore;
+mod succession;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,11 +25,12 @@ pub use self::change::{Change, Decision, NewRegistry, NodeAddresses};
 pub use self::clock::ClockRecord;
 use self::history::History;
 pub use self::moves::{FinishedPlan, Move, NodeMode, Plan, PlanInfo, RebalanceState, RepairState};
-pub use self::recoveries::{Lineage, Recoveries, Recovery, Survivor};
+pub use self::recoveries::{Lineage, Recoveries, Recovery, Survivor, UnconfirmedRecovery};
 pub use self::rejection::CatalogRejection;
 pub use self::restore::{
     PendingRestore, PredecessorEvidence, Predecessors, RestoreDetails, RestorePart, RestoreRecord,
 };
+pub use self::succession::{Fence, MAX_SUCCESSORS, Replacement, ReplacementState, RestoreKind};
 use crate::access::Keys;
 use crate::audit::AuditState;
 use crate::ids::{NodeId, RegistryId, RequestId, ShardId, VersionId};
@@ -99,6 +101,13 @@ pub struct Catalog {
     /// Earlier clusters whose data is awaited, restored here or abandoned. Empty below feature level 5.
     #[serde(default, skip_serializing_if = "Predecessors::is_empty")]
     pub predecessors: Predecessors,
+    /// The clusters that have marked this one as replaced, by ID. Empty below feature level 6.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub successors: BTreeMap<u128, Replacement>,
+    /// The name of the backup key that the operator is known to have, or an empty string if backups are not encrypted.
+    /// `None` until the cluster has written a change log at feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_key: Option<String>,
 }
 
 /// Cluster parameters that are fixed at bootstrap.

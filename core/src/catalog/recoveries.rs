@@ -63,6 +63,21 @@ pub struct Recoveries {
     /// The unfilled replica slots of each recovered shard. A slot is labeled with the ID of its lost node, or with an
     /// ID that no node has. A move from that ID fills the slot.
     pub vacant: BTreeMap<ShardId, Vec<NodeId>>,
+    /// Set by the recovery of a cluster that has a change log. Needs feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconfirmed: Option<UnconfirmedRecovery>,
+}
+
+/// Recovered shards that may lack opt-outs. None of their numbers is CLEAR until an operator confirms the recovery.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnconfirmedRecovery {
+    /// The latest of the recoveries that `shards` come from.
+    pub recovery: RequestId,
+    pub shards: BTreeSet<ShardId>,
+    /// Whether the change log has been replayed since that recovery.
+    pub is_replayed: bool,
+    /// Changes after this time, in Unix milliseconds, may be missing despite the replay. `None` before the first replay.
+    pub complete_through_ms: Option<u64>,
 }
 
 // === impl Catalog ===
@@ -93,6 +108,16 @@ impl Catalog {
 // === impl Recoveries ===
 
 impl Recoveries {
+    /// The unconfirmed recovery, if the change log has not been replayed for it yet.
+    pub fn awaiting_replay(&self) -> Option<&UnconfirmedRecovery> {
+        self.unconfirmed.as_ref().filter(|unconfirmed| !unconfirmed.is_replayed)
+    }
+
+    /// The shards whose numbers cannot be CLEAR until their recovery is confirmed.
+    pub fn unconfirmed_shards(&self) -> BTreeSet<ShardId> {
+        self.unconfirmed.as_ref().map(|unconfirmed| unconfirmed.shards.clone()).unwrap_or_default()
+    }
+
     /// The number of replicas that a recovered shard is still missing.
     pub fn vacancies(&self, shard: ShardId) -> usize {
         self.vacant.get(&shard).map_or(0, Vec::len)

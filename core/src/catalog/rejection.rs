@@ -5,6 +5,7 @@
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use serde::{Deserialize, Serialize};
 
+use super::Fence;
 use crate::ids::{NodeId, ShardId};
 use crate::registry::{NameError, RegistryKind};
 
@@ -248,6 +249,15 @@ pub enum CatalogRejection {
          fresh without the other cluster's data"
     )]
     AwaitingRestore,
+    /// Never sent by the meta group: the router rejects the change itself.
+    #[error("{0}; nothing was changed")]
+    Fenced(Fence),
+    #[error("this cluster was not restored as a replacement; to make it one, repeat the restore and say so")]
+    NotReplacement,
+    #[error("this cluster has taken over from the one that it was restored from, so it cannot become a copy")]
+    AlreadyTakenOver,
+    #[error("more shards were recovered meanwhile; check the cluster's status, and try again")]
+    RecoverySuperseded,
 }
 
 // === impl CatalogRejection ===
@@ -322,6 +332,10 @@ impl Diagnose for CatalogRejection {
             Self::WebhookNameTaken => reason!("webhook_exists"),
             Self::QuotaExceeded(resource) => reason!("tenant_quota_exceeded", resource),
             Self::AwaitingRestore => reason!("awaiting_restore"),
+            Self::Fenced(fence) => fence.reason(),
+            Self::NotReplacement => reason!("restore_is_copy"),
+            Self::AlreadyTakenOver => reason!("already_taken_over"),
+            Self::RecoverySuperseded => reason!("recovery_superseded"),
         }
     }
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::LastIds;
+use super::{LastIds, RestoreKind};
+use crate::codec::is_default;
 use crate::ids::{RegistryId, RequestId};
 use crate::registry::Registry;
 use crate::rule::Rule;
@@ -81,6 +82,19 @@ pub struct Predecessors {
     /// changed since.
     #[serde(rename = "restored_view")]
     pub restored_view_revision: u64,
+    /// What this cluster is to the cluster that it was restored from, and to any whose audit archive it took over. This
+    /// field and those below need feature level 6.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub kinds: BTreeMap<u128, RestoreKind>,
+    /// Clusters that were awaited only because they share the backup location, and that the restore did not involve.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unrelated: BTreeSet<u128>,
+    /// How many changes the source's change log had when it was last restored. Any more are missing here.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub merged_changes: Option<u64>,
+    /// Whether an operator has told this cluster to continue its predecessor's audit archive.
+    #[serde(skip_serializing_if = "is_default")]
+    pub takes_over: bool,
 }
 
 /// How a router detected a predecessor.
@@ -90,6 +104,8 @@ pub enum PredecessorEvidence {
     Archive,
     /// The router's `expected_cluster_id` is the predecessor's ID.
     ExpectedId,
+    /// The backup location has the predecessor's backups, and its change log has stopped. Needs feature level 6.
+    BackupLocation,
 }
 
 impl RestoreRecord {

@@ -49,6 +49,11 @@ pub enum CodecError {
     TrailingBytes,
 }
 
+/// For `skip_serializing_if`, so that an unused field leaves the encoding as earlier releases wrote it.
+pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
 /// A type that release 0.1 may have stored with codec 3.
 pub trait StoredType: DeserializeOwned {
     /// The type's layout in release 0.1. It must have the same serialized field and variant names as the current type,

@@ -7,6 +7,7 @@
 
 mod commands;
 mod entries;
+mod succession;
 mod values;
 
 use std::collections::BTreeMap;
@@ -36,6 +37,7 @@ fn all_cases() -> BTreeMap<String, Golden> {
         ("catalog-1".into(), golden(values::catalog_1())),
         ("catalog-2".into(), golden(values::catalog_2())),
         ("catalog-4".into(), golden(values::catalog_4())),
+        ("catalog-6".into(), golden(succession::catalog_6())),
         ("suppression".into(), golden(entries::suppression())),
         ("trace".into(), golden((entries::suppression(), commands::removal()))),
         ("exemption".into(), golden(entries::exemption())),
@@ -44,6 +46,12 @@ fn all_cases() -> BTreeMap<String, Golden> {
     ]);
     cases.extend(
         values::changes().into_iter().zip(1..).map(|(change, index)| (format!("change-{index:02}"), golden(change))),
+    );
+    cases.extend(
+        succession::changes()
+            .into_iter()
+            .zip(1..)
+            .map(|(change, index)| (format!("level-6-{index:02}"), golden(change))),
     );
     cases.extend(
         commands::commands()

@@ -292,6 +292,7 @@ pub fn catalog() -> Catalog {
             past: vec![recovery],
             lineages: BTreeMap::from([(ShardId(1), Lineage { generation: 1, survivor: 2 })]),
             vacant: BTreeMap::from([(ShardId(1), vec![9])]),
+            unconfirmed: None,
         },
         ..Catalog::default()
     }
@@ -304,6 +305,7 @@ pub fn catalog_4() -> Catalog {
     let audit = AuditState {
         log: Some(OpenLog { key: "log+1+k".into(), opened_revision: 40 }),
         unarchived: [(41, Arc::new(unarchived))].into_iter().collect(),
+        awaited_archive: None,
     };
     let rollout = "shadow".parse().into_iter().map(|stage| (RegistryId(1), stage)).collect();
     let tenant =

@@ -159,6 +159,7 @@ pub fn view(version: Option<VersionId>) -> View {
         tenants: Tenants::default(),
         rules: Arc::default(),
         restore_unconfirmed: false,
+        unconfirmed_shards: Vec::new(),
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use dnc_core::catalog::Catalog;
+use dnc_core::catalog::{Catalog, Fence};
 use dnc_core::codec::CodecError;
 use dnc_core::release::{self, OpenCatalogError, ReleaseTooOldError};
 use dnc_core::view::View;
@@ -51,6 +51,32 @@ pub struct CatalogSnapshot {
     pub view: Arc<View>,
     /// Set, permanently, once the cluster has a newer catalog whose feature level this release does not support.
     pub too_old: Option<ReleaseTooOldError>,
+    /// Why this process must not serve clients: the catalog's fence, or else its own.
+    pub fence: Option<Fence>,
+    pub local: LocalState,
+}
+
+/// What a router has found out by itself, and the catalog does not record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LocalState {
+    pub fence: Option<Fence>,
+    /// Set until the router knows whether this cluster replaces a lost one.
+    pub is_searching: bool,
+}
+
+impl CatalogSnapshot {
+    fn new(catalog: Catalog, view: Arc<View>, too_old: Option<ReleaseTooOldError>, local: LocalState) -> Arc<Self> {
+        Arc::new(Self { fence: catalog.fence().or(local.fence), catalog, view, too_old, local })
+    }
+
+    /// Whether a restore may still bring the tenants, registries and webhooks that the catalog lacks. A request that
+    /// names one must get an error that clients retry, or its opt-out would be dropped.
+    pub fn expects_restore(&self) -> bool {
+        let catalog = &self.catalog;
+        let is_undecided =
+            self.local.is_searching && catalog.restored.is_none() && catalog.non_empty_reason().is_none();
+        is_undecided || catalog.awaits_restore() || catalog.restoring.is_some()
+    }
 }
 
 /// The offered catalog belongs to another cluster.
@@ -161,7 +187,7 @@ impl CatalogCache {
             }
             view
         };
-        let snapshot = Arc::new(CatalogSnapshot { catalog, view, too_old: snapshot.too_old });
+        let snapshot = CatalogSnapshot::new(catalog, view, snapshot.too_old, snapshot.local);
         self.inner.state.store(Arc::new(State { snapshot, views }));
         self.inner.revision.send_replace(revision);
         self.inner.updated.notify_waiters();
@@ -183,23 +209,46 @@ impl CatalogCache {
         let state = self.inner.state.load_full();
         if state.snapshot.too_old.is_none() {
             error!("{too_old}");
-            let CatalogSnapshot { catalog, view, .. } = state.snapshot.as_ref();
-            let snapshot = CatalogSnapshot { catalog: catalog.clone(), view: Arc::clone(view), too_old: Some(too_old) };
-            self.inner.state.store(Arc::new(State { snapshot: Arc::new(snapshot), views: state.views.clone() }));
-            self.inner.revision.send_modify(|_| ());
+            self.republish(&state, Some(too_old), state.snapshot.local);
         }
         too_old
     }
 
-    /// Waits until the cluster's feature level is too new for this release.
-    pub async fn wait_until_too_old(&self) -> ReleaseTooOldError {
+    /// Changes the local part of the snapshot, and wakes subscribers if that had any effect.
+    pub fn update_local(&self, update: impl FnOnce(&mut LocalState)) {
+        let _guard = self.inner.update_lock.lock();
+        let state = self.inner.state.load_full();
+        let mut local = state.snapshot.local;
+        update(&mut local);
+        if local != state.snapshot.local {
+            self.republish(&state, state.snapshot.too_old, local);
+        }
+    }
+
+    /// Replaces the snapshot with one of the same catalog. The caller must hold `update_lock`.
+    fn republish(&self, state: &State, too_old: Option<ReleaseTooOldError>, local: LocalState) {
+        let CatalogSnapshot { catalog, view, .. } = state.snapshot.as_ref();
+        let snapshot = CatalogSnapshot::new(catalog.clone(), Arc::clone(view), too_old, local);
+        self.inner.state.store(Arc::new(State { snapshot, views: state.views.clone() }));
+        self.inner.revision.send_modify(|_| ());
+    }
+
+    /// Waits, without a time limit, for a snapshot that satisfies `condition`. Unlike [`Self::wait_for`], it also notices
+    /// changes of the local state.
+    pub async fn wait_for_snapshot(&self, condition: impl Fn(&CatalogSnapshot) -> bool) -> Arc<CatalogSnapshot> {
         let mut changed = self.subscribe();
         loop {
-            if let Some(too_old) = self.get().too_old {
-                return too_old;
+            let snapshot = self.get();
+            if condition(&snapshot) {
+                return snapshot;
             }
             changed.changed().await.expect("this cache holds the sender");
         }
+    }
+
+    /// Waits until the cluster's feature level is too new for this release.
+    pub async fn wait_until_too_old(&self) -> ReleaseTooOldError {
+        self.wait_for_snapshot(|snapshot| snapshot.too_old.is_some()).await.too_old.expect("the condition holds")
     }
 
     /// The view of this revision, if it is still retained.

@@ -20,7 +20,7 @@ pub mod nodes;
 mod threads;
 pub mod trace;
 
-pub use self::cache::{CatalogCache, CatalogSnapshot, CatalogTimeoutError, OfferError, WrongClusterError};
+pub use self::cache::{CatalogCache, CatalogSnapshot, CatalogTimeoutError, LocalState, OfferError, WrongClusterError};
 pub use self::client::{MetaClient, ProposeError, VoterChange, channel, describe, format_cluster_id, release_to_proto};
 pub use self::coalesce::CoalescedWrites;
 pub use self::follow::{DiscoveryError, WatchEventError, apply_event, follow};

@@ -6,18 +6,19 @@
 //! groups. Overlapping leaders are harmless, because a group accepts a change only if its membership is the one that
 //! the change expects.
 //!
-//! A *vacant* replica slot has been empty since its shard was recovered without a quorum.
+//! `plans` has the plans that start without an operator, and `stalls` decides when to cancel one.
 
 mod observe;
+mod plans;
+mod stalls;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use dnc_core::catalog::moves::MAX_MOVES;
-use dnc_core::catalog::{Catalog, Change, Move, NodeMode, Plan, PlanInfo};
+use dnc_core::catalog::{Catalog, Change, Move, NodeMode, Plan};
 use dnc_core::ids::{NodeId, RequestId, ShardId};
 use dnc_core::moving::schedule::select_moves;
-use dnc_core::moving::{MAX_CONCURRENT_MOVES, automatic, lead, plan, repair, step};
+use dnc_core::moving::{MAX_CONCURRENT_MOVES, lead, repair, step};
 use dnc_meta_client::nodes::{self, NodeConnector};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::change_group_request::Change as GroupChange;
@@ -28,6 +29,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use self::observe::{NodeConnections, ReplicaReport};
+use self::stalls::StallTracker;
 use crate::liveness::{LivenessChanges, LivenessTracker};
 use crate::options::Options;
 use crate::reconcile::VoterContext;
@@ -68,6 +70,7 @@ struct Rebalancer {
     all_up_since: Option<Instant>,
     /// Since when each node has been responding with a writable disk.
     up_since: BTreeMap<NodeId, Instant>,
+    stalls: StallTracker,
     /// What each corrupt node's repair is waiting for, so that it is logged once.
     repair_blockers: BTreeMap<NodeId, repair::RepairBlocker>,
     /// The unreachable nodes and each shard's last leader, so that each change is logged once.
@@ -85,7 +88,7 @@ pub async fn run<V: VoterContext>(voter: &V, connector: &NodeConnector, policy: 
             sleep(IDLE_POLL_INTERVAL).await;
             continue;
         }
-        let rebalancer = rebalancer.get_or_insert_with(|| Rebalancer::new(connector.clone()));
+        let rebalancer = rebalancer.get_or_insert_with(|| Rebalancer::new(connector.clone(), policy));
         let report = rebalancer.poll_nodes(&catalog).await;
         if let Some(plan) = &catalog.rebalance.plan {
             rebalancer.advance(voter, &catalog, plan, &report).await;
@@ -95,15 +98,13 @@ pub async fn run<V: VoterContext>(voter: &V, connector: &NodeConnector, policy: 
         } else if catalog.rebalance.plan.is_none()
             && let Some(change) = rebalancer
                 .refill_plan(voter, &catalog, &report)
+                .or_else(|| rebalancer.rebuild_plan(voter, &catalog, &report))
                 .or_else(|| rebalancer.replacement_plan(voter, &catalog, policy.replace_after))
                 .or_else(|| rebalancer.improvement_plan(voter, &catalog, policy.auto_rebalance))
         {
             voter.propose(&change).await;
-        } else if let Some(id) = stalled_optional_plan(&catalog, &rebalancer.down_nodes())
-            && rebalancer.replacement_plan(voter, &catalog, policy.replace_after).is_some()
-        {
-            // Only one plan runs at a time, so this one would block the replacement until its target returns.
-            warn!(plan = %id, "canceling an automatic plan whose target node is down");
+        } else if let Some((id, target)) = rebalancer.stalls.plan_to_cancel(&catalog, Instant::now()) {
+            warn!(plan = %id, node = target, "canceling a plan whose target node is down or cannot write");
             voter.propose(&Change::CancelPlan { id }).await;
         }
         rebalancer.balance_leaders(&catalog, &report).await;
@@ -129,12 +130,13 @@ pub async fn find_reachable_lost_node(
 // === impl Rebalancer ===
 
 impl Rebalancer {
-    fn new(connector: NodeConnector) -> Self {
+    fn new(connector: NodeConnector, policy: RepairPolicy) -> Self {
         Self {
             connections: NodeConnections::new(connector),
             last_response: BTreeMap::new(),
             all_up_since: None,
             up_since: BTreeMap::new(),
+            stalls: StallTracker::new(policy.replace_after),
             repair_blockers: BTreeMap::new(),
             liveness: LivenessTracker::default(),
             leaders: BTreeMap::new(),
@@ -155,6 +157,7 @@ impl Rebalancer {
         self.all_up_since = all_up.then(|| self.all_up_since.unwrap_or(now));
         let up = report.replicas.keys().filter(|node| !report.unhealthy.contains(node));
         self.up_since = up.map(|node| (*node, self.up_since.get(node).copied().unwrap_or(now))).collect();
+        self.stalls.observe(catalog, &self.up_since.keys().copied().collect(), now);
         self.log_changes(catalog, &report);
         report
     }
@@ -296,128 +299,11 @@ impl Rebalancer {
         }
     }
 
-    /// The next catalog change toward repairing a corrupt node, if any.
-    fn next_repair<V: VoterContext>(
-        &mut self,
-        voter: &V,
-        catalog: &Catalog,
-        report: &ReplicaReport,
-        max_concurrent: usize,
-    ) -> Option<Change> {
-        self.repair_blockers.retain(|node, _| catalog.rebalance.repairs.contains_key(node));
-        if catalog.rebalance.repairs.is_empty() {
-            return None;
-        }
-        let leaderships = report.leaderships(catalog.shard_map.shards());
-        catalog.rebalance.repairs.keys().find_map(|node| {
-            let node = *node;
-            match repair::next_step(catalog, node, &leaderships, max_concurrent)? {
-                repair::RepairStep::Wait(reason) => {
-                    if self.repair_blockers.insert(node, reason) != Some(reason) {
-                        info!(node, why = %reason, "repair of a corrupt node is waiting");
-                    }
-                    None
-                }
-                repair::RepairStep::Grant => Some(Change::GrantRepair { node }),
-                repair::RepairStep::Retire => Some(Change::RetireNode { node }),
-                repair::RepairStep::Move(moves) => {
-                    let info = PlanInfo {
-                        reason: format!("node {node} was damaged"),
-                        throttle: 0,
-                        created_ms: voter.now_ms(),
-                    };
-                    Some(Change::AdoptPlan { id: voter.new_id(), info, moves })
-                }
-            }
-        })
-    }
-
-    /// A plan that restores recovered shards to full replication, and moves all other replicas off the nodes that a
-    /// recovery declared lost. It covers only shards that have a leader and an available target node.
-    fn refill_plan<V: VoterContext>(&self, voter: &V, catalog: &Catalog, report: &ReplicaReport) -> Option<Change> {
-        let lost = catalog.nodes_declared_lost();
-        let has_replicas = |node: &NodeId| catalog.shard_map.shards_of(*node).next().is_some();
-        if catalog.recoveries.vacant.is_empty() && !lost.iter().any(has_replicas) {
-            return None;
-        }
-        let mut plan_nodes = plan::plan_nodes(catalog, &self.down_nodes());
-        for plan_node in &mut plan_nodes {
-            // Other draining nodes wait for their own plan.
-            plan_node.must_evacuate = lost.contains(&plan_node.node);
-        }
-        let mut moves = plan::fill_vacancies(&catalog.replica_slots(), &plan_nodes);
-        moves.retain(|shard_move| report.group(shard_move.shard).is_some());
-        moves.truncate(MAX_MOVES);
-        let reason = "replicas of shards that were recovered".to_owned();
-        let info = PlanInfo { reason, throttle: 0, created_ms: voter.now_ms() };
-        (!moves.is_empty()).then(|| Change::AdoptPlan { id: voter.new_id(), info, moves })
-    }
-
-    /// A plan that spreads replicas across zones, or that rebalances them.
-    fn improvement_plan<V: VoterContext>(&self, voter: &V, catalog: &Catalog, auto_rebalance: bool) -> Option<Change> {
-        let stable_nodes =
-            self.up_since.iter().filter(|(_, since)| since.elapsed() >= STABLE_PERIOD).map(|(node, _)| *node).collect();
-        let now_ms = voter.now_ms();
-        let (goal, moves) = automatic::next_plan(catalog, &stable_nodes, auto_rebalance, now_ms)
-            .filter(|_| !dnc_planted::is_bug_enabled(dnc_planted::Bug::ZonesNotRespread))?;
-        Some(Change::AdoptPlan {
-            id: voter.new_id(),
-            info: PlanInfo { reason: goal.stored_name().into(), throttle: 0, created_ms: now_ms },
-            moves,
-        })
-    }
-
     /// Nodes that have not responded for 5 seconds.
     fn down_nodes(&self) -> BTreeSet<NodeId> {
         let is_down = |last: &Instant| last.elapsed() >= BUSY_POLL_INTERVAL * 20;
         self.last_response.iter().filter(|(_, last)| is_down(last)).map(|(node, _)| *node).collect()
     }
-
-    /// A plan that rebuilds the replicas of nodes that have been down for at least `replace_after`.
-    fn replacement_plan<V: VoterContext>(
-        &self,
-        voter: &V,
-        catalog: &Catalog,
-        replace_after: Duration,
-    ) -> Option<Change> {
-        if replace_after.is_zero() {
-            return None;
-        }
-        let has_replicas = |node: &NodeId| catalog.shard_map.shards_of(*node).next().is_some();
-        let down = self.down_nodes();
-        let overdue: BTreeSet<NodeId> = down
-            .iter()
-            .copied()
-            .filter(|node| self.last_response[node].elapsed() >= replace_after && has_replicas(node))
-            .collect();
-        if overdue.is_empty() {
-            return None;
-        }
-        let mut plan_nodes = plan::plan_nodes(catalog, &down);
-        for plan_node in plan_nodes.iter_mut().filter(|plan_node| overdue.contains(&plan_node.node)) {
-            plan_node.must_evacuate = true;
-        }
-        match plan::plan(&catalog.replica_slots(), &plan_nodes) {
-            Ok(moves) if !moves.is_empty() => {
-                let reason = format!("away for {} s: nodes {overdue:?}", replace_after.as_secs());
-                let info = PlanInfo { reason, throttle: 0, created_ms: voter.now_ms() };
-                Some(Change::AdoptPlan { id: voter.new_id(), info, moves })
-            }
-            Ok(_) => None,
-            Err(error) => {
-                debug!(impossible = %error, "nodes are down, and no other node can take their replicas");
-                None
-            }
-        }
-    }
-}
-
-/// The running plan, if it only improves placement and waits for a node that is down.
-fn stalled_optional_plan(catalog: &Catalog, down: &BTreeSet<NodeId>) -> Option<RequestId> {
-    let plan = catalog.rebalance.plan.as_ref()?;
-    let is_optional = automatic::Goal::from_plan_info(&plan.info).is_some();
-    (is_optional && !plan.cancelled && plan.remaining.iter().any(|shard_move| down.contains(&shard_move.to)))
-        .then_some(plan.id)
 }
 
 /// The Raft group change that a move step requires, if any.
@@ -431,46 +317,5 @@ fn group_change(shard_move: &Move, next: step::MoveStep) -> Option<GroupChange> 
         }
         step::MoveStep::FinishJoint => Some(GroupChange::FinishJoint(true)),
         step::MoveStep::Wait(_) | step::MoveStep::Finish | step::MoveStep::Drop => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use dnc_core::catalog::{BootstrapConfig, NodeAddresses, ShardMap};
-
-    use super::*;
-
-    /// A catalog that runs the automatic plan for 4 shards on `nodes`. Nodes 1 and 4 share a zone. `reason` overrides
-    /// the plan's reason.
-    fn catalog_with_plan(nodes: [NodeId; 3], reason: Option<&str>) -> Catalog {
-        let mut catalog = Catalog::default();
-        let bootstrap = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 4, replication: 3, initial_nodes: 3 };
-        catalog.apply(Change::Bootstrap(bootstrap));
-        for (incarnation, zone) in (1..).zip(["a", "b", "c", "a"]) {
-            let addresses = NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") };
-            catalog.apply(Change::RegisterNode {
-                incarnation,
-                addresses,
-                zone: zone.into(),
-                release: Default::default(),
-            });
-        }
-        catalog.apply(Change::PlaceShards(ShardMap { replicas: vec![nodes.to_vec(); 4] }));
-        let (goal, moves) = automatic::next_plan(&catalog, &BTreeSet::from([1, 2, 3, 4]), true, 0).expect("a plan");
-        let info = PlanInfo { reason: reason.unwrap_or(goal.stored_name()).into(), throttle: 0, created_ms: 0 };
-        catalog.apply(Change::AdoptPlan { id: RequestId(7), info, moves });
-        catalog
-    }
-
-    #[test]
-    fn only_automatic_plan_with_down_target_is_stalled() {
-        for (nodes, target) in [([1, 2, 4], 3), ([1, 2, 3], 4)] {
-            let (mut catalog, down) = (catalog_with_plan(nodes, None), BTreeSet::from([target]));
-            assert_eq!(stalled_optional_plan(&catalog, &down), Some(RequestId(7)));
-            assert_eq!(stalled_optional_plan(&catalog, &BTreeSet::from([2])), None);
-            assert_eq!(stalled_optional_plan(&catalog_with_plan(nodes, Some("rebalance")), &down), None);
-            catalog.apply(Change::CancelPlan { id: RequestId(7) });
-            assert_eq!(stalled_optional_plan(&catalog, &down), None);
-        }
     }
 }

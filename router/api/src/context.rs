@@ -59,10 +59,12 @@ pub struct Settings {
 }
 
 impl Context {
-    /// Whether this router has finished starting.
+    /// Whether this router has finished starting, and is not fenced.
     pub fn is_ready(&self) -> bool {
+        let snapshot = self.cluster.snapshot();
         self.predecessor_search_done.is_cancelled()
-            && dnc_cluster::can_serve(&self.cluster.snapshot().catalog)
+            && dnc_cluster::can_serve(&snapshot.catalog)
+            && snapshot.fence.is_none()
             && self.cluster.knows_time()
             && self.pipeline.audit().is_ready()
     }

@@ -7,7 +7,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
+use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision, Fence};
 use dnc_core::command::{Attribution, ShardCommand, ShardReply};
 use dnc_core::feed;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
@@ -95,6 +95,12 @@ pub fn can_serve(catalog: &Catalog) -> bool {
     catalog.bootstrap.is_some() && catalog.shard_map.shards() > 0
 }
 
+/// Whether `fence` rejects a shard command. A replaced cluster also rejects audit records, such as reported calls,
+/// because they would never reach the archive.
+fn is_fenced_off(command: &ShardCommand, fence: Fence) -> bool {
+    command.changes_entries() || matches!((command, fence), (ShardCommand::AppendAudit { .. }, Fence::Replaced { .. }))
+}
+
 // === impl SharedCluster ===
 
 impl SharedCluster {
@@ -145,9 +151,16 @@ impl Cluster for ClusterClient {
 
     async fn write(&self, shard: ShardId, command: &ShardCommand, deadline: Instant) -> Result<ShardReply, WriteError> {
         let snapshot = self.snapshot();
+        if let Some(fence) = snapshot.fence.filter(|fence| is_fenced_off(command, *fence)) {
+            return Err(WriteError::Fenced(fence));
+        }
         // A command that produces events and audit records must identify its author.
         if command.changes_entries() && snapshot.catalog.level >= feed::EVENTS_LEVEL {
-            let attribution = Attribution { actor: actor::current(), is_audited: snapshot.catalog.audit.log.is_some() };
+            let audit = &snapshot.catalog.audit;
+            // An awaited archive already has the records of the entries that a restore brings.
+            let is_audited = audit.log.is_some()
+                || (audit.awaited_archive.is_some() && !matches!(command, ShardCommand::Restore { .. }));
+            let attribution = Attribution { actor: actor::current(), is_audited };
             let attributed = ShardCommand::Attributed { attribution, command: Box::new(command.clone()) };
             // The wrapper selects the rules of feature level 5, such as per-tenant request IDs. Older replicas cannot
             // decode it.
@@ -198,6 +211,9 @@ impl Cluster for ClusterClient {
             tokio::time::timeout(timeout, checked.cancelled()).await.map_err(still_starting)?;
         }
         // A change that appears in the audit log must identify its author.
+        if let Some(fence) = self.snapshot().fence.filter(|_| change.is_fenced_off()) {
+            return Ok(Decision::Rejected(CatalogRejection::Fenced(fence)));
+        }
         if change.is_audited() && self.snapshot().catalog.audit.log.is_some() {
             let audited = Change::Audited { actor: actor::current(), change: Box::new(change.clone()) };
             return self.meta().propose(&audited, timeout).await;

@@ -74,7 +74,7 @@ impl Failure for ChangeError {
 /// Maps a rejection to the error kind that the client sees.
 fn rejection_kind(rejection: &CatalogRejection) -> FailureKind {
     match rejection {
-        CatalogRejection::NotBootstrapped => FailureKind::Unavailable,
+        CatalogRejection::NotBootstrapped | CatalogRejection::Fenced(_) => FailureKind::Unavailable,
         CatalogRejection::UnknownKey | CatalogRejection::UnknownWebhook => FailureKind::NotFound,
         CatalogRejection::NameTaken
         | CatalogRejection::TenantNameTaken

@@ -2,7 +2,7 @@
 //! restored.
 
 use dnc_core::catalog::{Change, PredecessorEvidence};
-use dnc_core::release::LEVEL_5;
+use dnc_core::release::{LEVEL_5, LEVEL_6};
 use dnc_planted::Bug;
 
 use crate::SharedCluster;
@@ -18,6 +18,9 @@ pub async fn report(cluster: &SharedCluster, other: u128, clue: PredecessorEvide
     if !cluster.wait_for_level(LEVEL_5).await {
         return Ok(false);
     }
+    // The cluster must wait even if its level cannot record the real evidence.
+    let is_recordable = clue != PredecessorEvidence::BackupLocation || cluster.wait_for_level(LEVEL_6).await;
+    let clue = if is_recordable { clue } else { PredecessorEvidence::ExpectedId };
     tracing::warn!(
         other = format!("{other:032x}"),
         ?clue,

@@ -82,6 +82,29 @@ fn admit(router: &Services, path: &str, key: &str) -> Result<Ticket, Rejection> 
     })
 }
 
+#[tokio::test]
+async fn unknown_key_can_be_retried_while_a_restore_may_bring_it() {
+    use dnc_core::failure::{Failure, FailureKind};
+
+    let (fake, key) = (FakeCluster::at_latest_level(), dnc_keyring::api_key::generate());
+    let router = services(&fake, options(AuthMode::Required), None);
+    let rejection = || {
+        let rejection = admit(&router, CHECK_PATH, key.expose()).err().expect("the key is unknown");
+        (rejection.kind(), rejection.retry_after().is_some())
+    };
+    fake.shared().cache().update_local(|local| local.is_searching = true);
+    let mut catalog = fake.snapshot().catalog.clone();
+    catalog.registries.clear();
+    catalog.revision += 1;
+    fake.set_catalog(catalog);
+    assert_eq!(rejection(), (FailureKind::Unavailable, true));
+    fake.change(Change::AwaitRestore { cluster: 7, clue: dnc_core::catalog::PredecessorEvidence::BackupLocation });
+    fake.shared().cache().update_local(|local| local.is_searching = false);
+    assert_eq!(rejection(), (FailureKind::Unavailable, true));
+    fake.change(Change::StartFresh);
+    assert_eq!(rejection(), (FailureKind::Unauthenticated, false));
+}
+
 /// Uses up a rate limit with a bulk check of 5,000 numbers.
 async fn exhaust_rate_limit(ticket: Ticket) {
     let context = ticket.context(CallDetails::default()).expect("a context");

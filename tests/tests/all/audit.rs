@@ -41,7 +41,7 @@ pub async fn expect_cli(cluster: &Cluster, line: &str, code: i32, expected: &[&s
     Ok(text)
 }
 
-fn copy_dir(from: &Path, to: &Path) -> Result<()> {
+pub fn copy_dir(from: &Path, to: &Path) -> Result<()> {
     dnc_tests::command::run("cp", &["-r", &from.display().to_string(), &to.display().to_string()]).map(drop)
 }
 

@@ -22,10 +22,10 @@ use crate::backup::{
     verify_verdicts,
 };
 
-const UNKNOWN_RESTORED: Verdict = Verdict::Unknown(Cause::Restored);
+pub const UNKNOWN_RESTORED: Verdict = Verdict::Unknown(Cause::Restored);
 
 /// Runs any client command, and returns its exit code and its JSON.
-async fn run_cli(cluster: &Cluster, arguments: &[&str]) -> Result<(i32, Value)> {
+pub async fn run_cli(cluster: &Cluster, arguments: &[&str]) -> Result<(i32, Value)> {
     let mut command = Command::new(cluster.binary());
     command.args(arguments).args(["--output", "json", "--router"]).arg(cluster.router_urls().join(","));
     let output = run(command).await?;
@@ -34,18 +34,45 @@ async fn run_cli(cluster: &Cluster, arguments: &[&str]) -> Result<(i32, Value)> 
     Ok((output.status.code().context("the CLI was killed by a signal")?, json))
 }
 
-async fn verdicts<const N: usize>(cluster: &Cluster, numbers: [PhoneNumber; N]) -> Result<Vec<Verdict>> {
+pub async fn verdicts<const N: usize>(cluster: &Cluster, numbers: [PhoneNumber; N]) -> Result<Vec<Verdict>> {
     let router = cluster.router(0).await?;
     futures::future::try_join_all(numbers.map(|number| router.check(number))).await
 }
 
-async fn restart_empty(cluster: &mut Cluster) -> Result<()> {
+pub async fn restart_empty(cluster: &mut Cluster) -> Result<()> {
     cluster.lose_all_data()?;
     cluster.start_all().await
 }
 
+/// The marks by which other clusters claim to have replaced one in the backup location.
+pub fn marks(cluster: &Cluster) -> Result<Vec<PathBuf>> {
+    let is_mark = |path: &PathBuf| path.parent().is_some_and(|dir| dir.ends_with("replaced-by"));
+    Ok(backup_files(cluster, "json")?.into_iter().filter(is_mark).collect())
+}
+
+/// Waits until `dnc doctor` has a finding with `code`, as its own code or as the cause, and returns that finding.
+pub async fn wait_for_finding(cluster: &Cluster, code: &str) -> Result<Value> {
+    until(READY_TIMEOUT, &format!("doctor to report {code}"), || async {
+        let (_, doctor) = run_cli(cluster, &["doctor"]).await?;
+        let mut findings = doctor["findings"].as_array().into_iter().flatten();
+        let found = findings.find(|finding| finding["code"] == code || finding["params"]["cause"] == code);
+        Ok(Some(found.with_context(|| doctor.to_string())?.clone()))
+    })
+    .await
+}
+
+/// Waits until `dnc doctor` finds nothing critical.
+pub async fn wait_doctor_passes(cluster: &Cluster) -> Result<()> {
+    until(READY_TIMEOUT, "doctor to find nothing critical", || async {
+        let (code, doctor) = run_cli(cluster, &["doctor"]).await?;
+        ensure!(code == 0, "{doctor}");
+        Ok(Some(()))
+    })
+    .await
+}
+
 /// The files below the backup location with this extension, sorted.
-fn backup_files(cluster: &Cluster, extension: &str) -> Result<Vec<PathBuf>> {
+pub fn backup_files(cluster: &Cluster, extension: &str) -> Result<Vec<PathBuf>> {
     let (mut paths, mut directories) = (Vec::new(), vec![cluster.backup_dir()]);
     while let Some(directory) = directories.pop() {
         for entry in std::fs::read_dir(directory)? {
@@ -91,6 +118,7 @@ async fn lost_cluster_fails_closed_and_restores_every_change_since_backup() -> R
     let stored = backup_files(&cluster, "changes")?;
     let drill = expect_success(backup_command(&cluster, &["drill", &location, "--backup-key-file", &key_file])).await?;
     ensure!(drill["passed"] == true && drill["compared"][4]["same"] == 104, "{drill}");
+    ensure!(drill["restore"]["kind"] == "copy" && marks(&cluster)?.is_empty(), "the drill marked the cluster");
     ensure!(backup_files(&cluster, "changes")? == stored, "the drill wrote to the backup location");
     let before = read_contents(&cluster, &numbers).await?;
     let settings = client(&cluster, "acme")?.get_tenant_settings().await?;
@@ -120,7 +148,9 @@ async fn lost_cluster_fails_closed_and_restores_every_change_since_backup() -> R
     let added_before_restore = admin.add_suppression(suppression_request(numbers.writable[2][2])).await?;
     model.suppress("default", numbers.writable[2][2]);
 
-    let result = expect_success(backup_command(&cluster, &["restore", &location, "--latest", "--with-keys"])).await?;
+    let result =
+        expect_success(backup_command(&cluster, &["restore", &location, "--latest", "--with-keys", "--replaces"]))
+            .await?;
     ensure!(
         result["restored_keys"] == 1 && result["notes"].to_string().contains("tx for tenant acme (shadow)"),
         "{result}"
@@ -197,19 +227,10 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
         .await?;
     cluster.wait_backed_up().await?;
     let (segments, lists) = (backup_files(&cluster, "changes")?, backup_files(&cluster, "blocks")?);
-    let intact = std::fs::read(&segments[late_segment_index])?;
-    std::fs::write(&segments[late_segment_index], b"damaged")?;
-    // A router verifies the stored change log at startup, and then twice a minute.
-    cluster.routers[0].restart(READY_TIMEOUT).await?;
-    until(READY_TIMEOUT, "doctor to find the corrupt file", || async {
-        Ok(run_cli(&cluster, &["doctor"]).await?.1.to_string().contains("backup_corrupt").then_some(()))
-    })
-    .await?;
-    std::fs::write(&segments[late_segment_index], intact)?;
     let restore = async |cluster: &Cluster, arguments: &[&str]| {
         let result = expect_success(backup_command(
             cluster,
-            &[&["restore", &location, "--cluster", source_cluster_id, "--with-keys"], arguments].concat(),
+            &[&["restore", &location, "--cluster", source_cluster_id, "--with-keys", "--replaces"], arguments].concat(),
         ))
         .await?;
         let search = v1::SearchSuppressionsRequest { number: erased.to_string(), ..Default::default() };
@@ -221,6 +242,8 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
         Ok(result)
     };
 
+    // The restored clusters write no backups of their own, and so do not watch the location at each start.
+    cluster.routers[0].set_env("DNC_BACKUP__PLACE", "");
     restart_empty(&mut cluster).await?;
     let result = restore(&cluster, &["--until", &restore_point, "--enforce-rollouts"]).await?;
     ensure!(
@@ -277,30 +300,37 @@ async fn partial_restore_reports_gaps_and_keeps_erasures_and_revocations() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unexpected_cluster_id_returns_unknown_until_start_fresh() -> Result<()> {
+async fn unexpected_cluster_id_stops_an_empty_cluster_but_only_one_router_of_a_used_one() -> Result<()> {
     let mut cluster = Cluster::start_in(ClusterSize { meta: 1, nodes: 3, routers: 2 }, &mut Loopback).await?;
-    let numbers = TestNumbers::for_clients(1);
-    cluster.import(&numbers.list_files()).await?;
-    let own_id = client(&cluster, "default")?.cluster_status().await?.cluster_id;
-    let other_id = "7".repeat(32);
-    for (expected, verdict) in [(&own_id, Verdict::Clear), (&other_id, UNKNOWN_RESTORED)] {
-        // Router 0 has no such setting.
-        cluster.routers[1].set_env("DNC_EXPECTED_CLUSTER_ID", expected);
-        cluster.routers[1].restart(READY_TIMEOUT).await?;
-        until(READY_TIMEOUT, "router 0 to return the expected verdicts", || async {
-            let actual = verdicts(&cluster, [numbers.clear[0], numbers.listed[0]]).await?;
-            Ok((actual == [verdict, Verdict::Listed]).then_some(()))
-        })
-        .await?;
-    }
+    let (numbers, lost_id, mistyped_id) = (TestNumbers::for_clients(1), "7".repeat(32), "8".repeat(32));
+    // Router 0 has no such setting.
+    cluster.routers[1].set_env("DNC_EXPECTED_CLUSTER_ID", &lost_id);
+    cluster.routers[1].restart(READY_TIMEOUT).await?;
+    ensure!(cluster.import(&numbers.list_files()).await.is_err(), "an import was accepted before the restore");
     ensure!(expect_failure(backup_command(&cluster, &["confirm"])).await?.contains("is not restored yet"));
     let result = expect_success(backup_command(&cluster, &["start-fresh"])).await?;
-    ensure!(result["cluster_ids"][0] == *other_id, "{result}");
-    cluster.routers[1].restart(READY_TIMEOUT).await?;
-    ensure!(verdicts(&cluster, [numbers.clear[0]]).await? == [Verdict::Clear]);
-    until(READY_TIMEOUT, "doctor to find nothing critical", || async {
-        Ok((run_cli(&cluster, &["doctor"]).await?.0 == 0).then_some(()))
+    ensure!(result["cluster_ids"][0] == *lost_id, "{result}");
+    cluster.import(&numbers.list_files()).await?;
+
+    cluster.routers[1].set_env("DNC_EXPECTED_CLUSTER_ID", &mistyped_id);
+    cluster.routers[1].kill9()?;
+    cluster.routers[1].spawn()?;
+    until(READY_TIMEOUT, "router 1 to report the wrong ID", || async {
+        let response = cluster.routers[1].get("/readyz").await?;
+        Ok((response.status == 503 && response.text().contains("unexpected_cluster")).then_some(()))
     })
     .await?;
+    let fenced = cluster.router(1).await?;
+    ensure!(fenced.check(numbers.clear[0]).await? == Verdict::Unknown(Cause::Unavailable));
+    ensure!(
+        fenced.suppress(&numbers.writable[0][0].to_string(), "").await.is_err(),
+        "the fenced router accepted a write"
+    );
+    ensure!(verdicts(&cluster, [numbers.clear[0], numbers.listed[0]]).await? == [Verdict::Clear, Verdict::Listed]);
+
+    cluster.routers[1].set_env("DNC_EXPECTED_CLUSTER_ID", &lost_id);
+    cluster.routers[1].restart(READY_TIMEOUT).await?;
+    ensure!(cluster.router(1).await?.check(numbers.clear[0]).await? == Verdict::Clear);
+    wait_doctor_passes(&cluster).await?;
     cluster.passed()
 }

@@ -24,13 +24,13 @@ use crate::events::{WebhookEnv, suppression_request};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A webhook receiver that lets the test choose the status of each response.
-struct MockTarget {
-    url: String,
+pub struct MockTarget {
+    pub url: String,
     requests: mpsc::Receiver<(Value, oneshot::Sender<u16>)>,
 }
 
 impl MockTarget {
-    async fn start() -> Result<Self> {
+    pub async fn start() -> Result<Self> {
         let (listener, (sender, requests)) = (TcpListener::bind("127.0.0.1:0").await?, mpsc::channel(1_024));
         let url = format!("http://{}/", listener.local_addr()?);
         let handler = axum::routing::post(async move |body: String| {
@@ -42,7 +42,7 @@ impl MockTarget {
         Ok(Self { url, requests })
     }
 
-    async fn respond(&mut self, status: impl Fn(&Value) -> u16) -> Result<Value> {
+    pub async fn respond(&mut self, status: impl Fn(&Value) -> u16) -> Result<Value> {
         let (body, status_tx) = timeout(TIMEOUT, self.requests.recv()).await?.context("the mock server stopped")?;
         let _ = status_tx.send(status(&body));
         Ok(body)

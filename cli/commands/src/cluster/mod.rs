@@ -118,6 +118,16 @@ enum ClusterCommand {
     /// Recovery loses any acknowledged writes that only the lost replicas had. You must confirm the affected shards and
     /// nodes by name.
     Recover(recover::RecoverArgs),
+    /// Confirm that the opt-outs that a recovery may have lost are re-entered, so that numbers on its shards can be CLEAR.
+    ///
+    /// Needed only in a cluster with a change log. `dnc cluster status` shows from what time changes may be missing.
+    ConfirmRecovery {
+        /// Confirm although the change log was not replayed, for example because the backups are lost too.
+        #[arg(long)]
+        without_replay: bool,
+        #[command(flatten)]
+        client_args: ClientArgs,
+    },
     /// Preview a rebalance: the replica moves, their size and duration, and their effect on nodes, zones and quorums.
     /// Changes nothing.
     Plan(PreviewArgs),
@@ -213,6 +223,9 @@ pub fn run(args: ClusterArgs) -> crate::CommandFuture {
             ClusterCommand::AddVoter { voters, client_args } => change::add_voters(&voters, &client_args).await?,
             ClusterCommand::RemoveVoter { voters, client_args } => change::remove_voters(&voters, &client_args).await?,
             ClusterCommand::Recover(args) => recover::run(args).await?,
+            ClusterCommand::ConfirmRecovery { without_replay, client_args } => {
+                recover::confirm(without_replay, &client_args).await?
+            }
             ClusterCommand::Plan(args) => show::plan(args).await?,
             ClusterCommand::Apply { args } => return change::apply(args).await,
             ClusterCommand::Cancel { plan, wait_args, client_args } => {

@@ -6,9 +6,11 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use dnc_proto::v1::{RecoverShardsRequest, Recovery, RecoveryPreview};
+use dnc_client::Client;
+use dnc_proto::v1::{ConfirmRecoveryRequest, RecoverShardsRequest, Recovery, RecoveryPreview};
 
 use crate::args::{ClientArgs, OutputFormat};
 use crate::output::{self, thousands};
@@ -16,6 +18,8 @@ use crate::{connect, sanitize, user_error};
 
 /// Limits shard IDs, and so the size of a range such as `shard-7..9`.
 const MAX_SHARDS: u32 = 4_096;
+/// How long the command waits for the replay of the change log, which continues without it.
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Arguments of `dnc cluster recover`.
 #[derive(clap::Args)]
@@ -87,10 +91,48 @@ pub async fn run(args: RecoverArgs) -> Result<()> {
         OutputFormat::Text => {
             output::line(format_recovery(&recovery))?;
             output::line(
-                "the shards resume from the surviving replicas, and the other replicas are rebuilt on \
-                 available nodes (see `dnc cluster status`); re-import opt-outs from your dialers' records",
-            )
+                "the shards resume from the surviving replicas, and the other replicas are rebuilt on available nodes \
+                 (see `dnc cluster status`)",
+            )?;
+            output::line(describe_replay(&client).await)
         }
+    }
+}
+
+/// Waits for the change log to be replayed, if the cluster has one, and says what may still be missing.
+async fn describe_replay(client: &Client) -> String {
+    let deadline = Instant::now() + REPLAY_TIMEOUT;
+    loop {
+        let Ok(status) = client.cluster_status().await else {
+            return "to see what may be missing, run `dnc cluster status`".into();
+        };
+        match status
+            .problems
+            .iter()
+            .find(|problem| ["recovery_not_replayed", "recovery_unconfirmed"].contains(&&*problem.code))
+        {
+            None => return "there is no change log to replay: re-import opt-outs from your dialers' records".into(),
+            Some(problem) if problem.code == "recovery_unconfirmed" || Instant::now() > deadline => {
+                return format!("{}\n{}", sanitize(&problem.what), sanitize(&problem.advice));
+            }
+            Some(_) => tokio::time::sleep(Duration::from_secs(1)).await,
+        }
+    }
+}
+
+/// Runs `dnc cluster confirm-recovery`.
+pub async fn confirm(without_replay: bool, args: &ClientArgs) -> Result<()> {
+    let result = connect(args)?.confirm_recovery(ConfirmRecoveryRequest { without_replay }).await;
+    let result = result.map_err(user_error).context("failed to confirm the recovery")?;
+    match args.output {
+        OutputFormat::Json | OutputFormat::Jsonl => output::json(&result),
+        OutputFormat::Text if result.shards.is_empty() => {
+            output::line("no recovery needs to be confirmed; nothing was changed")
+        }
+        OutputFormat::Text => output::line(format_args!(
+            "numbers on the recovered shards can be CLEAR again as of revision {}",
+            result.revision
+        )),
     }
 }
 

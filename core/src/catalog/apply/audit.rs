@@ -14,9 +14,13 @@ impl Catalog {
         }
         // An archive backlog must not block revoking a stolen key, closing the log, fully enforcing a registry, or the
         // cluster's own changes, which have no actor. Delaying enforcement would let calls to listed numbers through.
-        let is_urgent =
-            matches!(change, Change::RevokeKey { .. } | Change::CloseAudit | Change::SetRollout { stage: None, .. })
-                || matches!(&change, Change::PatchTenant(patch) if patch.only_ends_rollouts());
+        let is_urgent = matches!(
+            change,
+            Change::RevokeKey { .. }
+                | Change::CloseAudit
+                | Change::SetSuccessor { .. }
+                | Change::SetRollout { stage: None, .. }
+        ) || matches!(&change, Change::PatchTenant(patch) if patch.only_ends_rollouts());
         let can_reject = actor.is_some() && !is_urgent;
         let (before, tenant) = (self.revision, self.affected_tenant(&change));
         let owners = || self.audit.unarchived.values().map(|record| record.tenant);
@@ -59,13 +63,16 @@ impl Catalog {
         match &self.audit.log {
             Some(log) if log.key != key => return Err(CatalogRejection::OtherAuditLog),
             Some(_) => {}
-            None => self.audit.log = Some(OpenLog { key, opened_revision: self.bump_revision() }),
+            None => {
+                self.audit.log = Some(OpenLog { key, opened_revision: self.bump_revision() });
+                self.audit.awaited_archive = None;
+            }
         }
         self.success()
     }
 
     pub(super) fn close_audit(&mut self) -> Result<Decision, CatalogRejection> {
-        if self.audit.log.take().is_some() {
+        if self.audit.log.take().is_some() | self.audit.awaited_archive.take().is_some() {
             self.bump_revision();
         }
         self.success()

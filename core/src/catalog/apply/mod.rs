@@ -19,6 +19,7 @@ mod registries;
 mod repairs;
 mod restore;
 mod rules;
+mod succession;
 mod syncs;
 mod tenants;
 mod versions;
@@ -126,6 +127,16 @@ impl Catalog {
             Change::ConfirmRestore => self.confirm_restore(),
             Change::AwaitRestore { cluster, clue } => self.await_restore(cluster, clue),
             Change::StartFresh => self.start_fresh(),
+            Change::SetRestoreKind { cluster, kind } => self.set_restore_kind(cluster, kind),
+            Change::ExtendRestore { complete_through_ms, source_changes } => {
+                self.extend_restore(complete_through_ms, source_changes)
+            }
+            Change::TakeOver => self.take_over(),
+            Change::AwaitArchive { owner } => self.await_archive(owner),
+            Change::SetSuccessor { cluster, replacement } => self.set_successor(cluster, replacement),
+            Change::SetBackupKey { key } => self.set_backup_key(key),
+            Change::RecordReplay { recovery, complete_through_ms } => self.record_replay(recovery, complete_through_ms),
+            Change::ConfirmRecovery { recovery } => self.confirm_recovery(recovery),
             Change::RestoreKeys { hmac_keys, keys } => self.restore_keys(hmac_keys, keys),
             Change::RecordExpiryNotice { registry, notice } => self.record_expiry_notice(registry, notice),
             Change::Read => self.success(),

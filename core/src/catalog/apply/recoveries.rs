@@ -7,8 +7,9 @@
 use std::collections::BTreeSet;
 
 use crate::catalog::recoveries::{Lineage, MAX_RECOVERIES, MAX_RECOVERY_REASON_BYTES, Recovery, Survivor};
-use crate::catalog::{Catalog, CatalogRejection, Decision, NodeMode, RepairState};
+use crate::catalog::{Catalog, CatalogRejection, Decision, NodeMode, RepairState, UnconfirmedRecovery};
 use crate::ids::{NodeId, RequestId, ShardId};
+use crate::release::LEVEL_6;
 
 impl Catalog {
     /// The proposer has checked which nodes respond, and the operator has named the lost ones. Everything that the
@@ -49,11 +50,47 @@ impl Catalog {
                 self.rebalance.repairs.insert(*node, RepairState::Granted);
             }
         }
+        if self.backup_key.is_some() {
+            let shards = &distinct | &self.recoveries.unconfirmed_shards();
+            let complete_through_ms = self.recoveries.unconfirmed.as_ref().and_then(|it| it.complete_through_ms);
+            self.recoveries.unconfirmed =
+                Some(UnconfirmedRecovery { recovery: id, shards, is_replayed: false, complete_through_ms });
+        }
         // Node responses propagate the view revision, so a router that learns of the recovery also has all earlier
         // changes.
         let revision = self.bump_view_revision();
         self.recoveries.past.push(Recovery { id, reason, at_ms, revision, lost: incarnations, shards });
         self.success()
+    }
+
+    pub(super) fn record_replay(&mut self, recovery: RequestId, through_ms: u64) -> Result<Decision, CatalogRejection> {
+        if let Some(unconfirmed) = self.unconfirmed_recovery(recovery)?.filter(|it| !it.is_replayed) {
+            unconfirmed.is_replayed = true;
+            unconfirmed.complete_through_ms = Some(through_ms.min(unconfirmed.complete_through_ms.unwrap_or(u64::MAX)));
+            // The change log copies the catalog when the view changes, and a restore must report this window too.
+            self.bump_view_revision();
+        }
+        self.success()
+    }
+
+    pub(super) fn confirm_recovery(&mut self, recovery: RequestId) -> Result<Decision, CatalogRejection> {
+        if self.unconfirmed_recovery(recovery)?.is_some() {
+            self.recoveries.unconfirmed = None;
+            self.bump_view_revision();
+        }
+        self.success()
+    }
+
+    /// Fails if a recovery later than `recovery` is unconfirmed.
+    fn unconfirmed_recovery(
+        &mut self,
+        recovery: RequestId,
+    ) -> Result<Option<&mut UnconfirmedRecovery>, CatalogRejection> {
+        self.check_level(LEVEL_6)?;
+        match &mut self.recoveries.unconfirmed {
+            Some(unconfirmed) if unconfirmed.recovery != recovery => Err(CatalogRejection::RecoverySuperseded),
+            unconfirmed => Ok(unconfirmed.as_mut()),
+        }
     }
 
     /// Checks that the shard has no quorum without the `lost` nodes, and that it can restart from `survivor`.
@@ -193,6 +230,24 @@ mod tests {
         let past = &catalog.recoveries.past[0];
         assert_eq!((past.reason.as_str(), past.at_ms, past.lost.len()), ("two machines burnt", 7, 2));
         assert_eq!(past.shards, [survivor(0, 3, 0)]);
+    }
+
+    #[test]
+    fn recovery_with_a_change_log_is_unconfirmed_until_its_latest_recovery_is_confirmed() {
+        let mut without_log = Catalog { level: LEVEL_6, ..catalog() };
+        let mut catalog = Catalog { backup_key: Some(String::new()), ..without_log.clone() };
+        for catalog in [&mut without_log, &mut catalog] {
+            assert!(is_done(&recover(catalog, 1, &[1, 2], &[survivor(0, 3, 0)])));
+        }
+        assert_eq!(without_log.recoveries.unconfirmed, None);
+        catalog.apply(Change::RecordReplay { recovery: RequestId(1), complete_through_ms: 5 });
+        assert!(is_done(&recover(&mut catalog, 2, &[4, 5], &[survivor(1, 3, 0)])));
+        assert_eq!(catalog.recoveries.awaiting_replay().map(|it| it.shards.len()), Some(2));
+        assert!(!is_done(&catalog.apply(Change::ConfirmRecovery { recovery: RequestId(1) })));
+        catalog.apply(Change::RecordReplay { recovery: RequestId(2), complete_through_ms: 9 });
+        assert_eq!(catalog.recoveries.unconfirmed.as_ref().and_then(|it| it.complete_through_ms), Some(5));
+        assert!(is_done(&catalog.apply(Change::ConfirmRecovery { recovery: RequestId(2) })));
+        assert!(catalog.recoveries.unconfirmed_shards().is_empty());
     }
 
     #[test]

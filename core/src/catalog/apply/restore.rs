@@ -15,7 +15,7 @@ use crate::catalog::{
 };
 use crate::ids::RequestId;
 use crate::registry::{Registry, SyncState};
-use crate::release::LEVEL_5;
+use crate::release::{LEVEL_5, LEVEL_6};
 use crate::rule::MAX_RULES;
 use crate::tenant::{DEFAULT_TENANT_ID, ListTerms};
 
@@ -41,6 +41,7 @@ impl Catalog {
             || self.restored.as_ref().is_some_and(|restored| restored.cluster == cluster)
             || self.predecessors.awaited.contains_key(&cluster)
             || self.predecessors.replaced.contains(&cluster)
+            || self.predecessors.unrelated.contains(&cluster)
     }
 
     /// The last restore, if it is unconfirmed, the view is unchanged and no import has started since. A more complete
@@ -58,7 +59,7 @@ impl Catalog {
         cluster: u128,
         clue: PredecessorEvidence,
     ) -> Result<Decision, CatalogRejection> {
-        self.check_level(LEVEL_5)?;
+        self.check_level(if clue == PredecessorEvidence::BackupLocation { LEVEL_6 } else { LEVEL_5 })?;
         if !self.knows_cluster(cluster) {
             self.predecessors.awaited.insert(cluster, clue);
             self.bump_view_revision();
@@ -77,6 +78,19 @@ impl Catalog {
     fn mark_awaited_as_replaced(&mut self) {
         let awaited = std::mem::take(&mut self.predecessors.awaited);
         self.predecessors.replaced.extend(awaited.into_keys());
+    }
+
+    /// Stops awaiting the clusters that only share the backup location. If this cluster counted as their successor, their
+    /// own replacements would not wait for a restore.
+    fn dismiss_unrelated(&mut self, restored: &RestoreRecord) {
+        let is_ancestor = |cluster: &u128| {
+            *cluster == restored.cluster || restored.details.as_ref().is_some_and(|it| it.replaced.contains(cluster))
+        };
+        let unrelated = self
+            .predecessors
+            .awaited
+            .extract_if(.., |cluster, clue| *clue == PredecessorEvidence::BackupLocation && !is_ancestor(cluster));
+        self.predecessors.unrelated.extend(unrelated.map(|(cluster, _)| cluster));
     }
 
     /// Whether a change is allowed now. During a restore, membership and maintenance changes are allowed, but changes
@@ -101,6 +115,8 @@ impl Catalog {
                 | Change::RestorePart { .. }
                 | Change::FinishRestore(_)
                 | Change::AwaitRestore { .. }
+                | Change::AwaitArchive { .. }
+                | Change::SetRestoreKind { .. }
                 | Change::Read
                 | Change::RaiseLevel { .. }
                 | Change::HoldLevel { .. }
@@ -148,37 +164,43 @@ impl Catalog {
     pub(super) fn restore_part(&mut self, backup: RequestId, part: RestorePart) -> Result<Decision, CatalogRejection> {
         let restoring = self.restoring.as_mut().filter(|restoring| restoring.backup == backup);
         let restoring = restoring.ok_or(CatalogRejection::NoRestore)?;
-        let (changed, count, max) = match part {
+        let is_full = match &part {
+            RestorePart::Tenant(new) => {
+                !restoring.tenants.contains_key(&new.id) && restoring.tenants.len() >= MAX_TENANTS
+            }
+            RestorePart::Registry(new) => {
+                !restoring.registries.contains_key(&new.id) && restoring.registries.len() >= MAX_REGISTRIES
+            }
+            RestorePart::Rule(new) => restoring.rules.get(&new.id).is_none() && restoring.rules.len() >= MAX_RULES,
+        };
+        if is_full {
+            return Err(CatalogRejection::InvalidRestore(
+                "it exceeds the limit on registries, tenants or rules".into(),
+            ));
+        }
+        let changed = match part {
             RestorePart::Tenant(tenant) => {
-                let id = tenant.id;
-                let changed = restoring.tenants.get(&id).map(Arc::as_ref) != Some(&tenant);
+                let changed = restoring.tenants.get(&tenant.id).map(Arc::as_ref) != Some(&tenant);
                 restoring.tenants.insert(tenant);
-                (changed, restoring.tenants.len(), MAX_TENANTS)
+                changed
             }
             RestorePart::Registry(registry) => {
-                let id = registry.id;
                 if !is_self_contained(&registry) {
                     return Err(CatalogRejection::InvalidRestore(format!(
                         "registry {} has inconsistent versions",
                         registry.name
                     )));
                 }
-                let changed = restoring.registries.get(&id) != Some(&*registry);
-                restoring.registries.insert(id, *registry);
-                (changed, restoring.registries.len(), MAX_REGISTRIES)
+                let changed = restoring.registries.get(&registry.id) != Some(&*registry);
+                restoring.registries.insert(registry.id, *registry);
+                changed
             }
             RestorePart::Rule(rule) => {
-                let id = rule.id;
-                let changed = restoring.rules.get(&id).map(Arc::as_ref) != Some(&rule);
-                restoring.rules.insert(id, Arc::new(rule));
-                (changed, restoring.rules.len(), MAX_RULES)
+                let changed = restoring.rules.get(&rule.id).map(Arc::as_ref) != Some(&rule);
+                restoring.rules.insert(rule.id, Arc::new(rule));
+                changed
             }
         };
-        if count > max {
-            return Err(CatalogRejection::InvalidRestore(
-                "it exceeds the limit on registries, tenants or rules".into(),
-            ));
-        }
         if changed {
             self.bump_revision();
         }
@@ -210,6 +232,7 @@ impl Catalog {
         self.last_ids = LastIds { node: self.last_ids.node, ..last_ids };
         // The new cluster's clock may have been wrong from its start.
         self.clock = Default::default();
+        self.dismiss_unrelated(&restored);
         self.mark_awaited_as_replaced();
         let view_revision = self.bump_view_revision();
         if let Some(details) = &restored.details {
@@ -250,6 +273,20 @@ impl Change {
                 | Change::SetWebhook { .. }
                 | Change::AddRule(_)
         )
+    }
+
+    /// Whether a fenced router rejects this change, because it alters data that belongs in another cluster. Revoking a
+    /// key and operating the cluster remain possible.
+    pub fn is_fenced_off(&self) -> bool {
+        self.prevents_restore()
+            || matches!(
+                self,
+                Change::Activate { .. }
+                    | Change::RemoveRule { .. }
+                    | Change::RemoveWebhook { .. }
+                    | Change::CreateKey(_)
+                    | Change::RotateKey { .. }
+            )
     }
 }
 

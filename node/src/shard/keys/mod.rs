@@ -362,6 +362,7 @@ pub fn cell(name: CellName) -> Vec<u8> {
         CellName::DeliveryLog(webhook) => KeyBuilder::new(CELL).byte(b'l').u128(webhook.0).0,
         CellName::InboundActivity => vec![CELL, b'i'],
         CellName::BackupStart => vec![CELL, b'b'],
+        CellName::UnbrokenService => vec![CELL, b'u'],
     }
 }
 

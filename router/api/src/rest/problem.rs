@@ -270,6 +270,11 @@ impl Problem {
         Self::new(Code::NotReady, reason!("release_too_old"), error.to_string())
     }
 
+    /// The readiness probe's response while the router must not serve.
+    pub fn fenced(fence: dnc_core::catalog::Fence) -> Self {
+        Self::new(Code::NotReady, dnc_diagnostic::Diagnose::reason(&fence), fence.to_string())
+    }
+
     /// The problem for an error response from an inner layer that has only a status.
     fn from_status(status: StatusCode) -> Self {
         let code = match status {

@@ -92,6 +92,8 @@ pub enum TenantError {
     NotFound,
     #[error("this router has not loaded the tenants yet; retry shortly")]
     NotReady,
+    #[error("this tenant is unknown, but the cluster's restore from a backup is not finished; retry later")]
+    AwaitingRestore,
     #[error(
         "this cluster requires every request to name its tenant; send the header x-dnc-tenant, or use a tenant's \
          API key"
@@ -109,10 +111,14 @@ impl Failure for TenantError {
     fn kind(&self) -> FailureKind {
         match self {
             TenantError::NotFound => FailureKind::NotFound,
-            TenantError::NotReady => FailureKind::Unavailable,
+            TenantError::NotReady | TenantError::AwaitingRestore => FailureKind::Unavailable,
             TenantError::Missing => FailureKind::Invalid,
             TenantError::Suspended => FailureKind::Forbidden,
         }
+    }
+
+    fn retry_after(&self) -> Option<Duration> {
+        (*self == TenantError::AwaitingRestore).then_some(crate::authentication::RESTORE_RETRY_DELAY)
     }
 }
 
@@ -174,7 +180,11 @@ pub fn resolve_tenant(snapshot: &CatalogSnapshot, given: Option<&[u8]>) -> Resul
         return Ok(DEFAULT_TENANT_ID);
     }
     let id = snapshot.view.tenant_named(name).map(|tenant| tenant.id);
-    id.ok_or(if snapshot.catalog.bootstrap.is_some() { TenantError::NotFound } else { TenantError::NotReady })
+    id.ok_or_else(|| match snapshot.catalog.bootstrap {
+        None => TenantError::NotReady,
+        Some(_) if snapshot.expects_restore() => TenantError::AwaitingRestore,
+        Some(_) => TenantError::NotFound,
+    })
 }
 
 /// Returns the client's request ID if it is printable and not too long, and otherwise generates one.
@@ -197,6 +207,7 @@ impl Diagnose for TenantError {
         match self {
             Self::NotFound => reason!("tenant_not_found"),
             Self::NotReady => reason!("not_ready"),
+            Self::AwaitingRestore => reason!("restore_pending"),
             Self::Missing => reason!("tenant_required"),
             Self::Suspended => reason!("tenant_suspended"),
         }

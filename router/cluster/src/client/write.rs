@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use dnc_core::catalog::Fence;
 use dnc_core::codec;
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::ids::{NodeId, ShardId};
@@ -40,6 +41,9 @@ pub enum WriteError {
     NotPlaced,
     #[error("failed to decode the response of shard {0}")]
     InvalidReply(ShardId),
+    /// Definitely not applied.
+    #[error(transparent)]
+    Fenced(Fence),
 }
 
 enum AttemptOutcome {

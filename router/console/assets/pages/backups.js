@@ -58,7 +58,7 @@ const restoreSteps = () =>
   folded(
     'How do I restore a backup?',
     html`<p>A restore replaces a lost system. The person who runs dnc starts a new, empty cluster and runs
-      <code>dnc backup restore LOCATION --latest --with-keys</code>. Numbers stay blocked until you have re-entered the
+      <code>dnc backup restore LOCATION --latest --with-keys --replaces</code>. Numbers stay blocked until you have re-entered the
       latest changes and confirmed the restore on this page.</p>`,
   );
 
@@ -115,7 +115,7 @@ export default function backups(page) {
   const verify = (/** @type {string} */ name) =>
     change.run(() =>
       call('POST /api/v1/cluster/backups/verify', { json: { place, name }, seconds: 3600 }).then(
-        () => 'The backup is intact.',
+        ({ notes }) => (notes?.length ? sentence(notes.join('; ')) : 'The backup is intact.'),
       ),
     );
 

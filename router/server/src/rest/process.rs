@@ -45,10 +45,11 @@ async fn live() -> &'static str {
 )]
 async fn ready(StateExtractor(state): StateExtractor<State>) -> Result<&'static str, Problem> {
     let snapshot = state.cluster.snapshot();
-    match snapshot.too_old {
-        Some(too_old) => Err(Problem::release_too_old(too_old)),
-        None if state.is_ready() => Ok("ready\n"),
-        None => Err(Problem::not_ready()),
+    match (snapshot.too_old, snapshot.fence) {
+        (Some(too_old), _) => Err(Problem::release_too_old(too_old)),
+        (None, Some(fence)) => Err(Problem::fenced(fence)),
+        (None, None) if state.is_ready() => Ok("ready\n"),
+        (None, None) => Err(Problem::not_ready()),
     }
 }
 

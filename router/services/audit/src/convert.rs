@@ -9,7 +9,7 @@ pub mod policy;
 
 use dnc_clock::format_rfc3339;
 use dnc_core::audit::{Actor, TenantAuditPolicy};
-use dnc_core::catalog::{Catalog, Change};
+use dnc_core::catalog::{Catalog, Change, ReplacementState, RestoreKind};
 use dnc_core::gate::RolloutStage;
 use dnc_core::hex;
 use dnc_core::ids::{RegistryId, TenantId, VersionId};
@@ -234,6 +234,23 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
         Change::ConfirmRestore => outcome("restore_confirmed"),
         Change::AwaitRestore { cluster, .. } => outcome("restore_awaited").with("cluster", format!("{cluster:032x}")),
         Change::StartFresh => outcome("started_fresh"),
+        Change::SetRestoreKind { cluster, kind } => {
+            let event = if *kind == RestoreKind::Copy { "restored_as_copy" } else { "cluster_replaced" };
+            outcome(event).with("cluster", format!("{cluster:032x}"))
+        }
+        Change::ExtendRestore { source_changes, .. } => outcome("change_log_restored").with("changes", source_changes),
+        Change::TakeOver => outcome("took_over"),
+        Change::SetSuccessor { cluster, replacement } => outcome(match replacement.state {
+            ReplacementState::Contested => "replacement_contested",
+            ReplacementState::Stopped => "stopped_as_replaced",
+            ReplacementState::Lifted => "replacement_lifted",
+        })
+        .with("successor", format!("{cluster:032x}")),
+        Change::SetBackupKey { key } => outcome("backup_key_set").with("backup_key", key),
+        Change::RecordReplay { complete_through_ms, .. } => {
+            outcome("recovery_replayed").with("complete_through", format_rfc3339(*complete_through_ms))
+        }
+        Change::ConfirmRecovery { recovery } => outcome("recovery_confirmed").with("recovery", recovery),
         Change::RestoreKeys { keys, .. } => {
             outcome("keys_restored").with("api_keys", comma_list(keys.iter().map(|key| key.id)))
         }
@@ -254,6 +271,7 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
         | Change::RecordExpiryNotice { .. }
         | Change::Audited { .. }
         | Change::OpenAudit { .. }
+        | Change::AwaitArchive { .. }
         | Change::TrimArchived { .. } => outcome("cluster_changed"),
     }
 }

@@ -46,6 +46,7 @@ use dnc_core::audit::Actor;
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::release::LEVEL_6;
 use dnc_pipeline::{AuditSink, CheckRecord, Receipt};
 use dnc_proof::entry::{CLUSTER, RecordKind};
 use dnc_proof::facts::Fact;
@@ -167,10 +168,21 @@ impl Audit {
         })
     }
 
+    /// The cluster that has taken over this cluster's audit archive. `None` also if the archive cannot be read, which the
+    /// archiver reports.
+    pub fn archive_successor(&self) -> BoxFuture<'_, Option<u128>> {
+        Box::pin(async move { self.archiver.as_ref()?.successor().await.ok()? })
+    }
+
     /// Waits for the log to open, with a timeout. Returns immediately if this router has no archive.
     pub async fn wait_open(&self) {
-        // A cluster that awaits a restore opens no log, and must accept opt-outs.
-        let is_ready = |catalog: &Catalog| catalog.audit.log.is_some() || catalog.awaits_restore();
+        // A cluster opens no log in its predecessor's archive before it takes over, but it must accept opt-outs.
+        let is_ready = |catalog: &Catalog| {
+            let cannot_queue_records = catalog.level < LEVEL_6 && catalog.next_level().is_none();
+            catalog.audit.log.is_some()
+                || catalog.audit.awaited_archive.is_some()
+                || (catalog.awaits_restore() && cannot_queue_records)
+        };
         if self.has_archive() && self.cluster.wait_for(OPEN_TIMEOUT, is_ready).await.is_err() {
             tracing::warn!("the audit log is not open yet: checks are not recorded until it is");
         }

@@ -32,10 +32,14 @@ pub struct CatalogBackup {
     /// The ID counters: the most recently assigned IDs.
     #[serde(rename = "next")]
     pub last_ids: LastIds,
+    /// Whether shards were recovered, and the change log had not been replayed on them yet.
+    #[serde(default, skip_serializing_if = "dnc_core::codec::is_default")]
+    pub awaits_replay: bool,
     /// The API keys. `None` below feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<ApiKeyBackup>,
-    /// If the cluster had an unconfirmed restore: the time after which it may lack changes, in milliseconds since 1970.
+    /// If the cluster had an unconfirmed restore or recovery: the time after which it may lack changes, in
+    /// milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete_after_ms: Option<u64>,
 }
@@ -72,9 +76,13 @@ impl CatalogBackup {
             records: catalog.keys.all.values().map(|key| key.as_ref().clone()).collect(),
         };
         let unconfirmed = catalog.restored.as_ref().filter(|restored| restored.unconfirmed);
+        let restored_through_ms = unconfirmed.and_then(|restored| Some(restored.details.as_ref()?.complete_through_ms));
+        let recovered_through_ms =
+            catalog.recoveries.unconfirmed.as_ref().and_then(|recovery| recovery.complete_through_ms);
         Self {
             keys: (catalog.level >= LEVEL_5).then(keys),
-            incomplete_after_ms: unconfirmed.and_then(|restored| Some(restored.details.as_ref()?.complete_through_ms)),
+            awaits_replay: catalog.recoveries.awaiting_replay().is_some(),
+            incomplete_after_ms: restored_through_ms.into_iter().chain(recovered_through_ms).min(),
             tenants: catalog.tenants.values().map(|tenant| tenant.as_ref().clone()).collect(),
             registries: catalog.registries.values().cloned().collect(),
             rules: catalog.rules.values().map(|rule| rule.as_ref().clone()).collect(),

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::catalog::Catalog;
+use dnc_core::catalog::{Catalog, PredecessorEvidence};
 use dnc_diagnostic::reason;
 
 use super::change_log::RestoreTarget;
@@ -45,12 +45,31 @@ fn infer_cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Erro
     let own_id = catalog.bootstrap.as_ref().map(|config| id(&config.cluster));
     let others = || backups.iter().filter(|backup| Some(&backup.cluster_id) != own_id.as_ref());
     let candidates: BTreeSet<&String> = others().map(|backup| &backup.cluster_id).collect();
-    let mut expected: Vec<String> = catalog.predecessors.awaited.keys().map(id).collect();
-    expected.extend(catalog.restored.as_ref().map(|restored| id(&restored.cluster)));
+    let awaited = &catalog.predecessors.awaited;
+    // A cluster that was restored can only be restored further from the same source.
+    let restored = catalog.restored.as_ref().map(|restored| id(&restored.cluster));
+    let expected: Vec<String> = awaited.keys().map(id).chain(restored.clone()).collect();
+    let named: Vec<String> = awaited
+        .iter()
+        .filter(|(_, clue)| **clue != PredecessorEvidence::BackupLocation)
+        .map(|(cluster, _)| id(cluster))
+        .collect();
+    // Sharing the location makes a cluster a candidate only if nothing names another line of succession.
+    let is_in_named_line = |id: &String| {
+        let succeeds_named = |backup: &Manifest| backup.replaced_clusters.iter().any(|earlier| named.contains(earlier));
+        named.is_empty()
+            || named.contains(id)
+            || others().any(|backup| backup.cluster_id == *id && succeeds_named(backup))
+    };
     // A setting may still name a cluster that was itself replaced.
     let is_match = |id: &&&String| match expected.is_empty() {
         true => candidates.len() == 1,
-        false => expected.contains(id) && others().all(|backup| !backup.replaced_clusters.contains(id)),
+        false if awaited.is_empty() => restored.as_ref() == Some(*id),
+        false => {
+            expected.contains(id)
+                && is_in_named_line(id)
+                && others().all(|backup| !backup.replaced_clusters.contains(id))
+        }
     };
     if let [only] = candidates.iter().filter(is_match).collect::<Vec<_>>()[..] {
         return Ok((*only).clone());
@@ -87,8 +106,6 @@ fn no_suitable_backup(message: String) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::catalog::PredecessorEvidence;
-
     use super::super::manifest::{parse_time_ms, tests::manifest};
     use super::*;
 
@@ -120,6 +137,16 @@ mod tests {
             chosen_name(&backups, &[], until("2026-12-01T00:00:00Z"))
                 .is_err_and(|error| error.contains("2026-12-02T02"))
         );
+    }
+
+    #[test]
+    fn named_cluster_is_preferred_to_one_that_only_shares_the_location() {
+        let backups = vec![test_backup(3, 4, &[]), test_backup(2, 3, &[1]), test_backup(1, 2, &[])];
+        let mut catalog = Catalog::default();
+        catalog.predecessors.awaited.extend([2, 3].map(|id| (id, PredecessorEvidence::BackupLocation)));
+        assert!(newest_suitable(backups.clone(), &catalog, "", RestoreTarget::Latest).is_err());
+        catalog.predecessors.awaited.insert(1, PredecessorEvidence::ExpectedId);
+        assert_eq!(newest_suitable(backups, &catalog, "", RestoreTarget::Latest).expect("a backup").name, "2-3");
     }
 
     #[test]

@@ -1,53 +1,25 @@
-//! Runs the change log (the continuous backup of writes between full backups) on a router, and reports how far it is
-//! behind.
+//! Runs a router's background work on its backup location: the change log (the continuous backup of writes between full
+//! backups), its integrity checks, and its replay after a shard recovery.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
 use futures::future::BoxFuture;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::change_log::{ChangeLogWriter, LogCorruption};
-use super::{Backups, Error};
+use super::change_log::ChangeLogWriter;
+use super::{BackupStatus, Backups, Error};
 use crate::telemetry;
 
 const LAG_METRIC_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The state of the configured backup location, as this router sees it.
-#[derive(Clone, Debug, Default)]
-pub struct BackupStatus {
-    /// Whether this router has a backup location.
-    pub is_configured: bool,
-    /// When this router started to expect a change log. `None` during a restore, and below feature level 5.
-    pub expected_since_ms: Option<u64>,
-    /// The time up to which a restore would be complete; `None` before the first backup.
-    pub recovery_point_ms: Option<u64>,
-    /// Why this router last failed to read or write the change log.
-    pub log_problem: Option<String>,
-    /// The corruption that this router's last integrity check found in the change log.
-    pub log_corruption: Option<LogCorruption>,
-    /// Whether this is a new cluster that has not yet determined whether it replaces another one.
-    pub is_predecessor_unknown: bool,
-    /// Why this router's last scheduled backup failed.
-    pub backup_problem: Option<String>,
-    /// Unrelated clusters with backups in the location.
-    pub other_clusters: BTreeSet<String>,
-}
+/// How long the writes in flight at shutdown get before the first flush.
+const EARLY_FLUSH_DELAY: Duration = Duration::from_millis(200);
+const EARLY_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The router task that writes the change log, checks its integrity and reports its lag.
 pub struct ContinuousBackup {
     backups: Backups,
     writer: ChangeLogWriter,
-}
-
-impl BackupStatus {
-    /// The age of the oldest change that the location may lack, in milliseconds.
-    pub fn lag_ms(&self, now_ms: u64) -> Option<u64> {
-        let intact_ms = self.log_corruption.as_ref().map(|corruption| corruption.complete_through_ms);
-        let complete_ms = intact_ms.or(self.recovery_point_ms);
-        self.expected_since_ms.map(|since_ms| now_ms.saturating_sub(complete_ms.unwrap_or(since_ms)))
-    }
 }
 
 impl Backups {
@@ -78,13 +50,25 @@ impl ContinuousBackup {
             let backups = &self.backups.clone();
             let report_lag = async {
                 loop {
-                    telemetry::set_backup_lag(backups.status().lag_ms(now_ms()));
+                    let status = backups.status();
+                    telemetry::set_backup_lag(status.lag_ms(now_ms()), status.is_unrestorable());
                     sleep(LAG_METRIC_INTERVAL).await;
                 }
             };
             if backups.status().is_configured {
-                let tasks = async { tokio::join!(self.writer.run(), report_lag, backups.watch_integrity()) };
-                let _: Option<((), (), ())> = backups.stop.run_until_cancelled(tasks).await;
+                let tasks = async {
+                    tokio::join!(
+                        self.writer.run(),
+                        report_lag,
+                        backups.watch_integrity(),
+                        backups.watch_replaced_clusters(),
+                        backups.replay_after_recoveries()
+                    )
+                };
+                backups.stop.run_until_cancelled(tasks).await;
+                // If the nodes are stopping too, they may be gone before this router's slowest request has finished.
+                sleep(EARLY_FLUSH_DELAY).await;
+                let _ = timeout(EARLY_FLUSH_TIMEOUT, self.writer.flush()).await;
             }
             self
         })
@@ -92,6 +76,6 @@ impl ContinuousBackup {
 
     /// Writes the last changes. Returns false if that failed.
     pub fn finish(mut self, deadline: Instant) -> BoxFuture<'static, bool> {
-        Box::pin(async move { matches!(timeout_at(deadline, self.writer.finish()).await, Ok(Ok(()))) })
+        Box::pin(async move { matches!(timeout_at(deadline, self.writer.flush()).await, Ok(Ok(()))) })
     }
 }

@@ -63,6 +63,7 @@ pub async fn run(
 ) -> Result<Manifest, Error> {
     let started_at = clock::timestamp();
     let snapshot = read_catalog(cluster).await?;
+    let recoveries = snapshot.catalog.recoveries.past.len();
     store.prepare_dir(name).await?;
     // From feature level 5, each shard numbers its changes in a feed, and the change log continues from these
     // positions. Read the catalog again after them. It then has the tenant of every entry up to these positions, so
@@ -88,6 +89,10 @@ pub async fn run(
             writer.write_version(registry, version, metadata).await?;
         }
     }
+    // A shard that was recovered meanwhile may lack changes that precede `feed_positions`.
+    if cluster.snapshot().catalog.recoveries.past.len() != recoveries {
+        return Err(Error::Recovering);
+    }
     let manifest = Manifest {
         format: if store.encryption_key_name().is_empty() { PLAINTEXT_FORMAT } else { ENCRYPTED_FORMAT },
         name: writer.name.clone(),
@@ -101,7 +106,7 @@ pub async fn run(
         shards,
         encrypted_with: store.encryption_key_name(),
         feed_positions,
-        replaced_clusters: catalog.predecessors.replaced.iter().map(|id| format!("{id:032x}")).collect(),
+        replaced_clusters: catalog.replaced_clusters().map(|id| format!("{id:032x}")).collect(),
         files: std::mem::take(&mut writer.files),
         sha256: String::new(),
     };
@@ -120,6 +125,9 @@ async fn read_catalog(cluster: &SharedCluster) -> Result<Arc<CatalogSnapshot>, E
     }
     if snapshot.catalog.awaits_restore() {
         return Err(Error::AwaitingRestore);
+    }
+    if snapshot.catalog.recoveries.awaiting_replay().is_some() {
+        return Err(Error::Recovering);
     }
     Ok(snapshot)
 }

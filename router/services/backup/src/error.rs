@@ -20,7 +20,7 @@ pub enum Error {
     #[error("only an admin key may use a backup location that is not under the router's backup.place or sync.places")]
     UnconfiguredLocation,
     /// The backup has settings that the cluster's feature level does not support.
-    #[error("the backup needs feature level {0}; finish the upgrade (`dnc cluster upgrade`), and restore again")]
+    #[error("this needs feature level {0}; finish the upgrade (`dnc cluster upgrade`), and try again")]
     NeedsLevel(u32),
     #[error(transparent)]
     Invalid(#[from] InvalidField),
@@ -70,12 +70,14 @@ pub enum Error {
     },
     /// The full backup is intact, but the change log after it is corrupt.
     #[error(
-        "the backup is intact, but file {file} of its change log is corrupt, so a restore is complete only through \
-         {complete_through}; create a new full backup: dnc backup create"
+        "the backup is intact, but {} of its change log is {}, so a restore is complete only through \
+         {complete_through}; create a new full backup: dnc backup create",
+        file.as_ref().map_or("a file".into(), |file| format!("file {file}")),
+        if file.is_some() { "corrupt" } else { "missing" }
     )]
     ChangeLogCorrupt {
-        /// The first corrupt file.
-        file: String,
+        /// The first corrupt file; `None` if files are missing.
+        file: Option<String>,
         /// The time through which a restore would be complete, in RFC 3339 format.
         complete_through: String,
     },
@@ -91,6 +93,19 @@ pub enum Error {
     /// and there is no restore to confirm.
     #[error("this cluster replaces another one and is not restored yet: restore it, or start fresh")]
     AwaitingRestore,
+    /// A backup would claim changes that the recovered shards may lack.
+    #[error("shards were recovered, and the change log has not been replayed on them yet; retry when it has")]
+    Recovering,
+    /// The location has no backup that the change log can continue.
+    #[error("the backup location has no usable full backup of this cluster")]
+    NoBackup,
+    #[error(
+        "the replaced cluster has logged {0} changes since it was restored here; bring them over first: dnc backup \
+         restore LOCATION --latest"
+    )]
+    ChangesNotRestored(u64),
+    #[error("this router has no backup location; run this through a router that has backup.place")]
+    NotConfigured,
     /// No backup matches the request, or the source cluster is ambiguous.
     #[error("{0}")]
     NoSuitableBackup(Diagnostic),
@@ -152,6 +167,10 @@ impl Failure for Error {
             | Error::ChangeLogCorrupt { .. }
             | Error::Restoring
             | Error::AwaitingRestore
+            | Error::Recovering
+            | Error::NoBackup
+            | Error::ChangesNotRestored(_)
+            | Error::NotConfigured
             | Error::NoSuitableBackup(_)
             | Error::NotEmpty(_)
             | Error::Rejected { .. }
@@ -189,11 +208,17 @@ impl Diagnose for Error {
             Self::MissingKey(key) => reason!("backup_key_missing", key),
             Self::KeyFile(..) => reason!("invalid_key_file"),
             Self::Corrupt { file, .. } => reason!("backup_corrupt", file),
-            Self::ChangeLogCorrupt { file, complete_through } => reason!("change_log_corrupt", file, complete_through),
+            Self::ChangeLogCorrupt { file, complete_through } => {
+                reason!("change_log_corrupt", file = file.clone().unwrap_or_default(), complete_through)
+            }
             Self::Busy => reason!("too_many_jobs"),
             Self::NotReady => reason!("not_ready"),
             Self::Restoring => reason!("restore_in_progress"),
             Self::AwaitingRestore => reason!("awaiting_restore"),
+            Self::Recovering => reason!("recovery_not_replayed"),
+            Self::NoBackup => reason!("no_suitable_backup"),
+            Self::ChangesNotRestored(changes) => reason!("changes_not_restored", changes),
+            Self::NotConfigured => reason!("backup_off"),
             Self::NoSuitableBackup(error) => error.reason(),
             Self::NotEmpty(..) => reason!("cluster_not_empty"),
             Self::Query(..) | Self::Write(..) => reason!("shard_unavailable"),

@@ -8,7 +8,9 @@
 //! - [`create`] reads one revision of the catalog (the cluster metadata), then each shard's tables and the blocks of
 //!   each active list version.
 //! - [`restore`] verifies the whole backup, writes it to the shards, and activates it with a single catalog change.
-//! - Between full backups, routers write a [`change_log`].
+//! - Between full backups, routers write a [`change_log`], check its [`integrity`], and replay it after a shard
+//!   [`recovery`].
+//! - [`succession`] keeps a lost cluster and its replacement from both serving.
 //!
 //! A router runs one create, verify or restore at a time, and cancels it if the client disconnects. See `docs/adr/0014`
 //! for the correctness argument.
@@ -18,19 +20,25 @@ mod blocks;
 mod catalog;
 mod change_log;
 mod choose;
+mod claim;
 mod continuous;
 mod create;
 mod error;
+mod inspect;
 mod integrity;
+mod keys;
 mod lines;
 mod manifest;
+mod merge;
 mod plan;
-mod predecessor;
 mod progress;
+mod recovery;
 mod restore;
 mod schedule;
 mod shard_loader;
+mod status;
 mod store;
+mod succession;
 mod telemetry;
 mod verify;
 
@@ -41,21 +49,24 @@ use std::time::Duration;
 use dnc_clock as clock;
 use dnc_cluster::SharedCluster;
 use dnc_core::access::{Principal, Role};
+use dnc_core::catalog::Catalog;
 use dnc_proto::v1;
 use dnc_remote::Location;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub use self::api::BackupApi;
 pub use self::change_log::LogCorruption;
-use self::change_log::{ChangeLog, Replay};
-pub use self::continuous::{BackupStatus, ContinuousBackup};
+pub use self::continuous::ContinuousBackup;
 pub use self::error::Error;
 use self::manifest::Manifest;
 pub use self::progress::Progress;
 pub use self::schedule::BackupOptions;
+pub use self::status::{BackupStatus, Damage, Integrity, ReplacedCluster, SearchObstacle};
 use self::store::BackupStore;
+pub use self::succession::GuardSources;
 
 /// The total time limit for creating, verifying or restoring a backup.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
@@ -72,6 +83,14 @@ pub struct Backups {
     status: Arc<Mutex<BackupStatus>>,
     /// Notifies the scheduler that the change log needs a full backup.
     needs_backup: Arc<Notify>,
+    /// Requests an integrity check.
+    needs_check: Arc<Notify>,
+    /// When the last finished integrity check started.
+    checks_finished: watch::Sender<Option<Instant>>,
+    /// Requests that the guard look for marks now.
+    needs_fence_update: Arc<Notify>,
+    /// When the guard's last finished look started.
+    fence_updates: watch::Sender<Option<Instant>>,
     stop: CancellationToken,
 }
 
@@ -94,6 +113,10 @@ impl Backups {
             operation_slot: Arc::new(Semaphore::new(1)),
             status,
             needs_backup: Arc::default(),
+            needs_check: Arc::default(),
+            checks_finished: watch::Sender::default(),
+            needs_fence_update: Arc::default(),
+            fence_updates: watch::Sender::default(),
             stop,
         }
     }
@@ -114,7 +137,7 @@ impl Backups {
     /// Creates a full backup at the given location URL. Fails while it is unknown whether this cluster replaces a lost
     /// one (its predecessor).
     pub async fn create(&self, url: &str, progress: &Progress) -> Result<v1::BackupResult, Error> {
-        if self.status().is_predecessor_unknown {
+        if self.status().search_obstacle.is_some() {
             return Err(Error::NotReady);
         }
         let work = async {
@@ -123,6 +146,7 @@ impl Backups {
             create::run(&self.cluster, &store, &create::generate_name(clock::timestamp()), progress).await
         };
         let manifest = self.run_exclusive("create", progress, work).await?;
+        self.needs_check.notify_one();
         Ok(v1::BackupResult { backup: Some(manifest.to_proto()), ..v1::BackupResult::default() })
     }
 
@@ -135,15 +159,10 @@ impl Backups {
     /// Verifies the checksums of a backup and of the change log that follows it.
     pub async fn verify(&self, url: &str, name: &str, progress: &Progress) -> Result<v1::BackupResult, Error> {
         let work = async {
-            let store = BackupStore::open(url, &self.list_options.sync).await?;
-            let manifest = verify::read_manifest(&store, name).await?;
-            verify::run(&store, &manifest, progress).await?;
-            let log = ChangeLog::new(&store.with_keys(&self.options).await?, &manifest.cluster_id);
-            Replay::verify(log, &manifest, progress).await?;
-            Ok(manifest)
+            let store = BackupStore::open(url, &self.list_options.sync).await?.with_keys(&self.options).await?;
+            verify::with_change_log(&store, name, progress).await
         };
-        let manifest = self.run_exclusive("verify", progress, work).await?;
-        Ok(v1::BackupResult { backup: Some(manifest.to_proto()), ..v1::BackupResult::default() })
+        self.run_exclusive("verify", progress, work).await
     }
 
     /// Restores a backup into a new cluster.
@@ -159,7 +178,7 @@ impl Backups {
         let work = async {
             let store =
                 BackupStore::open(&request.place, &self.list_options.sync).await?.with_keys(&self.options).await?;
-            restore::run(&self.cluster, &self.list_options.import, &store, request, progress).await
+            self.run_restore(&store, request, progress).await
         };
         self.run_exclusive("restore", progress, work).await
     }
@@ -176,9 +195,25 @@ impl Backups {
         })
     }
 
+    fn own_id(&self) -> Result<u128, Error> {
+        self.cluster.snapshot().catalog.bootstrap.as_ref().map(|config| config.cluster).ok_or(Error::NotReady)
+    }
+
+    /// [`Self::own_id`] as manifests have it.
     fn cluster_id(&self) -> Result<String, Error> {
-        let id = self.cluster.snapshot().catalog.bootstrap.as_ref().map(|config| config.cluster);
-        Ok(format!("{:032x}", id.ok_or(Error::NotReady)?))
+        Ok(format!("{:032x}", self.own_id()?))
+    }
+
+    /// Opens the configured location for reading, with the current keys.
+    async fn open_own(&self) -> Result<BackupStore, Error> {
+        if self.options.place.is_empty() {
+            return Err(Error::NotConfigured);
+        }
+        BackupStore::open(&self.options.place, &self.list_options.sync).await?.with_keys(&self.options).await
+    }
+
+    async fn wait_until(&self, condition: fn(&Catalog) -> bool) {
+        self.cluster.cache().wait_for_snapshot(|snapshot| condition(&snapshot.catalog)).await;
     }
 
     /// Runs a long operation, or fails with [`Error::Busy`] if another is running. Aborts it on client disconnect,

@@ -69,6 +69,20 @@ impl NameMap {
             && !matches!(record, Record::Suppression { registry, .. } if !self.registries.contains_key(registry))
     }
 
+    /// Gives an entry the IDs that its tenant and registry have in `target`, another cluster. `None` if `target` lacks
+    /// either name.
+    pub fn translate(&self, mut record: Record, target: &NameMap) -> Option<Record> {
+        let tenant = *target.tenant_ids.get(self.tenants.get(&record.tenant())?)?;
+        match &mut record {
+            Record::Suppression { registry, suppression, .. } => {
+                (*registry, suppression.tenant) = (*target.registry_ids.get(self.registries.get(registry)?)?, tenant);
+            }
+            Record::Exemption { exemption, .. } => exemption.tenant = tenant,
+            Record::Counts { tenant: owner, .. } => *owner = tenant,
+        }
+        Some(record)
+    }
+
     /// Encodes a record as a newline-terminated line. Returns `None` if its tenant or registry is unknown, which means
     /// that the record is newer than the catalog that the names came from.
     pub fn encode_line(&self, record: Record) -> Option<Vec<u8>> {

@@ -24,6 +24,8 @@ pub const PLAINTEXT_FORMAT: u32 = 1;
 pub const ENCRYPTED_FORMAT: u32 = 2;
 /// The maximum size of a manifest.
 pub const MAX_BYTES: usize = 4 << 20;
+/// Times that are further apart than this come from a wrong clock, not from ordinary skew.
+pub const MAX_CLOCK_SKEW_MS: u64 = 60_000;
 
 /// A backup's metadata and file list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -181,6 +183,16 @@ impl Manifest {
     /// When the backup finished, in Unix milliseconds.
     pub fn completed_ms(&self) -> u64 {
         parse_time_ms(&self.completed_at).unwrap_or(u64::MAX)
+    }
+
+    /// Whether the backup is dated after `now_ms`, because a clock was ahead.
+    pub fn is_future_dated(&self, now_ms: u64) -> bool {
+        self.started_ms() > now_ms.saturating_add(MAX_CLOCK_SKEW_MS)
+    }
+
+    /// Orders the backups of one cluster by what they contain. Time only breaks ties, because clocks can be set back.
+    pub fn recency(&self, now_ms: u64) -> impl Ord + use<> {
+        (self.revision, self.feed_positions.clone(), !self.is_future_dated(now_ms), self.started_ms())
     }
 
     /// Returns the file of the given kind. Fails unless there is exactly one.

@@ -1,5 +1,6 @@
 //! Plans a restore: reads and verifies all of its input before the cluster is changed.
 
+use dnc_clock::now_ms;
 use dnc_core::catalog::Catalog;
 use dnc_core::command::SealSummary;
 use dnc_core::failure::InvalidField;
@@ -13,7 +14,7 @@ use dnc_proto::v1;
 use super::blocks::BlockDecoder;
 use super::catalog::{self, CatalogBackup};
 use super::change_log::{ChangeLog, Replay, RestoreTarget};
-use super::manifest::{BackupFileKind, Manifest, parse_time_ms};
+use super::manifest::{BackupFileKind, MAX_CLOCK_SKEW_MS, Manifest, parse_time_ms};
 use super::store::{BackupStore, FileSource};
 use super::{Error, Progress, choose, verify};
 
@@ -34,6 +35,12 @@ pub struct RestorePlan {
     pub complete_through_ms: u64,
     /// Warnings for the operator to act on after the restore.
     pub warnings: Vec<Diagnostic>,
+    /// Further warnings, which apply only if `catalog` is restored.
+    pub catalog_warnings: Vec<Diagnostic>,
+    /// The source cluster's ID.
+    pub source: u128,
+    /// The source cluster's catalog revision that `catalog` is from.
+    pub revision: u64,
     store: BackupStore,
     log: ChangeLog,
     /// The source cluster's complete backups, starting with `manifest`.
@@ -43,6 +50,9 @@ pub struct RestorePlan {
 fn parse_target(request: &v1::RestoreBackupRequest) -> Result<RestoreTarget, InvalidField> {
     let invalid_time =
         || InvalidField::new("until", "must be a time with its offset, such as 2026-12-20T14:30:00-05:00");
+    if request.replaces && request.copy {
+        return Err(InvalidField::new("copy", "cannot be combined with replaces").with_code("conflicting_fields"));
+    }
     match (request.latest, request.until.as_str()) {
         (false, "") if request.name.is_empty() => {
             Err(InvalidField::new("name", "is required without latest or until").with_code("missing_alternative"))
@@ -83,21 +93,26 @@ impl RestorePlan {
         verify::run(store, &manifest, progress).await?;
         let log = ChangeLog::new(store, &manifest.cluster_id);
         let mut replay = Replay::scan(log.clone(), &manifest, target, progress).await?;
-        let mut catalog = match replay.catalog.take() {
-            Some((_, catalog)) => catalog,
-            None => read_catalog(store, &manifest).await?,
+        let (revision, mut catalog) = match replay.catalog.take() {
+            Some(copy) => copy,
+            None => (manifest.revision, read_catalog(store, &manifest).await?),
         };
         if let (Some(keys), Some((_, later))) = (&mut catalog.keys, &replay.last_keys) {
             keys.apply_revocations(later);
         }
         let backup = manifest.id().ok_or(Error::Unexpected)?;
+        let unreplayed_ms = replay.recovered_after_ms.filter(|_| catalog.awaits_replay);
+        let incomplete_after_ms = catalog.incomplete_after_ms.into_iter().chain(unreplayed_ms);
         let mut plan = RestorePlan {
             id: match target {
                 RestoreTarget::Backup => backup,
                 RestoreTarget::Until(until_ms) => backup.namespaced(&until_ms.to_be_bytes()),
                 RestoreTarget::Latest => backup.namespaced(b"latest"),
             },
-            complete_through_ms: replay.complete_through_ms.min(catalog.incomplete_after_ms.unwrap_or(u64::MAX)),
+            complete_through_ms: incomplete_after_ms.fold(replay.complete_through_ms, u64::min),
+            catalog_warnings: Vec::new(),
+            source: u128::from_str_radix(&manifest.cluster_id, 16).map_err(|_| Error::Unexpected)?,
+            revision,
             warnings: successor_warning.into_iter().chain(std::mem::take(&mut replay.warnings)).collect(),
             store: store.clone(),
             target,
@@ -107,12 +122,20 @@ impl RestorePlan {
             log,
             backups,
         };
+        if plan.complete_through_ms > now_ms().saturating_add(MAX_CLOCK_SKEW_MS) {
+            plan.warnings.push(reason!("clock_was_ahead").message(
+                "the backup is dated in the future, so the old cluster's clock was ahead, or this one's is behind; \
+                 changes may be missing from earlier than the reported time, by as much",
+            ));
+        }
         plan.remove_missing_lists(progress).await?;
         plan.enforce_or_report_rollouts(request.enforce_rollouts);
         let mut webhooks = plan.catalog.tenants.iter().flat_map(|tenant| tenant.webhooks.values());
         if webhooks.any(|webhook| matches!(webhook.direction, Direction::Outbound(_))) {
-            plan.warnings
-                .push(reason!("webhooks_paused").message("outbound webhooks are paused after a restore; resume each"));
+            plan.catalog_warnings.push(
+                reason!("webhooks_paused")
+                    .message("outbound webhooks are paused after a restore; take over, or resume each"),
+            );
         }
         if request.with_keys && plan.catalog.keys.is_none() {
             plan.warnings.push(
@@ -126,11 +149,7 @@ impl RestorePlan {
     /// Opens a list version's blocks from the chosen backup, another backup or the change log. `None` if there is no
     /// copy.
     pub async fn open_list(&self, registry: RegistryId, version: VersionId) -> Result<Option<FileSource>, Error> {
-        let kind = BackupFileKind::Version { registry, version };
-        match self.backups.iter().find_map(|backup| Some((backup, backup.file(kind).ok()?))) {
-            Some((backup, file)) => self.store.read(backup, file).await.map(Some),
-            None => self.log.open_list(registry, version).await,
-        }
+        open_list(&self.store, &self.backups, &self.log, (registry, version)).await
     }
 
     async fn remove_missing_lists(&mut self, progress: &Progress) -> Result<(), Error> {
@@ -148,7 +167,7 @@ impl RestorePlan {
             match is_intact {
                 Ok(true) => {}
                 Ok(false) | Err(Error::Corrupt { .. }) => {
-                    self.warnings.push(missing_list_warning(registry, metadata));
+                    self.catalog_warnings.push(missing_list_warning(registry, metadata));
                     catalog::remove_list(&mut self.catalog.registries[index]);
                 }
                 Err(error) => return Err(error),
@@ -173,11 +192,25 @@ impl RestorePlan {
             *more = "and more (see dnc doctor)".into();
         }
         if !stages.is_empty() {
-            self.warnings.push(reason!("rollouts_restored").message(format!(
+            self.catalog_warnings.push(reason!("rollouts_restored").message(format!(
                 "these registries are restored at a rollout stage, not enforced: {}; enforce them",
                 stages.join(", ")
             )));
         }
+    }
+}
+
+/// Opens a list version's blocks from the first of `backups` that has them, or else from the change log's copies.
+pub async fn open_list(
+    store: &BackupStore,
+    backups: &[Manifest],
+    log: &ChangeLog,
+    (registry, version): (RegistryId, VersionId),
+) -> Result<Option<FileSource>, Error> {
+    let kind = BackupFileKind::Version { registry, version };
+    match backups.iter().find_map(|backup| Some((backup, backup.file(kind).ok()?))) {
+        Some((backup, file)) => store.read(backup, file).await.map(Some),
+        None => log.open_list(registry, version).await,
     }
 }
 
@@ -194,7 +227,7 @@ fn missing_list_warning(registry: &Registry, metadata: &ContentSummary) -> Diagn
 }
 
 /// Whether the checksum and number count of a file's blocks match a list version's `metadata`.
-async fn matches_checksum(mut source: FileSource, metadata: &ContentSummary) -> Result<bool, Error> {
+pub async fn matches_checksum(mut source: FileSource, metadata: &ContentSummary) -> Result<bool, Error> {
     let (mut decoder, mut totals) = (BlockDecoder::default(), SealSummary { checksum: 0, numbers: 0 });
     while let Some(chunk) = source.next_chunk().await? {
         decoder.push(&chunk);

@@ -6,7 +6,9 @@
 //! 4. A single catalog change activates the restored data.
 //!
 //! No registry is active before the last step, so no check returns CLEAR. New opt-outs go to the staged registries.
-//! Every step is idempotent, so an interrupted restore can simply be run again.
+//! Every step is idempotent, so an interrupted restore can simply be run again. Running a finished one again applies
+//! what the change log has gained since: by repeating these steps if the source's catalog has changed and this one's has
+//! not, and otherwise by a [`merge`].
 //!
 //! [`confirm`] is the operator's sign-off. It is unrelated to confirming a catalog change in `commit`, which waits
 //! until every shard knows that change.
@@ -18,13 +20,14 @@ use std::time::Duration;
 
 use dnc_clock::{format_rfc3339, now_ms};
 use dnc_cluster::{SharedCluster, can_serve, commit};
-use dnc_core::catalog::{Catalog, Change, RestoreDetails, RestoreRecord};
+use dnc_core::catalog::{Catalog, Change, RestoreDetails, RestoreKind, RestoreRecord};
 use dnc_core::command::{MAX_BATCH, SealSummary};
-use dnc_core::ids::ShardId;
+use dnc_core::ids::{RequestId, ShardId};
 use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::registry::Registry;
-use dnc_core::release::LEVEL_5;
+use dnc_core::release::{LEVEL_5, LEVEL_6};
+use dnc_diagnostic::Diagnostic;
 use dnc_lists::import::ImportOptions;
 use dnc_lists::import::ready::{self, ExpectedContent};
 use dnc_meta_client::CatalogSnapshot;
@@ -32,63 +35,142 @@ use dnc_proto::v1;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 
-use super::SHARD_TIMEOUT;
 use super::change_log::RestoreTarget;
 use super::error::Error;
-use super::manifest::BackupFileKind;
 use super::plan::RestorePlan;
 use super::progress::Progress;
 use super::shard_loader::ShardLoader;
 use super::store::BackupStore;
+use super::{Backups, SHARD_TIMEOUT, merge};
 
 const MAX_CONCURRENT_QUERIES: usize = 16;
+/// The low bits of a restore's ID count its repetitions. The others identify the backup and the target.
+const REPETITION_MASK: u128 = 0xffff;
 
-/// Restores a backup and the requested part of the change log.
-pub async fn run(
-    cluster: &SharedCluster,
-    options: &ImportOptions,
-    store: &BackupStore,
-    request: &v1::RestoreBackupRequest,
-    progress: &Progress,
-) -> Result<v1::BackupResult, Error> {
-    if !can_serve(&cluster.snapshot().catalog) {
-        return Err(Error::NotReady);
+/// How a plan is applied to the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Method {
+    /// Stage and activate everything, as the restore with this ID.
+    Full(RequestId),
+    /// Add the entries that an earlier restore from the same cluster lacked.
+    Merge,
+}
+
+/// What a restore has applied.
+#[derive(Default)]
+pub struct Applied {
+    pub changes: u64,
+    /// The new start of the window of missing changes; `None` if it has not moved.
+    pub complete_through_ms: Option<u64>,
+    /// Whether the cluster now has every opt-out that the restore was meant to bring.
+    pub has_all_opt_outs: bool,
+    pub warnings: Vec<Diagnostic>,
+}
+
+impl Backups {
+    /// Restores a backup and the requested part of the change log.
+    pub(crate) async fn run_restore(
+        &self,
+        store: &BackupStore,
+        request: &v1::RestoreBackupRequest,
+        progress: &Progress,
+    ) -> Result<v1::BackupResult, Error> {
+        let cluster = &self.cluster;
+        if !can_serve(&cluster.snapshot().catalog) {
+            return Err(Error::NotReady);
+        }
+        // A new cluster reaches its feature level shortly after bootstrap, and only then records which cluster it
+        // replaces.
+        cluster.wait_for_level(LEVEL_6).await;
+        let mut plan = RestorePlan::prepare(store, request, &cluster.snapshot().catalog, progress).await?;
+        // The backup or its change log may have settings of feature level 5, which members running an older release
+        // would drop.
+        if plan.manifest.level >= LEVEL_5 || plan.target != RestoreTarget::Backup {
+            let reached = cluster.wait_for(SHARD_TIMEOUT, |catalog| catalog.level >= LEVEL_5).await;
+            reached.map_err(|_| Error::NeedsLevel(LEVEL_5))?;
+        }
+        check_restorable(cluster, &plan).await?;
+        let kind = self.decide_kind(store, plan.source, request, progress).await?;
+        // The source must not be marked unless the cluster has accepted the restore.
+        let method = match choose_method(&cluster.snapshot().catalog, &plan) {
+            Method::Full(id) => start(cluster, id).await?.then_some(Method::Full(id)),
+            Method::Merge => Some(Method::Merge),
+        };
+        let mut notes = self.record_kind(&request.place, plan.source, kind).await?;
+        let mut applied = match method {
+            Some(Method::Full(id)) => {
+                let changes = load_data(cluster, &self.list_options.import, store, (id, &plan), progress).await?;
+                finish(cluster, id, &plan).await?;
+                Applied {
+                    changes,
+                    has_all_opt_outs: true,
+                    warnings: plan.catalog_warnings.clone(),
+                    ..Applied::default()
+                }
+            }
+            Some(Method::Merge) => merge::run(cluster, store, &plan, progress).await?,
+            // The restore has already finished, but the client may have missed the response.
+            None => Applied { warnings: plan.catalog_warnings.clone(), ..Applied::default() },
+        };
+        if applied.has_all_opt_outs && cluster.snapshot().catalog.level >= LEVEL_6 {
+            let (complete_through_ms, source_changes) = (applied.complete_through_ms, plan.replay.source_changes);
+            commit::propose(
+                cluster,
+                &Change::ExtendRestore { complete_through_ms, source_changes },
+                commit::deadline(),
+            )
+            .await?;
+        }
+        revoke_keys(cluster, &plan).await?;
+        let restored_keys = if request.with_keys { restore_keys(cluster, &plan).await? } else { 0 };
+        // After the keys, because an unknown key gets a final error once the restore is confirmed.
+        if request.confirm {
+            confirm(cluster).await?;
+        }
+        let snapshot = cluster.snapshot();
+        commit::confirm(cluster, &snapshot, commit::deadline()).await?;
+        tracing::info!(name = plan.manifest.name, revision = snapshot.catalog.view_revision, "backup restored");
+        let details = snapshot.catalog.restored.as_ref().and_then(|restored| restored.details.as_ref());
+        let recorded_ms = details.map_or(plan.complete_through_ms, |details| details.complete_through_ms);
+        plan.warnings.append(&mut applied.warnings);
+        plan.warnings.append(&mut notes);
+        Ok(v1::BackupResult {
+            backup: Some(plan.manifest.to_proto()),
+            restored_at_revision: snapshot.catalog.view_revision,
+            unconfirmed: snapshot.view.restore_unconfirmed,
+            complete_through: format_rfc3339(applied.complete_through_ms.unwrap_or(recorded_ms)),
+            later_changes_through: plan.replay.last_skipped_ms.map(format_rfc3339).unwrap_or_default(),
+            replayed_changes: applied.changes,
+            restored_keys,
+            kind: if kind == RestoreKind::Copy { "copy" } else { "replacement" }.into(),
+            kind_inferred: match kind {
+                RestoreKind::Copy => !request.copy,
+                RestoreKind::Replaces { is_inferred, .. } => is_inferred,
+            },
+            decrypted: false,
+            notes: dnc_diagnostic::messages(&plan.warnings),
+            diagnostics: plan.warnings,
+        })
     }
-    // A new cluster reaches its feature level shortly after bootstrap, and only then records which cluster it replaces.
-    cluster.wait_for_level(LEVEL_5).await;
-    let plan = RestorePlan::prepare(store, request, &cluster.snapshot().catalog, progress).await?;
-    // The backup or its change log may have settings of feature level 5, which members running an older release would
-    // drop.
-    if plan.manifest.level >= LEVEL_5 || plan.target != RestoreTarget::Backup {
-        let reached = cluster.wait_for(SHARD_TIMEOUT, |catalog| catalog.level >= LEVEL_5).await;
-        reached.map_err(|_| Error::NeedsLevel(LEVEL_5))?;
+}
+
+fn choose_method(catalog: &Catalog, plan: &RestorePlan) -> Method {
+    let is_same_request = |id: RequestId| id.0 & !REPETITION_MASK == plan.id.0 & !REPETITION_MASK;
+    if let Some(pending) = &catalog.restoring {
+        return Method::Full(if is_same_request(pending.backup) { pending.backup } else { plan.id });
     }
-    let mut replayed_changes = 0;
-    if start(cluster, &plan).await? {
-        replayed_changes = load_data(cluster, options, store, &plan, progress).await?;
-        finish(cluster, &plan, request.confirm).await?;
-    } else if request.confirm {
-        // The restore has already finished, but the client may have missed the response.
-        confirm(cluster).await?;
+    let is_extended = |earlier: &&RestoreRecord| plan.target == RestoreTarget::Latest && earlier.cluster == plan.source;
+    let Some(earlier) = catalog.restored.as_ref().filter(is_extended) else { return Method::Full(plan.id) };
+    let has_gained_list = |saved: &Registry| saved.active.is_some() && catalog.active(saved.id).is_none();
+    if catalog.replaceable_restore().is_none() {
+        Method::Merge
+    } else if !is_same_request(earlier.backup) {
+        Method::Full(plan.id)
+    } else if plan.revision > earlier.revision || plan.catalog.registries.iter().any(has_gained_list) {
+        Method::Full(RequestId(plan.id.0 & !REPETITION_MASK | earlier.backup.0.wrapping_add(1) & REPETITION_MASK))
+    } else {
+        Method::Merge
     }
-    let restored_keys = if request.with_keys { restore_keys(cluster, &plan).await? } else { 0 };
-    let snapshot = cluster.snapshot();
-    commit::confirm(cluster, &snapshot, commit::deadline()).await?;
-    tracing::info!(name = plan.manifest.name, revision = snapshot.catalog.view_revision, "backup restored");
-    let details = snapshot.catalog.restored.as_ref().and_then(|restored| restored.details.as_ref());
-    Ok(v1::BackupResult {
-        backup: Some(plan.manifest.to_proto()),
-        restored_at_revision: snapshot.catalog.view_revision,
-        unconfirmed: snapshot.view.restore_unconfirmed,
-        complete_through: format_rfc3339(
-            details.map_or(plan.complete_through_ms, |details| details.complete_through_ms),
-        ),
-        later_changes_through: plan.replay.last_skipped_ms.map(format_rfc3339).unwrap_or_default(),
-        replayed_changes,
-        restored_keys,
-        notes: dnc_diagnostic::messages(&plan.warnings),
-        diagnostics: plan.warnings,
-    })
 }
 
 /// Records the operator's sign-off that the opt-outs received after the backup have been reapplied, without verifying
@@ -101,26 +183,26 @@ pub async fn confirm(cluster: &SharedCluster) -> Result<Arc<CatalogSnapshot>, Er
     Ok(snapshot)
 }
 
-/// Marks the restore as in progress. Returns false if the same restore has already finished.
-async fn start(cluster: &SharedCluster, plan: &RestorePlan) -> Result<bool, Error> {
-    let (backup, snapshot) = (plan.id, cluster.snapshot());
-    let catalog = &snapshot.catalog;
-    let is_in_progress = |catalog: &Catalog| catalog.restoring.as_ref().is_some_and(|pending| pending.backup == backup);
-    let is_restored = catalog.restored.as_ref().is_some_and(|record| record.backup == backup);
+/// Fails unless the cluster is empty, or the plan continues or extends its restore.
+async fn check_restorable(cluster: &SharedCluster, plan: &RestorePlan) -> Result<(), Error> {
+    let catalog = &cluster.snapshot().catalog;
     // Replaying the whole log yields a superset of any earlier restore from the same source cluster.
-    let has_same_source = |earlier: &RestoreRecord| format!("{:032x}", earlier.cluster) == plan.manifest.cluster_id;
-    let extends_earlier =
-        plan.target == RestoreTarget::Latest && catalog.replaceable_restore().is_some_and(has_same_source);
-    if catalog.restoring.is_none() && !is_restored && !extends_earlier {
-        if let Some(reason) =
-            catalog.non_empty_reason().or(catalog.restored.as_ref().map(|_| "it was already restored"))
-        {
-            return Err(Error::NotEmpty(reason.into()));
-        }
-        check_mergeable(cluster, catalog, plan).await?;
+    let is_repeated = |earlier: &RestoreRecord| {
+        earlier.backup == plan.id || (plan.target == RestoreTarget::Latest && earlier.cluster == plan.source)
+    };
+    if catalog.restoring.is_some() || catalog.restored.as_ref().is_some_and(is_repeated) {
+        return Ok(());
     }
+    match catalog.non_empty_reason().or(catalog.restored.as_ref().map(|_| "it was already restored")) {
+        Some(reason) => Err(Error::NotEmpty(reason.into())),
+        None => check_mergeable(cluster, catalog, plan).await,
+    }
+}
+
+/// Marks the restore as in progress. Returns false if the same restore has already finished.
+async fn start(cluster: &SharedCluster, backup: RequestId) -> Result<bool, Error> {
     let (_, snapshot) = commit::propose(cluster, &Change::BeginRestore { backup }, commit::deadline()).await?;
-    Ok(is_in_progress(&snapshot.catalog))
+    Ok(snapshot.catalog.restoring.as_ref().is_some_and(|pending| pending.backup == backup))
 }
 
 /// Fails if the cluster's existing entries cannot be merged with the backup. Its opt-outs are kept, so their registry
@@ -159,28 +241,25 @@ async fn load_data(
     cluster: &SharedCluster,
     options: &ImportOptions,
     store: &BackupStore,
-    plan: &RestorePlan,
+    (backup, plan): (RequestId, &RestorePlan),
     progress: &Progress,
 ) -> Result<u64, Error> {
     for part in plan.catalog.restore_parts() {
-        commit::propose(cluster, &Change::RestorePart { backup: plan.id, part }, commit::deadline()).await?;
+        commit::propose(cluster, &Change::RestorePart { backup, part }, commit::deadline()).await?;
     }
-    let (manifest, shards) = (&plan.manifest, cluster.snapshot().catalog.shard_map.shards());
-    progress.start_phase(manifest.total_bytes());
-    let loader = ShardLoader { cluster, store, manifest, erasures: &plan.replay.erasures, progress, shards };
     // Tenants and registries are never deleted or renamed, so a later catalog resolves every name in the backup.
-    let names = plan.catalog.names();
-    for table in Table::ALL {
-        loader.load_table(table, manifest.file(BackupFileKind::Table(table))?, &names).await?;
-    }
-    let replayed = loader.replay_changes(&plan.replay, &names).await?;
+    let (manifest, replay, names) = (&plan.manifest, &plan.replay, &plan.catalog.names());
+    progress.start_phase(manifest.total_bytes());
+    let loader =
+        ShardLoader { cluster, store, manifest, replay, names, select: &Some, progress, new_entries: 0.into() };
+    let replayed = loader.load_entries(&Table::ALL).await?;
     for registry in &plan.catalog.registries {
         restore_version(&loader, plan, registry, options).await?;
     }
     Ok(replayed)
 }
 
-async fn finish(cluster: &SharedCluster, plan: &RestorePlan, confirm: bool) -> Result<(), Error> {
+async fn finish(cluster: &SharedCluster, backup: RequestId, plan: &RestorePlan) -> Result<(), Error> {
     let (manifest, parse_id) =
         (&plan.manifest, |text: &String| u128::from_str_radix(text, 16).map_err(|_| Error::Unexpected));
     let details = RestoreDetails {
@@ -189,15 +268,26 @@ async fn finish(cluster: &SharedCluster, plan: &RestorePlan, confirm: bool) -> R
         replaced: manifest.replaced_clusters.iter().map(parse_id).collect::<Result<_, _>>()?,
     };
     let restored = RestoreRecord {
-        backup: plan.id,
-        cluster: parse_id(&manifest.cluster_id)?,
-        revision: manifest.revision,
+        backup,
+        cluster: plan.source,
+        revision: plan.revision,
         last_ids: plan.catalog.last_ids,
         at_ms: now_ms(),
-        unconfirmed: !confirm,
+        unconfirmed: true,
         details: (cluster.snapshot().catalog.level >= LEVEL_5).then_some(details),
     };
     commit::propose(cluster, &Change::FinishRestore(restored), commit::deadline()).await?;
+    Ok(())
+}
+
+/// Revokes the keys that an earlier run restored, and that the source has revoked since.
+async fn revoke_keys(cluster: &SharedCluster, plan: &RestorePlan) -> Result<(), Error> {
+    let (snapshot, now_ms) = (cluster.snapshot(), now_ms());
+    for saved in plan.catalog.keys.iter().flat_map(|keys| &keys.records).filter(|key| !key.is_active(now_ms)) {
+        if snapshot.catalog.keys.all.get(&saved.id).is_some_and(|key| key.is_active(now_ms)) {
+            commit::propose(cluster, &Change::RevokeKey { key: saved.id, now_ms }, commit::deadline()).await?;
+        }
+    }
     Ok(())
 }
 

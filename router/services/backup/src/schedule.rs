@@ -1,9 +1,11 @@
 //! Scheduled backups and their retention.
 //!
-//! When a backup is due, each router with the same settings checks the location after a random delay. The first one
-//! creates the backup, and the others see it in progress. A compare-and-swap on a cell (a shared value in shard 0)
-//! breaks ties. Below feature level 5 there is neither that cell nor a change log, so a tie creates an extra backup,
-//! which retention later deletes. This coordination does not need the meta group, but creating a backup does.
+//! When a backup is due, each router with the same settings checks the location after a random delay, and the one that
+//! gets the [`claim`] creates it. Below feature level 5 there is neither a claim nor a change log, so a router that sees
+//! an incomplete backup waits for it, and a tie creates an extra backup.
+//!
+//! A backup is also created immediately if the newest one is damaged or missing. Only a backup that the schedule called
+//! for deletes old ones, so that repeated repairs cannot push out the last good backup.
 //!
 //! The *feature level* is the set of features that all cluster members support.
 
@@ -12,9 +14,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use dnc_clock::{self as clock, now_ms};
-use dnc_cluster::{SharedCluster, can_serve, cells};
+use dnc_cluster::can_serve;
 use dnc_core::catalog::Catalog;
-use dnc_core::cell::CellName;
 use dnc_core::release::LEVEL_5;
 use dnc_lists::schedule::{Schedule, ScheduleError};
 use dnc_retry::RetryPolicy;
@@ -22,20 +23,21 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::change_log::ChangeLog;
 use super::store::BackupStore;
-use super::{Backups, Error, Manifest, Progress, create, verify};
+use super::{Backups, Error, Integrity, Manifest, Progress, claim, create, verify};
 use crate::telemetry;
 
 /// The maximum random delay before a router checks whether a backup is due.
 const STAGGER_MS: u64 = 60_000;
 /// The maximum random delay when the change log needs a full backup to start from.
 const URGENT_STAGGER_MS: u64 = 2_000;
-/// How long to wait for another router's incomplete backup when there is no usable one.
-const URGENT_WAIT_MS: u64 = 300_000;
-/// The time allowed for a newly started backup to appear in the location.
-const START_GRACE_MS: u64 = 10_000;
+/// This many repairs in a row start immediately. Each further one waits twice as long as the last, because storage that
+/// damages every backup would otherwise fill up.
+const IMMEDIATE_REPAIRS: u32 = 3;
+const FIRST_REPAIR_PAUSE: Duration = Duration::from_secs(60);
 const MAX_POLL_INTERVAL_MS: u64 = 3_600_000;
 /// The backoff after a failed check or backup.
 const RETRY_POLICY: RetryPolicy = RetryPolicy::jittered(Duration::from_secs(5), Duration::from_secs(600));
@@ -81,6 +83,29 @@ impl BackupOptions {
     }
 }
 
+/// The backups that this router has created to replace damaged ones since the last scheduled backup.
+#[derive(Default)]
+struct Repairs {
+    count: u32,
+    last: Option<Instant>,
+}
+
+/// What a scan of the location calls for.
+enum Due {
+    /// There is no backup that the change log continues, or the newest one is damaged.
+    Now { is_repair: bool },
+    /// The next scheduled time, in Unix milliseconds.
+    At(u64),
+}
+
+impl Repairs {
+    fn time_until_next(&self) -> Duration {
+        let Some(last) = self.last.filter(|_| self.count >= IMMEDIATE_REPAIRS) else { return Duration::ZERO };
+        let pause = FIRST_REPAIR_PAUSE.saturating_mul(2_u32.saturating_pow(self.count - IMMEDIATE_REPAIRS));
+        pause.min(SCHEDULED_BACKUP_TIMEOUT).saturating_sub(last.elapsed())
+    }
+}
+
 // === impl Backups ===
 
 impl Backups {
@@ -91,82 +116,135 @@ impl Backups {
         // Report a backup as due until the location has been read, so that an unreachable location counts as having
         // none.
         telemetry::set_backup_due(now_ms());
-        let (mut pause_ms, mut backoff) = (0, RETRY_POLICY.backoff());
-        let schedule_loop = async {
-            loop {
-                let stagger = Duration::from_millis(pause_ms + rand::random_range(0..STAGGER_MS));
-                if tokio::time::timeout(stagger, self.needs_backup.notified()).await.is_ok() {
-                    tokio::time::sleep(Duration::from_millis(rand::random_range(0..URGENT_STAGGER_MS))).await;
+        let (mut pause_ms, mut retry_delay) = (0, Duration::ZERO);
+        let (mut backoff, mut repairs) = (RETRY_POLICY.backoff(), Repairs::default());
+        // Shutdown cancels only the wait. A backup in progress notices it, and deletes its files.
+        while self.stop.run_until_cancelled(self.wait_for_turn(retry_delay, pause_ms)).await.is_some() {
+            let result = self.back_up_and_prune(&schedule, &mut repairs).await;
+            self.status.lock().backup_problem = result.as_ref().err().map(Error::to_string);
+            (pause_ms, retry_delay) = match result {
+                Ok(due_ms) => {
+                    backoff.reset();
+                    (due_ms.saturating_sub(now_ms()).min(MAX_POLL_INTERVAL_MS), Duration::ZERO)
                 }
-                while self.cluster.wait_for(SCHEDULED_BACKUP_TIMEOUT, can_back_up).await.is_err() {}
-                let result = self.back_up_and_prune(&schedule).await;
-                self.status.lock().backup_problem = result.as_ref().err().map(Error::to_string);
-                match result {
-                    Ok(due) => {
-                        pause_ms = due.saturating_sub(now_ms()).min(MAX_POLL_INTERVAL_MS);
-                        backoff.reset();
-                    }
-                    Err(error) => {
-                        tracing::warn!(why = %error, "scheduled backup failed; retrying");
-                        pause_ms = 0;
-                        tokio::time::sleep(backoff.next_delay()).await;
-                    }
+                Err(Error::ShuttingDown) => return,
+                Err(error) => {
+                    tracing::warn!(why = %error, "scheduled backup failed; retrying");
+                    (0, backoff.next_delay())
                 }
-            }
-        };
-        let _: Option<()> = self.stop.run_until_cancelled(schedule_loop).await;
+            };
+        }
     }
 
-    /// Creates a backup if one is due, and deletes those beyond the retention count. Returns the next due time in Unix
-    /// milliseconds.
-    async fn back_up_and_prune(&self, schedule: &Schedule) -> Result<u64, Error> {
-        let (options, cluster_id) = (&self.options, self.cluster_id()?);
-        let has_change_log = self.cluster.wait_for_level(LEVEL_5).await;
-        let store =
-            BackupStore::open_writable(&options.place, &self.list_options.sync).await?.with_keys(options).await?;
-        let log = ChangeLog::new(&store, &cluster_id);
-        let scan_location = async || {
-            let (all, incomplete) = verify::scan_backups(&store).await?;
-            self.record_other_clusters(&all);
-            let own_backups: Vec<Manifest> = all.into_iter().filter(|backup| backup.cluster_id == cluster_id).collect();
-            // The metric ignores a backup in progress. Otherwise its failure would go unnoticed.
-            if let Some(last) = own_backups.first() {
-                telemetry::set_backup_due(next_scheduled_ms(schedule, last.started_ms()));
-            }
-            let gap_ms = log.head().await?.and_then(|head| head.gap).map_or(0, |gap| gap.detected_ms);
-            let is_usable =
-                |last: &&Manifest| !has_change_log || (last.feed_positions.is_some() && last.started_ms() >= gap_ms);
-            let last = own_backups.first().filter(is_usable).map(Manifest::started_ms);
-            Ok::<_, Error>((next_due_ms(schedule, last, &incomplete, now_ms()), own_backups))
+    /// Waits for `retry_delay`, and then for `pause_ms` and a random delay, unless a backup is needed sooner.
+    async fn wait_for_turn(&self, retry_delay: Duration, pause_ms: u64) {
+        sleep(retry_delay).await;
+        let stagger = Duration::from_millis(pause_ms + rand::random_range(0..STAGGER_MS));
+        if timeout(stagger, self.needs_backup.notified()).await.is_ok() {
+            sleep(Duration::from_millis(rand::random_range(0..URGENT_STAGGER_MS))).await;
+        }
+        self.wait_until(can_back_up).await;
+    }
+
+    /// Creates a backup if one is due. Returns when to look again, in Unix milliseconds.
+    async fn back_up_and_prune(&self, schedule: &Schedule, repairs: &mut Repairs) -> Result<u64, Error> {
+        let scan = async {
+            let has_change_log = self.cluster.wait_for_level(LEVEL_5).await;
+            let store = BackupStore::open_writable(&self.options.place, &self.list_options.sync).await?;
+            let store = store.with_keys(&self.options).await?;
+            Ok::<_, Error>((self.next_due(&store, schedule, has_change_log).await?, store, has_change_log))
         };
-        let (mut next_ms, mut own_backups) = scan_location().await?;
-        if next_ms <= now_ms() {
-            if has_change_log && !try_claim_start(&self.cluster, now_ms()).await {
-                return Ok(now_ms() + START_GRACE_MS);
+        let (due, store, has_change_log) = self.stop.run_until_cancelled(scan).await.ok_or(Error::ShuttingDown)??;
+        match due {
+            Due::At(due_ms) if due_ms > now_ms() => return Ok(due_ms),
+            Due::Now { is_repair: true } if !repairs.time_until_next().is_zero() => {
+                return Ok(now_ms() + repairs.time_until_next().as_millis() as u64);
             }
-            let (sender, _receiver) = mpsc::channel(1);
-            let (name, progress) = (create::generate_name(clock::timestamp()), Progress::new(sender));
-            let work =
-                tokio::time::timeout(SCHEDULED_BACKUP_TIMEOUT, create::run(&self.cluster, &store, &name, &progress));
-            let work = async { work.await.unwrap_or(Err(Error::TimedOut)) };
-            if let Err(error) = self.run_exclusive("create", &progress, work).await {
-                // Leftover files would look like a backup in progress.
-                if let Err(cleanup_error) = store.delete_backup(&name).await {
-                    tracing::warn!(name, left = %cleanup_error, "failed to delete the files of a failed backup");
+            _ => {}
+        }
+        let created = match has_change_log {
+            true => claim::run(&self.cluster, self.create_scheduled(&store)).await,
+            false => Some(self.create_scheduled(&store).await),
+        };
+        let Some(()) = created.transpose()? else { return Ok(now_ms() + claim::CLAIM_MS) };
+        self.needs_check.notify_one();
+        match due {
+            Due::Now { is_repair: false } => {}
+            Due::Now { is_repair: true } => *repairs = Repairs { count: repairs.count + 1, last: Some(Instant::now()) },
+            Due::At(_) => {
+                *repairs = Repairs::default();
+                self.prune(&store).await?;
+            }
+        }
+        match self.next_due(&store, schedule, has_change_log).await? {
+            Due::At(due_ms) => Ok(due_ms),
+            Due::Now { .. } => Ok(now_ms()),
+        }
+    }
+
+    async fn next_due(&self, store: &BackupStore, schedule: &Schedule, has_change_log: bool) -> Result<Due, Error> {
+        let (cluster_id, (mut backups, incomplete)) = (self.cluster_id()?, verify::scan_backups(store).await?);
+        self.record_other_clusters(&backups);
+        backups.retain(|backup| backup.cluster_id == cluster_id);
+        // A backup from a clock that was ahead would postpone the next one by as much.
+        let dated = backups.iter().filter(|backup| !backup.is_future_dated(now_ms()));
+        let last_ms = dated.map(Manifest::started_ms).max();
+        // The metric ignores a backup in progress. Otherwise its failure would go unnoticed.
+        if let Some(last_ms) = last_ms {
+            telemetry::set_backup_due(next_scheduled_ms(schedule, last_ms));
+        }
+        if !has_change_log {
+            return Ok(Due::At(next_due_without_claim(schedule, last_ms, &incomplete, now_ms())));
+        }
+        let gap = ChangeLog::new(store, &cluster_id).head().await?.and_then(|head| head.gap);
+        let is_continued = |newest: &&Manifest| {
+            newest.feed_positions.is_some() && gap.as_ref().is_none_or(|gap| gap.is_closed_by(newest))
+        };
+        let (Some(newest), Some(last_ms)) = (backups.first().filter(is_continued), last_ms) else {
+            return Ok(Due::Now { is_repair: false });
+        };
+        Ok(match self.status().integrity {
+            Integrity::Damaged { backup: Some(name), .. } if name == newest.name => Due::Now { is_repair: true },
+            _ => Due::At(next_scheduled_ms(schedule, last_ms)),
+        })
+    }
+
+    async fn create_scheduled(&self, store: &BackupStore) -> Result<(), Error> {
+        let (sender, _receiver) = mpsc::channel(1);
+        let (name, progress) = (create::generate_name(clock::timestamp()), Progress::new(sender));
+        let work = timeout(SCHEDULED_BACKUP_TIMEOUT, create::run(&self.cluster, store, &name, &progress));
+        let result =
+            self.run_exclusive("create", &progress, async { work.await.unwrap_or(Err(Error::TimedOut)) }).await;
+        if result.is_err()
+            && let Err(cleanup_error) = store.delete_backup(&name).await
+        {
+            tracing::warn!(name, left = %cleanup_error, "failed to delete the files of a failed backup");
+        }
+        result.map(drop)
+    }
+
+    /// Deletes the backups that are older than the newest `keep` whole ones, and their part of the change log. Deletes
+    /// nothing while the saved key is missing, because only the old backups can be restored with that key.
+    async fn prune(&self, store: &BackupStore) -> Result<(), Error> {
+        if self.cluster.snapshot().catalog.backup_key.as_ref().is_some_and(|key| !store.has_key(key)) {
+            return Ok(());
+        }
+        let (backups, mut whole) = (verify::backups_of(store, &self.cluster_id()?).await?, 0);
+        for (index, backup) in backups.iter().enumerate() {
+            match verify::check_sizes(store, backup).await {
+                Ok(()) => whole += 1,
+                Err(Error::Corrupt { .. }) => continue,
+                Err(error) => return Err(error),
+            }
+            if whole >= self.options.keep && index + 1 < backups.len() {
+                for outdated in &backups[index + 1..] {
+                    store.delete_backup(&outdated.name).await?;
+                    tracing::info!(name = outdated.name, "old backup deleted");
                 }
-                return Err(error);
+                return ChangeLog::new(store, &backup.cluster_id).prune(backup, now_ms()).await;
             }
-            (next_ms, own_backups) = scan_location().await?;
         }
-        let (retained, outdated) = own_backups.split_at(own_backups.len().min(options.keep.into()));
-        for backup in outdated {
-            store.delete_backup(&backup.name).await?;
-            tracing::info!(name = backup.name, "old backup deleted");
-        }
-        if let Some(oldest) = retained.last().filter(|_| !outdated.is_empty()) {
-            log.prune(oldest.started_ms()).await?;
-        }
-        Ok(next_ms)
+        Ok(())
     }
 
     /// Warns once about the backups of clusters that this one did not replace.
@@ -184,35 +262,20 @@ impl Backups {
     }
 }
 
-/// Whether the cluster is ready and not waiting on a restore, so that a backup would be complete.
+/// Whether the cluster is ready and lacks no data that is about to be restored, so that a backup would be complete.
 fn can_back_up(catalog: &Catalog) -> bool {
-    can_serve(catalog) && catalog.restoring.is_none() && !catalog.awaits_restore()
+    can_serve(catalog)
+        && catalog.restoring.is_none()
+        && !catalog.awaits_restore()
+        && catalog.recoveries.awaiting_replay().is_none()
 }
 
-/// Claims the right to start a backup. Returns false if another router has just claimed it, and true on errors, because
-/// an extra backup is harmless.
-async fn try_claim_start(cluster: &SharedCluster, now_ms: u64) -> bool {
-    let Ok((version, (last_ms, _))) = cells::read::<(u64, u64)>(cluster, CellName::BackupStart).await else {
-        return true;
-    };
-    // Without the random part, two writes of the same time would both succeed.
-    let claim = (now_ms, rand::random::<u64>());
-    last_ms.abs_diff(now_ms) >= START_GRACE_MS
-        && cells::compare_and_swap(cluster, CellName::BackupStart, version, &claim).await != Ok(false)
-}
-
-/// Returns the first scheduled time after the last usable backup started, or now if there is none. A backup in progress
-/// postpones this regardless of its cluster, which is unknown until its manifest is written.
-fn next_due_ms(schedule: &Schedule, last_ms: Option<u64>, incomplete: &[String], now_ms: u64) -> u64 {
-    let in_progress = incomplete.iter().filter_map(|name| parse_start_ms(name)).max();
-    match last_ms {
-        Some(last_ms) => {
-            let in_progress =
-                in_progress.filter(|started| started + SCHEDULED_BACKUP_TIMEOUT.as_millis() as u64 > now_ms);
-            next_scheduled_ms(schedule, in_progress.map_or(last_ms, |started| started.max(last_ms)))
-        }
-        None => in_progress.map_or(now_ms, |started| now_ms.max(started + URGENT_WAIT_MS)),
-    }
+/// Returns the first scheduled time after the last backup started, or now if there is none. An incomplete backup counts,
+/// regardless of its cluster, until it is too old to be still in progress.
+fn next_due_without_claim(schedule: &Schedule, last_ms: Option<u64>, incomplete: &[String], now_ms: u64) -> u64 {
+    let is_running = |started: &u64| now_ms.abs_diff(*started) < SCHEDULED_BACKUP_TIMEOUT.as_millis() as u64;
+    let in_progress = incomplete.iter().filter_map(|name| parse_start_ms(name)).filter(is_running).max();
+    last_ms.map_or(now_ms, |last_ms| next_scheduled_ms(schedule, last_ms.max(in_progress.unwrap_or(0))))
 }
 
 /// Returns the first scheduled time after `ms`, or `u64::MAX` if there is none.
@@ -240,38 +303,25 @@ mod tests {
     fn one_backup_is_due_per_scheduled_time() {
         let schedule = Schedule::parse("0 2 * * *", "UTC").expect("a schedule");
         let (now, last) = (ms("2026-12-20T02:00:30Z"), Some(ms("2026-12-19T02:00:01Z")));
-        assert_eq!(next_due_ms(&schedule, last, &[], now), ms("2026-12-20T02:00:00Z"));
+        assert_eq!(next_due_without_claim(&schedule, last, &[], now), ms("2026-12-20T02:00:00Z"));
         let incomplete = ["20261220T020005Z-0123abcd".to_owned()];
         assert_eq!(
-            next_due_ms(&schedule, last, &incomplete, now),
+            next_due_without_claim(&schedule, last, &incomplete, now),
             ms("2026-12-21T02:00:00Z"),
             "a backup is in progress"
         );
         let later = now + SCHEDULED_BACKUP_TIMEOUT.as_millis() as u64;
         assert_eq!(
-            next_due_ms(&schedule, last, &incomplete, later),
+            next_due_without_claim(&schedule, last, &incomplete, later),
             ms("2026-12-20T02:00:00Z"),
             "the backup was interrupted"
         );
     }
 
-    #[tokio::test]
-    async fn only_one_router_claims_a_due_backup() {
-        let (cluster, now) =
-            (dnc_cluster::testing::FakeCluster::at_latest_level().shared(), ms("2026-12-20T02:00:30Z"));
-        let (one, other) = tokio::join!(try_claim_start(&cluster, now), try_claim_start(&cluster, now));
-        assert!(one != other && !try_claim_start(&cluster, now + 1_000).await);
-        assert!(try_claim_start(&cluster, now + START_GRACE_MS).await, "the first router may have died");
-    }
-
-    #[test]
-    fn first_backup_is_due_now_or_minutes_after_an_incomplete_one() {
-        let schedule = Schedule::parse("0 2 * * *", "UTC").expect("a schedule");
-        let now = ms("2026-12-20T02:00:30Z");
-        assert_eq!(next_due_ms(&schedule, None, &[], now), now);
-        assert_eq!(
-            next_due_ms(&schedule, None, &["20261220T020005Z-0123abcd".to_owned()], now),
-            ms("2026-12-20T02:05:05Z")
-        );
+    #[tokio::test(start_paused = true)]
+    async fn repeated_repairs_slow_down() {
+        let pause = |count| Repairs { count, last: Some(Instant::now()) }.time_until_next();
+        assert_eq!([2, 3, 4].map(pause), [Duration::ZERO, FIRST_REPAIR_PAUSE, 2 * FIRST_REPAIR_PAUSE]);
+        assert_eq!(pause(u32::MAX), SCHEDULED_BACKUP_TIMEOUT);
     }
 }

@@ -2,6 +2,7 @@
 //! range of 10,000) goes to the shard that owns it in the new cluster. All writes are idempotent.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::shard_of;
@@ -15,10 +16,10 @@ use tokio::time::Instant;
 
 use super::SHARD_TIMEOUT;
 use super::blocks::BlockDecoder;
-use super::change_log::{Erasures, Replay, entry_key};
+use super::change_log::{Replay, entry_key};
 use super::error::Error;
 use super::lines::NameMap;
-use super::manifest::{BackupFile, Manifest};
+use super::manifest::{BackupFile, BackupFileKind, Manifest};
 use super::progress::Progress;
 use super::store::{BackupStore, FileSource};
 
@@ -29,27 +30,42 @@ const MAX_CONCURRENT_WRITES: usize = 16;
 /// An upper bound on the space that an entry or block takes in the Raft log in addition to its content.
 const ITEM_OVERHEAD_BYTES: usize = 256;
 
+/// The tables of opt-outs and exemptions.
+pub const ENTRY_TABLES: [Table; 3] = [Table::Active, Table::Removed, Table::Exemptions];
+
 /// Fills the shards of a cluster from a backup.
 pub struct ShardLoader<'a> {
-    /// The cluster to restore into.
     pub cluster: &'a SharedCluster,
-    /// The location from which the backup is read.
     pub store: &'a BackupStore,
-    /// The backup to restore.
     pub manifest: &'a Manifest,
-    /// Erased personal details, which must not be restored.
-    pub erasures: &'a Erasures,
-    /// Reports progress to the client.
+    /// The change log after `manifest`. Its erasures apply to every entry that is written.
+    pub replay: &'a Replay,
+    /// The names of the backed-up cluster's tenants and registries.
+    pub names: &'a NameMap,
+    /// Adapts each entry to the cluster, or leaves it out.
+    pub select: &'a (dyn Fn(Record) -> Option<Record> + Sync),
     pub progress: &'a Progress,
-    /// The shard count of `cluster`.
-    pub shards: u32,
+    /// The number of entries written so far that the cluster did not have.
+    pub new_entries: AtomicU64,
 }
 
 // === impl ShardLoader ===
 
 impl ShardLoader<'_> {
+    /// Restores `tables` from the full backup, and then the change log. Returns the number of changes in the log.
+    pub async fn load_entries(&self, tables: &[Table]) -> Result<u64, Error> {
+        for table in tables {
+            self.load_table(*table, self.manifest.file(BackupFileKind::Table(*table))?).await?;
+        }
+        self.replay_changes().await
+    }
+
+    fn shards(&self) -> u32 {
+        self.cluster.snapshot().catalog.shard_map.shards()
+    }
+
     /// Restores all entries of `table` from `file`.
-    pub async fn load_table(&self, table: Table, file: &BackupFile, names: &NameMap) -> Result<(), Error> {
+    async fn load_table(&self, table: Table, file: &BackupFile) -> Result<(), Error> {
         self.progress.start_step("restoring", &file.name);
         let mut source = self.store.read(self.manifest, file).await?;
         let mut lines = RecordSplitter::new(Format::JsonLines);
@@ -62,7 +78,7 @@ impl ShardLoader<'_> {
                 .next_record()
                 .map_err(|error| Error::corrupt(&file.name, format!("line {} is not terminated", error.line)))?
             {
-                let decoded = names.decode_line(table, line);
+                let decoded = self.names.decode_line(table, line);
                 let record = decoded.map_err(|error| Error::corrupt(&file.name, format!("line {line_no}: {error}")))?;
                 pending.push((record, line.len()));
                 entries += 1;
@@ -78,15 +94,15 @@ impl ShardLoader<'_> {
     }
 
     /// Applies the change log and returns the number of changes.
-    pub async fn replay_changes(&self, replay: &Replay, names: &NameMap) -> Result<u64, Error> {
+    async fn replay_changes(&self) -> Result<u64, Error> {
         self.progress.start_step("restoring", "the change log");
-        let (mut segments, mut count) = (std::pin::pin!(replay.records()), 0);
+        let (mut segments, mut count) = (std::pin::pin!(self.replay.records()), 0);
         // Deduplicate: an entry may change in several segments, but must appear only once in a command.
         let mut pending: BTreeMap<_, Record> = BTreeMap::new();
         while let Some(records) = segments.try_next().await? {
             // An entry with an unknown tenant or registry is newer than the restored catalog, so it is past the
             // recovery point.
-            for mut record in records.into_iter().filter(|record| names.can_resolve(record)) {
+            for mut record in records.into_iter().filter(|record| self.names.can_resolve(record)) {
                 count += 1;
                 let is_removed = record.removal_mut().is_some_and(|removal| removal.is_some());
                 let existing = pending.entry(entry_key(&record)).or_insert_with(|| record.clone());
@@ -135,16 +151,19 @@ impl ShardLoader<'_> {
         decoder.finish().map_err(|error| Error::corrupt(&name, error.to_string()))?;
         self.write_blocks(registry, version, pending).await?;
         self.progress.start_step("sealing", &name);
-        futures::stream::iter((0..self.shards).map(ShardId))
+        futures::stream::iter((0..self.shards()).map(ShardId))
             .map(|shard| self.seal(shard, registry, version))
             .buffered(MAX_CONCURRENT_WRITES)
             .try_collect()
             .await
     }
 
-    async fn write_records(&self, mut records: Vec<(Record, usize)>) -> Result<(), Error> {
-        records.iter_mut().for_each(|(record, _)| self.erasures.apply(record));
-        let shards = self.shards;
+    async fn write_records(&self, records: Vec<(Record, usize)>) -> Result<(), Error> {
+        let select = |(mut record, bytes)| {
+            self.replay.erasures.apply(&mut record);
+            Some(((self.select)(record)?, bytes))
+        };
+        let (records, shards): (Vec<_>, _) = (records.into_iter().filter_map(select).collect(), self.shards());
         let shard_of = |record: &Record| match record {
             Record::Suppression { number, .. } | Record::Exemption { number, .. } => {
                 ShardId(number.block().shard(shards))
@@ -166,11 +185,11 @@ impl ShardLoader<'_> {
         version: VersionId,
         mut blocks: Vec<(BlockId, Block)>,
     ) -> Result<(), Error> {
-        let count = blocks.len() as u64;
+        let (count, shards) = (blocks.len() as u64, self.shards());
         blocks.sort_unstable_by_key(|(id, _)| *id);
         let edit = |(block, add): (BlockId, Block)| {
             let bytes = add.as_bytes().len() + ITEM_OVERHEAD_BYTES;
-            (ShardId(block.shard(self.shards)), bytes, BlockEdit { block, add, drop: Block::default() })
+            (ShardId(block.shard(shards)), bytes, BlockEdit { block, add, drop: Block::default() })
         };
         let command = |(shard, edits)| (shard, ShardCommand::Amend { registry, version, ancestry: Vec::new(), edits });
         self.write(batch_by_shard(blocks.into_iter().map(edit), usize::MAX).into_iter().map(command).collect()).await?;
@@ -181,7 +200,11 @@ impl ShardLoader<'_> {
     async fn write(&self, commands: Vec<(ShardId, ShardCommand)>) -> Result<(), Error> {
         let writes = futures::stream::iter(commands).map(|(shard, command)| async move {
             match self.cluster.write(shard, &command, Instant::now() + SHARD_TIMEOUT).await? {
-                ShardReply::Restored { .. } | ShardReply::Amended(_) => Ok(()),
+                ShardReply::Restored { new } => {
+                    self.new_entries.fetch_add(new, Ordering::Relaxed);
+                    Ok(())
+                }
+                ShardReply::Amended(_) => Ok(()),
                 // An earlier attempt already sealed this version. Its checksum is compared with the backup at the end.
                 ShardReply::Rejected(ShardRejection::Sealed) => Ok(()),
                 ShardReply::Rejected(reason) => Err(Error::Rejected { shard, reason }),

@@ -109,20 +109,30 @@ impl BackupStore {
         self.keys.newest_key_name().map_or_else(String::new, |key| key.to_string())
     }
 
+    /// Whether the key with this name is loaded. The empty name stands for no encryption, which needs no key.
+    pub fn has_key(&self, name: &str) -> bool {
+        name.is_empty() || self.keys.has_key(name)
+    }
+
     /// Fails if the backup is encrypted with a key that is not loaded.
     pub fn check_key(&self, manifest: &Manifest) -> Result<(), Error> {
         let key = &manifest.encrypted_with;
-        if key.is_empty() || self.keys.has_key(key) { Ok(()) } else { Err(Error::MissingKey(key.clone())) }
+        if self.has_key(key) { Ok(()) } else { Err(Error::MissingKey(key.clone())) }
     }
 
-    /// Lists the names of all backups, newest first.
+    /// Lists the names of all backups, with the latest time first.
     pub async fn backup_names(&self) -> Result<Vec<String>, Error> {
+        self.directories(is_backup_name).await
+    }
+
+    /// Lists the top-level directories whose names pass `is_wanted`, in descending order.
+    pub async fn directories(&self, is_wanted: fn(&str) -> bool) -> Result<Vec<String>, Error> {
         let list_error = |error| store_error("list", "the backup location", &error);
         let mut entries = self.operator.lister_options("/", ListOptions::default()).await.map_err(list_error)?;
         let mut names = Vec::new();
         while let Some(entry) = entries.try_next().await.map_err(list_error)? {
             let name = entry.name().trim_end_matches('/');
-            if entry.metadata().is_dir() && is_backup_name(name) {
+            if entry.metadata().is_dir() && is_wanted(name) {
                 if names.len() == MAX_BACKUPS {
                     let error = format!("it contains more than {MAX_BACKUPS} backups");
                     return Err(Error::Store { action: "list", file: "the backup location".into(), reason: error });
@@ -193,6 +203,11 @@ impl BackupStore {
         }
         sink.finish(&progress).await?;
         self.sync_dir(directory).await
+    }
+
+    /// Like [`Self::put`], for a file that must be readable without the backup keys.
+    pub async fn put_plaintext(&self, directory: &str, file: &str, bytes: &[u8]) -> Result<(), Error> {
+        Self { keys: Keyring::default(), ..self.clone() }.put(directory, file, bytes).await
     }
 
     /// Deletes a file. Succeeds if it does not exist.

@@ -13,7 +13,9 @@ pub fn set_backup_due(ms: u64) {
     gauge!("dnc_backup_due_timestamp_seconds").set(ms as f64 / 1_000.0);
 }
 
-/// Sets the age of the oldest change that the backup location may lack. `None` while no change log is expected.
-pub fn set_backup_lag(ms: Option<u64>) {
-    gauge!("dnc_backup_lag_seconds").set(ms.map_or(f64::NAN, |ms| ms as f64 / 1_000.0));
+/// Sets the age of the oldest change that the backup location may lack. `None` while no change log is expected. The age
+/// is infinite if the backup cannot be restored at all.
+pub fn set_backup_lag(ms: Option<u64>, is_unrestorable: bool) {
+    let seconds = if is_unrestorable { f64::INFINITY } else { ms.map_or(f64::NAN, |ms| ms as f64 / 1_000.0) };
+    gauge!("dnc_backup_lag_seconds").set(seconds);
 }

@@ -1,11 +1,13 @@
 //! Lists backups and verifies their checksums.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use dnc_core::failure::InvalidField;
+use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
-use super::change_log::ChangeLog;
+use super::change_log::{ChangeLog, LogCorruption, Replay};
 use super::error::Error;
 use super::manifest::{MANIFEST_FILE, Manifest, ManifestError, is_backup_name};
 use super::progress::Progress;
@@ -44,13 +46,18 @@ pub async fn list(store: &BackupStore) -> Result<v1::BackupList, Error> {
     Ok(v1::BackupList { backups, change_logs })
 }
 
-/// The manifests of all complete backups, newest first.
+/// The manifests of all complete backups. Those of one cluster are adjacent, with the most recent data first.
 pub async fn complete_backups(store: &BackupStore) -> Result<Vec<Manifest>, Error> {
     Ok(scan_backups(store).await?.0)
 }
 
-/// Returns the manifests of the complete backups and the names of the incomplete ones, newest first. Skips corrupt and
-/// unsupported manifests.
+/// The complete backups of one cluster, with the most recent data first.
+pub async fn backups_of(store: &BackupStore, cluster_id: &str) -> Result<Vec<Manifest>, Error> {
+    Ok(complete_backups(store).await?.into_iter().filter(|backup| backup.cluster_id == cluster_id).collect())
+}
+
+/// Returns the manifests of the complete backups, ordered as in [`complete_backups`], and the names of the incomplete
+/// ones. Skips corrupt and unsupported manifests.
 pub async fn scan_backups(store: &BackupStore) -> Result<(Vec<Manifest>, Vec<String>), Error> {
     let (mut complete, mut incomplete) = (Vec::new(), Vec::new());
     for name in store.backup_names().await? {
@@ -61,6 +68,11 @@ pub async fn scan_backups(store: &BackupStore) -> Result<(Vec<Manifest>, Vec<Str
             Err(error) => return Err(error),
         }
     }
+    let clusters = dnc_diagnostic::distinct(complete.iter().map(|backup| backup.cluster_id.clone()));
+    let now_ms = dnc_clock::now_ms();
+    complete.sort_by_cached_key(|backup| {
+        (clusters.iter().position(|id| *id == backup.cluster_id), Reverse(backup.recency(now_ms)))
+    });
     Ok((complete, incomplete))
 }
 
@@ -81,15 +93,66 @@ pub async fn read_manifest(store: &BackupStore, name: &str) -> Result<Manifest, 
     }
 }
 
-/// Reads every file of a backup, and checks its size and hash against the manifest.
+/// Reads every file of a backup, and checks its size and hash against the manifest. Also decrypts it, if the key is
+/// loaded.
 pub async fn run(store: &BackupStore, manifest: &Manifest, progress: &Progress) -> Result<(), Error> {
     progress.start_phase(manifest.total_bytes());
     for file in &manifest.files {
         progress.start_step("verifying", &file.name);
-        let mut source = store.read_raw(&manifest.name, file).await?;
+        let mut source = match store.has_key(&manifest.encrypted_with) {
+            true => store.read(manifest, file).await?,
+            false => store.read_raw(&manifest.name, file).await?,
+        };
         while let Some(chunk) = source.next_chunk().await? {
             progress.add_entries_and_bytes(0, chunk.len() as u64);
         }
     }
     Ok(())
+}
+
+/// Checks that every file of a backup exists with the size in its manifest, without reading any.
+pub async fn check_sizes(store: &BackupStore, manifest: &Manifest) -> Result<(), Error> {
+    for file in &manifest.files {
+        match store.size(&format!("{}/{}", manifest.name, file.name)).await? {
+            None => return Err(Error::corrupt(&file.name, "it is missing")),
+            Some(size) if size != file.bytes => return Err(Error::corrupt(&file.name, "its size has changed")),
+            Some(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// Verifies the backup `name` and the change log that follows it. A router without any backup key checks only the
+/// backup's checksums, and says so. One that has other keys fails, because it could not restore the backup.
+pub async fn with_change_log(store: &BackupStore, name: &str, progress: &Progress) -> Result<v1::BackupResult, Error> {
+    let manifest = read_manifest(store, name).await?;
+    run(store, &manifest, progress).await?;
+    let log = ChangeLog::new(store, &manifest.cluster_id);
+    let found = async {
+        store.check_key(&manifest)?;
+        Replay::find_corruption(log, &manifest, progress).await
+    };
+    let mut result = v1::BackupResult { backup: Some(manifest.to_proto()), ..v1::BackupResult::default() };
+    match found.await {
+        Ok(None) => result.decrypted = !manifest.encrypted_with.is_empty(),
+        Ok(Some(LogCorruption { file, complete_through_ms })) => {
+            let complete_through = dnc_clock::format_rfc3339(complete_through_ms);
+            let is_newest = backups_of(store, &manifest.cluster_id).await?.first() == Some(&manifest);
+            if file.is_some() || is_newest {
+                return Err(Error::ChangeLogCorrupt { file, complete_through });
+            }
+            result.decrypted = !manifest.encrypted_with.is_empty();
+            result.diagnostics.push(reason!("change_log_gap").message(format!(
+                "the change log continues this backup only through {complete_through}; later changes need a newer backup"
+            )));
+        }
+        Err(Error::MissingKey(key)) if store.encryption_key_name().is_empty() => {
+            result.diagnostics.push(reason!("backup_not_decrypted", key).message(format!(
+                "the checksums match, but this router does not have key {key}, so what it encrypts was NOT decrypted \
+                 and the change log was not verified; a restore needs that key"
+            )));
+        }
+        Err(error) => return Err(error),
+    }
+    Ok(v1::BackupResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result })
 }

@@ -60,7 +60,7 @@ pub fn describe_reason(name: &str) -> &str {
         "not_covered" => "no current subscription or list covered its area code",
         "stale" => "a required list was too old",
         "unavailable" => "a part of the system was unavailable",
-        "restored" => "the system had been restored from a backup that was not confirmed yet",
+        "restored" => "the system had been restored or recovered, and that was not confirmed yet",
         "outside_hours" => "it was outside the calling hours",
         "no_consent" => "the consent that the call needed was not on record",
         other => other,

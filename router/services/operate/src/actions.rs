@@ -115,10 +115,14 @@ impl ClusterAdmin {
         }
         let snapshot = reports.snapshot();
         let desired = desired(&snapshot)?;
-        if catalog.rebalance.plan.is_some() {
-            return Err(ChangeError::Rejected(CatalogRejection::PlanInProgress).into());
-        }
-        let moves = feasible_forecast(&snapshot, &desired)?.moves;
+        let moves = match desired.modes.as_slice() {
+            // A node without replicas needs no plan, so neither a running plan nor another node's replicas block it.
+            [(node, _)] if snapshot.is_idle(*node) => Vec::new(),
+            _ if catalog.rebalance.plan.is_some() => {
+                return Err(ChangeError::Rejected(CatalogRejection::PlanInProgress).into());
+            }
+            _ => feasible_forecast(&snapshot, &desired)?.moves,
+        };
         for (node, mode) in &desired.modes {
             self.set_mode(*node, *mode, deadline).await?;
         }

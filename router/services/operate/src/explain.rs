@@ -12,7 +12,9 @@ use dnc_core::ids::{NodeId, Position, ShardId};
 use dnc_core::moving::step::{self, MoveBlocker, MoveStep, MoveTarget};
 use dnc_proto::{internal as wire, v1};
 
-use super::health::{self, Severity, format_shards};
+use super::advice::{Command, offer};
+use super::health::{Severity, format_shards};
+use super::node_health;
 use super::snapshot::{ClusterSnapshot, ReplicaHealth, ShardStatus};
 
 /// Explains a shard's state. Returns `None` if there is no such shard.
@@ -50,7 +52,7 @@ pub fn shard(snapshot: &ClusterSnapshot, id: ShardId) -> Option<v1::Explanation>
     if let (Some(replica_move), Some(plan)) = (replica_move, plan) {
         let (description, hint) = describe_move(snapshot, shard, replica_move, plan.adopted_revision, plan.cancelled);
         details.push(description);
-        advice.extend(hint.map(str::to_owned));
+        advice.extend(hint);
     }
     let nodes = snapshot.catalog.hosts(id).into_iter().filter_map(|node| snapshot.catalog.nodes.get(&node));
     advice.extend(nodes.flat_map(|node| urgent_advice(snapshot, node)));
@@ -98,7 +100,7 @@ pub fn node(snapshot: &ClusterSnapshot, id: NodeId) -> Option<v1::Explanation> {
             details.push(format!("{} replicas still to move to it: {}", incoming.len(), format_shards(&incoming)));
         }
     }
-    let problems = health::node_problems(snapshot, record);
+    let problems = node_health::problems(snapshot, record);
     details.extend(problems.iter().map(|problem| problem.diagnostic.to_string()));
     let advice = problems.into_iter().map(|problem| problem.advice).collect();
     Some(v1::Explanation { subject: format!("node {id}"), state, details, advice })
@@ -106,7 +108,7 @@ pub fn node(snapshot: &ClusterSnapshot, id: NodeId) -> Option<v1::Explanation> {
 
 /// Returns the advice for a node's problems that can affect its shards, which excludes notices.
 fn urgent_advice<'a>(snapshot: &'a ClusterSnapshot, node: &'a Node) -> impl Iterator<Item = String> + 'a {
-    let problems = health::node_problems(snapshot, node).into_iter();
+    let problems = node_health::problems(snapshot, node).into_iter();
     let urgent = problems.filter(|problem| problem.severity != Severity::Notice);
     urgent.map(|problem| format!("node {}: {}", node.id, problem.advice))
 }
@@ -131,7 +133,7 @@ fn describe_move(
     replica_move: &Move,
     plan_revision: u64,
     cancelled: bool,
-) -> (String, Option<&'static str>) {
+) -> (String, Option<String>) {
     let (to, from) = (replica_move.to, replica_move.from);
     let group = shard.leader.and_then(|leader| snapshot.replica(shard.id, leader)).and_then(group_state);
     let target = snapshot.replica(shard.id, to);
@@ -147,11 +149,11 @@ fn describe_move(
         MoveStep::Wait(MoveBlocker::Commit) => ("the move is waiting for a membership change to commit".into(), None),
         MoveStep::Wait(MoveBlocker::Start) if snapshot.report(to).is_err() => (
             format!("the move is waiting for node {to}, which is unreachable"),
-            Some("restart the target node, or run dnc cluster cancel and create a new plan"),
+            Some(format!("restart the target node, or {}", offer(snapshot, "cancel the plan", Command::Cancel))),
         ),
         MoveStep::Wait(MoveBlocker::Start) => (
             format!("the move is waiting for node {to} to start the new replica"),
-            Some("if this persists, check the target node's log"),
+            Some("if this persists, check the target node's log".into()),
         ),
         MoveStep::Wait(MoveBlocker::CatchUp) => {
             let lag = group.as_ref().map_or(0, |group| log_lag(group, to));
@@ -162,7 +164,10 @@ fn describe_move(
         }
         MoveStep::Wait(MoveBlocker::UnexpectedVoters) => (
             "the shard's voters match neither the placement before the move nor the one after it".into(),
-            Some("the membership was changed outside the plan: run dnc cluster cancel, and report this as a bug"),
+            Some(format!(
+                "the membership was changed outside the plan, so report this as a bug; {}",
+                offer(snapshot, "cancel the plan", Command::Cancel)
+            )),
         ),
         MoveStep::AddLearner => {
             (format!("the move is queued or starting: node {to} will receive the log as a learner"), None)
@@ -289,6 +294,6 @@ mod tests {
         assert_eq!(node(&snapshot, 9), None);
         let reports = FakeReports::healthy(&catalog).with_node_down(2);
         let explanation = node(&ClusterSnapshot::new(&catalog, &reports.nodes), 2).expect("an explanation");
-        assert!(explanation.advice[0].contains("dnc cluster replace 2"), "{:?}", explanation.advice);
+        assert!(explanation.advice[0].contains("first wait for the running plan"), "{:?}", explanation.advice);
     }
 }

@@ -43,14 +43,7 @@ pub struct Forecast {
 /// Computes the moves that the cluster needs after the `desired` changes. Treats a running plan as complete.
 pub fn plan_moves(snapshot: &ClusterSnapshot, desired: &NodeChanges) -> Result<Forecast, NoTargetError> {
     let catalog = snapshot.catalog;
-    let mut plan_nodes = plan::plan_nodes(catalog, &snapshot.unreachable_nodes());
-    for (node, mode) in &desired.modes {
-        for plan_node in plan_nodes.iter_mut().filter(|plan_node| plan_node.node == *node) {
-            plan_node.must_evacuate = true;
-            plan_node.ineligibility =
-                Some(if *mode == NodeMode::Lost { Ineligibility::Lost } else { Ineligibility::Draining });
-        }
-    }
+    let plan_nodes = plan_nodes_after(snapshot, desired);
     let running_plan = catalog.rebalance.plan.as_ref().filter(|plan| !plan.cancelled);
     let before = plan::apply_moves(&catalog.replica_slots(), running_plan.map_or(&[], |plan| &plan.remaining));
     let moves = match desired.replacement {
@@ -63,6 +56,30 @@ pub fn plan_moves(snapshot: &ClusterSnapshot, desired: &NodeChanges) -> Result<F
         }
     };
     Ok(Forecast { before, plan_nodes, moves })
+}
+
+/// Returns whether some node can take each replica that must move after the `desired` changes. Ignores a running plan.
+pub fn has_targets(snapshot: &ClusterSnapshot, desired: &NodeChanges) -> bool {
+    let (slots, plan_nodes) = (snapshot.catalog.replica_slots(), plan_nodes_after(snapshot, desired));
+    let staying: BTreeSet<NodeId> =
+        plan_nodes.iter().filter(|plan_node| !plan_node.must_evacuate).map(|plan_node| plan_node.node).collect();
+    slots.iter().all(|nodes| {
+        let is_target = |plan_node: &&PlanNode| plan_node.ineligibility.is_none() && !nodes.contains(&plan_node.node);
+        nodes.iter().filter(|node| !staying.contains(node)).count() <= plan_nodes.iter().filter(is_target).count()
+    })
+}
+
+/// Returns the planner's view of the nodes after the `desired` changes.
+fn plan_nodes_after(snapshot: &ClusterSnapshot, desired: &NodeChanges) -> Vec<PlanNode> {
+    let mut plan_nodes = plan::plan_nodes(snapshot.catalog, &snapshot.unreachable_nodes());
+    for (node, mode) in &desired.modes {
+        for plan_node in plan_nodes.iter_mut().filter(|plan_node| plan_node.node == *node) {
+            plan_node.must_evacuate = true;
+            plan_node.ineligibility =
+                Some(if *mode == NodeMode::Lost { Ineligibility::Lost } else { Ineligibility::Draining });
+        }
+    }
+    plan_nodes
 }
 
 /// Returns a move from `old` to `new` for each shard that `old` has and `new` does not.

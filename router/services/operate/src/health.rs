@@ -4,11 +4,12 @@
 //! active list versions. A pending task, such as a drained or empty node, is only a notice.
 //! A *vacant* replica slot has been empty since its shard was recovered without a quorum.
 
-use dnc_core::catalog::{Node, NodeMode, PredecessorEvidence, RepairState};
-use dnc_core::ids::{NodeId, ShardId};
+use dnc_core::ids::ShardId;
 use dnc_diagnostic::{Diagnostic, reason};
 
-use super::snapshot::{ClusterSnapshot, ReplicaHealth, ShardStatus};
+use super::advice::{Command, offer};
+use super::snapshot::{ClusterSnapshot, ShardStatus};
+use super::{node_health, progress};
 
 /// The maximum number of shard IDs listed in a message.
 const MAX_LISTED_SHARDS: usize = 5;
@@ -41,12 +42,11 @@ pub fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         return vec![shards_not_placed(snapshot)];
     }
     let mut problems: Vec<Problem> = shard_problems(snapshot);
-    problems.extend(restore_in_progress(snapshot));
-    problems.extend(awaiting_restore(snapshot));
-    problems.extend(restore_unconfirmed(snapshot));
+    problems.extend(super::restores::problems(snapshot.catalog));
     for node in snapshot.catalog.nodes.values() {
-        problems.extend(node_problems(snapshot, node));
+        problems.extend(node_health::problems(snapshot, node));
     }
+    problems.extend(stalled_plan(snapshot));
     problems.sort_by_key(|problem| problem.severity);
     problems
 }
@@ -89,58 +89,6 @@ pub fn router_not_ready() -> Problem {
         diagnostic: reason!("not_ready").message("this router is not ready: it may return UNKNOWN and reject imports"),
         advice: "wait a few seconds; if this persists, its log says why".into(),
     }
-}
-
-/// Reports an unfinished restore, whether it is still running or was interrupted.
-fn restore_in_progress(snapshot: &ClusterSnapshot) -> Option<Problem> {
-    snapshot.catalog.restoring.as_ref()?;
-    Some(Problem {
-        severity: Severity::Down,
-        diagnostic: reason!("restore_in_progress").message(
-            "a backup is being restored: until the restore finishes, no check returns CLEAR and only new opt-outs \
-            are accepted",
-        ),
-        advice: "wait for the restore; if it was interrupted, run the same command again: dnc backup restore".into(),
-    })
-}
-
-/// Reports a new cluster that replaces another one and has not been restored from its backup yet.
-fn awaiting_restore(snapshot: &ClusterSnapshot) -> Option<Problem> {
-    let (predecessor, clue) =
-        snapshot.catalog.predecessors.awaited.first_key_value().filter(|_| snapshot.catalog.restoring.is_none())?;
-    let evidence = match clue {
-        PredecessorEvidence::Archive => "the audit archive belongs to",
-        PredecessorEvidence::ExpectedId => "a router's expected_cluster_id names",
-    };
-    Some(Problem {
-        severity: Severity::Down,
-        diagnostic: reason!("awaiting_restore", cluster_id = format!("{predecessor:032x}")).message(format!(
-            "{evidence} cluster {predecessor:032x}, whose opt-outs are missing here: unlisted numbers are UNKNOWN, and no backups \
-             are made"
-        )),
-        advice:
-            "restore it: dnc backup restore LOCATION --latest --with-keys; or, if this cluster does not need its data: dnc backup \
-            start-fresh"
-                .into(),
-    })
-}
-
-/// Reports a restored cluster until an operator confirms that the changes since the backup were re-entered.
-fn restore_unconfirmed(snapshot: &ClusterSnapshot) -> Option<Problem> {
-    let restored = snapshot.catalog.restored.as_ref().filter(|restored| restored.unconfirmed)?;
-    let since = restored.details.as_ref().map(|details| dnc_clock::format_rfc3339(details.complete_through_ms));
-    Some(Problem {
-        severity: Severity::Down,
-        diagnostic: reason!("restore_unconfirmed", since = since.clone().unwrap_or_default()).message(format!(
-            "the cluster was restored from backup {}, and later opt-outs may be missing: unlisted numbers are UNKNOWN",
-            restored.backup_id()
-        )),
-        advice: format!(
-            "re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since {} (see \
-             docs/backup.md), then run: dnc backup confirm",
-            since.as_deref().unwrap_or("the backup")
-        ),
-    })
 }
 
 /// Reports shards that have no quorum, are under-replicated after a recovery, or have a quorum but no leader.
@@ -190,141 +138,20 @@ fn shard_problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
 pub const DISK_ADVICE: &str =
     "free up disk space or replace the disk; writes resume automatically several seconds after it is healthy";
 
-pub fn node_problems(snapshot: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
-    let id = node.id;
-    let shards_in_state = |state: ReplicaHealth| -> Vec<ShardId> {
-        snapshot.replicas_on(id).filter(|(_, actual)| *actual == state).map(|(shard, _)| shard.id).collect()
-    };
-    let replicas = snapshot.replicas_on(id).count();
-    let problem = |severity, diagnostic: Diagnostic, advice: String| Problem { severity, diagnostic, advice };
-    let mut problems = Vec::new();
-    if let Err(error) = snapshot.report(id) {
-        problems.push(node_unreachable(snapshot, node, replicas, error));
-    }
-    if let Some(error) = snapshot.disk_error(id) {
-        let diagnostic = reason!("node_read_only", node = id)
-            .message(format!("node {id} is read-only and cannot lead: {error}; it still serves checks"));
-        problems.push(problem(Severity::Degraded, diagnostic, DISK_ADVICE.into()));
-    }
-    problems.extend(repair_problem(snapshot, id));
-    let missing = shards_in_state(ReplicaHealth::NotRunning);
-    if !missing.is_empty() {
-        let diagnostic = reason!("replicas_not_running", node = id)
-            .message(format!("node {id} is not running its replicas of {}", format_shards(&missing)));
-        let advice =
-            format!("check its log; if its disk is damaged, stop the node and replace it: dnc cluster replace {id}");
-        problems.push(problem(Severity::Degraded, diagnostic, advice));
-    }
-    let loading = shards_in_state(ReplicaHealth::Loading);
-    if !loading.is_empty() {
-        let diagnostic = reason!("lists_loading", node = id)
-            .message(format!("node {id} has not loaded the active lists of {} into memory", format_shards(&loading)));
-        let advice =
-            "wait while it loads them from disk or from its peers; the other replicas serve checks in the meantime"
-                .into();
-        problems.push(problem(Severity::Degraded, diagnostic, advice));
-    }
-    problems.extend(mode_problem(snapshot, id, replicas));
-    problems
-}
-
-/// Reports the repair state of a node that found corrupt data or was abandoned in a recovery.
-fn repair_problem(snapshot: &ClusterSnapshot, id: NodeId) -> Option<Problem> {
-    let (diagnostic, advice) = match snapshot.catalog.rebalance.repairs.get(&id)? {
-        RepairState::Granted if snapshot.catalog.recoveries.is_declared_lost(id) => (
-            reason!("node_lost", node = id)
-                .message(format!("node {id} was abandoned when its shards were recovered without it")),
-            "wait for its replicas to be rebuilt automatically; if no plan is running, add nodes; if the node \
-             comes back, it joins with a new ID and without its data"
-                .into(),
+/// Reports a plan that waits for a target node. A repair that it delays is reported separately, as degraded.
+fn stalled_plan(snapshot: &ClusterSnapshot) -> Option<Problem> {
+    let nodes = Vec::from_iter(progress::unavailable_targets(snapshot));
+    let first = nodes.first()?;
+    Some(Problem {
+        severity: Severity::Notice,
+        diagnostic: reason!("plan_stalled", nodes)
+            .message(format!("the running plan is stalled: its target, node {first}, is unreachable or cannot write")),
+        advice: format!(
+            "bring that node back, or wait for the plan to be canceled automatically, or {}; the replicas of lost \
+             nodes are then rebuilt on the remaining nodes",
+            offer(snapshot, "cancel it now", Command::Cancel)
         ),
-        RepairState::Waiting => (
-            reason!("repair_waiting", node = id)
-                .message(format!("node {id} found corrupt data and is waiting for approval to discard it")),
-            "bring back any nodes that are down; approval is automatic once no other node is being replaced, no \
-             plan is running, and each of its shards has a quorum of intact replicas without it"
-                .into(),
-        ),
-        RepairState::Granted => (
-            reason!("repair_in_progress", node = id)
-                .message(format!("node {id} found corrupt data and is discarding it")),
-            format!(
-                "wait for it to rejoin automatically with a new ID; if it does not, restart it, or rebuild its \
-                 replicas on another node: dnc cluster replace {id}"
-            ),
-        ),
-        RepairState::ReplacedBy(successor) => (
-            reason!("repair_in_progress", node = id)
-                .message(format!("node {id} discarded its corrupt data and rejoined as node {successor}")),
-            format!("wait for its replicas to be rebuilt there; if no plan is running, run: dnc cluster replace {id}"),
-        ),
-    };
-    Some(Problem { severity: Severity::Degraded, diagnostic, advice })
-}
-
-/// Reports a node that does not respond. This is only a notice if the node has no replicas.
-fn node_unreachable(snapshot: &ClusterSnapshot, node: &Node, replicas: usize, error: &str) -> Problem {
-    let id = node.id;
-    let severity = if replicas > 0 { Severity::Degraded } else { Severity::Notice };
-    let diagnostic = match replicas {
-        0 => reason!("node_unreachable", node = id)
-            .message(format!("node {id} is unreachable ({error}); it has no replicas")),
-        _ => reason!("node_unreachable", node = id, replicas)
-            .message(format!("node {id} is unreachable ({error}); it has {replicas} replicas")),
-    };
-    let advice = match snapshot.catalog.node_mode(id) {
-        NodeMode::Lost if replicas > 0 => {
-            "its replicas are being rebuilt on other nodes; follow the progress: dnc cluster history".into()
-        }
-        NodeMode::Lost => format!("dnc cluster decommission {id}"),
-        _ if !node.has_addresses() => {
-            format!(
-                "it lost its data directory, and a new node now has its address; replace it: dnc cluster replace {id}"
-            )
-        }
-        _ if replicas == 0 => format!("restart it, or remove it permanently: dnc cluster decommission {id}"),
-        _ => format!(
-            "restart it at {}; if its data is lost, rebuild its replicas: dnc cluster replace {id}",
-            node.addresses.service
-        ),
-    };
-    Problem { severity, diagnostic, advice }
-}
-
-/// Reports a node that an operator has not finished adding, draining or replacing.
-fn mode_problem(snapshot: &ClusterSnapshot, id: NodeId, replicas: usize) -> Option<Problem> {
-    let mode = snapshot.catalog.node_mode(id);
-    let plan = snapshot.catalog.rebalance.plan.as_ref();
-    let has_outgoing_moves =
-        plan.is_some_and(|plan| !plan.cancelled && plan.remaining.iter().any(|replica_move| replica_move.from == id));
-    let notice =
-        |diagnostic: Diagnostic, advice: String| Some(Problem { severity: Severity::Notice, diagnostic, advice });
-    match mode {
-        NodeMode::Serving if plan.is_none() && snapshot.is_idle(id) && snapshot.report(id).is_ok() => notice(
-            reason!("node_empty", node = id).message(format!("node {id} has no replicas")),
-            "rebalance the cluster: dnc cluster plan, then dnc cluster apply".into(),
-        ),
-        NodeMode::Serving => None,
-        NodeMode::Draining | NodeMode::Lost if replicas > 0 && !has_outgoing_moves && plan.is_none() => Some(Problem {
-            severity: if mode == NodeMode::Lost { Severity::Degraded } else { Severity::Notice },
-            diagnostic: reason!("drain_stalled", node = id)
-                .message(format!("node {id} still has {replicas} replicas to move off, but no plan is running")),
-            advice: format!(
-                "move them: dnc cluster apply; or return the node to service: dnc cluster recommission {id}"
-            ),
-        }),
-        NodeMode::Draining if snapshot.is_idle(id) => notice(
-            reason!("node_drained", node = id).message(format!("node {id} is drained and has no replicas")),
-            format!(
-                "stop it and run dnc cluster decommission {id}, or return it to service: dnc cluster recommission {id}"
-            ),
-        ),
-        NodeMode::Lost if snapshot.is_idle(id) && snapshot.report(id).is_ok() => notice(
-            reason!("node_lost", node = id).message(format!("node {id} is marked as lost and has no replicas")),
-            format!("dnc cluster decommission {id}"),
-        ),
-        NodeMode::Draining | NodeMode::Lost => None,
-    }
+    })
 }
 
 // === impl Severity ===
@@ -342,7 +169,7 @@ impl Severity {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::catalog::{Catalog, Change, LastIds, RestoreRecord};
+    use dnc_core::catalog::{Catalog, Change, LastIds, NodeMode, RestoreRecord};
     use dnc_core::ids::RequestId;
 
     use super::super::fixture::{FakeReports, apply_change, four_node_catalog};
@@ -448,7 +275,7 @@ mod tests {
         assert_problem(&problems, Severity::Degraded, "node 3 found corrupt data and is discarding it", "replace 3");
         apply_change(&mut catalog, Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 });
         let (_, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3));
-        assert_problem(&problems, Severity::Degraded, "rejoined as node 4", "rebuilt there");
+        assert_problem(&problems, Severity::Degraded, "rejoined as node 4", "replace 3");
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! with the state that each node reports.
 //!
 //! - [`health`] lists the problems of nodes and shards, and [`explain`] describes a single shard or node.
+//! - [`advice`] ensures that their advice names only commands that the cluster would accept.
 //! - [`forecast`] computes a plan's moves and their cost, and [`progress`] tracks a running plan.
 //! - [`recover`] handles shards that have permanently lost their quorum.
 //! - [`voters`] diagnoses the members of the meta group, the Raft group that stores the catalog.
@@ -11,6 +12,7 @@
 //! - [`actions`] changes node modes and submits plans, which the meta group executes.
 
 mod actions;
+mod advice;
 mod api;
 mod clocks;
 mod explain;
@@ -19,9 +21,11 @@ mod findings;
 mod fixture;
 mod forecast;
 mod health;
+mod node_health;
 mod overview;
 mod progress;
 mod recover;
+mod restores;
 mod snapshot;
 mod telemetry;
 #[cfg(test)]
@@ -95,6 +99,13 @@ pub enum Error {
     /// The current state of the node or cluster does not allow the operation.
     #[error("{0}; nothing was changed")]
     Precondition(String),
+    #[error(
+        "the audit archive belongs to cluster {0:032x}, which this one does not replace, so the restore was not confirmed; \
+         correct audit.place"
+    )]
+    ForeignArchive(u128),
+    #[error("the audit archive has not been opened, so the restore was not confirmed; see dnc audit status, and retry")]
+    ArchiveNotOpened,
     /// The catalog change was rejected or could not be confirmed.
     #[error(transparent)]
     Change(#[from] ChangeError),
@@ -122,9 +133,11 @@ impl Failure for Error {
     fn kind(&self) -> FailureKind {
         match self {
             Error::Invalid(_) => FailureKind::Invalid,
-            Error::NotReady => FailureKind::Unavailable,
+            Error::NotReady | Error::ArchiveNotOpened => FailureKind::Unavailable,
             Error::UnknownNode(_) | Error::UnknownShard(_) | Error::NoPlan => FailureKind::NotFound,
-            Error::NoTarget(_) | Error::NoQuorum(_) | Error::Precondition(_) => FailureKind::Precondition,
+            Error::NoTarget(_) | Error::NoQuorum(_) | Error::Precondition(_) | Error::ForeignArchive(_) => {
+                FailureKind::Precondition
+            }
             Error::Change(error) | Error::PlanNotStarted { cause: error, .. } => error.kind(),
         }
     }
@@ -160,8 +173,11 @@ impl ClusterAdmin {
             voters.as_ref().ok(),
         ));
         extra_problems.extend(clocks::unconfirmed_jump(&reports.metadata.catalog, now_ms()));
-        extra_problems
-            .extend((!is_router_ready && can_serve(&reports.metadata.catalog)).then(health::router_not_ready));
+        let CatalogSnapshot { catalog, fence, .. } = &*reports.metadata;
+        // The catalog's own fence is among its problems.
+        if !is_router_ready && can_serve(catalog) && catalog.fence().is_none() {
+            extra_problems.push(fence.map_or_else(health::router_not_ready, restores::fenced));
+        }
         let cluster_id = reports
             .metadata
             .catalog
@@ -169,9 +185,9 @@ impl ClusterAdmin {
             .as_ref()
             .map(|config| format!("{:032x}", config.cluster))
             .unwrap_or_default();
-        let snapshot = reports.snapshot();
+        let snapshot = reports.snapshot().with_voters(&voters);
         let zones = Zones::new(&snapshot, voters.as_ref().ok());
-        extra_problems.extend(zones.iter().flat_map(Zones::problems));
+        extra_problems.extend(zones.iter().flat_map(|zones| zones.problems(&snapshot)));
         let zone_tolerance = zones.as_ref().map(Zones::tolerance);
         v1::ClusterStatus {
             members,
@@ -249,8 +265,9 @@ impl ClusterAdmin {
     /// Explains the state of the request's subject (`what`): a shard, a node or a phone number's shard. Includes advice
     /// for the operator.
     pub async fn explain(&self, request: v1::ExplainRequest) -> Result<v1::Explanation, Error> {
-        let reports = self.poll_ready_cluster().await?;
-        let snapshot = reports.snapshot();
+        let (reports, voters) = tokio::join!(self.poll_ready_cluster(), self.cluster.voters());
+        let reports = reports?;
+        let snapshot = reports.snapshot().with_voters(&voters);
         match request.what {
             Some(What::Node(node)) => explain::node(&snapshot, node).ok_or(Error::UnknownNode(node)),
             Some(What::Shard(shard)) => explain::shard(&snapshot, ShardId(shard)).ok_or(Error::UnknownShard(shard)),
@@ -298,6 +315,8 @@ impl Diagnose for Error {
             Self::NoPlan => reason!("plan_not_found"),
             Self::NoTarget(..) => reason!("plan_impossible"),
             Self::NoQuorum(..) => reason!("no_quorum"),
+            Self::ForeignArchive(_) => reason!("other_audit_log"),
+            Self::ArchiveNotOpened => reason!("archive_unreachable"),
             Self::Precondition(..) => reason!("operation_not_possible"),
             Self::Change(error) => error.reason(),
             Self::PlanNotStarted { node, cause: error, .. } => {

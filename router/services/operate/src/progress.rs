@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use dnc_clock as clock;
 use dnc_core::catalog::{FinishedPlan, Move, Plan};
+use dnc_core::ids::NodeId;
 use dnc_proto::v1;
 
 use super::forecast::{expected_ms, sender_count};
@@ -36,8 +37,23 @@ pub fn estimate_remaining(done_ms: u64, remaining_ms: u64, elapsed_ms: u64) -> T
     TimeEstimate { ms: u64::try_from(ms).unwrap_or(u64::MAX), assumed: false }
 }
 
+/// Returns the targets that the running plan waits for because they are unreachable or cannot write. A canceled plan
+/// waits for none.
+pub fn unavailable_targets(snapshot: &ClusterSnapshot) -> BTreeSet<NodeId> {
+    let moves = snapshot.catalog.rebalance.plan.iter().filter(|plan| !plan.cancelled).flat_map(|plan| &plan.remaining);
+    let is_unavailable = |node: &NodeId| snapshot.report(*node).is_err() || snapshot.disk_error(*node).is_some();
+    moves.map(|replica_move| replica_move.to).filter(is_unavailable).collect()
+}
+
+/// Returns whether the running plan cannot finish as things are: a target is unavailable, or a shard has no quorum.
+pub fn is_stalled(snapshot: &ClusterSnapshot) -> bool {
+    let moves = snapshot.catalog.rebalance.plan.iter().flat_map(|plan| &plan.remaining);
+    let mut shards = moves.filter_map(|replica_move| snapshot.shard(replica_move.shard));
+    shards.any(|shard| shard.failures_tolerated().is_none()) || !unavailable_targets(snapshot).is_empty()
+}
+
 /// Returns the progress of a running plan. In the API, `why` is its reason, `made_at` its creation time and `left` the
-/// count of remaining moves. The state "carried out" means running.
+/// count of remaining moves. The state "carried out" means running, and neither stalled nor canceled.
 pub fn for_running_plan(plan: &Plan, snapshot: &ClusterSnapshot, now_ms: u64) -> v1::PlanProgress {
     let throttle = plan.info.throttle;
     let bytes_of = |replica_move: &Move| snapshot.shard(replica_move.shard).map_or(0, |shard| shard.bytes);
@@ -55,10 +71,13 @@ pub fn for_running_plan(plan: &Plan, snapshot: &ClusterSnapshot, now_ms: u64) ->
         u64::from(plan.done).saturating_mul(mean_ms).saturating_add(expected_ms(transferred, 0, throttle, senders));
     let estimate =
         estimate_remaining(done_ms, expected_ms(bytes_left, plan.remaining.len(), throttle, senders), elapsed_ms);
-    // There is no estimate for a canceled plan, which only finishes or rolls back its moves in progress, or while a
-    // target node is down, because it could return at any time.
-    let has_estimate =
-        !plan.cancelled && plan.remaining.iter().all(|replica_move| snapshot.report(replica_move.to).is_ok());
+    // There is no estimate for a canceled plan, which only finishes or rolls back its moves in progress, or for a
+    // stalled one, which could continue at any time.
+    let (state, has_estimate) = match (plan.cancelled, is_stalled(snapshot)) {
+        (true, _) => ("cancelling", false),
+        (false, true) => ("stalled", false),
+        (false, false) => ("carried out", true),
+    };
     v1::PlanProgress {
         plan_id: plan.id.to_string(),
         why: plan.info.reason.clone(),
@@ -72,7 +91,7 @@ pub fn for_running_plan(plan: &Plan, snapshot: &ClusterSnapshot, now_ms: u64) ->
         bytes_left,
         seconds_left: has_estimate.then(|| estimate.ms.div_ceil(1_000)),
         time_is_assumed: estimate.assumed && has_estimate,
-        state: if plan.cancelled { "cancelling" } else { "carried out" }.into(),
+        state: state.into(),
         ended_at: None,
     }
 }

@@ -18,6 +18,8 @@ pub struct ClusterSnapshot<'a> {
     pub catalog: &'a Catalog,
     /// The shards, indexed by shard ID.
     pub shards: Vec<ShardStatus>,
+    /// Whether the catalog can change. Assumed unless the voters were polled.
+    pub has_meta_quorum: bool,
     reports: BTreeMap<NodeId, Result<&'a wire::ReplicasResponse, &'a str>>,
     replicas: BTreeMap<(ShardId, NodeId), &'a wire::Replica>,
 }
@@ -73,9 +75,15 @@ impl<'a> ClusterSnapshot<'a> {
             let replicas = response.replicas.iter().filter(is_current);
             replicas.map(move |replica| ((ShardId(replica.shard), node), replica))
         });
-        let mut snapshot = Self { catalog, shards: Vec::new(), reports, replicas: replicas.collect() };
+        let mut snapshot =
+            Self { catalog, shards: Vec::new(), has_meta_quorum: true, reports, replicas: replicas.collect() };
         snapshot.shards = (0..catalog.shard_map.shards()).map(|shard| snapshot.shard_status(ShardId(shard))).collect();
         snapshot
+    }
+
+    /// Adds the result of polling the meta voters.
+    pub fn with_voters(self, voters: &Result<wire::VotersResponse, String>) -> Self {
+        Self { has_meta_quorum: voters.as_ref().is_ok_and(wire::VotersResponse::has_quorum), ..self }
     }
 
     /// Returns a node's report, or the reason that there is none.

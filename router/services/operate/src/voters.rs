@@ -13,6 +13,7 @@ use dnc_proto::v1;
 use tokio::time::Instant;
 use tracing::warn;
 
+use super::advice::RESTORE_META_QUORUM;
 use super::health::{DISK_ADVICE, Problem, Severity};
 use super::{ClusterAdmin, Error};
 
@@ -88,8 +89,7 @@ fn even_count_note(voters: u32) -> Vec<Diagnostic> {
 pub fn problems(response: &Result<VotersResponse, String>) -> Vec<Problem> {
     let no_quorum = quorum_problem(response);
     let Ok(response) = response else { return no_quorum.into_iter().collect() };
-    let per_voter =
-        response.voters.iter().filter_map(|voter| voter_problem(voter, &members_omitting(voter.voter, response)));
+    let per_voter = response.voters.iter().filter_map(|voter| voter_problem(voter, response));
     no_quorum
         .into_iter()
         .chain(per_voter)
@@ -138,15 +138,49 @@ fn unconfigured_voter(voter: u64, response: &VotersResponse) -> Option<Problem> 
         diagnostic: reason!("voter_not_configured", voter).message(format!(
             "meta voter {voter} is missing from the --voters list of {omitted_by}, so it is unreachable from there"
         )),
-        advice: format!(
-            "restart {omitted_by} with a list that includes it, or remove it from the group: dnc cluster \
-             remove-voter {voter}"
-        ),
+        advice: match can_remove(voter, response) {
+            true => format!(
+                "restart {omitted_by} with a list that includes it, or remove it from the group: dnc cluster \
+                 remove-voter {voter}"
+            ),
+            false => format!("restart {omitted_by} with a list that includes it"),
+        },
     })
 }
 
-/// Returns one voter's problem, if any. `omitted_by` lists the members whose `--voters` list omits it.
-fn voter_problem(report: &VoterSeen, omitted_by: &str) -> Option<Problem> {
+/// Whether the meta leader would remove `voter`: a majority of the other members must be voting and writable.
+fn can_remove(voter: u64, response: &VotersResponse) -> bool {
+    let others = || response.members().filter(|report| report.voter != voter);
+    let healthy = others().filter(|report| report.state() == VoterState::Votes && report.why.is_empty());
+    response.has_quorum() && healthy.count() > others().count() / 2
+}
+
+/// The advice for a running voter that is not a member yet. The meta leader adds it only if its `--voters` list and
+/// those of the members include each other.
+fn addition_advice(report: &VoterSeen, response: &VotersResponse) -> String {
+    let omitted_by = members_omitting(report.voter, response);
+    let voting = || response.members().filter(|member| member.state() == VoterState::Votes);
+    if !omitted_by.is_empty() {
+        format!("to add it, first restart {omitted_by}, one at a time, with a --voters list that includes it")
+    } else if voting().any(|member| member.configured.is_empty()) {
+        "to add it, first upgrade all voters".into()
+    } else if response.members().any(|member| !report.configured.contains(&member.voter)) {
+        "to add it, first restart it with a --voters list that includes all voters".into()
+    } else {
+        offer(response, "add it", &format!("add-voter {}", report.voter))
+    }
+}
+
+/// Names a `dnc cluster` subcommand only if the group has the quorum to accept it.
+fn offer(response: &VotersResponse, goal: &str, subcommand: &str) -> String {
+    match response.has_quorum() {
+        true => format!("{goal}: dnc cluster {subcommand}"),
+        false => format!("to {goal}, first {RESTORE_META_QUORUM}"),
+    }
+}
+
+/// Returns one voter's problem, if any.
+fn voter_problem(report: &VoterSeen, response: &VotersResponse) -> Option<Problem> {
     let VoterSeen { voter, address, why: error, .. } = report;
     let mut severity = Severity::Degraded;
     let (diagnostic, advice) = match report.state() {
@@ -166,20 +200,14 @@ fn voter_problem(report: &VoterSeen, omitted_by: &str) -> Option<Problem> {
         VoterState::Lost => (
             reason!("voter_lost", voter)
                 .message(format!("meta voter {voter} lost its data directory and is not participating")),
-            format!("replace it: dnc cluster replace-voter {voter}"),
+            offer(response, "replace it", &format!("replace-voter {voter}")),
         ),
         VoterState::New => {
             severity = Severity::Notice;
-            let restart = match omitted_by {
-                "" => String::new(),
-                omitted_by => {
-                    format!("restart {omitted_by}, one at a time, with a --voters list that includes it; then ")
-                }
-            };
             (
                 reason!("voter_not_added", voter)
                     .message(format!("meta voter {voter} is running but has not been added to the group")),
-                format!("{restart}add it: dnc cluster add-voter {voter}"),
+                addition_advice(report, response),
             )
         }
         VoterState::Outside => {
@@ -188,17 +216,15 @@ fn voter_problem(report: &VoterSeen, omitted_by: &str) -> Option<Problem> {
                 reason!("voter_not_member", voter).message(format!(
                     "meta voter {voter} is in the --voters lists but is not a member of the group ({error})"
                 )),
-                format!(
-                    "remove it from the lists, or start it with an empty data directory and run: dnc cluster \
-                     add-voter {voter}"
-                ),
+                "remove it from the lists, or start it with an empty data directory; the status then shows how to add it"
+                    .to_owned(),
             )
         }
         VoterState::Silent | VoterState::Unspecified => (
             reason!("voter_unreachable", voter).message(format!("meta voter {voter} is unreachable ({error})")),
             format!(
-                "restart it at {address}; if its data is lost or corrupt, start it with an empty data directory \
-                 and run: dnc cluster replace-voter {voter}"
+                "restart it at {address}; if its data is lost or corrupt, start it with an empty data directory; \
+                 the status then shows how to replace it"
             ),
         ),
     };
@@ -245,7 +271,7 @@ mod tests {
         let (_, admin) = cluster_with_voters([Votes, Votes, Silent]);
         assert!(
             voter_advice(&admin).await[0]
-                .contains("start it with an empty data directory and run: dnc cluster replace-voter 3")
+                .contains("start it with an empty data directory; the status then shows how to replace it")
         );
         for (voter, kind) in
             [(1, FailureKind::Precondition), (3, FailureKind::Precondition), (4, FailureKind::NotFound)]
@@ -254,6 +280,15 @@ mod tests {
                 admin.replace_voter(v1::ReplaceVoterRequest { voter }).await.expect_err("the replacement should fail");
             assert_eq!(error.kind(), kind, "{error}");
         }
+    }
+
+    #[tokio::test]
+    async fn removal_is_not_advised_if_the_remaining_voters_would_have_no_quorum() {
+        use VoterState::{Silent, Votes};
+        let (fake, admin) = cluster_with_voters([Votes, Votes, Silent]);
+        fake.set_configured_voters(&[1, 3]);
+        let advice = voter_advice(&admin).await;
+        assert!(advice.len() == 2 && !advice.concat().contains("remove-voter"), "{advice:?}");
     }
 
     #[tokio::test]
@@ -294,7 +329,7 @@ mod tests {
         use VoterState::{New, Votes};
         let (fake, admin) = cluster_with_voters([Votes, Votes, New]);
         fake.set_configured_voters(&[1, 2]);
-        let restart = "restart voters 1, 2, one at a time, with a --voters list that includes it; then add it";
+        let restart = "to add it, first restart voters 1, 2, one at a time, with a --voters list that includes it";
         assert!(voter_advice(&admin).await[0].starts_with(restart));
         fake.set_voter_states([Votes; 3]);
         fake.set_configured_voters(&[1, 3]);

@@ -10,6 +10,7 @@ use dnc_diagnostic::reason;
 use dnc_proto::internal::{VoterState, VotersResponse};
 use dnc_proto::v1;
 
+use super::advice::{Command, offer};
 use super::health::{Problem, Severity, format_shards};
 use super::overview::to_u32;
 use super::snapshot::ClusterSnapshot;
@@ -96,7 +97,7 @@ impl<'a> Zones<'a> {
     }
 
     /// Returns placement problems only. Processes that are down are reported separately.
-    pub fn problems(&self) -> Vec<Problem> {
+    pub fn problems(&self, snapshot: &ClusterSnapshot) -> Vec<Problem> {
         let crowded: Vec<_> =
             self.shards.iter().map(|(id, members)| (*id, members.crowded_zones(self.names.len()))).collect();
         let zones: BTreeSet<&str> = crowded.iter().flat_map(|(_, zones)| zones).copied().collect();
@@ -109,10 +110,11 @@ impl<'a> Zones<'a> {
                     "zone {zone:?} has too many replicas of {}: losing it would lose the quorum",
                     format_shards(&shards)
                 )),
-                advice:
+                advice: format!(
                     "bring back the nodes of the other zones, or add nodes there; if no plan starts, as after a canceled \
-                    one, run: dnc cluster apply"
-                        .into(),
+                     one, {}",
+                    offer(snapshot, "start one", Command::Apply)
+                ),
             }
         });
         let voter_problems =
@@ -155,9 +157,10 @@ mod tests {
         let voter =
             |zone: &str| VoterSeen { zone: zone.into(), state: VoterState::Votes.into(), ..VoterSeen::default() };
         let voters = VotersResponse { voters: voters.map(voter).into(), ..VotersResponse::default() };
-        let zones = Zones::new(&ClusterSnapshot::new(catalog, &reports.nodes), Some(&voters))?;
+        let snapshot = ClusterSnapshot::new(catalog, &reports.nodes);
+        let zones = Zones::new(&snapshot, Some(&voters))?;
         let tolerance = zones.tolerance();
-        Some((tolerance.critical_zones, tolerance.includes_voters, zones.problems().len()))
+        Some((tolerance.critical_zones, tolerance.includes_voters, zones.problems(&snapshot).len()))
     }
 
     #[test]

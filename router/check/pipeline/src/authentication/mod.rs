@@ -37,6 +37,9 @@ use self::session::{SessionData, TenantChoice, Validity};
 use self::warnings::AuthWarnings;
 use crate::{AuthSettings, RequestHead, telemetry};
 
+/// The retry delay for a client whose key or tenant a restore may still bring.
+pub(crate) const RESTORE_RETRY_DELAY: Duration = Duration::from_secs(1);
+
 /// Whether clients must authenticate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -85,6 +88,9 @@ pub enum AuthError {
     InvalidToken(#[from] TokenError),
     #[error("this router has not loaded the API keys yet; retry shortly")]
     NotReady,
+    /// The key, or the token's tenant, is not in the catalog, but a restore may still bring it.
+    #[error("this credential is unknown, but the cluster's restore from a backup is not finished; retry later")]
+    AwaitingRestore,
     #[error("this endpoint declares no permission, so no API key can access it")]
     UndeclaredEndpoint,
     /// The client's role lacks the required permission.
@@ -214,7 +220,11 @@ impl Authentication {
             return Ok(self.new_session(snapshot, Principal::admin("admin_key_file"), Validity::default(), None, None));
         }
         let cluster_key = snapshot.catalog.hmac_key().ok_or(AuthError::NotReady)?;
-        let record = snapshot.catalog.keys.find(&key, &cluster_key).ok_or(AuthError::UnknownKey)?;
+        let record = snapshot.catalog.keys.find(&key, &cluster_key).ok_or_else(|| {
+            // Keys are restored last, and can still be restored until the restore is confirmed.
+            let may_be_restored = snapshot.expects_restore() || snapshot.catalog.is_restore_unconfirmed();
+            if may_be_restored { AuthError::AwaitingRestore } else { AuthError::UnknownKey }
+        })?;
         if !record.is_active(now_ms()) {
             return Err(AuthError::Expired);
         }
@@ -230,7 +240,10 @@ impl Authentication {
         requested_tenant: Option<&[u8]>,
     ) -> Result<Session, AuthError> {
         let token = tokens.verify(token, now_ms())?;
-        let tenant = token.tenants.choose(&snapshot.catalog, requested_tenant)?;
+        let tenant = token.tenants.choose(&snapshot.catalog, requested_tenant).map_err(|error| match error {
+            TokenError::UnknownTenant if snapshot.expects_restore() => AuthError::AwaitingRestore,
+            other => other.into(),
+        })?;
         let name = masked_account(&token.subject, log_key(&snapshot.catalog)).into_owned();
         let choice = token.tenants.depends_on_request().then(|| TenantChoice::new(snapshot, requested_tenant));
         let validity =
@@ -286,7 +299,7 @@ impl AuthError {
             AuthError::UnknownKey => "unknown_key",
             AuthError::Expired | AuthError::ExpiredInFlight => "ended_key",
             AuthError::InvalidToken(_) => "bad_token",
-            AuthError::NotReady => "not_ready",
+            AuthError::NotReady | AuthError::AwaitingRestore => "not_ready",
             AuthError::UndeclaredEndpoint | AuthError::Denied(_) | AuthError::NotClusterWide => "permission",
             AuthError::OtherTenant => "tenant",
             AuthError::RateLimited(_) => "limit",
@@ -307,9 +320,10 @@ impl Failure for AuthError {
                 | TokenError::NoTenant
                 | TokenError::SeveralTenants,
             ) => FailureKind::Forbidden,
-            AuthError::InvalidToken(TokenError::NotReady) | AuthError::NotReady | AuthError::ExpiredInFlight => {
-                FailureKind::Unavailable
-            }
+            AuthError::InvalidToken(TokenError::NotReady)
+            | AuthError::NotReady
+            | AuthError::AwaitingRestore
+            | AuthError::ExpiredInFlight => FailureKind::Unavailable,
             AuthError::InvalidToken(_) => FailureKind::Unauthenticated,
             AuthError::UndeclaredEndpoint
             | AuthError::Denied(_)
@@ -320,7 +334,11 @@ impl Failure for AuthError {
     }
 
     fn retry_after(&self) -> Option<Duration> {
-        if let AuthError::RateLimited(wait) = self { Some(*wait) } else { None }
+        match self {
+            AuthError::RateLimited(wait) => Some(*wait),
+            AuthError::AwaitingRestore => Some(RESTORE_RETRY_DELAY),
+            _ => None,
+        }
     }
 }
 
@@ -333,6 +351,7 @@ impl Diagnose for AuthError {
             Self::ExpiredInFlight => reason!("key_expired_in_flight"),
             Self::InvalidToken(..) => reason!("invalid_token"),
             Self::NotReady => reason!("not_ready"),
+            Self::AwaitingRestore => reason!("restore_pending"),
             Self::UndeclaredEndpoint | Self::Denied(..) => reason!("permission_denied"),
             Self::OtherTenant => reason!("other_tenant"),
             Self::NotClusterWide => reason!("cluster_key_required"),

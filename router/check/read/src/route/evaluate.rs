@@ -228,10 +228,15 @@ impl EvaluationsBuilder {
                     _ => unkeyed.push(bitmap),
                 }
             }
+            // The cache key has no shard, so the numbers of an unconfirmed shard must not share an evaluation.
+            let is_unconfirmed = !view.unconfirmed_shards.is_empty()
+                && read.numbers_from(0).next().is_some_and(|(number, _)| view.is_shard_unconfirmed(number));
             // For most shards, this one test covers all numbers.
-            let all_cacheable = shard_findings.per_number.is_empty() && unkeyed.is_empty() && view.rules.is_empty();
+            let all_cacheable =
+                shard_findings.per_number.is_empty() && unkeyed.is_empty() && view.rules.is_empty() && !is_unconfirmed;
             let is_uncacheable = |offset, position: usize| {
-                shard_findings.per_number.contains_key(&offset)
+                is_unconfirmed
+                    || shard_findings.per_number.contains_key(&offset)
                     || unkeyed.iter().any(|bitmap| bitmap.get(offset))
                     || has_rule.get(position) == Some(&true)
             };

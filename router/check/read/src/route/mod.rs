@@ -146,7 +146,8 @@ impl ShardClient {
     /// Evaluates numbers for one call scope, all against the same view.
     ///
     /// Never fails: a number without a result by the deadline is UNKNOWN. All numbers are UNKNOWN if this release is
-    /// too old for the cluster's feature level, because a feature that it does not know could list them.
+    /// too old for the cluster's feature level, because a feature that it does not know could list them. They are
+    /// also UNKNOWN while this router is fenced.
     pub async fn check(
         &self,
         numbers: &[PhoneNumber],
@@ -192,7 +193,7 @@ impl ShardClient {
         loop {
             // The queries and their evaluation must use the same catalog.
             let snapshot = self.snapshot();
-            if snapshot.too_old.is_some() {
+            if snapshot.too_old.is_some() || snapshot.fence.is_some() {
                 return self.evaluate_all(numbers.len(), scope, &snapshot.view, &[]);
             }
             let by_shard = ShardGroups::new(numbers, snapshot.catalog.shard_map.shards());

@@ -22,8 +22,8 @@ const FIXES = [
   [/^key_/, 'Go to API keys', '#/keys'],
   [/^tenant_/, 'Go to Tenants', '#/tenants'],
   [/^closure_/, 'Go to Calling hours', '#/hours'],
-  [/backup/, 'Go to Backups', '#/backups'],
-  [/^(cluster_|certificate|archive_|audit_)/, 'Go to Operations', '#/operations'],
+  [/backup|^changes_not_restored|^replaced_cluster/, 'Go to Backups', '#/backups'],
+  [/^(cluster_|certificate|archive_|audit_|recovery_)/, 'Go to Operations', '#/operations'],
 ];
 
 const isAboutList = (/** @type {Api.Finding} */ it) =>

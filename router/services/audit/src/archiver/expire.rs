@@ -26,7 +26,9 @@ impl Archiver {
         archive.keys.storage.delete_stale_temp_files().await?;
         // This cluster's legal holds and retention periods may be older than its predecessor's, or may not be restored
         // yet.
-        if !self.take_over_cluster.is_empty() || !self.cluster.snapshot().catalog.may_delete_records(now_ms) {
+        let catalog = &self.cluster.snapshot().catalog;
+        if !self.take_over_cluster.is_empty() || catalog.is_restore_unconfirmed() || !catalog.may_delete_records(now_ms)
+        {
             return Ok(());
         }
         for tenant in archive.storage.list(BLOCKS_DIR).await? {

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use dnc_clock::{self as clock, now_ms};
 use dnc_cluster::SharedCluster;
+use dnc_core::catalog::Catalog;
 use dnc_diagnostic::{Diagnose, Diagnostic};
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::LogEvent;
@@ -135,9 +136,9 @@ impl Archiver {
                 _ => backoff.next_delay(),
             };
             // Wake up as soon as a log can be opened, because nothing is recorded until then.
-            let previous = (before.catalog.level, before.catalog.audit.log.is_some());
-            let _ =
-                self.cluster.wait_for(delay, |catalog| (catalog.level, catalog.audit.log.is_some()) != previous).await;
+            let state =
+                |catalog: &Catalog| (catalog.level, catalog.audit.log.is_some(), catalog.predecessors.takes_over);
+            let _ = self.cluster.wait_for(delay, |catalog| state(catalog) != state(&before.catalog)).await;
         }
     }
 

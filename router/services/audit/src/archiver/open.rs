@@ -5,7 +5,8 @@
 use dnc_cluster::commit::{self, ChangeError};
 use dnc_cluster::{can_serve, predecessor};
 use dnc_core::audit;
-use dnc_core::catalog::{CatalogRejection, Change, PredecessorEvidence};
+use dnc_core::catalog::{Catalog, CatalogRejection, Change, PredecessorEvidence, RestoreKind};
+use dnc_core::release::LEVEL_6;
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::{Entry, LogEvent};
 use dnc_proof::merkle::{self, Tree};
@@ -60,10 +61,8 @@ impl Archiver {
             predecessor::report(&self.cluster, other, PredecessorEvidence::Archive).await?;
         }
         let signing_key = self.archive.keys.read_signing_key().await?;
-        if let Some(other) = owner.as_ref().filter(|owner| **owner != cluster)
-            && (*other != self.take_over_cluster || catalog.audit.log.is_some())
-        {
-            return Err(Error::OtherCluster(other.clone()));
+        if let Some(other) = owner.as_ref().filter(|owner| **owner != cluster) {
+            self.take_over(catalog, other).await?;
         }
         if let Some(open) = &catalog.audit.log {
             let key = signing_key.filter(|key| owner.is_some() && key.public().to_string() == open.key);
@@ -91,6 +90,41 @@ impl Archiver {
             opened_revision: snapshot.catalog.audit.log.as_ref().ok_or(Error::Closed)?.opened_revision,
             cluster,
         })
+    }
+
+    /// Fails unless this cluster may continue the archive of cluster `owner`. If it may, records that it replaces that
+    /// cluster, which makes the routers mark it in the backup location.
+    async fn take_over(&self, catalog: &Catalog, owner: &str) -> Result<(), Error> {
+        let other_cluster = || Error::OtherCluster(owner.into());
+        let id =
+            u128::from_str_radix(owner, 16).ok().filter(|_| catalog.audit.log.is_none()).ok_or_else(other_cluster)?;
+        let is_allowed = owner == self.take_over_cluster || catalog.may_take_over_archive(id);
+        let is_explicit =
+            matches!(catalog.predecessors.kinds.get(&id), Some(RestoreKind::Replaces { is_inferred: false, .. }));
+        let change = match is_allowed {
+            true => (!is_explicit).then(|| Change::SetRestoreKind {
+                cluster: id,
+                kind: RestoreKind::Replaces { at_ms: dnc_clock::now_ms(), is_inferred: false },
+            }),
+            false => catalog.audit.awaited_archive.is_none().then_some(Change::AwaitArchive { owner: id }),
+        };
+        if let Some(change) = change
+            && self.cluster.wait_for_level(LEVEL_6).await
+        {
+            commit::propose(&self.cluster, &change, commit::deadline()).await?;
+        }
+        if is_allowed { Ok(()) } else { Err(other_cluster()) }
+    }
+
+    /// The cluster that has taken over this cluster's open log, if any. An archive with another log is only a wrong
+    /// setting.
+    pub async fn successor(&self) -> Result<Option<u128>, Error> {
+        let snapshot = self.cluster.snapshot();
+        let Some(log) = &snapshot.catalog.audit.log else { return Ok(None) };
+        let owner = self.owner().await?.and_then(|id| u128::from_str_radix(&id, 16).ok());
+        let Some(owner) = owner.filter(|owner| !snapshot.catalog.knows_cluster(*owner)) else { return Ok(None) };
+        let key = self.archive.storage.read(PUBLIC_KEY_FILE).await?;
+        Ok(key.is_some_and(|key| key.trim_ascii() == log.key.as_bytes()).then_some(owner))
     }
 
     /// Returns the archive's checkpoint, or that of an empty log if there is none.

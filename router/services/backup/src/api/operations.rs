@@ -8,7 +8,7 @@ use dnc_api::{Call, Result};
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
-use crate::BackupApi;
+use crate::{BackupApi, Damage, Integrity};
 
 impl BackupApi {
     /// Returns the backup service if the client may use `location`.
@@ -32,16 +32,38 @@ impl BackupApi {
         Ok(self.backups.confirm_restore().await?)
     }
 
+    pub(crate) async fn reinstate(&self, _: &Call, _: v1::ReinstateRequest) -> Result<v1::Reinstated> {
+        Ok(self.backups.reinstate().await?)
+    }
+
+    pub(crate) async fn confirm_backup_key(
+        &self,
+        _: &Call,
+        _: v1::ConfirmBackupKeyRequest,
+    ) -> Result<v1::BackupKeyConfirmed> {
+        Ok(self.backups.confirm_key().await?)
+    }
+
     pub(crate) async fn get_backup_status(&self, _: &Call, _: v1::GetBackupStatusRequest) -> Result<v1::BackupStatus> {
         let status = self.backups.status();
-        let log_problem = status.log_problem.map(|message| reason!("change_log_failing").message(message));
-        let problems: Vec<_> = log_problem
-            .into_iter()
-            .chain(status.backup_problem.map(|message| reason!("backup_failing").message(message)))
-            .collect();
+        let damage = if let Integrity::Damaged { damage, .. } = &status.integrity { Some(damage) } else { None };
+        let problems = [
+            damage.map(|damage| reason!("backup_corrupt").message(damage.to_string())),
+            status.lost_key.as_ref().map(|key| {
+                reason!("backup_key_changed", key).message(format!("backup.key_file no longer has the saved key {key}"))
+            }),
+            status.log_problem.as_ref().map(|message| reason!("change_log_failing").message(message)),
+            status.backup_problem.as_ref().map(|message| reason!("backup_failing").message(message)),
+        ];
+        let problems: Vec<_> = problems.into_iter().flatten().collect();
+        let recovery_point_ms = match damage {
+            None => status.recovery_point_ms,
+            Some(Damage::Log(corruption)) => Some(corruption.complete_through_ms),
+            Some(_) => None,
+        };
         Ok(v1::BackupStatus {
             location: self.location.clone(),
-            recovery_point: status.recovery_point_ms.map(dnc_clock::format_rfc3339).unwrap_or_default(),
+            recovery_point: recovery_point_ms.map(dnc_clock::format_rfc3339).unwrap_or_default(),
             problems: dnc_diagnostic::messages(&problems),
             diagnostics: problems,
         })

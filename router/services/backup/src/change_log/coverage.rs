@@ -1,9 +1,10 @@
-//! Computes the time through which a backup plus the readable change log segments is complete. Does no I/O.
+//! Computes how far a backup plus the readable change log segments is complete. It compares only feed positions and
+//! catalog revisions, because a clock can be set back. Does no I/O.
 //!
 //! Each shard numbers its changes in a *feed*, and starts a new *generation* of it when it is recovered without a
 //! quorum.
 
-use super::{Checkpoint, FeedPosition};
+use super::{Checkpoint, FeedPosition, is_at_or_past};
 
 /// The range of feed positions, per shard, that one segment or the log's head file covers. `has_catalog` is whether it
 /// includes a copy of the catalog (the cluster metadata).
@@ -14,9 +15,24 @@ pub struct Span {
     pub has_catalog: bool,
 }
 
-/// Returns the time of the last checkpoint that can be reached from `start` without a gap. Spans may overlap and come
-/// in any order.
-pub fn complete_through(start: &Checkpoint, spans: &[Span]) -> u64 {
+/// The furthest feed positions and catalog revision that can be reached from a backup without a gap.
+pub struct Coverage {
+    positions: Vec<FeedPosition>,
+    catalog_revision: u64,
+    /// The time of the furthest checkpoint that is reached. Changes after it may be missing.
+    pub through_ms: u64,
+}
+
+impl Coverage {
+    /// Whether a restore would contain everything up to `checkpoint`.
+    pub fn reaches(&self, checkpoint: &Checkpoint) -> bool {
+        checkpoint.catalog_revision <= self.catalog_revision && is_at_or_past(&self.positions, &checkpoint.positions)
+    }
+}
+
+/// Follows `spans` from `start`. They may overlap and come in any order, but of two checkpoints at the same positions,
+/// the later one in `spans` provides the time, so the head must come last.
+pub fn follow(start: &Checkpoint, spans: &[Span]) -> Coverage {
     let shards = start.positions.len();
     let spans: Vec<&Span> =
         spans.iter().filter(|span| [span.from.len(), span.to.positions.len()] == [shards; 2]).collect();
@@ -25,14 +41,17 @@ pub fn complete_through(start: &Checkpoint, spans: &[Span]) -> u64 {
         ranges.sort_unstable();
         ranges.into_iter().fold(start.positions[shard], |end, (from, to)| if from <= end { end.max(to) } else { end })
     };
-    let reached: Vec<FeedPosition> = (0..shards).map(contiguous_end).collect();
     // Each catalog copy is complete, so only the newest one matters.
     let copies = spans.iter().filter(|span| span.has_catalog).map(|span| span.to.catalog_revision);
-    let revision = copies.fold(start.catalog_revision, u64::max);
-    let is_reached = |to: &&Checkpoint| {
-        to.catalog_revision <= revision && to.positions.iter().zip(&reached).all(|(to, end)| to <= end)
+    let mut coverage = Coverage {
+        positions: (0..shards).map(contiguous_end).collect(),
+        catalog_revision: copies.fold(start.catalog_revision, u64::max),
+        through_ms: start.through_ms,
     };
-    spans.iter().map(|span| &span.to).filter(is_reached).map(|to| to.through_ms).fold(start.through_ms, u64::max)
+    let reached = spans.iter().map(|span| &span.to).filter(|to| coverage.reaches(to) && to.rank() >= start.rank());
+    let furthest = reached.max_by_key(|to| (to.rank(), to.catalog_revision)).map(|to| to.through_ms);
+    coverage.through_ms = furthest.unwrap_or(start.through_ms);
+    coverage
 }
 
 #[cfg(test)]
@@ -53,6 +72,16 @@ mod tests {
 
     fn start() -> Checkpoint {
         Checkpoint { through_ms: 100, catalog_revision: 5, positions: positions([10, 10]) }
+    }
+
+    fn complete_through(start: &Checkpoint, spans: &[Span]) -> u64 {
+        follow(start, spans).through_ms
+    }
+
+    #[test]
+    fn time_comes_from_the_furthest_checkpoint_after_the_clock_is_set_back() {
+        let spans = [span([10, 10], [12, 10], 110), span([12, 10], [13, 10], 20), span([13, 10], [13, 10], 25)];
+        assert_eq!(complete_through(&start(), &spans), 25);
     }
 
     #[test]

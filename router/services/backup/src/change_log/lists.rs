@@ -58,6 +58,14 @@ impl ListCopier {
         Ok(())
     }
 
+    /// The registries whose active version is not known to be in the location.
+    pub fn pending(&self, catalog: &Catalog) -> Vec<RegistryId> {
+        let is_pending = |registry: &&Registry| {
+            registry.active.is_some() && self.stored.get(&registry.id) != registry.active.as_ref()
+        };
+        catalog.registries.values().filter(is_pending).map(|registry| registry.id).collect()
+    }
+
     async fn collect_finished(&mut self, deadline: Instant) {
         while let Ok(Some(Ok((registry, result)))) = timeout_at(deadline, self.tasks.join_next()).await {
             self.running.remove(&registry);
@@ -71,7 +79,7 @@ impl ListCopier {
     }
 }
 
-fn file_name(registry: RegistryId, version: VersionId) -> String {
+pub(super) fn file_name(registry: RegistryId, version: VersionId) -> String {
     format!("{registry}-{:020}.blocks", version.0)
 }
 
@@ -106,7 +114,7 @@ impl ChangeLog {
         Ok(version)
     }
 
-    fn lists_dir(&self) -> String {
+    pub(super) fn lists_dir(&self) -> String {
         format!("{}/lists", self.directory)
     }
 }

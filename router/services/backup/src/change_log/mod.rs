@@ -5,22 +5,26 @@
 //! changes-CLUSTER/head.json                 the latest checkpoint, and which router writes the log
 //! changes-CLUSTER/TIME-HASH.changes         a segment: changed entries, and the catalog if it has changed
 //! changes-CLUSTER/lists/REGISTRY-VERSION    a list version that is in no full backup
+//! changes-CLUSTER/replaced-by/CLUSTER.json  a successor's mark, which stops this cluster
 //! ```
 //!
 //! Replaying a change twice or out of order is harmless, so routers need no lock. Each shard numbers its changes in a
-//! feed. The feed positions in the files determine whether the log is complete ([`coverage`]); file names and clocks
-//! never do.
+//! feed. The feed positions in the files determine which segments are needed and whether the log is complete
+//! ([`coverage`]). The time in a name only suggests which segments to read first.
 
 mod coverage;
 mod lists;
+mod marks;
 mod replay;
+#[cfg(test)]
+pub mod testing;
 mod writer;
 
 use dnc_cluster::SharedCluster;
 use dnc_core::catalog::Catalog;
 use dnc_core::changes::EntryChange;
 use dnc_core::feed::Topic;
-use dnc_core::ids::ShardId;
+use dnc_core::ids::{RegistryId, ShardId};
 use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::{codec, hex};
 use futures::{StreamExt, TryStreamExt};
@@ -28,19 +32,21 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-pub use self::replay::{Erasures, LogCorruption, Replay, RestoreTarget, entry_key};
+pub use self::marks::Mark;
+pub use self::replay::{LogCorruption, Replay, RestoreTarget, entry_key};
 pub use self::writer::ChangeLogWriter;
 use super::catalog::CatalogBackup;
 use super::store::BackupStore;
-use super::{Error, SHARD_TIMEOUT};
+use super::{Error, Manifest, SHARD_TIMEOUT};
 
 /// The name of the file that stores the [`Head`].
-pub const HEAD_FILE: &str = "head.json";
+const HEAD_FILE: &str = "head.json";
+const DIRECTORY_PREFIX: &str = "changes-";
 const SEGMENT_SUFFIX: &str = ".changes";
 /// Large enough for a segment that contains the largest possible catalog.
 const MAX_SEGMENT_BYTES: usize = 300 << 20;
-/// Segments up to this much older than a backup are still read with it, to allow for clock skew.
-const CLOCK_SKEW_MARGIN_MS: u64 = 600_000;
+/// A segment whose name is this much older than a backup probably precedes it.
+const NAME_TIME_MARGIN_MS: u64 = 600_000;
 /// Applies to requests to shards and to the backup location.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
 
@@ -72,16 +78,29 @@ pub struct Head {
     pub writer: Option<(u64, u64)>,
     /// Set until there is a full backup from after the gap.
     pub gap: Option<Gap>,
+    /// The writer's `backup.place`, by which a restore recognizes a mirror. Release 0.3 writes neither this field nor
+    /// those below.
+    #[serde(default)]
+    pub location: String,
+    /// Whether the cluster has stopped serving because it was replaced.
+    #[serde(default)]
+    pub is_replaced: bool,
+    /// The registries whose active list, as of the checkpoint's catalog, is not in the location yet.
+    #[serde(default)]
+    pub copying: Option<Vec<RegistryId>>,
 }
 
 /// Changes that a shard's feed discarded before they reached the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
     /// The log is complete up to this time.
     pub after_ms: u64,
     /// When the gap was detected.
     #[serde(rename = "found_ms")]
     pub detected_ms: u64,
+    /// The positions at which the log continues. `None` if release 0.3 wrote the head.
+    #[serde(default)]
+    pub resumed_at: Option<Vec<FeedPosition>>,
 }
 
 /// The changes between two checkpoints.
@@ -113,7 +132,7 @@ pub struct ChangeLog {
 
 /// Returns the revision of the last catalog change that affects restorable data: either the view (tenants, active lists
 /// and rules) or the API keys.
-fn content_revision(catalog: &Catalog) -> u64 {
+pub fn content_revision(catalog: &Catalog) -> u64 {
     catalog.view_revision.max(catalog.keys.revision)
 }
 
@@ -148,20 +167,61 @@ fn parse_segment_name(name: &str) -> Option<(u64, &str)> {
     Some((time.parse().ok()?, digest))
 }
 
+/// Whether `positions` is at or past `other` in every shard.
+fn is_at_or_past(positions: &[FeedPosition], other: &[FeedPosition]) -> bool {
+    positions.len() == other.len() && positions.iter().zip(other).all(|(position, other)| position >= other)
+}
+
+/// The IDs of the clusters that have a change log in the location.
+pub async fn logged_clusters(store: &BackupStore) -> Result<Vec<u128>, Error> {
+    fn parse(name: &str) -> Option<u128> {
+        u128::from_str_radix(name.strip_prefix(DIRECTORY_PREFIX)?, 16).ok()
+    }
+    Ok(store.directories(|name| parse(name).is_some()).await?.iter().filter_map(|name| parse(name)).collect())
+}
+
+impl Checkpoint {
+    /// The number of changes of opt-outs and exemptions up to here.
+    pub fn change_count(&self) -> u64 {
+        self.positions.iter().fold(0, |sum, position| sum.saturating_add(position.after))
+    }
+
+    /// Orders checkpoints by how far they are in the log, without using their time.
+    fn rank(&self) -> (u64, u64) {
+        let generations = self.positions.iter().fold(0, |sum: u64, position| sum.saturating_add(position.generation));
+        (generations, self.change_count())
+    }
+}
+
+impl Gap {
+    /// Whether `backup` contains the missing changes.
+    pub fn is_closed_by(&self, backup: &Manifest) -> bool {
+        backup.feed_positions.as_ref().is_some_and(|positions| match &self.resumed_at {
+            Some(resumed_at) => is_at_or_past(positions, resumed_at),
+            None => backup.started_ms() >= self.detected_ms && !backup.is_future_dated(dnc_clock::now_ms()),
+        })
+    }
+}
+
 impl Head {
     /// The time up to which a restore would be complete.
     pub fn recovery_point_ms(&self) -> u64 {
-        self.gap.map_or(self.checkpoint.through_ms, |gap| gap.after_ms)
+        self.gap.as_ref().map_or(self.checkpoint.through_ms, |gap| gap.after_ms)
     }
 }
 
 impl ChangeLog {
     pub fn new(store: &BackupStore, cluster_id: &str) -> Self {
-        Self { store: store.clone(), cluster_id: cluster_id.into(), directory: format!("changes-{cluster_id}") }
+        let directory = format!("{DIRECTORY_PREFIX}{cluster_id}");
+        Self { store: store.clone(), cluster_id: cluster_id.into(), directory }
     }
 
-    /// Reads the head. A corrupt head is treated as missing, because apart from its time it only repeats what the
-    /// segments contain.
+    pub fn of_cluster(store: &BackupStore, cluster: u128) -> Self {
+        Self::new(store, &format!("{cluster:032x}"))
+    }
+
+    /// Reads the head. A corrupt head is treated as missing, because a restore needs only the segments, and the writer
+    /// starts again from the newest full backup.
     pub async fn head(&self) -> Result<Option<Head>, Error> {
         Ok(self
             .store
@@ -170,20 +230,26 @@ impl ChangeLog {
             .and_then(|bytes| serde_json::from_slice(&bytes).ok()))
     }
 
-    /// Deletes the segments that the oldest retained backup does not need.
-    pub async fn prune(&self, oldest_backup_ms: u64) -> Result<(), Error> {
-        let mut names = self.store.files(&self.directory).await?;
-        names.retain(|name| {
-            parse_segment_name(name).is_some_and(|(ms, _)| ms + CLOCK_SKEW_MARGIN_MS < oldest_backup_ms)
-        });
-        let delete = |name: String| async move { self.store.delete(&self.directory, &name).await };
-        futures::stream::iter(names).map(delete).buffer_unordered(MAX_CONCURRENT_REQUESTS).try_collect().await
+    /// Deletes the segments that precede `oldest`, the oldest retained backup, and the old ones that cannot be read.
+    pub async fn prune(&self, oldest: &Manifest, now_ms: u64) -> Result<(), Error> {
+        let Some(start) = &replay::start_checkpoint(oldest) else { return Ok(()) };
+        let (_, earlier) = self.segments_around(start.through_ms.min(now_ms)).await?;
+        let prune = |name: String| async move {
+            let precedes = match self.read_segment(name.clone()).await {
+                Ok(Segment { to, .. }) => {
+                    to.catalog_revision <= start.catalog_revision && is_at_or_past(&start.positions, &to.positions)
+                }
+                Err(Error::Corrupt { .. } | Error::MissingKey(_)) => true,
+                Err(error) => return Err(error),
+            };
+            if precedes { self.store.delete(&self.directory, &name).await } else { Ok(()) }
+        };
+        futures::stream::iter(earlier).map(prune).buffer_unordered(MAX_CONCURRENT_REQUESTS).try_collect().await
     }
 
     async fn write_head(&self, head: &Head) -> Result<(), Error> {
-        self.store
-            .put(&self.directory, HEAD_FILE, &serde_json::to_vec(head).expect("the head should serialize to JSON"))
-            .await
+        let json = serde_json::to_vec(head).expect("the head should serialize to JSON");
+        self.store.put_plaintext(&self.directory, HEAD_FILE, &json).await
     }
 
     /// Writes a segment and returns its encoded size in bytes.
@@ -197,11 +263,12 @@ impl ChangeLog {
         Ok(bytes.len())
     }
 
-    /// Returns the names of the segments that may contain changes after `since_ms`, oldest first.
-    async fn segments_since(&self, since_ms: u64) -> Result<Vec<String>, Error> {
+    /// Splits the segments' names into those that are dated around or after `ms`, and those that are dated earlier.
+    async fn segments_around(&self, ms: u64) -> Result<(Vec<String>, Vec<String>), Error> {
         let mut names = self.store.files(&self.directory).await?;
-        names.retain(|name| parse_segment_name(name).is_some_and(|(ms, _)| ms + CLOCK_SKEW_MARGIN_MS >= since_ms));
-        Ok(names)
+        names.retain(|name| parse_segment_name(name).is_some());
+        let is_later = |(name_ms, _): (u64, &str)| name_ms.saturating_add(NAME_TIME_MARGIN_MS) >= ms;
+        Ok(names.into_iter().partition(|name| parse_segment_name(name).is_some_and(is_later)))
     }
 
     async fn read_segment(&self, name: String) -> Result<Segment, Error> {

@@ -11,10 +11,10 @@ use dnc_core::record::Record;
 use dnc_diagnostic::{Diagnostic, reason};
 use futures::{Stream, StreamExt, TryStreamExt};
 
-use super::coverage::{Span, complete_through};
-use super::{ChangeLog, Checkpoint, Segment};
+use super::coverage::{self, Span};
+use super::{ChangeLog, Checkpoint, Head, Segment};
 use crate::catalog::{ApiKeyBackup, CatalogBackup};
-use crate::manifest::Manifest;
+use crate::manifest::{MAX_CLOCK_SKEW_MS, Manifest};
 use crate::{Error, Progress};
 
 const MAX_CONCURRENT_READS: usize = 8;
@@ -52,7 +52,8 @@ pub struct Replay {
     target: RestoreTarget,
     /// The segments with changes to apply.
     segments: Vec<String>,
-    first_corrupt: Option<String>,
+    /// Set if the scan did not reach the head.
+    corruption: Option<LogCorruption>,
     /// The catalog and its revision, if it has changed since the backup.
     pub catalog: Option<(u64, CatalogBackup)>,
     /// The API keys at the end of the log and their revision, if the catalog has changed since the backup.
@@ -60,10 +61,26 @@ pub struct Replay {
     pub erasures: Erasures,
     /// Changes after this time may be missing.
     pub complete_through_ms: u64,
+    /// If a shard was recovered since the backup: the time through which the log has the changes of its lost replicas.
+    pub recovered_after_ms: Option<u64>,
+    /// The number of changes that the cluster had logged, whether or not they are applied.
+    pub source_changes: u64,
     /// The time of the last change that is not applied.
     pub last_skipped_ms: Option<u64>,
     /// Warnings about corrupt or missing parts of the log.
     pub warnings: Vec<Diagnostic>,
+}
+
+/// What a scan has read so far.
+#[derive(Default)]
+struct Scan {
+    spans: Vec<Span>,
+    /// The rank and the latest change time of each segment.
+    change_times: Vec<((u64, u64), u64)>,
+    /// The segments that cannot be read.
+    unreadable: Vec<String>,
+    /// A key that one of those segments needs.
+    missing_key: Option<String>,
 }
 
 /// Returns the checkpoint at which the change log continues `backup`, or `None` for a backup from below feature
@@ -101,6 +118,11 @@ impl Erasures {
         }
     }
 
+    /// The number of entries that were erased after `ms`.
+    pub fn count_after(&self, ms: u64) -> usize {
+        self.0.values().filter(|(at_ms, _)| *at_ms > ms).count()
+    }
+
     /// Erases the entry's personal details if the log has an erasure for it. Never changes whether the entry is
     /// removed.
     pub fn apply(&self, record: &mut Record) {
@@ -128,9 +150,32 @@ impl Erasures {
     }
 }
 
+impl Scan {
+    /// The spans, followed by that of the head.
+    fn spans_with(&self, head: Option<&Head>) -> Vec<Span> {
+        let head = head.map(|head| &head.checkpoint);
+        let head = head.map(|to| Span { from: to.positions.clone(), to: to.clone(), has_catalog: false });
+        self.spans.iter().cloned().chain(head).collect()
+    }
+
+    /// Whether a change that is dated well after `ms` precedes a checkpoint that is dated before it. Times then do not
+    /// tell which changes were made before `ms`.
+    fn was_clock_set_back(&self, spans: &[Span], ms: u64) -> bool {
+        // A round that is not complete repeats the previous time, so only the first checkpoint with each time counts.
+        let mut ranks: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
+        for to in spans.iter().map(|span| &span.to).filter(|to| to.through_ms <= ms) {
+            ranks.entry(to.through_ms).and_modify(|rank| *rank = to.rank().min(*rank)).or_insert(to.rank());
+        }
+        let furthest = ranks.into_values().max();
+        self.change_times
+            .iter()
+            .any(|(rank, at_ms)| Some(*rank) < furthest && *at_ms > ms.saturating_add(MAX_CLOCK_SKEW_MS))
+    }
+}
+
 impl Replay {
-    /// Reads and verifies every segment since `backup`. A corrupt segment is skipped, and `complete_through_ms` stops
-    /// before it.
+    /// Reads and verifies every segment that follows `backup`. A corrupt segment is skipped, and `complete_through_ms`
+    /// stops before it. Fails if a segment that `target` needs is encrypted with a missing key.
     pub async fn scan(
         log: ChangeLog,
         backup: &Manifest,
@@ -139,67 +184,119 @@ impl Replay {
     ) -> Result<Self, Error> {
         // Read the head first, so that the listing includes every segment that the head depends on.
         let head = log.head().await?;
-        let names = log.segments_since(backup.started_ms()).await?;
-        let (segments, catalog, last_keys, erasures, last_skipped_ms, warnings) = Default::default();
-        let complete_through_ms = u64::MAX;
-        let mut replay = Self {
-            log: log.clone(),
-            target,
-            segments,
-            first_corrupt: None,
-            catalog,
-            last_keys,
-            erasures,
-            complete_through_ms,
-            last_skipped_ms,
-            warnings,
-        };
-        let (start, mut spans, mut corrupt) = (start_checkpoint(backup), Vec::new(), Vec::new());
+        let (later, earlier) = log.segments_around(backup.started_ms()).await?;
         progress.start_step("verifying", &log.directory);
-        let log = &log;
+        let mut replay = Self {
+            log,
+            target,
+            segments: Vec::new(),
+            corruption: None,
+            catalog: None,
+            last_keys: None,
+            erasures: Erasures::default(),
+            complete_through_ms: u64::MAX,
+            recovered_after_ms: None,
+            source_changes: 0,
+            last_skipped_ms: None,
+            warnings: Vec::new(),
+        };
+        let mut scan = Scan::default();
+        replay.read_segments(later, backup, &mut scan, progress).await?;
+        // Segments with earlier names are needed too if the clock was set back. Only positions can rule that out.
+        let is_whole = start_checkpoint(backup)
+            .zip(head.as_ref())
+            .is_some_and(|(start, head)| coverage::follow(&start, &scan.spans).reaches(&head.checkpoint));
+        if !is_whole {
+            replay.read_segments(earlier, backup, &mut scan, progress).await?;
+        }
+        replay.conclude(scan, backup, head.as_ref())?;
+        Ok(replay)
+    }
+
+    async fn read_segments(
+        &mut self,
+        names: Vec<String>,
+        backup: &Manifest,
+        scan: &mut Scan,
+        progress: &Progress,
+    ) -> Result<(), Error> {
+        let log = &self.log.clone();
         let read = |name: String| async move { (name.clone(), log.read_segment(name).await) };
         let mut segments = futures::stream::iter(names).map(read).buffered(MAX_CONCURRENT_READS);
         while let Some((name, segment)) = segments.next().await {
             match segment {
                 Ok(segment) => {
                     progress.add_entries_and_bytes(segment.changes.len() as u64, 0);
-                    spans.push(replay.index_segment(name, segment, backup));
+                    let latest_ms = segment.changes.iter().map(|change| change.at_ms).max();
+                    scan.change_times.extend(latest_ms.map(|ms| (segment.to.rank(), ms)));
+                    scan.spans.push(self.index_segment(name, segment, backup));
                 }
-                Err(Error::Corrupt { .. }) => corrupt.push(name),
-                Err(Error::MissingKey(_)) if target == RestoreTarget::Backup => corrupt.push(name),
+                Err(Error::Corrupt { .. }) => scan.unreadable.push(name),
+                Err(Error::MissingKey(key)) => {
+                    scan.unreadable.push(name);
+                    scan.missing_key = Some(key);
+                }
                 Err(error) => return Err(error),
             }
         }
-        spans.extend(head.map(|head| Span {
-            from: head.checkpoint.positions.clone(),
-            to: head.checkpoint,
-            has_catalog: false,
-        }));
-        let reached_ms = start.map_or(backup.started_ms(), |start| complete_through(&start, &spans));
-        replay.first_corrupt = corrupt.first().cloned();
-        if let Some(first) = corrupt.first() {
-            replay.warnings.push(reason!("change_log_corrupt", count = corrupt.len(), file = first).message(format!(
-                "{} of the change log's files cannot be read, starting with {first}; their changes and erasures are missing",
-                corrupt.len()
+        Ok(())
+    }
+
+    /// Computes how complete the restore is, and the warnings about that.
+    fn conclude(&mut self, scan: Scan, backup: &Manifest, head: Option<&Head>) -> Result<(), Error> {
+        let (spans, start) = (scan.spans_with(head), start_checkpoint(backup));
+        let coverage = start.as_ref().map(|start| coverage::follow(start, &spans));
+        let reaches = |checkpoint: &Checkpoint| coverage.as_ref().is_some_and(|coverage| coverage.reaches(checkpoint));
+        let reached_ms = coverage.as_ref().map_or(backup.started_ms(), |coverage| coverage.through_ms);
+        let reaches_head = head.is_some_and(|head| reaches(&head.checkpoint));
+        let needs_more = match self.target {
+            RestoreTarget::Backup => false,
+            RestoreTarget::Until(until_ms) => reached_ms < until_ms,
+            RestoreTarget::Latest => true,
+        };
+        if let Some(key) = scan.missing_key.clone().filter(|_| needs_more && !reaches_head) {
+            return Err(Error::MissingKey(key));
+        }
+        // A known gap is not corruption. The writer has already requested a full backup for it.
+        if !reaches_head && start.is_some() && head.is_some_and(|head| head.gap.is_none()) {
+            self.corruption =
+                Some(LogCorruption { file: scan.unreadable.first().cloned(), complete_through_ms: reached_ms });
+        }
+        if let Some(first) = scan.unreadable.first().filter(|_| !reaches_head) {
+            let count = scan.unreadable.len();
+            self.warnings.push(reason!("change_log_corrupt", count, file = first).message(format!(
+                "{count} of the change log's files cannot be read, starting with {first}; their changes and erasures are missing"
             )));
-        } else if target != RestoreTarget::Backup && spans.iter().any(|span| span.to.through_ms > reached_ms) {
-            replay.warnings.push(
+        } else if self.target != RestoreTarget::Backup && spans.iter().any(|span| !reaches(&span.to)) {
+            self.warnings.push(
                 reason!("change_log_gap")
                     .message("the change log has a gap; the changes after it were restored, but some are missing"),
             );
-        } else if target != RestoreTarget::Backup && spans.is_empty() {
-            replay.warnings.push(
+        } else if self.target != RestoreTarget::Backup && spans.is_empty() {
+            self.warnings.push(
                 reason!("change_log_missing")
                     .message("the location has no change log for this cluster, so only the backup was restored"),
             );
         }
-        let target_ms = match target {
-            _ if replay.last_skipped_ms.is_none() => u64::MAX,
+        let target_ms = match self.target {
+            _ if self.last_skipped_ms.is_none() => u64::MAX,
+            RestoreTarget::Until(until_ms) if scan.was_clock_set_back(&spans, until_ms) => {
+                self.warnings.push(reason!("clock_set_back").message(
+                    "the cluster's clock was set back, so some changes from before the requested time are dated after \
+                     it, and were NOT restored",
+                ));
+                0
+            }
             RestoreTarget::Until(until_ms) => until_ms,
             RestoreTarget::Backup | RestoreTarget::Latest => 0,
         };
-        replay.complete_through_ms = replay.complete_through_ms.min(reached_ms).min(target_ms).max(backup.started_ms());
-        Ok(replay)
+        self.complete_through_ms = self.complete_through_ms.min(target_ms).max(backup.started_ms()).min(reached_ms);
+        let checkpoints = || spans.iter().map(|span| &span.to);
+        let is_recovered = |to: &&Checkpoint| start.as_ref().is_some_and(|start| to.rank().0 > start.rank().0);
+        self.recovered_after_ms = checkpoints().filter(is_recovered).map(|to| to.through_ms).min();
+        self.source_changes =
+            checkpoints().chain(&start).max_by_key(|to| to.rank()).map_or(0, Checkpoint::change_count);
+        Ok(())
     }
 
     fn index_segment(&mut self, name: String, segment: Segment, backup: &Manifest) -> Span {
@@ -231,28 +328,13 @@ impl Replay {
         span
     }
 
-    /// Fails if a corrupt segment would lose changes made after `backup`. A missing segment is not reported, and
-    /// nothing is checked if the encryption key is missing.
-    pub async fn verify(log: ChangeLog, backup: &Manifest, progress: &Progress) -> Result<(), Error> {
-        match Self::find_corruption(log, backup, progress).await {
-            Ok(Some(LogCorruption { file: Some(file), complete_through_ms })) => {
-                Err(Error::ChangeLogCorrupt { file, complete_through: dnc_clock::format_rfc3339(complete_through_ms) })
-            }
-            Ok(_) | Err(Error::MissingKey(_)) => Ok(()),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Returns the corruption, if any, that would keep a restore from `backup` from reaching the head's recovery point.
+    /// Returns the corruption, if any, that would keep a restore from `backup` from reaching the head.
     pub async fn find_corruption(
         log: ChangeLog,
         backup: &Manifest,
         progress: &Progress,
     ) -> Result<Option<LogCorruption>, Error> {
-        let Some(head) = log.head().await? else { return Ok(None) };
-        let Self { first_corrupt: file, complete_through_ms, .. } =
-            Self::scan(log, backup, RestoreTarget::Latest, progress).await?;
-        Ok((complete_through_ms < head.recovery_point_ms()).then_some(LogCorruption { file, complete_through_ms }))
+        Ok(Self::scan(log, backup, RestoreTarget::Latest, progress).await?.corruption)
     }
 
     /// Streams the entries to restore, one batch per segment.

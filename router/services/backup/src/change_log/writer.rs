@@ -11,7 +11,7 @@ use std::time::Duration;
 use dnc_clock::now_ms;
 use dnc_cluster::lease::{Lease, LeaseStatus};
 use dnc_cluster::{can_serve, commit};
-use dnc_core::catalog::{Catalog, Change};
+use dnc_core::catalog::{Catalog, Change, Fence};
 use dnc_core::changes::ChangePage;
 use dnc_core::ids::ShardId;
 use dnc_core::query::{QueryResponse, ShardQuery};
@@ -37,6 +37,8 @@ const STANDBY_POLL_INTERVAL: Duration = Duration::from_secs(3);
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(12);
 /// The time limit for a request to a shard or the meta group.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time limit for a request to the meta group at shutdown.
+const LAST_READ_TIMEOUT: Duration = Duration::from_millis(300);
 /// A segment is written once its entries reach this size.
 const TARGET_SEGMENT_BYTES: usize = 4 << 20;
 /// A catalog change starts a round early, but only after this pause, and only within the `MAX_BYTES_PER_MS` write rate.
@@ -49,8 +51,15 @@ pub struct ChangeLogWriter {
     lease: Lease,
     store: Option<BackupStore>,
     copier: ListCopier,
-    /// Whether this router wrote the head that it saw last.
-    is_writing: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Round {
+    Regular,
+    /// At shutdown. It does not wait long for the meta group, which may be stopping too, and copies no list.
+    Last,
+    /// Like `Last`, but does not write the head.
+    SegmentsOnly,
 }
 
 /// The wait before the writer's next step.
@@ -77,13 +86,7 @@ fn needs_change_log(catalog: &Catalog) -> bool {
 
 impl ChangeLogWriter {
     pub fn new(backups: Backups) -> Self {
-        Self {
-            backups,
-            lease: Lease::new(TAKEOVER_TIMEOUT),
-            store: None,
-            copier: ListCopier::default(),
-            is_writing: false,
-        }
+        Self { backups, lease: Lease::new(TAKEOVER_TIMEOUT), store: None, copier: ListCopier::default() }
     }
 
     /// Writes the log, or stands by, forever.
@@ -113,10 +116,10 @@ impl ChangeLogWriter {
         }
     }
 
-    /// If this router is the writer, runs final steps (`step(true)`), which flush the last changes and release the
-    /// lease, so that another router can take over immediately.
-    pub async fn finish(&mut self) -> Result<(), Error> {
-        while self.is_writing && needs_change_log(&self.backups.cluster.snapshot().catalog) {
+    /// Writes the changes that the log lacks, whichever router is its writer: that one may have stopped already. The
+    /// writer also releases its lease, so that another router can take over immediately.
+    pub async fn flush(&mut self) -> Result<(), Error> {
+        while self.backups.status().is_configured && needs_change_log(&self.backups.cluster.snapshot().catalog) {
             if !matches!(self.step(true).await?, Pause::None) {
                 break;
             }
@@ -143,21 +146,24 @@ impl ChangeLogWriter {
         let age_ms = since_ms.unwrap_or(0).abs_diff(now_ms()).min(head.checkpoint.through_ms.abs_diff(now_ms()));
         match self.lease.status(holder, Duration::from_millis(age_ms)) {
             LeaseStatus::HeldBySelf => {}
-            LeaseStatus::HeldByOther => {
-                self.is_writing = false;
-                return Ok(Pause::Standby);
-            }
+            // The head is left to the other router, whose lease this write must neither renew nor undo the release of.
+            LeaseStatus::HeldByOther if is_last => return self.run_round(&log, head, Round::SegmentsOnly).await,
+            LeaseStatus::HeldByOther => return Ok(Pause::Standby),
             LeaseStatus::Free => {
                 log.store.prepare_dir(&log.directory).await?;
-                head.writer = Some((self.lease.id(), now_ms()));
-                log.write_head(&head).await?;
+                if !is_last {
+                    head.writer = Some((self.lease.id(), now_ms()));
+                    log.write_head(&head).await?;
+                }
             }
         }
-        self.is_writing = true;
         if is_last {
             head.writer = None;
+            return self.run_round(&log, head, Round::Last).await;
         }
-        self.run_round(&log, head).await
+        let pause = self.run_round(&log, head, Round::Regular).await?;
+        self.backups.record_key(&log.store).await?;
+        Ok(pause)
     }
 
     /// The head, or the start of a new log at the newest full backup; `None` if there is neither.
@@ -167,15 +173,12 @@ impl ChangeLogWriter {
         if head.as_ref().is_some_and(|head| head.gap.is_none()) {
             return Ok(head);
         }
-        let backups = verify::complete_backups(&log.store).await?;
-        let newest = backups
-            .iter()
-            .filter(|backup| backup.cluster_id == log.cluster_id)
-            .find_map(super::replay::start_checkpoint);
+        let backups = verify::backups_of(&log.store, &log.cluster_id).await?;
         let Some(mut head) = head else {
-            return Ok(newest.map(|checkpoint| Head { checkpoint, ..Head::default() }));
+            let start = backups.iter().find_map(super::replay::start_checkpoint);
+            return Ok(start.map(|checkpoint| Head { checkpoint, ..Head::default() }));
         };
-        head.gap = head.gap.filter(|gap| newest.is_none_or(|backup| backup.through_ms < gap.detected_ms));
+        head.gap.take_if(|gap| backups.first().is_some_and(|newest| gap.is_closed_by(newest)));
         if head.gap.is_some() {
             self.backups.needs_backup.notify_one();
         }
@@ -184,14 +187,15 @@ impl ChangeLogWriter {
 
     /// Writes the changes since `head`. If a shard or the meta group does not respond, the other changes are still
     /// written, but the checkpoint's time does not advance.
-    async fn run_round(&mut self, log: &ChangeLog, mut head: Head) -> Result<Pause, Error> {
+    async fn run_round(&mut self, log: &ChangeLog, mut head: Head, round: Round) -> Result<Pause, Error> {
         let (cluster, started_ms, deadline) = (self.backups.cluster.clone(), now_ms(), Instant::now() + ROUND_INTERVAL);
-        let read = commit::propose(&cluster, &Change::Read, Instant::now() + REQUEST_TIMEOUT).await;
+        let read_timeout = if round == Round::Regular { REQUEST_TIMEOUT } else { LAST_READ_TIMEOUT };
+        let read = commit::propose(&cluster, &Change::Read, Instant::now() + read_timeout).await;
         let (snapshot, read_ms, mut last_error) = (cluster.snapshot(), now_ms(), read.err().map(Error::from));
         if !needs_change_log(&snapshot.catalog) {
             return Ok(Pause::Standby);
         }
-        let mut builder = SegmentBuilder::starting_at(&head.checkpoint);
+        let (mut builder, (generations, _)) = (SegmentBuilder::starting_at(&head.checkpoint), head.checkpoint.rank());
         let revision = content_revision(&snapshot.catalog);
         if revision > head.checkpoint.catalog_revision {
             let changed_between_ms = (head.checkpoint.through_ms, read_ms);
@@ -199,9 +203,14 @@ impl ChangeLogWriter {
                 Some(CatalogCopy { changed_between_ms, data: CatalogBackup::restorable(&snapshot.catalog) });
             builder.segment.to.catalog_revision = revision;
         }
-        if let Err(error) = self.copier.update(&cluster, log, &snapshot.catalog).await {
+        if round == Round::Regular
+            && let Err(error) = self.copier.update(&cluster, log, &snapshot.catalog).await
+        {
             tracing::warn!(why = %error, "failed to look for lists to copy to the backup location");
         }
+        head.copying = Some(self.copier.pending(&snapshot.catalog));
+        head.is_replaced = matches!(snapshot.fence, Some(Fence::Replaced { .. }));
+        head.location.clone_from(&self.backups.options.place);
         let mut pending: Vec<usize> = (0..head.checkpoint.positions.len()).collect();
         let mut is_first = true;
         while !pending.is_empty() && (std::mem::take(&mut is_first) || Instant::now() < deadline) {
@@ -216,23 +225,29 @@ impl ChangeLogWriter {
                         pending.extend(page.more.then_some(shard));
                         if !builder.add_page(shard, generation, page) {
                             tracing::warn!(shard, "the change log has a gap; starting a full backup");
-                            head.gap = Some(Gap { after_ms: head.recovery_point_ms(), detected_ms: now_ms() });
+                            let (after_ms, resumed_at) = (head.recovery_point_ms(), Some(builder.segment.from.clone()));
+                            head.gap = Some(Gap { after_ms, detected_ms: now_ms(), resumed_at });
                         }
                     }
                     Err(error) => last_error = Some(error),
                 }
                 if builder.bytes >= TARGET_SEGMENT_BYTES {
-                    builder.write(log, &mut head).await?;
+                    builder.write(log, &mut head, round).await?;
                 }
             }
         }
-        if pending.is_empty() && last_error.is_none() {
+        // The first segment after a shard's recovery keeps the previous time, from which the shard's changes may be lost.
+        if pending.is_empty() && last_error.is_none() && builder.segment.to.rank().0 == generations {
             builder.segment.to.through_ms = started_ms;
         }
-        let bytes = builder.write(log, &mut head).await?;
+        let bytes = builder.write(log, &mut head, round).await?;
         self.backups.status.lock().recovery_point_ms = Some(head.recovery_point_ms());
         match last_error {
+            // Without the head, another step would start from the same positions.
+            _ if !pending.is_empty() && round == Round::SegmentsOnly => Err(Error::ShuttingDown),
             _ if !pending.is_empty() => Ok(Pause::None),
+            // The catalog is that of a moment ago, and every shard's changes are written.
+            Some(Error::Change(_)) if round != Round::Regular => Ok(Pause::Standby),
             Some(error) => Err(error),
             None => Ok(Pause::Round(revision, bytes)),
         }
@@ -279,12 +294,14 @@ impl SegmentBuilder {
     }
 
     /// Writes the segment unless it is empty, and then the head. Returns the segment's size.
-    async fn write(&mut self, log: &ChangeLog, head: &mut Head) -> Result<usize, Error> {
+    async fn write(&mut self, log: &ChangeLog, head: &mut Head, round: Round) -> Result<usize, Error> {
         head.checkpoint = self.segment.to.clone();
         let SegmentBuilder { segment, .. } = std::mem::replace(self, SegmentBuilder::starting_at(&head.checkpoint));
         let is_empty = segment.catalog.is_none() && segment.from == segment.to.positions;
         let bytes = if is_empty { 0 } else { log.write_segment(segment, now_ms()).await? };
-        log.write_head(head).await?;
+        if round != Round::SegmentsOnly {
+            log.write_head(head).await?;
+        }
         Ok(bytes)
     }
 }

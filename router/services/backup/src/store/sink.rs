@@ -8,7 +8,6 @@ use sha2::{Digest, Sha256};
 use tokio::time::timeout;
 
 use super::{BackupStore, CHUNK_BYTES, IO_TIMEOUT, store_error, timeout_error};
-use crate::change_log::HEAD_FILE;
 use crate::{Error, Progress, manifest};
 
 /// The part size of multipart uploads. S3 allows at most 10,000 parts per file.
@@ -31,12 +30,8 @@ impl BackupStore {
         let options = WriteOptions { chunk: Some(UPLOAD_PART_BYTES), ..WriteOptions::default() };
         let writer =
             self.operator.writer_options(&path, options).await.map_err(|error| store_error("write", &path, &error))?;
-        // The manifest and the change log's head are never encrypted, so that backups can be found without keys.
-        let encryptor = if [manifest::MANIFEST_FILE, HEAD_FILE].contains(&file) {
-            None
-        } else {
-            Encryptor::start(&self.keys, &path)
-        };
+        // The manifest is never encrypted, so that backups can be found without keys.
+        let encryptor = if file == manifest::MANIFEST_FILE { None } else { Encryptor::start(&self.keys, &path) };
         let (encryptor, header) =
             encryptor.map_or_else(Default::default, |(encryptor, header)| (Some(encryptor), header));
         let mut sink = FileSink {

@@ -52,6 +52,8 @@ const RESYNC_RETRY_DELAY: Duration = Duration::from_secs(5);
 const START_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Prefixes of 2 problem messages. They are stored and later matched, so they must not change.
 pub const AUTO_PAUSED_PREFIX: &str = "it has failed for a day";
+/// The stored reason of the pause that follows a restore.
+pub const RESTORED_PAUSE_REASON: &str = "it was restored from a backup";
 pub const CANNOT_START_PREFIX: &str = "its delivery cannot start";
 
 /// The delivery task for one edition (resource version) of a webhook.
@@ -219,7 +221,7 @@ impl DeliveryWorker {
     async fn start(delivery: Arc<Delivery>) -> Result<Self, ExitReason> {
         let to_exit = |error: Error| match error {
             // A cluster that was restored as a test must not call the production targets.
-            Error::ForeignCursor => ExitReason::Pause("it was restored from a backup".into()),
+            Error::ForeignCursor => ExitReason::Pause(RESTORED_PAUSE_REASON.into()),
             other => ExitReason::Restart(other.to_string()),
         };
         let (checkpoint, Delivery { webhooks, tenant, outbound, .. }) =

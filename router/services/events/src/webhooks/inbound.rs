@@ -52,9 +52,8 @@ impl Webhooks {
         let entry =
             snapshot.catalog.tenant_named(tenant).and_then(|tenant| Some((tenant.id, tenant.webhooks.get(name)?)));
         // The restore may bring the webhook back, so the provider must try again.
-        let is_restore_pending = snapshot.catalog.awaits_restore() || snapshot.catalog.restoring.is_some();
         let (tenant, webhook) =
-            entry.ok_or(if is_restore_pending { Error::NotReady } else { Error::InvalidSignature })?;
+            entry.ok_or_else(|| if snapshot.expects_restore() { Error::NotReady } else { Error::InvalidSignature })?;
         let Direction::Inbound(inbound) = &webhook.direction else { return Err(Error::InvalidSignature) };
         let secret = self.verify(webhook, inbound, request)?;
         let slot =

@@ -22,6 +22,7 @@ use dnc_optouts::suppress;
 use dnc_proto::v1;
 use http::{HeaderName, HeaderValue};
 
+use super::deliver::RESTORED_PAUSE_REASON;
 use super::send::{CLOUD_EVENTS, JSON, WebhookHeadersOwner};
 use super::{WebhookSecretOwner, Webhooks, providers, sign, vicidial};
 use crate::event::EventKind;
@@ -211,6 +212,29 @@ impl Webhooks {
             }
         }
         self.save(tenant, request.name, Webhook { edition: webhook.edition + 1, ..webhook }, generated).await
+    }
+
+    /// Resumes every outbound webhook that a restore paused or is about to pause, and returns their count. A webhook that
+    /// was already paused in the backup stays paused.
+    pub async fn resume_restored(&self) -> Result<u64, Error> {
+        let (snapshot, mut resumed) = (self.cluster.snapshot(), 0);
+        let is_held_by_restore = |webhook: &Webhook| {
+            matches!(&webhook.direction, Direction::Outbound(outbound)
+                if cursor::decode(&outbound.start_cursor, &snapshot.catalog).is_err()
+                    && outbound.paused.as_deref().is_none_or(|reason| reason == RESTORED_PAUSE_REASON))
+        };
+        for tenant in snapshot.catalog.tenants.values() {
+            for (name, _) in tenant.webhooks.iter().filter(|(_, webhook)| is_held_by_restore(webhook)) {
+                let request =
+                    v1::UpdateWebhookRequest { name: name.clone(), paused: Some(false), ..Default::default() };
+                // The first attempt can conflict with the dispatcher, which pauses the webhook once.
+                if self.update(tenant.id, request.clone()).await.is_err() {
+                    self.update(tenant.id, request).await?;
+                }
+                resumed += 1;
+            }
+        }
+        Ok(resumed)
     }
 
     /// Deletes a webhook, along with its stored events and delivery log.

@@ -2,6 +2,7 @@
 
 mod operations;
 mod rest;
+mod take_over;
 
 use std::sync::Arc;
 

@@ -41,13 +41,18 @@ impl OperateApi {
                 None
             }
         };
-        let (audit, webhooks) = tokio::join!(audit, self.webhooks.list_all());
+        let backup = async {
+            // The status is polled often, and tenants see no backup findings, so only `dnc doctor` inspects the location.
+            let is_inspected = with_problems && principal.tenant.is_none();
+            if is_inspected { self.backups.refreshed_status().await } else { self.backups.status() }
+        };
+        let (audit, backup, webhooks) = tokio::join!(audit, backup, self.webhooks.list_all());
         let inputs = FindingInputs {
             catalog: &call.cluster.snapshot().catalog,
             problems: if with_problems { &status.problems } else { &[] },
             members: &status.members,
             audit: audit.as_ref(),
-            backup: &self.backups.status(),
+            backup: &backup,
             webhooks: &webhooks,
             today: dnc_clock::today(),
             now_ms: dnc_clock::now_ms(),
@@ -125,6 +130,14 @@ impl OperateApi {
 
     pub(crate) async fn recover_shards(&self, _: &Call, request: v1::RecoverShardsRequest) -> Result<v1::Recovery> {
         Ok(self.admin.recover(request).await?)
+    }
+
+    pub(crate) async fn confirm_recovery(
+        &self,
+        _: &Call,
+        request: v1::ConfirmRecoveryRequest,
+    ) -> Result<v1::RecoveryConfirmed> {
+        Ok(self.admin.confirm_recovery(request).await?)
     }
 
     pub(crate) async fn explain(&self, _: &Call, request: v1::ExplainRequest) -> Result<v1::Explanation> {

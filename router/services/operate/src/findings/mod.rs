@@ -1,6 +1,7 @@
 //! Computes findings: issues that need attention, each with its fix, limited to those that the client may see. Does no
 //! I/O.
 
+mod backups;
 mod lists;
 mod operations;
 mod policies;

@@ -1,5 +1,6 @@
 //! Tests of findings, the issues that `dnc doctor` reports.
 
+use dnc_backup::{Damage, Integrity};
 use dnc_cluster::testing::{FakeCluster, activate_empty_federal_list};
 use dnc_core::access::{ApiKey, KeyRecord, Role};
 use dnc_core::catalog::Change;
@@ -30,7 +31,13 @@ fn inputs<'a>(catalog: &'a Catalog, backup: &'a BackupStatus) -> FindingInputs<'
 
 fn backup_with_lag(lag_ms: u64) -> BackupStatus {
     let recovery_point_ms = Some(NOW_MS - lag_ms);
-    BackupStatus { is_configured: true, expected_since_ms: Some(0), recovery_point_ms, ..BackupStatus::default() }
+    BackupStatus {
+        is_configured: true,
+        expected_since_ms: Some(0),
+        recovery_point_ms,
+        integrity: Integrity::Intact,
+        ..BackupStatus::default()
+    }
 }
 
 fn codes(inputs: &FindingInputs<'_>, tenant: Option<u32>, role: Role) -> Vec<String> {
@@ -141,11 +148,23 @@ fn findings_are_filtered_by_tenant_and_permission() {
 }
 
 #[test]
-fn a_corrupt_change_log_is_critical_and_counts_as_lag() {
-    let corruption =
-        Some(dnc_backup::LogCorruption { file: Some("a.changes".into()), complete_through_ms: NOW_MS - 90_000 });
-    let backup = BackupStatus { log_corruption: corruption, ..backup_with_lag(1_000) };
-    assert_eq!(codes(&inputs(&catalog_with_list(), &backup), None, Role::Reader)[0], "critical backup_corrupt");
+fn backup_that_cannot_be_restored_is_critical() {
+    let corruption = dnc_backup::LogCorruption { file: Some("a.changes".into()), complete_through_ms: NOW_MS - 90_000 };
+    let damaged =
+        |damage| BackupStatus { integrity: Integrity::Damaged { backup: None, damage }, ..backup_with_lag(1_000) };
+    let unreadable = Integrity::Unreadable { reason: "denied".into(), failures: 2 };
+    for (backup, code) in [
+        (damaged(Damage::Log(corruption.clone())), "backup_corrupt"),
+        (damaged(Damage::NoBackup), "backup_missing"),
+        (damaged(Damage::File { file: "catalog.json".into(), reason: "it is missing".into() }), "backup_corrupt"),
+        (damaged(Damage::MissingKey("0a".into())), "backup_key_missing"),
+        (damaged(Damage::List("federal".into())), "backup_corrupt"),
+        (BackupStatus { lost_key: Some("0a".into()), ..backup_with_lag(1_000) }, "backup_key_changed"),
+        (BackupStatus { integrity: unreadable, ..backup_with_lag(1_000) }, "backup_unverified"),
+    ] {
+        assert_eq!(codes(&inputs(&catalog_with_list(), &backup), None, Role::Reader)[0], format!("critical {code}"));
+    }
+    let backup = damaged(Damage::Log(corruption));
     assert_eq!(backup.lag_ms(NOW_MS), Some(90_000));
 }
 

@@ -15,13 +15,23 @@ use dnc_proto::{internal as wire, v1};
 use super::super::overview::to_u32;
 use super::super::snapshot::{ClusterSnapshot, ShardStatus};
 
-/// The warnings shown before every recovery.
-const WARNINGS: [&str; 5] = [
+/// The warnings about data loss in a cluster without a change log.
+const LOSS_WARNINGS: &[&str] = &[
     "acknowledged writes that only the lost nodes had are lost: opt-outs and exemption revocations disappear, so \
      their numbers may be CLEAR, and removals are undone; the guarantees \"no false CLEAR\" and \"nothing \
      acknowledged is lost\" do not apply to these shards",
     "the amount of lost data cannot be determined: it is everything written after the end of the surviving log",
     "re-import opt-outs from your dialers' records or from the last backup; duplicates are recognized and harmless",
+];
+/// The same in a cluster with a change log.
+const REPLAY_WARNINGS: &[&str] = &[
+    "the backup and its change log are replayed on these shards; acknowledged writes that only the lost nodes had, and \
+     that had not reached the log, are lost",
+    "unlisted numbers on these shards are UNKNOWN until you re-enter those writes and confirm the recovery; the cluster's \
+     status will show from what time they may be missing",
+];
+/// The warnings shown before every recovery.
+const WARNINGS: &[&str] = &[
     "the lost nodes can never rejoin with their IDs: shut them down before you recover, because a router that is \
      partitioned with a majority of them would still trust their stale data",
     "if the surviving replica lacks a list, its numbers are UNKNOWN until you import that list again; checks on \
@@ -102,7 +112,8 @@ impl Assessment {
         };
         let mut warnings: Vec<Diagnostic> = Vec::new();
         if !shards.is_empty() {
-            warnings.extend(WARNINGS.map(|text| reason!("recovery_loses_data").message(text)));
+            let loss = if snapshot.catalog.backup_key.is_some() { REPLAY_WARNINGS } else { LOSS_WARNINGS };
+            warnings.extend(loss.iter().chain(WARNINGS).map(|text| reason!("recovery_loses_data").message(*text)));
             warnings.extend((!self.abandoned.is_empty()).then(|| {
                 reason!("shards_unrecoverable").message(format!(
                     "{} cannot be recovered, and the replicas on the lost nodes are abandoned too: that data \

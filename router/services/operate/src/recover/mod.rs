@@ -78,6 +78,24 @@ impl ClusterAdmin {
         let (_, snapshot) = commit::propose(&self.cluster, &change, commit::deadline()).await?;
         find_recovery(&snapshot).ok_or(Error::Change(commit::ChangeError::Unexpected))
     }
+
+    /// Lets the numbers on recovered shards be CLEAR again. Succeeds if no recovery is waiting for that.
+    pub async fn confirm_recovery(&self, request: v1::ConfirmRecoveryRequest) -> Result<v1::RecoveryConfirmed, Error> {
+        let (_, mut snapshot) = commit::propose(&self.cluster, &Change::Read, commit::deadline()).await?;
+        let mut shards = Vec::new();
+        if let Some(unconfirmed) = snapshot.catalog.recoveries.unconfirmed.clone() {
+            if !unconfirmed.is_replayed && !request.without_replay {
+                let message = "the change log has not been replayed on the recovered shards yet, so they may lack opt-outs \
+                    that it has; wait for that (see dnc doctor), or confirm without the replay";
+                return Err(Error::Precondition(message.into()));
+            }
+            let change = Change::ConfirmRecovery { recovery: unconfirmed.recovery };
+            (_, snapshot) = commit::propose_and_confirm(&self.cluster, &change, commit::deadline()).await?;
+            warn!(recovery = %unconfirmed.recovery, replayed = unconfirmed.is_replayed, "recovery confirmed");
+            shards.extend(unconfirmed.shards.iter().map(|shard| shard.0));
+        }
+        Ok(v1::RecoveryConfirmed { shards, revision: snapshot.catalog.view_revision })
+    }
 }
 
 // === impl NodeReports ===

@@ -342,9 +342,12 @@ impl Exemptions {
         match self.cluster.write(shard, command, deadline).await {
             Ok(ShardReply::Rejected(error)) => Err(Error::Rejected(error)),
             Ok(reply) => Ok(reply),
-            Err(error @ (WriteError::NoLeader(_) | WriteError::NotAccepting { .. } | WriteError::NotPlaced)) => {
-                Err(Error::NotApplied { reason: error.to_string(), request_id })
-            }
+            Err(
+                error @ (WriteError::NoLeader(_)
+                | WriteError::NotAccepting { .. }
+                | WriteError::NotPlaced
+                | WriteError::Fenced(_)),
+            ) => Err(Error::NotApplied { reason: error.to_string(), request_id }),
             Err(WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_)) => {
                 Err(Error::OutcomeUnknown { request_id })
             }

@@ -45,9 +45,10 @@ impl From<WriteError> for BulkItemOutcome {
     /// Returns the outcome for every item of a command that failed with `error`.
     fn from(error: WriteError) -> Self {
         match error {
-            WriteError::NoLeader(_) | WriteError::NotAccepting { .. } | WriteError::NotPlaced => {
-                BulkItemOutcome::NotApplied(error.to_string())
-            }
+            WriteError::NoLeader(_)
+            | WriteError::NotAccepting { .. }
+            | WriteError::NotPlaced
+            | WriteError::Fenced(_) => BulkItemOutcome::NotApplied(error.to_string()),
             WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_) => BulkItemOutcome::Unknown,
         }
     }

@@ -39,7 +39,7 @@ pub fn internal_registry<'a>(
     let registry =
         snapshot.catalog.registry_named(name).filter(|registry| registry.owner.is_none_or(|owner| owner == tenant));
     let registry =
-        registry.ok_or(if snapshot.catalog.restoring.is_some() { Error::Restoring } else { Error::UnknownRegistry })?;
+        registry.ok_or_else(|| if snapshot.expects_restore() { Error::Restoring } else { Error::UnknownRegistry })?;
     if registry.kind.is_internal() { Ok(registry) } else { Err(Error::ImportedRegistry(registry.kind)) }
 }
 
@@ -139,9 +139,12 @@ impl Suppressions {
         match self.cluster.write(shard, command, deadline).await {
             Ok(ShardReply::Rejected(error)) => Err(Error::Rejected(error)),
             Ok(reply) => Ok(reply),
-            Err(error @ (WriteError::NoLeader(_) | WriteError::NotAccepting { .. } | WriteError::NotPlaced)) => {
-                Err(Error::NotApplied { reason: error.to_string(), request_id })
-            }
+            Err(
+                error @ (WriteError::NoLeader(_)
+                | WriteError::NotAccepting { .. }
+                | WriteError::NotPlaced
+                | WriteError::Fenced(_)),
+            ) => Err(Error::NotApplied { reason: error.to_string(), request_id }),
             Err(WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_)) => {
                 Err(Error::OutcomeUnknown { request_id })
             }

@@ -4,13 +4,15 @@
 use std::time::Duration;
 
 use dnc_cluster::{can_serve, commit, predecessor};
-use dnc_core::catalog::{Catalog, Change, PredecessorEvidence};
+use dnc_core::catalog::{Catalog, Change, Fence, PredecessorEvidence};
 use dnc_proto::v1;
 use futures::future::BoxFuture;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::{Backups, Error};
+use super::neighbors;
+use crate::store::BackupStore;
+use crate::{Backups, Error, SearchObstacle};
 
 /// The time limit for reading which cluster owns the audit archive. After it, a cluster that is in use continues, and
 /// the archiver reports the owner later.
@@ -21,12 +23,17 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Whether the cluster has no sign of use, no restore and no known predecessor.
 fn is_new(catalog: &Catalog) -> bool {
-    let has_history = catalog.restored.is_some() || catalog.restoring.is_some() || !catalog.predecessors.is_empty();
-    catalog.non_empty_reason().is_none() && catalog.audit.log.is_none() && !has_history
+    is_unused(catalog) && catalog.predecessors.is_empty() && catalog.audit.log.is_none()
+}
+
+/// Whether the cluster could still be restored. Until a list is loaded, no number is CLEAR.
+pub(super) fn is_unused(catalog: &Catalog) -> bool {
+    catalog.non_empty_reason().is_none() && catalog.restored.is_none() && catalog.restoring.is_none()
 }
 
 impl Backups {
-    /// Makes the cluster await a restore if its ID differs from `expected` or from the audit archive's owner.
+    /// Makes the cluster await a restore if the audit archive belongs to another cluster. An unused cluster also awaits
+    /// one if its ID is not `expected`, or if the backup location has a cluster that has stopped.
     ///
     /// Cancels `finished` once the cluster has the result, or if the cluster is in use and the result is unavailable.
     /// Until then the router loads no list, so no number is CLEAR.
@@ -38,23 +45,62 @@ impl Backups {
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             self.wait_until(|catalog| catalog.bootstrap.is_some()).await;
+            // In a cluster that is in use, a wrong ID is a mistake in this router's settings, and fences only this router.
+            let expected = expected.filter(|_| is_unused(&self.cluster.snapshot().catalog));
             let (archive_checked, setting_checked) = (CancellationToken::new(), CancellationToken::new());
             tokio::join!(
                 async {
-                    self.report_predecessor(
-                        self.find_owner(archive_owner).await,
-                        PredecessorEvidence::Archive,
-                        &archive_checked,
-                    )
-                    .await
+                    let owner = self.find_owner(archive_owner).await;
+                    self.report_predecessor(owner, PredecessorEvidence::Archive, &archive_checked).await
                 },
                 self.report_predecessor(expected, PredecessorEvidence::ExpectedId, &setting_checked),
                 async {
-                    tokio::join!(archive_checked.cancelled(), setting_checked.cancelled());
+                    // The catalog keeps the first evidence for a cluster, and sharing a location is the weakest.
+                    let (lost, (), ()) = tokio::join!(
+                        self.find_lost_neighbors(),
+                        archive_checked.cancelled(),
+                        setting_checked.cancelled()
+                    );
+                    for other in lost {
+                        let settled = CancellationToken::new();
+                        self.report_predecessor(Some(other), PredecessorEvidence::BackupLocation, &settled).await;
+                    }
+                    let cache = self.cluster.cache();
+                    cache.wait_for_snapshot(|snapshot| snapshot.local.fence != Some(Fence::Starting)).await;
+                    cache.update_local(|local| local.is_searching = false);
                     finished.cancel();
                 }
             );
         })
+    }
+
+    /// Looks in the backup location for clusters that this one may replace, for as long as this one is unused.
+    async fn find_lost_neighbors(&self) -> Vec<u128> {
+        let find = async || {
+            let store = BackupStore::open(&self.options.place, &self.list_options.sync).await?;
+            neighbors::find_lost(&store, self.own_id()?).await
+        };
+        let mut lost = Vec::new();
+        while self.status().is_configured && is_unused(&self.cluster.snapshot().catalog) {
+            let error = match find().await {
+                Ok(found) => {
+                    lost = found;
+                    break;
+                }
+                // The cluster is safe already, and its restore may come from another location.
+                Err(_) if self.cluster.snapshot().catalog.awaits_restore() => break,
+                Err(error) => error,
+            };
+            if self.status.lock().search_obstacle.replace(SearchObstacle::Location(error.to_string())).is_none() {
+                tracing::warn!(
+                    why = %error,
+                    "router is not ready: this cluster is empty, and must read its backup location to tell whether it replaces another one"
+                );
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+        self.status.lock().search_obstacle.take_if(|obstacle| matches!(obstacle, SearchObstacle::Location(_)));
+        lost
     }
 
     /// Waits for the archive's owner for as long as the cluster is new.
@@ -66,7 +112,7 @@ impl Backups {
                 tracing::warn!(
                     "router is not ready: this cluster is empty, and must open its audit archive to tell whether it replaces another one"
                 );
-                self.status.lock().is_predecessor_unknown = true;
+                self.status.lock().search_obstacle = Some(SearchObstacle::Archive);
                 self.wait_until(|catalog| !is_new(catalog)).await;
             }
         };
@@ -74,7 +120,7 @@ impl Backups {
             owner = archive_owner => owner,
             () = in_use => None,
         };
-        self.status.lock().is_predecessor_unknown = false;
+        self.status.lock().search_obstacle.take_if(|obstacle| matches!(obstacle, SearchObstacle::Archive));
         owner
     }
 
@@ -94,8 +140,12 @@ impl Backups {
         settled.cancel();
     }
 
-    /// Stops waiting for a restore, and abandons the predecessors' data.
+    /// Stops waiting for a restore, and abandons the predecessors' data. That includes the cluster that this router is
+    /// fenced for expecting.
     pub async fn start_fresh(&self) -> Result<v1::StartedFresh, Error> {
+        if let Some(Fence::UnexpectedCluster { expected }) = self.cluster.snapshot().fence {
+            predecessor::report(&self.cluster, expected, PredecessorEvidence::ExpectedId).await?;
+        }
         let (_, mut snapshot) = commit::propose(&self.cluster, &Change::Read, commit::deadline()).await?;
         let cluster_ids: Vec<String> =
             snapshot.catalog.predecessors.awaited.keys().map(|id| format!("{id:032x}")).collect();
@@ -103,10 +153,7 @@ impl Backups {
             (_, snapshot) = commit::propose_and_confirm(&self.cluster, &Change::StartFresh, commit::deadline()).await?;
             tracing::warn!(?cluster_ids, "started fresh; the opt-outs of these clusters do not apply here");
         }
+        self.refresh_fence().await;
         Ok(v1::StartedFresh { cluster_ids, revision: snapshot.catalog.view_revision })
-    }
-
-    async fn wait_until(&self, condition: fn(&Catalog) -> bool) {
-        while self.cluster.wait_for(super::OPERATION_TIMEOUT, condition).await.is_err() {}
     }
 }

@@ -1,0 +1,32 @@
+//! Tracks which backup key the operator has saved. A key file that was overwritten encrypts new backups with a key that
+//! exists only on the routers, so that those backups would be lost together with the cluster.
+
+use dnc_cluster::commit;
+use dnc_core::catalog::Change;
+use dnc_core::release::LEVEL_6;
+use dnc_proto::v1;
+
+use crate::store::BackupStore;
+use crate::{Backups, Error};
+
+impl Backups {
+    /// Records the first key, and a rotation: a new key in a file that still has the saved one.
+    pub(crate) async fn record_key(&self, store: &BackupStore) -> Result<(), Error> {
+        let (catalog, key) = (&self.cluster.snapshot().catalog, store.encryption_key_name());
+        if catalog.level >= LEVEL_6
+            && catalog.backup_key.as_ref().is_none_or(|saved| *saved != key && store.has_key(saved))
+        {
+            commit::propose(&self.cluster, &Change::SetBackupKey { key }, commit::deadline()).await?;
+        }
+        Ok(())
+    }
+
+    /// Records that the operator has saved the key that this router now encrypts with.
+    pub async fn confirm_key(&self) -> Result<v1::BackupKeyConfirmed, Error> {
+        let key = self.open_own().await?.encryption_key_name();
+        commit::propose(&self.cluster, &Change::SetBackupKey { key: key.clone() }, commit::deadline()).await?;
+        tracing::warn!(key, "an operator confirmed that the backup key is saved");
+        self.status.lock().lost_key = None;
+        Ok(v1::BackupKeyConfirmed { key })
+    }
+}

@@ -1,0 +1,96 @@
+//! Adds to a restored cluster the opt-outs and exemptions that its source has logged since the restore. The cluster
+//! keeps serving, and its catalog (the cluster metadata) is not changed.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use dnc_cluster::SharedCluster;
+use dnc_core::catalog::Catalog;
+use dnc_core::record::Record;
+use dnc_diagnostic::reason;
+
+use crate::lines::NameMap;
+use crate::plan::RestorePlan;
+use crate::restore::Applied;
+use crate::shard_loader::{ENTRY_TABLES, ShardLoader};
+use crate::store::BackupStore;
+use crate::{Error, Progress};
+
+/// Merges the plan's entries. The count in the result is that of the entries that the cluster lacked.
+pub async fn run(
+    cluster: &SharedCluster,
+    store: &BackupStore,
+    plan: &RestorePlan,
+    progress: &Progress,
+) -> Result<Applied, Error> {
+    let catalog = &cluster.snapshot().catalog;
+    let earlier = catalog.restored.as_ref().ok_or(Error::Unexpected)?;
+    let (manifest, replay, names, own_names) =
+        (&plan.manifest, &plan.replay, &plan.catalog.names(), &entry_names(catalog));
+    let homeless = AtomicU64::new(0);
+    let select = |record: Record| {
+        let is_restrictive = is_restrictive(&record);
+        // Both clusters may have given the same ID to different tenants or registries since the restore.
+        let translated = names.translate(record, own_names);
+        homeless.fetch_add(u64::from(is_restrictive && translated.is_none()), Ordering::Relaxed);
+        // Once numbers can be CLEAR, people may have opted out or withdrawn consent here, after the source's change.
+        translated.filter(|_| is_restrictive || earlier.unconfirmed)
+    };
+    let loader =
+        ShardLoader { cluster, store, manifest, replay, names, select: &select, progress, new_entries: 0.into() };
+    progress.start_phase(manifest.total_bytes());
+    let has_tables = manifest.id() == Some(earlier.backup_id());
+    loader.load_entries(if has_tables { &[] } else { &ENTRY_TABLES }).await?;
+
+    let (changes, homeless) = (loader.new_entries.into_inner(), homeless.load(Ordering::Relaxed));
+    let mut warnings = vec![reason!("restore_extended", entries = changes).message(match earlier.unconfirmed {
+        true => format!(
+            "this cluster was already restored, and lacked {changes} opt-outs and exemptions of the change log; \
+             repeat any revocation of an exemption that you have entered here since"
+        ),
+        false => format!(
+            "this restore is already confirmed, so only opt-outs and revocations were applied, of which {changes} were \
+             new; re-enter any later removals and exemptions"
+        ),
+    })];
+    if homeless > 0 {
+        warnings.push(reason!("entries_not_restored", count = homeless).message(format!(
+            "{homeless} opt-outs or revocations were NOT restored, because their tenant or registry does not exist here; \
+             create it with the same name, and restore again"
+        )));
+    }
+    let has_later_settings = plan.revision > earlier.revision;
+    if has_later_settings {
+        warnings.push(reason!("settings_not_restored").message(
+            "the old cluster's later changes of lists, rules, tenants and settings were NOT restored, because this \
+             cluster has its own; re-enter them",
+        ));
+    }
+    let erased = replay.erasures.count_after(earlier.details.as_ref().map_or(0, |details| details.complete_through_ms));
+    if erased > 0 {
+        warnings.push(reason!("erasures_not_restored", count = erased).message(format!(
+            "the old cluster has since erased the personal details of {erased} entries, which this one may still have; \
+             repeat those erasures"
+        )));
+    }
+    let is_whole = homeless == 0 && !has_later_settings;
+    Ok(Applied {
+        changes,
+        complete_through_ms: is_whole.then_some(plan.complete_through_ms),
+        has_all_opt_outs: homeless == 0,
+        warnings,
+    })
+}
+
+/// Whether restoring the entry can only block calls: it is an active opt-out or an ended exemption.
+fn is_restrictive(record: &Record) -> bool {
+    matches!(record, Record::Suppression { removal: None, .. } | Record::Exemption { removal: Some(_), .. })
+}
+
+/// The names of the tenants, and of the registries that can have opt-outs.
+fn entry_names(catalog: &Catalog) -> NameMap {
+    let registries = catalog.registries.values().filter(|registry| registry.kind.is_internal());
+    NameMap::new(
+        catalog.tenants.values().map(|tenant| (tenant.id, tenant.name.clone())).collect(),
+        registries.map(|registry| (registry.id, registry.name.clone())).collect(),
+    )
+}

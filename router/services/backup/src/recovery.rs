@@ -1,0 +1,76 @@
+//! Replays the backup and its change log on shards that were recovered from one replica. That replica may lack
+//! acknowledged changes, even some that are older than the newest full backup.
+
+use std::time::Duration;
+
+use dnc_cluster::commit;
+use dnc_core::catalog::{Change, UnconfirmedRecovery};
+use dnc_core::ids::ShardId;
+use dnc_core::record::Record;
+
+use crate::change_log::{ChangeLog, Replay, RestoreTarget};
+use crate::lines::NameMap;
+use crate::shard_loader::{ENTRY_TABLES, ShardLoader};
+use crate::store::BackupStore;
+use crate::{Backups, Error, Manifest, Progress, claim, verify};
+
+const RETRY_DELAY: Duration = Duration::from_secs(3);
+
+impl Backups {
+    /// Replays the log after each recovery, with retries until it succeeds or the recovery is confirmed. Never returns.
+    pub(crate) async fn replay_after_recoveries(&self) {
+        loop {
+            self.wait_until(|catalog| catalog.recoveries.awaiting_replay().is_some()).await;
+            let Some(recovery) = self.cluster.snapshot().catalog.recoveries.awaiting_replay().cloned() else {
+                continue;
+            };
+            let error = claim::run(&self.cluster, self.replay(&recovery)).await.and_then(Result::err);
+            let problem = error.as_ref().map(Error::to_string);
+            if std::mem::replace(&mut self.status.lock().replay_problem, problem.clone()) != problem
+                && let Some(error) = error
+            {
+                tracing::warn!(why = %error, "failed to replay the change log on the recovered shards; retrying");
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn replay(&self, recovery: &UnconfirmedRecovery) -> Result<(), Error> {
+        let (cluster, store, progress) = (&self.cluster, &self.open_own().await?, &Progress::silent());
+        // No backup is created between a recovery and its replay, so every backup has what the lost replicas had then.
+        let manifest = &newest_intact(store, &self.cluster_id()?, progress).await?;
+        let log = ChangeLog::new(store, &manifest.cluster_id);
+        let replay = &Replay::scan(log, manifest, RestoreTarget::Latest, progress).await?;
+        let catalog = &cluster.snapshot().catalog;
+        let select = |record: Record| {
+            let (Record::Suppression { number, .. } | Record::Exemption { number, .. }) = &record else { return None };
+            recovery.shards.contains(&ShardId(number.block().shard(catalog.shard_map.shards()))).then_some(record)
+        };
+        let names = &NameMap::from_catalog(catalog);
+        let loader =
+            ShardLoader { cluster, store, manifest, replay, names, select: &select, progress, new_entries: 0.into() };
+        loader.load_entries(&ENTRY_TABLES).await?;
+        let complete_through_ms = replay.complete_through_ms.min(replay.recovered_after_ms.unwrap_or(u64::MAX));
+        let change = Change::RecordReplay { recovery: recovery.recovery, complete_through_ms };
+        commit::propose(cluster, &change, commit::deadline()).await?;
+        tracing::warn!(
+            entries = loader.new_entries.into_inner(),
+            complete_through = dnc_clock::format_rfc3339(complete_through_ms),
+            "replayed the change log on the recovered shards; re-enter later changes, then run `dnc cluster confirm-recovery`"
+        );
+        Ok(())
+    }
+}
+
+/// The cluster's most recent backup that can be read. If there is none, fails with the error of the most recent one.
+async fn newest_intact(store: &BackupStore, cluster_id: &str, progress: &Progress) -> Result<Manifest, Error> {
+    let mut first_error = None;
+    for backup in verify::backups_of(store, cluster_id).await? {
+        match verify::run(store, &backup, progress).await.and_then(|()| store.check_key(&backup)) {
+            Ok(()) => return Ok(backup),
+            Err(error @ (Error::Corrupt { .. } | Error::MissingKey(_))) => _ = first_error.get_or_insert(error),
+            Err(error) => return Err(error),
+        }
+    }
+    Err(first_error.unwrap_or(Error::NoBackup))
+}

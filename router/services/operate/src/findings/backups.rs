@@ -1,0 +1,173 @@
+//! Findings (issues that need attention) about the backup location, which is the setting `backup.place`, and about the
+//! other clusters that have data there.
+
+use dnc_backup::{BackupStatus, Damage, Integrity, ReplacedCluster, SearchObstacle};
+use dnc_clock::format_rfc3339;
+use dnc_diagnostic::reason;
+
+use super::Severity::{Critical, Warning};
+use super::{DAY_MS, Finding, FindingInputs};
+
+/// The longest acceptable backup lag, which is the window of changes that would be lost with the cluster.
+const MAX_LAG_MS: u64 = 60_000;
+const CHECK_ACCESS: &str = "check that the routers can read and write backup.place, and that every shard has a quorum";
+
+pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
+    let status = inputs.backup;
+    if !status.is_configured {
+        let message = "this router has no backup location; if no router has one, losing the cluster loses all opt-outs";
+        let fix = "set backup.place on the routers (dnc dev: --backup-location)";
+        return vec![Finding::new(Warning, reason!("backup_off"), message, fix)];
+    }
+    let findings = [
+        lost_key(status),
+        damage(status).or_else(|| lag(status, inputs.now_ms)).or_else(|| unverified(status)),
+        past_damage(status, inputs.now_ms),
+        failed_replay(inputs),
+        other_clusters(inputs),
+    ];
+    let replaced = status.replaced.iter().filter_map(|(id, cluster)| replaced_cluster(*id, *cluster));
+    findings.into_iter().flatten().chain(replaced).collect()
+}
+
+/// Reports an empty cluster that cannot tell whether it replaces a lost one.
+pub fn search_obstacle(status: &BackupStatus) -> Option<Finding> {
+    let (reason, obstacle, fix) = match status.search_obstacle.as_ref()? {
+        SearchObstacle::Archive => (
+            reason!("archive_unreachable"),
+            "open its audit archive".into(),
+            "make audit.place readable and writable (see the router's log)",
+        ),
+        SearchObstacle::Location(error) => (
+            reason!("backup_location_unreachable"),
+            format!("read its backup location ({error})"),
+            "make backup.place readable",
+        ),
+    };
+    let message = format!(
+        "this cluster is empty and cannot {obstacle}, so it cannot tell whether it replaces a lost cluster: the router is \
+         not ready, and rejects lists and settings"
+    );
+    Some(Finding::new(Critical, reason, message, fix))
+}
+
+fn lost_key(status: &BackupStatus) -> Option<Finding> {
+    let key = status.lost_key.as_ref()?;
+    let message = format!(
+        "backup.key_file no longer has key {key}: older backups need that key, and newer ones cannot be restored with \
+         the copy of the file that you saved"
+    );
+    let fix = "put the old key back in the file; or save the new file apart from the cluster, then run: dnc backup confirm-key";
+    Some(Finding::new(Critical, reason!("backup_key_changed", key), message, fix))
+}
+
+/// The last error of the change log or of a scheduled backup, in parentheses.
+fn cause(status: &BackupStatus) -> String {
+    let problem = status.log_problem.as_ref().or(status.backup_problem.as_ref());
+    problem.map(|problem| format!(" ({problem})")).unwrap_or_default()
+}
+
+fn damage(status: &BackupStatus) -> Option<Finding> {
+    let Integrity::Damaged { damage, .. } = &status.integrity else { return None };
+    let (reason, effect) = match damage {
+        Damage::NoBackup => (reason!("backup_missing"), "losing the cluster would lose all opt-outs".into()),
+        Damage::File { file, .. } => (reason!("backup_corrupt", file), "it cannot be restored".into()),
+        Damage::MissingKey(key) => (reason!("backup_key_missing", key), "this router cannot restore it".into()),
+        Damage::List(registry) => (reason!("backup_corrupt", registry), "a restore would lack that list".into()),
+        Damage::Log(corruption) => {
+            let complete_through = format_rfc3339(corruption.complete_through_ms);
+            (
+                reason!("backup_corrupt", complete_through),
+                format!("losing the cluster could lose changes since {complete_through}"),
+            )
+        }
+    };
+    let fix = format!("the routers create a new full backup automatically; if none appears, {CHECK_ACCESS}");
+    Some(Finding::new(Critical, reason, format!("{damage}{}: {effect}", cause(status)), fix))
+}
+
+fn lag(status: &BackupStatus, now_ms: u64) -> Option<Finding> {
+    let cause = cause(status);
+    let Some(seconds) = status.lag_ms(now_ms).filter(|lag_ms| *lag_ms > MAX_LAG_MS).map(|lag_ms| lag_ms / 1_000) else {
+        // A router that has never read the log does not know how far behind it is.
+        let is_unknown = status.expected_since_ms.is_some() && status.recovery_point_ms.is_none();
+        let (severity, message) = match is_unknown {
+            true => (Critical, format!("this router has not been able to read the backup since it started{cause}")),
+            false => (Warning, format!("writing to the backup location failed{cause}")),
+        };
+        return (!cause.is_empty()).then(|| Finding::new(severity, reason!("backup_failing"), message, CHECK_ACCESS));
+    };
+    let message = match status.recovery_point_ms {
+        Some(ms) => format!(
+            "the continuous backup is {seconds} s behind{cause}: losing the cluster would lose the changes since {}",
+            format_rfc3339(ms)
+        ),
+        None => format!("the backup location has no usable backup of this cluster{cause}"),
+    };
+    Some(Finding::new(Critical, reason!("backup_lag", seconds), message, CHECK_ACCESS))
+}
+
+/// A single failure to read is only a warning, because object storage has occasional errors.
+fn unverified(status: &BackupStatus) -> Option<Finding> {
+    let (severity, detail, fix) = match &status.integrity {
+        Integrity::Unchecked if status.expected_since_ms.is_some() => {
+            (Warning, "it is still reading it", "wait a minute")
+        }
+        Integrity::Unreadable { reason, failures: 1 } => (Warning, reason.as_str(), CHECK_ACCESS),
+        Integrity::Unreadable { reason, .. } => (Critical, reason.as_str(), CHECK_ACCESS),
+        _ => return None,
+    };
+    let message = format!("this router has not verified that the backup can be restored: {detail}");
+    Some(Finding::new(severity, reason!("backup_unverified"), message, fix))
+}
+
+fn past_damage(status: &BackupStatus, now_ms: u64) -> Option<Finding> {
+    let is_recent = |(_, at_ms): &&(Damage, u64)| now_ms.abs_diff(*at_ms) < DAY_MS;
+    let (damage, at_ms) = status.last_damage.as_ref().filter(is_recent)?;
+    matches!(status.integrity, Integrity::Intact).then(|| {
+        let found_at = format_rfc3339(*at_ms);
+        let message = format!("the backup can be restored again, but at {found_at} it could not: {damage}");
+        Finding::new(
+            Warning,
+            reason!("backup_was_damaged", found_at),
+            message,
+            "find out what changes files in backup.place",
+        )
+    })
+}
+
+fn failed_replay(inputs: &FindingInputs<'_>) -> Option<Finding> {
+    let problem = inputs.catalog.recoveries.awaiting_replay().and(inputs.backup.replay_problem.as_ref())?;
+    let message = format!("failed to replay the change log on the recovered shards: {problem}");
+    Some(Finding::new(Critical, reason!("recovery_replay_failing"), message, CHECK_ACCESS))
+}
+
+fn replaced_cluster(id: u128, ReplacedCluster { is_serving, missing_changes }: ReplacedCluster) -> Option<Finding> {
+    let cluster_id = format!("{id:032x}");
+    if is_serving {
+        let message =
+            format!("cluster {cluster_id}, which this one replaces, is serving: each lacks the other's new opt-outs");
+        let fix = "stop it, and bring its changes here: dnc backup restore LOCATION --latest --replaces; or, if this cluster \
+            is only a copy, repeat the restore with --copy";
+        return Some(Finding::new(Critical, reason!("replaced_cluster_serving", cluster_id), message, fix));
+    }
+    (missing_changes > 0).then(|| {
+        let message = format!(
+            "cluster {cluster_id}, which this one replaces, has logged {missing_changes} changes of opt-outs and exemptions \
+             that were not restored here"
+        );
+        let fix = "bring them here: dnc backup restore LOCATION --latest";
+        Finding::new(Critical, reason!("changes_not_restored", cluster_id, changes = missing_changes), message, fix)
+    })
+}
+
+fn other_clusters(inputs: &FindingInputs<'_>) -> Option<Finding> {
+    let is_unknown = |id: &&String| u128::from_str_radix(id, 16).is_ok_and(|id| !inputs.catalog.knows_cluster(id));
+    let others: Vec<&str> = inputs.backup.other_clusters.iter().filter(is_unknown).map(String::as_str).collect();
+    (!others.is_empty()).then(|| {
+        let message = format!("the backup location also has backups of cluster {}", others.join(", "));
+        let fix = "nothing, if the clusters share the location; if this one replaces that one, restore that one's backup into \
+            a new cluster, and import this one's opt-outs there";
+        Finding::new(Warning, reason!("other_cluster_backups", cluster_ids = others), message, fix)
+    })
+}

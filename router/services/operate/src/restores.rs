@@ -1,0 +1,138 @@
+//! The cluster status problems that mean that opt-outs may be missing: restores, shard recoveries, and replacement by
+//! another cluster (the *successor*). Does no I/O.
+
+use dnc_core::catalog::{Catalog, Fence, PredecessorEvidence, ReplacementState, RestoreKind};
+use dnc_diagnostic::{Diagnose, reason};
+
+use crate::health::{Problem, Severity, format_shards};
+
+/// The problems that the catalog records, for all routers.
+pub fn problems(catalog: &Catalog) -> impl Iterator<Item = Problem> {
+    let problems = [
+        catalog.fence().map(fenced),
+        restore_in_progress(catalog),
+        awaiting_restore(catalog),
+        restore_unconfirmed(catalog),
+        recovery_unconfirmed(catalog),
+    ];
+    problems
+        .into_iter()
+        .flatten()
+        .chain(catalog.successors_in(ReplacementState::Contested).map(|(id, _)| contested(id)))
+}
+
+/// Reports why a router returns UNKNOWN for every number and rejects writes.
+pub fn fenced(fence: Fence) -> Problem {
+    let advice = match fence {
+        Fence::Starting => "wait a few seconds",
+        Fence::UnexpectedCluster { .. } => {
+            "correct expected_cluster_id or the meta addresses, and restart this router; other routers are not affected"
+        }
+        Fence::Replaced { .. } => {
+            "send clients to that cluster, and bring this one's last changes there by running this against it: dnc backup \
+            restore LOCATION --latest; or, to use this cluster instead, run dnc backup reinstate here, and import that \
+            cluster's opt-outs before you call"
+        }
+    };
+    let diagnostic = fence.reason().message(format!("{fence}: every check is UNKNOWN, and writes are rejected"));
+    Problem { severity: Severity::Down, diagnostic, advice: advice.into() }
+}
+
+/// Reports a cluster that was restored from this one, and inferred that it is the replacement.
+fn contested(successor: u128) -> Problem {
+    let cluster_id = format!("{successor:032x}");
+    Problem {
+        severity: Severity::Degraded,
+        diagnostic: reason!("replacement_contested", cluster_id).message(format!(
+            "cluster {cluster_id} was restored from this one's backup and took it for lost, but this one kept serving: each \
+             lacks the other's new opt-outs, and this one stops after its next break in service"
+        )),
+        advice: "if that cluster is only a copy, run dnc backup reinstate here; if it is the replacement, run this against \
+            it: dnc backup restore LOCATION --latest --replaces"
+            .into(),
+    }
+}
+
+/// Reports an unfinished restore, whether it is still running or was interrupted.
+fn restore_in_progress(catalog: &Catalog) -> Option<Problem> {
+    catalog.restoring.as_ref()?;
+    Some(Problem {
+        severity: Severity::Down,
+        diagnostic: reason!("restore_in_progress").message(
+            "a backup is being restored: until the restore finishes, no check returns CLEAR and only new opt-outs \
+            are accepted",
+        ),
+        advice: "wait for the restore; if it was interrupted, run the same command again: dnc backup restore".into(),
+    })
+}
+
+/// Reports a new cluster that replaces another one and has not been restored from its backup yet.
+fn awaiting_restore(catalog: &Catalog) -> Option<Problem> {
+    let (predecessor, clue) = catalog.predecessors.awaited.first_key_value().filter(|_| catalog.restoring.is_none())?;
+    let evidence = match clue {
+        PredecessorEvidence::Archive => "the audit archive belongs to",
+        PredecessorEvidence::ExpectedId => "a router's expected_cluster_id names",
+        PredecessorEvidence::BackupLocation => "the backup location has backups of the stopped",
+    };
+    Some(Problem {
+        severity: Severity::Down,
+        diagnostic: reason!("awaiting_restore", cluster_id = format!("{predecessor:032x}")).message(format!(
+            "{evidence} cluster {predecessor:032x}, whose opt-outs are missing here: unlisted numbers are UNKNOWN, and no backups \
+             are made"
+        )),
+        advice:
+            "restore it: dnc backup restore LOCATION --latest --with-keys --replaces; or, if this cluster does not need its data: dnc backup \
+            start-fresh"
+                .into(),
+    })
+}
+
+/// Reports a restored cluster until an operator confirms that the changes since the backup were re-entered.
+fn restore_unconfirmed(catalog: &Catalog) -> Option<Problem> {
+    let restored = catalog.restored.as_ref().filter(|restored| restored.unconfirmed && catalog.restoring.is_none())?;
+    let is_replacement = matches!(catalog.restore_kind(), Some(RestoreKind::Replaces { .. }));
+    let since = restored.details.as_ref().map(|details| dnc_clock::format_rfc3339(details.complete_through_ms));
+    Some(Problem {
+        severity: Severity::Down,
+        diagnostic: reason!("restore_unconfirmed", since = since.clone().unwrap_or_default()).message(format!(
+            "the cluster was restored from backup {}, and later opt-outs may be missing: unlisted numbers are UNKNOWN",
+            restored.backup_id()
+        )),
+        advice: format!(
+            "re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since {} (see \
+             docs/backup.md), then run: dnc backup {}",
+            since.as_deref().unwrap_or("the backup"),
+            if is_replacement { "take-over" } else { "confirm" }
+        ),
+    })
+}
+
+/// Reports recovered shards until an operator confirms that they have all opt-outs again.
+fn recovery_unconfirmed(catalog: &Catalog) -> Option<Problem> {
+    let recovery = catalog.recoveries.unconfirmed.as_ref()?;
+    let shards = format_shards(&Vec::from_iter(recovery.shards.iter().copied()));
+    let (diagnostic, advice) = match recovery.complete_through_ms.filter(|_| recovery.is_replayed) {
+        None => (
+            reason!("recovery_not_replayed").message(format!(
+                "the change log has not been replayed on recovered {shards} yet: unlisted numbers there are UNKNOWN"
+            )),
+            "wait for a router with backup.place to replay it (dnc doctor shows any error); if the backups are lost too, \
+             re-import opt-outs from your dialers' records, then run: dnc cluster confirm-recovery --without-replay"
+                .into(),
+        ),
+        Some(ms) => {
+            let since = dnc_clock::format_rfc3339(ms);
+            (
+                reason!("recovery_unconfirmed", since).message(format!(
+                    "the change log was replayed on recovered {shards}, but changes from {since} until the quorum was \
+                     lost may be missing: unlisted numbers there are UNKNOWN"
+                )),
+                format!(
+                    "re-enter the opt-outs and revocations since {since}, and repeat recent erasures, then run: dnc \
+                     cluster confirm-recovery"
+                ),
+            )
+        }
+    };
+    Some(Problem { severity: Severity::Down, diagnostic, advice })
+}

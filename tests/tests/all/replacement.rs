@@ -1,0 +1,221 @@
+//! Tests that a cluster that may lack opt-outs returns no CLEAR: after it was replaced, after it lost its disks, and after
+//! its shards were recovered. A *mark* is the file by which a restored cluster tells the old one that it was replaced.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use dnc_core::number::PhoneNumber;
+use dnc_core::verdict::{Cause, Verdict};
+use dnc_tests::cluster::{
+    Cluster, ClusterEnv, ClusterSize, Loopback, Placement, ProcessRef, READY_TIMEOUT, WithAuditLog, WithBackup,
+};
+use dnc_tests::numbers::TestNumbers;
+use dnc_tests::process::{Process, Role};
+use dnc_tests::wait::until;
+
+use crate::audit::{copy_dir, expect_cli};
+use crate::backup::{backup_command, client, expect_failure, expect_success, suppression_request};
+use crate::continuous_backup::{UNKNOWN_RESTORED, marks, verdicts, wait_doctor_passes, wait_for_finding};
+use crate::events::WebhookEnv;
+use crate::webhooks::MockTarget;
+
+const SIZE: ClusterSize = ClusterSize { meta: 1, nodes: 3, routers: 1 };
+const UNAVAILABLE: Verdict = Verdict::Unknown(Cause::Unavailable);
+
+/// An environment whose routers have these variables.
+struct RouterEnv(Vec<(String, String)>);
+
+impl ClusterEnv for RouterEnv {
+    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
+        let mut placement = Loopback.place(process, data_dir)?;
+        placement.options.env_vars.extend(self.0.iter().filter(|_| process.role == Role::Router).cloned());
+        Ok(placement)
+    }
+}
+
+/// Starts a second cluster with the router settings that `env` gives `old`, so that both use the same files.
+async fn start_beside(old: &Cluster, mut env: impl ClusterEnv, without: &str) -> Result<Cluster> {
+    let router = ProcessRef { role: Role::Router, index: 0 };
+    let mut variables = env.place(router, &old.routers[0].data_dir)?.options.env_vars;
+    variables.retain(|(name, _)| name != without);
+    Cluster::start_unlocked_in(SIZE, &mut RouterEnv(variables)).await
+}
+
+async fn opt_out(cluster: &Cluster, number: PhoneNumber) -> Result<()> {
+    Ok(client(cluster, "default")?.add_suppression(suppression_request(number)).await.map(drop)?)
+}
+
+/// Waits until the catalog has stopped the cluster as replaced. Fails if `number` is CLEAR meanwhile.
+async fn wait_stopped(cluster: &Cluster, number: PhoneNumber) -> Result<()> {
+    let verdict = until(2 * READY_TIMEOUT, "the cluster to stop as replaced", || async {
+        let [verdict] = verdicts(cluster, [number]).await?[..] else { unreachable!("one number has one verdict") };
+        Ok((verdict == Verdict::Clear || cluster.catalog().await?.fence().is_some()).then_some(verdict))
+    });
+    ensure!(verdict.await? == UNAVAILABLE, "a replaced cluster returned a verdict");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replaced_cluster_that_starts_again_stops_and_hands_over_its_last_changes() -> Result<()> {
+    let env = || WithBackup(WithAuditLog(WebhookEnv, 1));
+    let mut old = Cluster::start_in(SIZE, &mut env()).await?;
+    let (location, numbers) = (old.backup_url(), TestNumbers::for_clients(1));
+    let [unlogged, meanwhile, only_new, rejected] = [0, 1, 2, 3].map(|index| numbers.writable[0][index]);
+    old.import(&numbers.list_files()).await?;
+    let mut target = MockTarget::start().await?;
+    for line in [
+        format!("webhook add crm {}", target.url),
+        format!("webhook add off {}", target.url),
+        "webhook pause off".into(),
+    ] {
+        expect_cli(&old, &line, 0, &[]).await?;
+    }
+    old.wait_backed_up().await?;
+    // An opt-out that the location lacks, because the location is unmounted when the power fails.
+    let unmounted = old.dir().join("unmounted");
+    std::fs::rename(old.backup_dir(), &unmounted)?;
+    opt_out(&old, unlogged).await?;
+    old.kill_all()?;
+    std::fs::rename(&unmounted, old.backup_dir())?;
+
+    let new = start_beside(&old, env(), "").await?;
+    opt_out(&new, meanwhile).await?;
+    let restore = ["restore", &location, "--latest", "--replaces"];
+    let result = expect_success(backup_command(&new, &restore)).await?;
+    ensure!(
+        result["kind"] == "replacement" && result["kind_inferred"].is_null() && !result.to_string().contains("mark_"),
+        "{result}"
+    );
+    let result = expect_success(backup_command(&new, &["take-over"])).await?;
+    ensure!(result["audit_log_open"] == true && result["resumed_webhooks"] == 1, "{result}");
+    while target.respond(|_| 204).await?["subject"] != meanwhile.to_string() {}
+    tokio::spawn(async move { while target.respond(|_| 204).await.is_ok() {} });
+    expect_cli(&new, &format!("audit history {meanwhile}"), 0, &["suppressed"]).await?;
+    opt_out(&new, only_new).await?;
+    ensure!(verdicts(&new, [numbers.clear[0], meanwhile]).await? == [Verdict::Clear, Verdict::Listed]);
+    wait_doctor_passes(&new).await?;
+
+    old.processes().try_for_each(Process::spawn)?;
+    wait_stopped(&old, only_new).await?;
+    ensure!(old.routers[0].get("/readyz").await?.status == 503);
+    ensure!(
+        old.router(0).await?.suppress(&rejected.to_string(), "").await.is_err(),
+        "a replaced cluster accepted a write"
+    );
+    ensure!(wait_for_finding(&old, "cluster_replaced").await?["severity"] == "critical");
+
+    wait_for_finding(&new, "changes_not_restored").await?;
+    let result = expect_success(backup_command(&new, &restore)).await?;
+    ensure!(result["replayed_changes"] == 1 && verdicts(&new, [unlogged]).await? == [Verdict::Listed], "{result}");
+    wait_doctor_passes(&new).await?;
+
+    expect_success(backup_command(&old, &["reinstate"])).await?;
+    old.routers[0].restart(READY_TIMEOUT).await?;
+    ensure!(verdicts(&old, [numbers.clear[0]]).await? == [Verdict::Clear]);
+    wait_for_finding(&new, "replaced_cluster_serving").await?;
+    new.passed()?;
+    old.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_from_a_stale_mirror_catches_up_and_its_inferred_mark_stops_the_source_only_after_a_break() -> Result<()>
+{
+    let mut old = Cluster::start_in(SIZE, &mut WithBackup(Loopback)).await?;
+    let (numbers, mirror) = (TestNumbers::for_clients(1), old.dir().join("mirror"));
+    let (later, mirror_url) = (numbers.writable[0][0], format!("file://{}", mirror.display()));
+    old.import(&numbers.list_files()).await?;
+    old.wait_backed_up().await?;
+    copy_dir(&old.backup_dir(), &mirror)?;
+    opt_out(&old, later).await?;
+
+    let new = start_beside(&old, WithBackup(Loopback), "DNC_BACKUP__PLACE").await?;
+    let restore = ["restore", &mirror_url, "--latest"];
+    let result = expect_success(backup_command(&new, &restore)).await?;
+    ensure!(result["kind"] == "replacement" && result["kind_inferred"] == true, "{result}");
+    ensure!(result["diagnostics"][0]["code"] == "mark_in_mirror" && marks(&old)?.is_empty(), "{result}");
+    ensure!(verdicts(&new, [later]).await? == [UNKNOWN_RESTORED]);
+    copy_dir(&old.backup_dir().join("."), &mirror)?;
+    let second = expect_success(backup_command(&new, &restore)).await?;
+    ensure!(second["replayed_changes"] == 1 && second["complete_through"] != result["complete_through"], "{second}");
+    ensure!(verdicts(&new, [later]).await? == [Verdict::Listed]);
+
+    // The same restore from the real location delivers the mark to a cluster that has served all along.
+    expect_success(backup_command(&new, &["restore", &old.backup_url(), "--latest"])).await?;
+    ensure!(wait_for_finding(&old, "replacement_contested").await?["severity"] == "critical");
+    ensure!(verdicts(&old, [numbers.clear[0]]).await? == [Verdict::Clear]);
+    old.routers[0].kill9()?;
+    old.routers[0].spawn()?;
+    wait_stopped(&old, numbers.clear[0]).await?;
+
+    let result = expect_success(backup_command(&new, &["restore", &old.backup_url(), "--latest", "--copy"])).await?;
+    ensure!(result["kind"] == "copy", "{result}");
+    old.wait_ready(READY_TIMEOUT).await?;
+    ensure!(expect_failure(backup_command(&new, &["take-over"])).await?.contains("not restored as a replacement"));
+    new.passed()?;
+    old.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn empty_cluster_shares_a_location_with_a_running_one_but_awaits_one_that_stopped() -> Result<()> {
+    let mut cluster = Cluster::start_in(SIZE, &mut WithBackup(Loopback)).await?;
+    let (location, numbers) = (cluster.backup_url(), TestNumbers::for_clients(1));
+    let (source, last) = (client(&cluster, "default")?.cluster_status().await?.cluster_id, numbers.writable[0][0]);
+    cluster.import(&numbers.list_files()).await?;
+    cluster.wait_backed_up().await?;
+    let staging = start_beside(&cluster, WithBackup(Loopback), "").await?;
+    ensure!(!staging.catalog().await?.awaits_restore());
+    let result = expect_success(backup_command(&staging, &["restore", &location, "--latest"])).await?;
+    ensure!(result["kind"] == "copy" && result["kind_inferred"] == true && marks(&cluster)?.is_empty(), "{result}");
+    until(READY_TIMEOUT, "the copy to write its own backup", || async { Ok(staging.catalog().await?.backup_key) })
+        .await?;
+
+    // Stopping all processes at once must still write this opt-out to the log.
+    opt_out(&cluster, last).await?;
+    cluster.processes().try_for_each(|process| process.send_sigterm())?;
+    for process in cluster.processes() {
+        process.wait_exit(READY_TIMEOUT).await?;
+    }
+    // The running copy is no successor.
+    crate::continuous_backup::restart_empty(&mut cluster).await?;
+    ensure!(cluster.import(&numbers.list_files()).await.is_err(), "an import was accepted before the restore");
+    ensure!(wait_for_finding(&cluster, "awaiting_restore").await?["message"].to_string().contains(&source));
+    expect_success(backup_command(&cluster, &["restore", &location, "--latest", "--replaces", "--confirm"])).await?;
+    ensure!(verdicts(&cluster, [last, numbers.clear[0]]).await? == [Verdict::Listed, Verdict::Clear]);
+    staging.passed()?;
+    cluster.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recovered_shards_get_the_logged_opt_outs_and_are_unknown_until_confirmed() -> Result<()> {
+    let mut cluster = Cluster::start_in(SIZE, &mut WithBackup(Loopback)).await?;
+    let (numbers, admin) = (TestNumbers::for_clients(1), client(&cluster, "default")?);
+    let [in_backup, in_log] = [0, 1].map(|index| numbers.writable[0][index]);
+    cluster.import(&numbers.list_files()).await?;
+    cluster.wait_in_sync(&cluster.id().await?).await?;
+    cluster.nodes[0].kill9()?;
+    until(READY_TIMEOUT, "an opt-out to be accepted", || async { opt_out(&cluster, in_backup).await.map(Some) })
+        .await?;
+    expect_success(backup_command(&cluster, &["create", &cluster.backup_url()])).await?;
+    opt_out(&cluster, in_log).await?;
+    let logged_at = cluster.wait_backed_up().await?;
+    cluster.nodes[1..].iter_mut().try_for_each(Process::kill9)?;
+    let lost_at = jiff::Timestamp::now();
+    cluster.nodes[0].spawn()?;
+
+    let names = until(READY_TIMEOUT, "every shard to be recoverable", || async {
+        let preview = admin.preview_recovery().await?;
+        Ok((preview.refused.is_empty() && !preview.confirm.is_empty()).then_some(preview.confirm))
+    });
+    let recover = format!("cluster recover --unsafe --confirm {}", names.await?);
+    expect_cli(&cluster, &recover, 0, &["the change log was replayed", "confirm-recovery"]).await?;
+    ensure!(
+        verdicts(&cluster, [in_backup, in_log, numbers.clear[0]]).await?
+            == [Verdict::Listed, Verdict::Listed, UNKNOWN_RESTORED]
+    );
+    let unconfirmed = cluster.catalog().await?.recoveries.unconfirmed.context("the recovery is not unconfirmed")?;
+    let since = jiff::Timestamp::from_millisecond(unconfirmed.complete_through_ms.context("no window")?.try_into()?)?;
+    ensure!((logged_at..lost_at).contains(&since), "{since} is not between {logged_at} and {lost_at}");
+    expect_cli(&cluster, "cluster confirm-recovery", 0, &["can be CLEAR again"]).await?;
+    ensure!(verdicts(&cluster, [numbers.clear[0]]).await? == [Verdict::Clear]);
+    cluster.passed()
+}
