@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use dnc_consensus::{Store, StoreStats};
 use dnc_core::ids::NodeId;
 use dnc_meta_client::CatalogCache;
 use tokio::time::{MissedTickBehavior, interval};
@@ -16,13 +17,13 @@ const EXTERNAL_GAUGES: [&str; 2] = ["dnc_node_disk_ill", "dnc_node_scrubbed_at_s
 
 /// Updates the gauges until the node stops. They are labeled with the node ID, because one process can run several
 /// nodes.
-pub async fn update_loop(node: NodeId, hosting: Hosting, cache: CatalogCache, stop: CancellationToken) {
+pub async fn update_loop(node: NodeId, store: Store, hosting: Hosting, cache: CatalogCache, stop: CancellationToken) {
     let mut ticks = interval(UPDATE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            _ = ticks.tick() => update(node, &hosting, &cache),
+            _ = ticks.tick() => update(node, store.stats(), &hosting, &cache),
         }
     }
 }
@@ -30,14 +31,14 @@ pub async fn update_loop(node: NodeId, hosting: Hosting, cache: CatalogCache, st
 /// Removes the gauges of a stopped node by setting them to NaN, which is not exported. The process may continue under a
 /// new node ID and must not be counted twice.
 pub fn clear(node: NodeId) {
-    let gauges = collect(&Hosting::default(), &CatalogCache::new());
+    let gauges = collect(StoreStats::default(), &Hosting::default(), &CatalogCache::new());
     for name in gauges.iter().map(|(name, _)| *name).chain(EXTERNAL_GAUGES) {
         set_gauge(node, name, f64::NAN);
     }
 }
 
-fn update(node: NodeId, hosting: &Hosting, cache: &CatalogCache) {
-    for (name, value) in collect(hosting, cache) {
+fn update(node: NodeId, store: StoreStats, hosting: &Hosting, cache: &CatalogCache) {
+    for (name, value) in collect(store, hosting, cache) {
         set_gauge(node, name, value);
     }
 }
@@ -48,7 +49,7 @@ fn set_gauge(node: NodeId, name: &'static str, value: f64) {
 
 /// Returns the name and current value of each gauge. "Resident" refers to lists in memory, and "filter" to the Bloom
 /// filter of numbers with opt-outs or exemptions.
-fn collect(hosting: &Hosting, cache: &CatalogCache) -> [(&'static str, f64); 15] {
+fn collect(store: StoreStats, hosting: &Hosting, cache: &CatalogCache) -> [(&'static str, f64); 17] {
     let replicas = hosting.all();
     let all_stats: Vec<_> = replicas.iter().map(|replica| replica.shard.stats()).collect();
     let sum = |field: fn(&crate::shard::ReplicaStats) -> u64| all_stats.iter().map(field).sum::<u64>() as f64;
@@ -67,6 +68,8 @@ fn collect(hosting: &Hosting, cache: &CatalogCache) -> [(&'static str, f64); 15]
         ("dnc_node_exemptions", sum(|stats| stats.exemptions)),
         ("dnc_node_resident_bytes", sum(|stats| stats.resident_bytes)),
         ("dnc_node_resident_numbers", sum(|stats| stats.resident_numbers)),
+        ("dnc_node_memtable_bytes", store.memtable_bytes as f64),
+        ("dnc_node_block_cache_bytes", store.block_cache_bytes as f64),
         ("dnc_node_filter_numbers", sum(|stats| stats.filter.numbers)),
         ("dnc_node_filter_capacity", sum(|stats| stats.filter.capacity)),
         // Summed over all replicas. A replica's counts reset when it restarts.

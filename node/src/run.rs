@@ -324,7 +324,10 @@ async fn serve(
         "the replica hosting task",
         hosting.clone().reconcile_loop(host.clone(), identity.node, cache.clone(), ready, stop.clone()),
     );
-    tasks.spawn("the metrics task", gauges::update_loop(identity.node, hosting.clone(), cache.clone(), stop.clone()));
+    tasks.spawn(
+        "the metrics task",
+        gauges::update_loop(identity.node, store.clone(), hosting.clone(), cache.clone(), stop.clone()),
+    );
     tasks.spawn(
         "the checksum scan task",
         scrub::scan_loop(identity.node, store.clone(), options.scrub.clone(), stop.clone()),
