@@ -1,6 +1,6 @@
 //! A cache of recently applied requests, so that a retry is detected and gets the original reply. No I/O.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use dnc_core::codec::{StoredType, codec3};
 use dnc_core::command::ShardReply;
@@ -73,7 +73,8 @@ pub enum RequestStatus {
 #[derive(Default)]
 pub struct RecentRequests {
     order: VecDeque<(u64, RequestId)>,
-    by_id: HashMap<RequestId, (Fingerprint, AppliedOutcome)>,
+    /// A tree, because the tombstones of evicted requests make a full hash table double its size once more.
+    by_id: BTreeMap<RequestId, (Fingerprint, AppliedOutcome)>,
 }
 
 // === impl Fingerprint ===
@@ -116,12 +117,11 @@ impl RecentRequests {
 
     /// Adds a request. If that evicts the oldest one, returns the evicted request's log index.
     pub fn insert(&mut self, index: u64, applied: AppliedRequest) -> Option<u64> {
+        // Evict first, or the queue would double its capacity for one more element.
+        let evicted = if self.order.len() < MAX_REQUESTS { None } else { self.order.pop_front() };
         self.order.push_back((index, applied.request));
         self.by_id.insert(applied.request, (applied.fingerprint, applied.outcome));
-        if self.order.len() <= MAX_REQUESTS {
-            return None;
-        }
-        let (index, request) = self.order.pop_front()?;
+        let (index, request) = evicted?;
         self.by_id.remove(&request);
         Some(index)
     }
@@ -156,6 +156,15 @@ mod tests {
         let fingerprint = applied_request(0).fingerprint;
         assert_eq!(requests.status(RequestId(0), fingerprint), RequestStatus::New);
         assert_eq!(requests.status(RequestId(1), fingerprint), RequestStatus::Applied(AppliedOutcome::Unsuppressed(3)));
+    }
+
+    #[test]
+    fn full_cache_stops_growing() {
+        let mut requests = RecentRequests::default();
+        for index in 0..2 * MAX_REQUESTS as u64 {
+            requests.insert(index, applied_request(index.into()));
+        }
+        assert_eq!((requests.order.capacity(), requests.by_id.len()), (MAX_REQUESTS, MAX_REQUESTS));
     }
 
     #[test]
