@@ -30,7 +30,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas debug build dist tools pgo demo test check test-cluster test-client-mocks test-first-run lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas debug build dist tools pgo demo test check test-cluster test-client-mocks test-first-run lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -227,6 +227,10 @@ instructions: setup ## compare the instruction counts of the inner loops with do
 	@tools/setup.sh --count
 	cargo build --release --workspace --examples
 	@tools/instructions.py $(CARGO_TARGET_DIR)/release/examples/inner_loops docs/instructions.json $(ARGS)
+
+soak: MINUTES = 120
+soak: tools  ## run a mixed load with imports, backups and restarts, and fail on unbounded growth. Options: MINUTES=120 LOAD=1
+	DNC_TESTS_BINARY=$(DNC) $(BENCH) soak --minutes $(MINUTES) $(if $(LOAD),--load $(LOAD)) --samples $(CARGO_TARGET_DIR)/soak.jsonl
 
 sim: SEEDS = 50
 sim: setup   ## run the deterministic simulation of a cluster. Option: SEEDS=1000

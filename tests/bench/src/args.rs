@@ -21,6 +21,25 @@ pub enum BenchCommand {
     OptOuts(OptOutsArgs),
     /// Measure the gain from a second core, node or router, with each process in a network namespace (requires root)
     Scaling(ScalingArgs),
+    /// Run a mixed load with imports, backups and restarts, and fail on a wrong verdict or on unbounded growth
+    Soak(SoakArgs),
+}
+
+/// Arguments of `dnc-bench soak`.
+#[derive(clap::Args)]
+pub struct SoakArgs {
+    /// Duration of the load. Growth rates are evaluated only in runs of at least 60 minutes
+    #[arg(long, value_name = "N", default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=10_080))]
+    pub minutes: u64,
+    /// Multiplier for the rates of checks and writes
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=50))]
+    pub load: u32,
+    /// File for the samples, one JSON object per line
+    #[arg(long, value_name = "FILE")]
+    pub samples: PathBuf,
+    /// Start no cluster, and evaluate the samples of an earlier or running soak test
+    #[arg(long, conflicts_with_all = ["minutes", "load"])]
+    pub evaluate: bool,
 }
 
 /// Arguments of `dnc-bench events`.

@@ -7,7 +7,7 @@
 //! Start at [`rounds::run`]. `workloads` are the rows of the table, `setup` its columns, and `plan` combines them.
 //! `cluster`, `redis`, `postgres` and `nginx` each start a server and load it; `report` writes the results.
 //! [`events`], [`growth`], [`national`], [`opt_outs`] and [`scaling`] measure a cluster alone.
-//! [`listeners`] compares the integrations' listeners with Valkey and Kamailio.
+//! [`listeners`] compares the integrations' listeners with Valkey and Kamailio. [`soak`] looks for leaks.
 
 mod args;
 mod buffered;
@@ -32,6 +32,7 @@ mod scaling;
 mod server;
 mod setup;
 mod sip;
+mod soak;
 mod workloads;
 mod wrk;
 
@@ -54,6 +55,7 @@ fn main() -> ExitCode {
                 Some(BenchCommand::National(args)) => national::run(args).await,
                 Some(BenchCommand::OptOuts(args)) => opt_outs::run(args).await,
                 Some(BenchCommand::Scaling(args)) => scaling::run(args).await,
+                Some(BenchCommand::Soak(args)) => soak::run(args).await,
             }
         })
     });
