@@ -39,6 +39,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Whether this binary is fit for production and benchmarks. Only the `dev` profile has debug assertions.
 const IS_OPTIMIZED: bool = !cfg!(debug_assertions);
 
+/// How long a spare thread of the runtime may be idle. Tokio wakes its idle threads in turn, so with its default of 10
+/// seconds a light load keeps all the threads of an earlier burst alive, and each one retains megabytes of heap.
+const THREAD_KEEP_ALIVE: Duration = Duration::from_millis(250);
+
 fn main() -> ExitCode {
     #[cfg(feature = "planted-bugs")]
     announce_planted_bugs();
@@ -46,7 +50,8 @@ fn main() -> ExitCode {
     let matches = args::grammar().get_matches();
     let args = Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     listen::raise_open_file_limit();
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start the runtime") {
+    let runtime = tokio::runtime::Builder::new_multi_thread().thread_keep_alive(THREAD_KEEP_ALIVE).enable_all().build();
+    let runtime = match runtime.context("start the runtime") {
         Ok(runtime) => runtime,
         Err(error) => return output::fail(&error),
     };
