@@ -55,7 +55,7 @@ impl ConcurrentOp {
             matches!(action, Action::AddNode | Action::StartImport | Action::StartWriteBurst | Action::GrowFilter);
         match self {
             ConcurrentOp::Nothing => false,
-            _ if matches!(action, Action::AddNodeInZone(_) | Action::Restore) => true,
+            _ if matches!(action, Action::AddNodeInZone(_) | Action::Restore | Action::RecoverShards) => true,
             ConcurrentOp::Load => *action == Action::StartImport,
             ConcurrentOp::Drain => conflicts_with_moves,
             // Both remaining replicas are essential: neither may lose its data, and no other could take over its

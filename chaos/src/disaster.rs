@@ -1,10 +1,10 @@
-//! The operator's recovery steps after the loss of a zone or of the whole cluster.
+//! The operator's recovery steps after the loss of a zone, a quorum or the whole cluster.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use dnc_proto::v1::{ClusterStatus, RestoreBackupRequest};
+use dnc_proto::v1::{self, ClusterStatus};
 use dnc_tests::cluster::{Cluster, ClusterEnv, Credentials, Placement, ProcessRef, READY_TIMEOUT, RouterEndpoint};
 use dnc_tests::history::Moment;
 use dnc_tests::numbers::TestNumbers;
@@ -51,23 +51,65 @@ pub async fn run_list_job(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
+/// Creates a full backup, in addition to the scheduled ones.
+pub async fn create_backup(cluster: &Cluster) -> Result<()> {
+    let client = RouterEndpoint::client(&cluster.router_endpoints())?;
+    let request = v1::CreateBackupRequest { place: cluster.backup_url(), ..Default::default() };
+    Ok(client.create_backup(request, |_| {}).await.map(drop)?)
+}
+
 /// Restores the cluster that was lost at `lost_at` from its backup location (`place`), resends the writes that the
 /// restore reports as possibly missing, and confirms the restore.
 pub async fn restore(cluster: &Cluster, workload: &Workload, lost_at: Moment) -> Result<()> {
     let client = RouterEndpoint::client(&cluster.router_endpoints())?;
-    let request = RestoreBackupRequest { place: cluster.backup_url(), latest: true, ..Default::default() };
-    let through: Timestamp = client.restore_backup(request, |_| {}).await?.complete_through.parse()?;
-    let age_ns = u64::try_from(Timestamp::now().duration_since(through).as_nanos())?;
+    let request =
+        v1::RestoreBackupRequest { place: cluster.backup_url(), latest: true, replaces: true, ..Default::default() };
+    let through = client.restore_backup(request, |_| {}).await?.complete_through.parse()?;
+    resend(cluster, workload, through, lost_at).await?;
+    client.confirm_restore().await?;
+    Ok(())
+}
+
+/// Recovers the shards that lost their quorum at `lost_at`, through the first router. If the cluster then asks for a
+/// confirmation, resends the writes that may be missing and confirms.
+pub async fn recover_shards(cluster: &Cluster, workload: &Workload, lost_at: Moment) -> Result<()> {
+    let client = RouterEndpoint::client(&cluster.router_endpoints()[..1])?;
+    let preview = until(RECOVERY_TIMEOUT, "every shard to be recoverable", || async {
+        Ok(Some(client.preview_recovery().await?)
+            .filter(|preview| preview.gone.len() == 2 && preview.refused.is_empty()))
+    })
+    .await?;
+    let request = v1::RecoverShardsRequest {
+        shards: preview.shards.iter().map(|shard| shard.shard).collect(),
+        gone: preview.gone.iter().map(|node| node.node).collect(),
+        why: "two disks were lost".into(),
+        ..Default::default()
+    };
+    client.recover_shards(request).await?;
+    let through_ms = until(RECOVERY_TIMEOUT, "the change log to be replayed", || async {
+        let unconfirmed = cluster.catalog().await?.recoveries.unconfirmed;
+        Ok(unconfirmed.map_or(Some(None), |recovery| recovery.complete_through_ms.map(Some)))
+    });
+    if let Some(through_ms) = through_ms.await? {
+        resend(cluster, workload, Timestamp::from_millisecond(through_ms.try_into()?)?, lost_at).await?;
+        client.confirm_recovery(v1::ConfirmRecoveryRequest::default()).await?;
+    }
+    Ok(())
+}
+
+/// Resends the suppressions that were acknowledged between `through` and `lost_at`.
+async fn resend(cluster: &Cluster, workload: &Workload, through: Timestamp, lost_at: Moment) -> Result<()> {
+    // A time in the future tells an operator that nothing is missing.
+    let age_ns = u64::try_from(Timestamp::now().duration_since(through).as_nanos()).unwrap_or(0);
     // Add a 10 ms margin: the reported time has millisecond precision, and a client sees a write's acknowledgment after
     // the shard has it.
-    let from = Moment(workload.now().0.saturating_sub(age_ns + 10_000_000));
+    let from = Moment(workload.now().0.saturating_sub(age_ns + 10_000_000)).min(lost_at);
     ensure!(lost_at.since(from) < MAX_LOSS_WINDOW, "the restore may lack {:?}", lost_at.since(from));
     let resent = workload.resend(&ClusterTarget::new(&cluster.router_endpoints())?, from..lost_at).await?;
     print_line(&format!(
         "    the window was {:.1} s; {resent} suppressions were sent again",
         lost_at.since(from).as_secs_f64()
     ));
-    client.confirm_restore().await?;
     Ok(())
 }
 

@@ -59,7 +59,7 @@ pub struct Nemesis {
     workloads: Workloads,
     rebalance: Option<Rebalance>,
     cluster_id: ClusterId,
-    /// When data was last deleted.
+    /// When data was last deleted or taken away.
     wiped_at: Moment,
 }
 
@@ -82,14 +82,15 @@ impl Nemesis {
         let disks = DiskFaults::new(scenario.small_disk, scenario.router_settings, bug)?;
         let mut network = FaultyNetwork::new(Box::new(disks.clone()), secured)?;
         let mut env = ZonedVoters(&mut network, scenario.meta_settings);
-        let mut cluster = match audited {
-            true if scenario.loses_cluster => Cluster::start_in(size, &mut WithBackup(WithAuditLog(env, 1))).await?,
-            true => Cluster::start_in(size, &mut WithAuditLog(env, 1)).await?,
-            false => Cluster::start_in(size, &mut env).await?,
+        let mut cluster = match (scenario.uses_backup, options.has_audit_log()) {
+            (true, true) => Cluster::start_in(size, &mut WithBackup(WithAuditLog(env, 1))).await?,
+            (true, false) => Cluster::start_in(size, &mut WithBackup(env)).await?,
+            (false, true) => Cluster::start_in(size, &mut WithAuditLog(env, 1)).await?,
+            (false, false) => Cluster::start_in(size, &mut env).await?,
         };
         // If the cluster will be lost, keep the initial admin key. It is in a file, not in the catalog, so clients can
         // also query the empty cluster.
-        if secured && !scenario.loses_cluster {
+        if secured && !scenario.uses_backup {
             cluster.use_catalog_key().await?;
         }
         let cluster_id = cluster.id().await?;
@@ -141,7 +142,7 @@ impl Nemesis {
         workload: &Workload,
     ) -> Result<(), RoundError> {
         let routers = self.cluster.router_endpoints();
-        if matches!(action, Action::Wipe(_)) {
+        if matches!(action, Action::Wipe(_) | Action::SwapDisks) {
             self.wiped_at = workload.now();
         }
         match action {
@@ -153,6 +154,8 @@ impl Nemesis {
                 disaster::wait_zone_tolerant(&self.cluster).await.map_err(RoundError::NotRecovered)
             }
             Action::WaitBackedUp => self.cluster.wait_backed_up().await.map(drop).map_err(RoundError::NotRecovered),
+            Action::CreateBackup => disaster::create_backup(&self.cluster).await.map_err(RoundError::NotRecovered),
+            Action::RecoverShards => self.recover_shards(workload).await.map_err(RoundError::NotRecovered),
             Action::RunListJob => disaster::run_list_job(&mut self.cluster).await.map_err(RoundError::NotRecovered),
             Action::Restore => {
                 self.cluster_id = self.cluster.id().await.map_err(RoundError::NotRecovered)?;
@@ -239,6 +242,16 @@ impl Nemesis {
         disaster::wait_zone_tolerant(&self.cluster).await
     }
 
+    /// Restarts the first router with the operator's certificate that a recovery requires, and recovers through it.
+    async fn recover_shards(&mut self, workload: &Workload) -> Result<()> {
+        if let Some(auth) = self.network.auth() {
+            auth.issue_operator_certificate(&self.cluster, 0)?;
+            self.cluster.routers[0].kill9()?;
+            self.cluster.routers[0].spawn()?;
+        }
+        disaster::recover_shards(&self.cluster, workload, self.wiped_at).await
+    }
+
     async fn grow_filter(&mut self) -> Result<()> {
         let shards = self.cluster.catalog().await?.shard_map.shards();
         self.workloads.grow_filter(&self.cluster.router_endpoints(), shards).await
@@ -296,6 +309,7 @@ impl Nemesis {
             }
             Action::HealDiskAndClock(target_set) => self.clear_shim_faults(&targets.resolve_all(target_set)),
             Action::Wipe(target_set) => self.for_each_process(targets, target_set, wipe),
+            Action::SwapDisks => self.cluster.meta.iter_mut().chain(&mut self.cluster.nodes).try_for_each(swap_disk),
             Action::HideArchive => self.rename(ARCHIVE_DIR, HIDDEN_ARCHIVE_DIR),
             Action::UnhideArchive => self.unhide_archive(),
             Action::Sleep(_)
@@ -318,6 +332,8 @@ impl Nemesis {
             | Action::WaitZoneRebuilt
             | Action::WaitZoneTolerant
             | Action::WaitBackedUp
+            | Action::CreateBackup
+            | Action::RecoverShards
             | Action::RunListJob
             | Action::Restore
             | Action::DrainNode { .. }
@@ -503,4 +519,14 @@ fn wipe(process: &mut Process) -> Result<()> {
     ensure!(!process.is_running(), "{} is still running", process.name());
     fs::remove_dir_all(&process.data_dir).context("delete the data directory")?;
     fs::create_dir(&process.data_dir).context("re-create the data directory")
+}
+
+/// Exchanges a stopped process's data directory with a spare one, which is empty the first time.
+fn swap_disk(process: &mut Process) -> Result<()> {
+    ensure!(!process.is_running(), "{} is still running", process.name());
+    let [spare, removed] = ["spare", "removed"].map(|extension| process.data_dir.with_extension(extension));
+    fs::create_dir_all(&spare)?;
+    fs::rename(&process.data_dir, &removed)?;
+    fs::rename(&spare, &process.data_dir)?;
+    Ok(fs::rename(&removed, &spare)?)
 }

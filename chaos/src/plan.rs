@@ -99,6 +99,9 @@ pub enum Action {
     HealDiskAndClock(TargetSet),
     /// Empties the data directories. The processes must be stopped.
     Wipe(TargetSet),
+    /// Exchanges the data of all voters and nodes with a second set, which starts empty. The processes must be stopped.
+    /// This lets two clusters take turns at the same addresses.
+    SwapDisks,
     /// Fills the scenario's small disk completely.
     FillDisk,
     /// Frees the space that `FillDisk` used.
@@ -171,6 +174,10 @@ pub enum Action {
     WaitZoneTolerant,
     /// Waits until the backup contains all writes so far.
     WaitBackedUp,
+    /// Creates a full backup.
+    CreateBackup,
+    /// Recovers the shards that lost their quorum, resends the writes that may be missing, and confirms the recovery.
+    RecoverShards,
     /// Imports the standard lists, if the cluster accepts them.
     RunListJob,
     /// Restores the cluster, resends the writes that may be missing, and confirms the restore.
@@ -351,6 +358,7 @@ impl fmt::Display for Action {
             Action::SkewClock(set, ahead_s) => write!(f, "shift the clock of {set} by {ahead_s:+} s"),
             Action::HealDiskAndClock(set) => write!(f, "clear the disk and clock faults of {set}"),
             Action::Wipe(set) => write!(f, "delete the data of {set}"),
+            Action::SwapDisks => f.write_str("exchange the disks of all voters and nodes with the second set"),
             Action::FillDisk => f.write_str("fill the small disk"),
             Action::FreeDisk => f.write_str("free space on the small disk"),
             Action::FlipBits(set, kind, permille) => {
@@ -392,6 +400,8 @@ impl fmt::Display for Action {
             Action::WaitZoneRebuilt => f.write_str("wait until the zone's replicas are rebuilt in another"),
             Action::WaitZoneTolerant => f.write_str("wait until any zone may be lost"),
             Action::WaitBackedUp => f.write_str("wait until the change log has caught up"),
+            Action::CreateBackup => f.write_str("create a full backup"),
+            Action::RecoverShards => f.write_str("recover, resend the writes that may be missing, and confirm"),
             Action::RunListJob => f.write_str("run the usual list job"),
             Action::Restore => f.write_str("restore, resend the writes that may be missing, and confirm"),
             Action::Sleep(time) => write!(f, "hold for {:.1} s", time.as_secs_f64()),

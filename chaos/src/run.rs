@@ -52,6 +52,14 @@ pub struct RunOptions {
     pub audited: bool,
 }
 
+impl RunOptions {
+    /// Whether the cluster has an audit log. An archive also keeps an empty cluster from serving, which would hide a
+    /// fault in the backup's own protection.
+    pub fn has_audit_log(&self) -> bool {
+        self.audited && (self.scenario.needs_audit || !self.scenario.uses_backup)
+    }
+}
+
 /// The record of the rounds so far.
 #[derive(Default)]
 struct Progress {
@@ -100,7 +108,7 @@ async fn run_on_cluster(options: &RunOptions, mut nemesis: Nemesis, progress: &m
     let numbers = TestNumbers::for_clients(config.clients as usize);
     nemesis.cluster().import(&numbers.list_files()).await?;
     let endpoints = nemesis.cluster().router_endpoints();
-    let audit = match options.audited && !options.scenario.loses_cluster {
+    let audit = match options.audited && !options.scenario.uses_backup {
         true => Some(AuditWorkload::start(&endpoints, &numbers).await.context("start the audit workload")?),
         false => None,
     };
@@ -240,7 +248,7 @@ fn evaluate(options: &RunOptions, progress: Progress, observed: &Observations) -
         minutes: options.duration.as_secs_f64() / 60.0,
         planted: options.bug.map(Bug::name),
         secured: options.secured,
-        audited: options.audited,
+        audited: options.has_audit_log(),
         commit: git_commit(),
         verdict,
         figures: run_stats,

@@ -38,9 +38,9 @@ pub struct Scenario {
     pub router_settings: &'static [(&'static str, &'static str)],
     /// Environment variables for the meta voters.
     pub meta_settings: &'static [(&'static str, &'static str)],
-    /// Whether the cluster is backed up and restored. The API keys in its catalog and its unarchived audit records are
-    /// lost.
-    pub loses_cluster: bool,
+    /// Whether data is lost and restored from a continuous backup. API keys and unarchived audit records are lost with
+    /// it, so the audit log is not validated. The cluster has one only with `needs_audit`.
+    pub uses_backup: bool,
     /// Whether the scenario requires the audit log.
     pub needs_audit: bool,
     /// Whether the scenario is in the short set to run on every change.
@@ -72,7 +72,7 @@ const DEFAULTS: Scenario = Scenario {
     small_disk: None,
     router_settings: &[],
     meta_settings: &[],
-    loses_cluster: false,
+    uses_backup: false,
     needs_audit: false,
     smoke: false,
     round: |_| Vec::new(),

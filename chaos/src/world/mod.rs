@@ -87,6 +87,11 @@ impl FaultyNetwork {
         Ok(affected)
     }
 
+    /// The issuer of the cluster's certificates, or `None` without TLS.
+    pub fn auth(&self) -> Option<&AuthenticatedEnv> {
+        self.auth.as_ref()
+    }
+
     /// The active link faults.
     pub fn link_faults(&self) -> &LinkFaults {
         &self.links
