@@ -73,7 +73,7 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 /// The time limit for one shard request. Long enough to outlast a leader election.
 const SHARD_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Creates, lists, verifies and restores backups. Clones share the limit of one long operation at a time.
+/// Creates, lists, verifies and restores backups. Clones share the limit of one requested operation at a time.
 #[derive(Clone)]
 pub struct Backups {
     cluster: SharedCluster,
@@ -216,8 +216,8 @@ impl Backups {
         self.cluster.cache().wait_for_snapshot(|snapshot| condition(&snapshot.catalog)).await;
     }
 
-    /// Runs a long operation, or fails with [`Error::Busy`] if another is running. Aborts it on client disconnect,
-    /// shutdown or timeout.
+    /// Runs a requested operation, or fails with [`Error::Busy`] if another is running. A scheduled backup does not
+    /// count, because one starts right after a restore, when the operator may have to repeat that.
     async fn run_exclusive<T>(
         &self,
         op: &'static str,
@@ -225,6 +225,16 @@ impl Backups {
         work: impl Future<Output = Result<T, Error>> + Send,
     ) -> Result<T, Error> {
         let _permit = self.operation_slot.try_acquire().map_err(|_| Error::Busy)?;
+        self.run_operation(op, progress, work).await
+    }
+
+    /// Runs a long operation, and aborts it on client disconnect, shutdown or timeout.
+    async fn run_operation<T>(
+        &self,
+        op: &'static str,
+        progress: &Progress,
+        work: impl Future<Output = Result<T, Error>> + Send,
+    ) -> Result<T, Error> {
         let result = tokio::select! {
             // Poll `stop` first, so that no work starts during shutdown, even if it would finish immediately.
             biased;

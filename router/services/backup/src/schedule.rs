@@ -214,7 +214,7 @@ impl Backups {
         let (name, progress) = (create::generate_name(clock::timestamp()), Progress::new(sender));
         let work = timeout(SCHEDULED_BACKUP_TIMEOUT, create::run(&self.cluster, store, &name, &progress));
         let result =
-            self.run_exclusive("create", &progress, async { work.await.unwrap_or(Err(Error::TimedOut)) }).await;
+            self.run_operation("create", &progress, async { work.await.unwrap_or(Err(Error::TimedOut)) }).await;
         if result.is_err()
             && let Err(cleanup_error) = store.delete_backup(&name).await
         {
