@@ -224,6 +224,10 @@ DncBackupOverdue:
   fires: {at: 7h, series: {'dnc_backup_due_timestamp_seconds{instance="a"}': 600x600, 'dnc_backup_due_timestamp_seconds{instance="b"}': "0x600"}}
   quiet: {at: 7h, series: {'dnc_backup_due_timestamp_seconds{instance="a"}': 7200x600, 'dnc_backup_due_timestamp_seconds{instance="b"}': "0x600"}}
 
+DncReplacementConflict:
+  fires: {at: 5m, series: {'dnc_replacement_conflicts{instance="a"}': "0x60", 'dnc_replacement_conflicts{instance="b"}': 1x60}}
+  quiet: {at: 5m, series: {'dnc_replacement_conflicts{instance="a"}': "0x60"}}
+
 DncDamagedAnswers:
   fires: {at: 5m, series: {dnc_node_damaged_answers_total: "0x60", dnc_node_damage_total: 1x60}}
   quiet: {at: 5m, series: {dnc_node_damaged_answers_total: "0x60"}}

@@ -100,6 +100,26 @@ test('a restore is explained, and confirmed only after its question', '#/backups
   }
 });
 
+test('a replacement can take over from the cluster that it was restored from', '#/backups', async (tab, cluster) => {
+  const place = `file://${cluster.folder}/to-replace`;
+  mkdirSync(new URL(place));
+  await cluster.api('POST', '/cluster/backups', { place });
+  const restored = await Cluster.dev();
+  try {
+    await restored.api('POST', '/cluster/backups/restore', { place, latest: true, replaces: true });
+    await tab.goto(`${restored.url}/#/backups`);
+    await press(tab, 'Confirm the restore');
+    await tab.getByLabel('All changes since the backup have been re-entered').check();
+    await tab.getByLabel('resume its webhooks').check();
+    await answer(tab, 'Confirm');
+    await sees(tab, 'This system has taken over');
+    assert.equal(await restored.verdict('2015550150'), 'CLEAR');
+  } finally {
+    await tab.goto(cluster.url);
+    await restored.stop();
+  }
+});
+
 test('a healthy cluster shows its nodes, processes and shards', '#/operations', async (tab) => {
   await sees(tab, 'Healthy');
   await rowOf(tab, 'Nodes', 'zone-1', 'serving').waitFor();

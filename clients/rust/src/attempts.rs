@@ -147,22 +147,39 @@ impl RouterPool {
     /// Returns the connection to the first router that passes a health check. Each router has `probe_timeout` to
     /// respond.
     pub async fn first_ready(&self, probe_timeout: Duration) -> Result<Channel, Status> {
+        match self.probe(probe_timeout).await? {
+            (channel, true) => Ok(channel),
+            (_, false) => Err(Status::unavailable(
+                "the router is not ready; if it is not just starting or stopping, the cluster's status says why",
+            )),
+        }
+    }
+
+    /// Like [`Self::first_ready`], but settles for a router that is not ready. The routers of a replaced cluster never
+    /// are, and an operator must still be able to export its data or reinstate it.
+    pub async fn first_responding(&self, probe_timeout: Duration) -> Result<Channel, Status> {
+        Ok(self.probe(probe_timeout).await?.0)
+    }
+
+    /// Returns the first router that is ready, or else the first that responds, and whether it is ready.
+    async fn probe(&self, probe_timeout: Duration) -> Result<(Channel, bool), Status> {
         let count = self.routers.len();
         let first = self.current.load(Ordering::Relaxed);
-        let mut last_error = Status::unavailable("no router is reachable");
+        let (mut unready, mut last_error) = (None, Status::unavailable("no router is reachable"));
         for attempt in 0..count {
             let index = (first + attempt) % count;
             let channel = self.routers[index].clone();
-            match timeout(probe_timeout, check_ready(channel.clone())).await {
-                Ok(Ok(())) => {
+            match timeout(probe_timeout, is_ready(channel.clone())).await {
+                Ok(Ok(true)) => {
                     self.current.store(index, Ordering::Relaxed);
-                    return Ok(channel);
+                    return Ok((channel, true));
                 }
+                Ok(Ok(false)) => unready = unready.or(Some((channel, false))),
                 Ok(Err(status)) => last_error = status,
                 Err(_) => last_error = Status::unavailable("the router did not respond in time"),
             }
         }
-        Err(last_error)
+        unready.ok_or(last_error)
     }
 }
 
@@ -232,7 +249,7 @@ where
 /// router would otherwise use up.
 async fn wait_for_stall(router: &Channel) -> Status {
     // Any response, even an error, shows that the router is alive.
-    let is_silent = async || timeout(STALL_TIMEOUT, check_ready(router.clone())).await.is_err();
+    let is_silent = async || timeout(STALL_TIMEOUT, is_ready(router.clone())).await.is_err();
     loop {
         sleep(STALL_TIMEOUT).await;
         if is_silent().await && is_silent().await {
@@ -241,16 +258,13 @@ async fn wait_for_stall(router: &Channel) -> Status {
     }
 }
 
-/// Checks that a router is ready. A running router cannot serve requests until it has the cluster's metadata.
-async fn check_ready(channel: Channel) -> Result<(), Status> {
+/// Asks a router whether it is ready. A running router cannot serve requests until it has the cluster's metadata.
+async fn is_ready(channel: Channel) -> Result<bool, Status> {
     use tonic_health::pb::HealthCheckRequest;
     use tonic_health::pb::health_check_response::ServingStatus;
     use tonic_health::pb::health_client::HealthClient;
     let request = HealthCheckRequest::default();
-    match HealthClient::new(channel).check(request).await?.into_inner().status() {
-        ServingStatus::Serving => Ok(()),
-        _ => Err(Status::unavailable("the router is not ready: it is starting or stopping; try again in a moment")),
-    }
+    Ok(HealthClient::new(channel).check(request).await?.into_inner().status() == ServingStatus::Serving)
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ impl Client {
         request: v1::CreateBackupRequest,
         progress: impl FnMut(v1::BackupProgress),
     ) -> Result<v1::BackupResult, Error> {
-        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        let channel = self.routers.first_responding(CONNECT_TIMEOUT).await?;
         await_result(backup_client(channel).create_backup(self.new_request(request)).await?, progress).await
     }
 
@@ -27,7 +27,7 @@ impl Client {
         request: v1::VerifyBackupRequest,
         progress: impl FnMut(v1::BackupProgress),
     ) -> Result<v1::BackupResult, Error> {
-        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        let channel = self.routers.first_responding(CONNECT_TIMEOUT).await?;
         await_result(backup_client(channel).verify_backup(self.new_request(request)).await?, progress).await
     }
 
@@ -37,7 +37,7 @@ impl Client {
         request: v1::RestoreBackupRequest,
         progress: impl FnMut(v1::BackupProgress),
     ) -> Result<v1::BackupResult, Error> {
-        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        let channel = self.routers.first_responding(CONNECT_TIMEOUT).await?;
         await_result(backup_client(channel).restore_backup(self.new_request(request)).await?, progress).await
     }
 }

@@ -269,7 +269,7 @@ impl Client {
         Ok(self.unwrap_response(response))
     }
 
-    /// Makes one attempt, on the first router that is ready.
+    /// Makes one attempt, on the first router that is ready, or else on one that responds.
     async fn call_once<M, R, F>(
         &self,
         timeout: Duration,
@@ -281,7 +281,7 @@ impl Client {
     {
         let mut request = self.new_request(message);
         request.set_timeout(timeout);
-        Ok(self.unwrap_response(send(self.routers.first_ready(CONNECT_TIMEOUT).await?, request).await?))
+        Ok(self.unwrap_response(send(self.routers.first_responding(CONNECT_TIMEOUT).await?, request).await?))
     }
 
     /// Calls with retries, and returns the first successful response.

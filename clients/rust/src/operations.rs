@@ -54,7 +54,7 @@ impl Client {
         &self,
         request: v1::ExportViolationsRequest,
     ) -> Result<Streaming<v1::ExportAuditResponse>, Error> {
-        let router = ReportServiceClient::new(self.routers.first_ready(CONNECT_TIMEOUT).await?);
+        let router = ReportServiceClient::new(self.routers.first_responding(CONNECT_TIMEOUT).await?);
         Ok(self.unwrap_response(
             router.max_decoding_message_size(MAX_RESPONSE_BYTES).export_violations(self.new_request(request)).await?,
         ))
@@ -66,7 +66,7 @@ impl Client {
         &self,
         request: v1::ExportAuditRequest,
     ) -> Result<Streaming<v1::ExportAuditResponse>, Error> {
-        let router = AuditServiceClient::new(self.routers.first_ready(CONNECT_TIMEOUT).await?);
+        let router = AuditServiceClient::new(self.routers.first_responding(CONNECT_TIMEOUT).await?);
         Ok(self.unwrap_response(
             router.max_decoding_message_size(MAX_RESPONSE_BYTES).export_audit(self.new_request(request)).await?,
         ))

@@ -102,7 +102,7 @@ impl Client {
         &self,
         request: v1::ExportSuppressionsRequest,
     ) -> Result<Streaming<v1::ExportSuppressionsResponse>, Error> {
-        let channel = self.routers.first_ready(CONNECT_TIMEOUT).await?;
+        let channel = self.routers.first_responding(CONNECT_TIMEOUT).await?;
         Ok(self.unwrap_response(suppression_client(channel).export_suppressions(self.new_request(request)).await?))
     }
 

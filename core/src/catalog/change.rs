@@ -3,7 +3,7 @@
 //!
 //! A *feature level* identifies the features that every member of the cluster supports.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -377,12 +377,20 @@ pub enum Change {
         cluster: u128,
         kind: RestoreKind,
     },
-    /// Records how much of the source's change log a restore has applied.
+    /// Records how much of the predecessors' change logs a restore has applied.
     ExtendRestore {
         /// The new start of the window of missing changes, in Unix milliseconds. `None` leaves it unchanged.
         complete_through_ms: Option<u64>,
-        /// The number of changes in that log.
-        source_changes: u64,
+        /// The number of changes of each cluster. No recorded number is lowered.
+        merged_changes: BTreeMap<u128, u64>,
+    },
+    /// Starts a list version without a parent, to replace an active one that a recovered shard lacks.
+    BeginRootVersion {
+        registry: RegistryId,
+        /// Identifies the import, so that a retry gets the same version.
+        import_id: u128,
+        /// The proposer's time, in Unix milliseconds.
+        now_ms: u64,
     },
     /// Lets the routers continue the audit archive of the cluster that this one replaces.
     TakeOver,
@@ -443,6 +451,7 @@ impl Change {
             self,
             Change::Read
                 | Change::BeginVersion { .. }
+                | Change::BeginRootVersion { .. }
                 | Change::SealVersion { .. }
                 | Change::Preload { .. }
                 | Change::Discard { .. }

@@ -30,7 +30,7 @@ pub use self::rejection::CatalogRejection;
 pub use self::restore::{
     PendingRestore, PredecessorEvidence, Predecessors, RestoreDetails, RestorePart, RestoreRecord,
 };
-pub use self::succession::{Fence, MAX_SUCCESSORS, Replacement, ReplacementState, RestoreKind};
+pub use self::succession::{Fence, MAX_PREDECESSORS, MAX_SUCCESSORS, Replacement, ReplacementState, RestoreKind};
 use crate::access::Keys;
 use crate::audit::AuditState;
 use crate::ids::{NodeId, RegistryId, RequestId, ShardId, VersionId};

@@ -82,16 +82,17 @@ pub struct Predecessors {
     /// changed since.
     #[serde(rename = "restored_view")]
     pub restored_view_revision: u64,
-    /// What this cluster is to the cluster that it was restored from, and to any whose audit archive it took over. This
-    /// field and those below need feature level 6.
+    /// What this cluster is to the cluster that it was restored from, to that one's other successors, and to any whose
+    /// audit archive it took over. This field and those below need feature level 6.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub kinds: BTreeMap<u128, RestoreKind>,
     /// Clusters that were awaited only because they share the backup location, and that the restore did not involve.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unrelated: BTreeSet<u128>,
-    /// How many changes the source's change log had when it was last restored. Any more are missing here.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub merged_changes: Option<u64>,
+    /// For each predecessor, how many changes of its change log were restored, here or in a cluster in between. Any more
+    /// are missing here.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub merged_changes: BTreeMap<u128, u64>,
     /// Whether an operator has told this cluster to continue its predecessor's audit archive.
     #[serde(skip_serializing_if = "is_default")]
     pub takes_over: bool,

@@ -2,6 +2,8 @@
 //! *successor*. A successor leaves a *mark* in the old cluster's backup location, and the old cluster stops serving when
 //! it finds one, because it lacks the opt-outs that the successor has accepted. See `docs/adr/0038`.
 
+use std::collections::BTreeSet;
+
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +11,8 @@ use super::Catalog;
 
 /// The most successors that a cluster records.
 pub const MAX_SUCCESSORS: usize = 100;
+/// The most predecessors whose change logs a cluster keeps track of.
+pub const MAX_PREDECESSORS: usize = 1_000;
 
 /// What a restored cluster is to the cluster that it was restored from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,6 +90,15 @@ impl Catalog {
     /// The clusters that this one succeeds, directly or not. A copy succeeds none.
     pub fn replaced_clusters(&self) -> impl Iterator<Item = u128> + '_ {
         self.predecessors.replaced.iter().copied().filter(|_| self.restore_kind() != Some(RestoreKind::Copy))
+    }
+
+    /// The clusters whose opt-outs belong here, so that they must neither serve nor log more changes: those that this one
+    /// has marked, and those that they had replaced.
+    pub fn watched_predecessors(&self) -> BTreeSet<u128> {
+        let predecessors = &self.predecessors;
+        let is_copy = self.restore_kind() == Some(RestoreKind::Copy);
+        let all = predecessors.kinds.keys().chain(predecessors.merged_changes.keys().filter(|_| !is_copy));
+        all.copied().filter(|cluster| predecessors.kinds.get(cluster) != Some(&RestoreKind::Copy)).collect()
     }
 
     /// Whether an operator has allowed this cluster to continue the audit archive of `owner`.

@@ -3,7 +3,7 @@
 use dnc_core::catalog::{
     Catalog, Change, PredecessorEvidence, Predecessors, Replacement, ReplacementState, RestoreKind, UnconfirmedRecovery,
 };
-use dnc_core::ids::{RequestId, ShardId};
+use dnc_core::ids::{RegistryId, RequestId, ShardId};
 
 const REPLACES: RestoreKind = RestoreKind::Replaces { at_ms: 7, is_inferred: true };
 
@@ -19,7 +19,7 @@ pub fn catalog_6() -> Catalog {
             awaited: [(1, PredecessorEvidence::BackupLocation)].into(),
             kinds: [(2, RestoreKind::Copy), (3, REPLACES)].into(),
             unrelated: [4].into(),
-            merged_changes: Some(5),
+            merged_changes: [(3, 5)].into(),
             takes_over: true,
             ..Predecessors::default()
         },
@@ -40,7 +40,8 @@ pub fn catalog_6() -> Catalog {
 pub fn changes() -> Vec<Change> {
     vec![
         Change::SetRestoreKind { cluster: 3, kind: REPLACES },
-        Change::ExtendRestore { complete_through_ms: Some(6), source_changes: 5 },
+        Change::ExtendRestore { complete_through_ms: Some(6), merged_changes: [(3, 5)].into() },
+        Change::BeginRootVersion { registry: RegistryId(1), import_id: 2, now_ms: 3 },
         Change::TakeOver,
         Change::AwaitArchive { owner: 3 },
         Change::SetSuccessor { cluster: 1 << 70, replacement: replacement(ReplacementState::Stopped) },

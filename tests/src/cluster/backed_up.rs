@@ -63,11 +63,16 @@ impl Cluster {
 
     /// Waits until the backup location has everything that was acknowledged until now, and returns that time.
     pub async fn wait_backed_up(&self) -> Result<Timestamp> {
+        self.wait_backed_up_in(&self.backup_url()).await
+    }
+
+    /// Like [`Self::wait_backed_up`], for a cluster whose routers write to `location`.
+    pub async fn wait_backed_up_in(&self, location: &str) -> Result<Timestamp> {
         let (now, client) = (Timestamp::now(), RouterEndpoint::client(&self.router_endpoints())?);
         let id =
             format!("{:032x}", self.catalog().await?.bootstrap.context("the cluster is not bootstrapped")?.cluster);
         until(MAX_BACKUP_LAG, "the change log to catch up", || async {
-            let logs = client.list_backups(ListBackupsRequest { place: self.backup_url() }).await?.change_logs;
+            let logs = client.list_backups(ListBackupsRequest { place: location.into() }).await?.change_logs;
             let log = logs.iter().find(|log| log.cluster_id == id).context("there is no change log")?;
             Ok((log.complete_through.parse::<Timestamp>()? > now).then_some(now))
         })

@@ -15,8 +15,8 @@ use dnc_core::ids::NodeId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1::RecoverShardsRequest;
-use dnc_tests::cluster::{AuthenticatedEnv, Cluster, ClusterId, ClusterSize, READY_TIMEOUT, RouterEndpoint};
-use dnc_tests::grpc::RouterClient;
+use dnc_tests::cluster::{AuthenticatedEnv, Cluster, ClusterId, ClusterSize, Loopback, READY_TIMEOUT, RouterEndpoint};
+use dnc_tests::grpc::{RouterClient, Upload, import_header};
 use dnc_tests::numbers::TestNumbers;
 use dnc_tests::wait::until;
 use serde_json::Value;
@@ -285,5 +285,41 @@ async fn recovery_over_tls_requires_operator_certificate() -> Result<()> {
     wait_all_listed(&router, before, "opt-outs from before the recovery").await?;
     suppress(&router, after).await?;
     wait_all_listed(&router, after, "opt-outs from after the recovery").await?;
+    cluster.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn list_that_the_survivor_missed_is_replaced_by_a_forced_import() -> Result<()> {
+    let mut cluster = Cluster::start_in(ClusterSize { meta: 1, nodes: 3, routers: 1 }, &mut Loopback).await?;
+    let (numbers, client) = (TestNumbers::for_clients(1), Client::new(cluster.router_urls())?);
+    cluster.wait_settled().await?;
+    cluster.nodes[0].kill9()?;
+    cluster.import(&numbers.list_files()).await?;
+    cluster.nodes[1..].iter_mut().try_for_each(dnc_tests::process::Process::kill9)?;
+    cluster.nodes[0].spawn()?;
+    let preview = until(READY_TIMEOUT, "every shard to be recoverable", || async {
+        Ok(Some(client.preview_recovery().await?)
+            .filter(|preview| preview.gone.len() == 2 && preview.refused.is_empty()))
+    });
+    run_recover(&cluster, &["--unsafe", "--confirm", &preview.await?.confirm]).await?;
+    until(READY_TIMEOUT, "the status to advise a forced import", || async {
+        Ok(client
+            .cluster_status()
+            .await?
+            .problems
+            .iter()
+            .any(|problem| problem.advice.contains("--force"))
+            .then_some(()))
+    })
+    .await?;
+
+    let (router, files) =
+        (cluster.router(0).await?, Vec::from_iter(numbers.list_files().into_iter().map(Upload::from)));
+    let unforced =
+        router.import(import_header("federal"), &files).await.err().context("an unforced import succeeded")?;
+    ensure!(unforced.message().contains("a recovered shard lacks the list"), "{unforced}");
+    cluster.import(&numbers.list_files()).await?;
+    wait_all_listed(&router, &numbers.listed[..OPT_OUTS], "the listed numbers").await?;
+    ensure!(router.check(numbers.clear[0]).await? == Verdict::Clear);
     cluster.passed()
 }

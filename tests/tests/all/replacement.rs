@@ -9,13 +9,13 @@ use dnc_core::verdict::{Cause, Verdict};
 use dnc_tests::cluster::{
     Cluster, ClusterEnv, ClusterSize, Loopback, Placement, ProcessRef, READY_TIMEOUT, WithAuditLog, WithBackup,
 };
-use dnc_tests::numbers::TestNumbers;
+use dnc_tests::numbers::{self, TestNumbers, list_file};
 use dnc_tests::process::{Process, Role};
 use dnc_tests::wait::until;
 
 use crate::audit::{copy_dir, expect_cli};
 use crate::backup::{backup_command, client, expect_failure, expect_success, suppression_request};
-use crate::continuous_backup::{UNKNOWN_RESTORED, marks, verdicts, wait_doctor_passes, wait_for_finding};
+use crate::continuous_backup::{UNKNOWN_RESTORED, backup_files, marks, verdicts, wait_doctor_passes, wait_for_finding};
 use crate::events::WebhookEnv;
 use crate::webhooks::MockTarget;
 
@@ -43,6 +43,14 @@ async fn start_beside(old: &Cluster, mut env: impl ClusterEnv, without: &str) ->
 
 async fn opt_out(cluster: &Cluster, number: PhoneNumber) -> Result<()> {
     Ok(client(cluster, "default")?.add_suppression(suppression_request(number)).await.map(drop)?)
+}
+
+/// Copies everything that was acknowledged so far to `mirror`. The router is paused, so that no file changes meanwhile.
+async fn update_mirror(cluster: &Cluster, mirror: &Path) -> Result<()> {
+    cluster.wait_backed_up().await?;
+    cluster.routers[0].pause()?;
+    copy_dir(&cluster.backup_dir().join("."), mirror)?;
+    cluster.routers[0].resume()
 }
 
 /// Waits until the catalog has stopped the cluster as replaced. Fails if `number` is CLEAR meanwhile.
@@ -90,7 +98,7 @@ async fn replaced_cluster_that_starts_again_stops_and_hands_over_its_last_change
     ensure!(result["audit_log_open"] == true && result["resumed_webhooks"] == 1, "{result}");
     while target.respond(|_| 204).await?["subject"] != meanwhile.to_string() {}
     tokio::spawn(async move { while target.respond(|_| 204).await.is_ok() {} });
-    expect_cli(&new, &format!("audit history {meanwhile}"), 0, &["suppressed"]).await?;
+    expect_cli(&new, &format!("audit history {meanwhile}"), 0, &["opt_out_added"]).await?;
     opt_out(&new, only_new).await?;
     ensure!(verdicts(&new, [numbers.clear[0], meanwhile]).await? == [Verdict::Clear, Verdict::Listed]);
     wait_doctor_passes(&new).await?;
@@ -103,6 +111,7 @@ async fn replaced_cluster_that_starts_again_stops_and_hands_over_its_last_change
         "a replaced cluster accepted a write"
     );
     ensure!(wait_for_finding(&old, "cluster_replaced").await?["severity"] == "critical");
+    expect_cli(&old, "suppress export -", 0, &[&unlogged.to_string()]).await?;
 
     wait_for_finding(&new, "changes_not_restored").await?;
     let result = expect_success(backup_command(&new, &restore)).await?;
@@ -124,8 +133,7 @@ async fn restore_from_a_stale_mirror_catches_up_and_its_inferred_mark_stops_the_
     let (numbers, mirror) = (TestNumbers::for_clients(1), old.dir().join("mirror"));
     let (later, mirror_url) = (numbers.writable[0][0], format!("file://{}", mirror.display()));
     old.import(&numbers.list_files()).await?;
-    old.wait_backed_up().await?;
-    copy_dir(&old.backup_dir(), &mirror)?;
+    update_mirror(&old, &mirror).await?;
     opt_out(&old, later).await?;
 
     let new = start_beside(&old, WithBackup(Loopback), "DNC_BACKUP__PLACE").await?;
@@ -134,7 +142,7 @@ async fn restore_from_a_stale_mirror_catches_up_and_its_inferred_mark_stops_the_
     ensure!(result["kind"] == "replacement" && result["kind_inferred"] == true, "{result}");
     ensure!(result["diagnostics"][0]["code"] == "mark_in_mirror" && marks(&old)?.is_empty(), "{result}");
     ensure!(verdicts(&new, [later]).await? == [UNKNOWN_RESTORED]);
-    copy_dir(&old.backup_dir().join("."), &mirror)?;
+    update_mirror(&old, &mirror).await?;
     let second = expect_success(backup_command(&new, &restore)).await?;
     ensure!(second["replayed_changes"] == 1 && second["complete_through"] != result["complete_through"], "{second}");
     ensure!(verdicts(&new, [later]).await? == [Verdict::Listed]);
@@ -166,8 +174,7 @@ async fn empty_cluster_shares_a_location_with_a_running_one_but_awaits_one_that_
     ensure!(!staging.catalog().await?.awaits_restore());
     let result = expect_success(backup_command(&staging, &["restore", &location, "--latest"])).await?;
     ensure!(result["kind"] == "copy" && result["kind_inferred"] == true && marks(&cluster)?.is_empty(), "{result}");
-    until(READY_TIMEOUT, "the copy to write its own backup", || async { Ok(staging.catalog().await?.backup_key) })
-        .await?;
+    staging.wait_backed_up_in(&location).await?;
 
     // Stopping all processes at once must still write this opt-out to the log.
     opt_out(&cluster, last).await?;
@@ -186,6 +193,46 @@ async fn empty_cluster_shares_a_location_with_a_running_one_but_awaits_one_that_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn second_replacement_stops_the_first_and_a_later_one_still_collects_its_opt_outs() -> Result<()> {
+    let mut first = Cluster::start_in(SIZE, &mut WithBackup(Loopback)).await?;
+    let (location, numbers, source) = (first.backup_url(), TestNumbers::for_clients(1), first.id().await?.0);
+    let only_first = numbers.writable[0][0];
+    let restore = async |cluster: &Cluster, id: &str, flags: &[&str]| {
+        let arguments = [&["restore", &location, "--latest", "--cluster", id], flags].concat();
+        expect_success(backup_command(cluster, &arguments)).await
+    };
+    first.import(&numbers.list_files()).await?;
+    first.wait_backed_up().await?;
+    crate::continuous_backup::restart_empty(&mut first).await?;
+    restore(&first, &source, &["--replaces", "--confirm"]).await?;
+    opt_out(&first, only_first).await?;
+    first.wait_backed_up().await?;
+    let first_id = first.id().await?.0;
+
+    let mut second = start_beside(&first, WithBackup(Loopback), "").await?;
+    ensure!(restore(&second, &source, &[]).await?["kind"] == "copy", "a serving successor must imply a copy");
+    first.kill_all()?;
+    let result = restore(&second, &source, &["--replaces", "--confirm"]).await?;
+    ensure!(result["unconfirmed"] == true && result["notes"].to_string().contains(&first_id), "{result}");
+    ensure!(expect_failure(backup_command(&second, &["take-over"])).await?.contains(&first_id));
+    first.processes().try_for_each(Process::spawn)?;
+    wait_stopped(&first, numbers.clear[0]).await?;
+    first.kill_all()?;
+
+    // The debt passes to the next replacement.
+    second.wait_backed_up_in(&location).await?;
+    let second_id = second.id().await?.0;
+    crate::continuous_backup::restart_empty(&mut second).await?;
+    restore(&second, &second_id, &["--replaces"]).await?;
+    ensure!(wait_for_finding(&second, "changes_not_restored").await?["params"]["cluster_id"] == first_id);
+    restore(&second, &first_id, &["--confirm"]).await?;
+    ensure!(verdicts(&second, [only_first, numbers.clear[0]]).await? == [Verdict::Listed, Verdict::Clear]);
+    wait_doctor_passes(&second).await?;
+    second.passed()?;
+    first.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovered_shards_get_the_logged_opt_outs_and_are_unknown_until_confirmed() -> Result<()> {
     let mut cluster = Cluster::start_in(SIZE, &mut WithBackup(Loopback)).await?;
     let (numbers, admin) = (TestNumbers::for_clients(1), client(&cluster, "default")?);
@@ -197,6 +244,18 @@ async fn recovered_shards_get_the_logged_opt_outs_and_are_unknown_until_confirme
         .await?;
     expect_success(backup_command(&cluster, &["create", &cluster.backup_url()])).await?;
     opt_out(&cluster, in_log).await?;
+    // The survivor misses this version of the list too.
+    let (newly_listed, area) = (numbers.clear[1], numbers.clear[1].area());
+    let listed = numbers.listed.iter().copied().filter(|number| number.area() == area).chain([newly_listed]);
+    let file = list_file(numbers::today(), area.to_string().parse()?, &listed.collect::<Vec<_>>());
+    cluster.import(std::slice::from_ref(&file)).await?;
+    until(READY_TIMEOUT, "the list to be copied", || async {
+        Ok((backup_files(&cluster, "blocks")?
+            .iter()
+            .any(|path| path.parent().is_some_and(|dir| dir.ends_with("lists"))))
+        .then_some(()))
+    })
+    .await?;
     let logged_at = cluster.wait_backed_up().await?;
     cluster.nodes[1..].iter_mut().try_for_each(Process::kill9)?;
     let lost_at = jiff::Timestamp::now();
@@ -216,6 +275,7 @@ async fn recovered_shards_get_the_logged_opt_outs_and_are_unknown_until_confirme
     let since = jiff::Timestamp::from_millisecond(unconfirmed.complete_through_ms.context("no window")?.try_into()?)?;
     ensure!((logged_at..lost_at).contains(&since), "{since} is not between {logged_at} and {lost_at}");
     expect_cli(&cluster, "cluster confirm-recovery", 0, &["can be CLEAR again"]).await?;
-    ensure!(verdicts(&cluster, [numbers.clear[0]]).await? == [Verdict::Clear]);
+    ensure!(verdicts(&cluster, [numbers.clear[0], newly_listed]).await? == [Verdict::Clear, Verdict::Listed]);
+    cluster.import(&[file]).await?;
     cluster.passed()
 }

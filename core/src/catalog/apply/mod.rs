@@ -104,7 +104,13 @@ impl Catalog {
             Change::CreateRegistry(new) => self.create_registry(new),
             Change::UpdateRegistry { registry, edition, settings } => self.update_registry(registry, edition, settings),
             Change::RetireRegistry { registry } => self.retire_registry(registry),
-            Change::BeginVersion { registry, import_id, now_ms } => self.begin_version(registry, import_id, now_ms),
+            Change::BeginVersion { registry, import_id, now_ms } => {
+                self.begin_version(registry, import_id, now_ms, /* is_root */ false)
+            }
+            Change::BeginRootVersion { registry, import_id, now_ms } => {
+                self.check_level(crate::release::LEVEL_6)?;
+                self.begin_version(registry, import_id, now_ms, /* is_root */ true)
+            }
             Change::SealVersion { registry, version, content } => self.seal_version(registry, version, content),
             Change::Activate { registry, version, from, now_ms } => self.activate(registry, version, from, now_ms),
             Change::Preload { registry, version } => self.preload(registry, version),
@@ -128,8 +134,8 @@ impl Catalog {
             Change::AwaitRestore { cluster, clue } => self.await_restore(cluster, clue),
             Change::StartFresh => self.start_fresh(),
             Change::SetRestoreKind { cluster, kind } => self.set_restore_kind(cluster, kind),
-            Change::ExtendRestore { complete_through_ms, source_changes } => {
-                self.extend_restore(complete_through_ms, source_changes)
+            Change::ExtendRestore { complete_through_ms, merged_changes } => {
+                self.extend_restore(complete_through_ms, merged_changes)
             }
             Change::TakeOver => self.take_over(),
             Change::AwaitArchive { owner } => self.await_archive(owner),

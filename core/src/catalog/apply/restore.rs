@@ -262,6 +262,7 @@ impl Change {
                 | Change::UpdateRegistry { .. }
                 | Change::RetireRegistry { .. }
                 | Change::BeginVersion { .. }
+                | Change::BeginRootVersion { .. }
                 | Change::ClaimSync { .. }
                 | Change::EndSync { .. }
                 | Change::ScheduleSync { .. }

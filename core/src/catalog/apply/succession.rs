@@ -1,14 +1,17 @@
 //! Applies the changes that relate a cluster to its predecessors, its successors and its backups. All need feature
 //! level 6.
 
-use crate::catalog::succession::MAX_SUCCESSORS;
+use std::collections::BTreeMap;
+
+use crate::catalog::succession::{MAX_PREDECESSORS, MAX_SUCCESSORS};
 use crate::catalog::{Catalog, CatalogRejection, Decision, Replacement, RestoreKind};
 use crate::release::LEVEL_6;
 
 impl Catalog {
     pub(super) fn set_restore_kind(&mut self, cluster: u128, kind: RestoreKind) -> Result<Decision, CatalogRejection> {
         self.check_level(LEVEL_6)?;
-        if kind == RestoreKind::Copy && self.predecessors.takes_over {
+        let is_source = self.restored.as_ref().is_some_and(|restored| restored.cluster == cluster);
+        if kind == RestoreKind::Copy && is_source && self.predecessors.takes_over {
             return Err(CatalogRejection::AlreadyTakenOver);
         }
         if self.predecessors.kinds.insert(cluster, kind) != Some(kind) {
@@ -17,21 +20,32 @@ impl Catalog {
         self.success()
     }
 
-    /// Leaves the view unchanged, so that a more complete restore can still replace this one.
     pub(super) fn extend_restore(
         &mut self,
         complete_through_ms: Option<u64>,
-        source_changes: u64,
+        merged_changes: BTreeMap<u128, u64>,
     ) -> Result<Decision, CatalogRejection> {
         self.check_level(LEVEL_6)?;
         let restored = self.restored.as_mut().ok_or(CatalogRejection::NotRestored)?;
-        let mut changed = self.predecessors.merged_changes < Some(source_changes);
-        self.predecessors.merged_changes = self.predecessors.merged_changes.max(Some(source_changes));
+        let mut merged = self.predecessors.merged_changes.clone();
+        for (cluster, changes) in merged_changes {
+            merged.entry(cluster).and_modify(|known| *known = changes.max(*known)).or_insert(changes);
+        }
+        if merged.len() > MAX_PREDECESSORS {
+            return Err(CatalogRejection::Full("predecessors".into()));
+        }
+        let mut changed = merged != self.predecessors.merged_changes;
+        self.predecessors.merged_changes = merged;
         if let (Some(details), Some(ms), true) = (&mut restored.details, complete_through_ms, restored.unconfirmed) {
             changed |= std::mem::replace(&mut details.complete_through_ms, ms) != ms;
         }
         if changed {
-            self.bump_revision();
+            // The change log copies the catalog when the view changes. A more complete restore can still replace this one.
+            let is_replaceable = self.replaceable_restore().is_some();
+            let view_revision = self.bump_view_revision();
+            if is_replaceable {
+                self.predecessors.restored_view_revision = view_revision;
+            }
         }
         self.success()
     }

@@ -16,6 +16,7 @@ impl Catalog {
         id: RegistryId,
         import_id: u128,
         now_ms: u64,
+        is_root: bool,
     ) -> Result<Decision, CatalogRejection> {
         let revision = self.revision;
         let registry = self.versioned_registry(id)?;
@@ -29,7 +30,7 @@ impl Catalog {
         if staging >= MAX_STAGING_VERSIONS {
             return Err(CatalogRejection::Full("unfinished versions of this registry".into()));
         }
-        let parent = registry.active;
+        let parent = registry.active.filter(|_| !is_root);
         let ancestry = parent.and_then(|active| registry.versions.get(&active)).map_or_else(Vec::new, Version::lineage);
         self.last_ids.version += 1;
         let version = VersionId(self.last_ids.version);

@@ -230,6 +230,14 @@ groups:
           summary: a scheduled backup is overdue
           description: "A backup was due {{ $value | humanizeDuration }} ago."
           runbook_url: docs/runbooks/DncBackupOverdue.md
+      - alert: DncReplacementConflict
+        expr: max by (namespace) (dnc_replacement_conflicts) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: another cluster may have opt-outs that this one lacks
+          description: "This cluster's predecessor or successor still serves, or has changes that were not restored."
+          runbook_url: docs/runbooks/DncReplacementConflict.md
       - alert: DncDamagedAnswers
         expr: sum by (namespace, instance) (dnc_node_damaged_answers_total) > 0 or sum by (namespace, instance) (dnc_node_damage_total) > 0
         labels: {severity: critical}

@@ -66,16 +66,25 @@ const restoreSteps = () =>
 function restored(page) {
   const state = page.poll(10, (signal) => call('GET /api/v1/cluster/status', { signal }));
   const change = changes(page, () => state.refresh());
-  const question = {
+  /** @param {boolean} isReplacement */
+  const question = (isReplacement) => ({
     title: 'Confirm the restore?',
     text: 'Numbers can then show as safe to call again, including those of people whose opt-outs are still missing.',
-    fields: field('All changes since the backup have been re-entered', 'sure', { type: 'checkbox', required: true }),
+    fields: [
+      field('All changes since the backup have been re-entered', 'sure', { type: 'checkbox', required: true }),
+      isReplacement
+        ? field('Continue the lost system’s audit log and resume its webhooks', 'takeOver', { type: 'checkbox' })
+        : '',
+    ],
     action: 'Confirm',
     danger: true,
-  };
-  const confirm = () =>
-    change.ask(question, () =>
-      call('POST /api/v1/cluster/backups/confirm', { seconds: 60 }).then(() => 'The restore is confirmed.'),
+  });
+  /** @param {boolean} isReplacement */
+  const confirm = (isReplacement) =>
+    change.ask(question(isReplacement), ({ takeOver }) =>
+      takeOver
+        ? call('POST /api/v1/cluster/backups/take-over', { seconds: 120 }).then(() => 'This system has taken over.')
+        : call('POST /api/v1/cluster/backups/confirm', { seconds: 60 }).then(() => 'The restore is confirmed.'),
     );
   /** @param {Api.ClusterProblem} it */
   const waiting = ({ params }) =>
@@ -85,7 +94,7 @@ function restored(page) {
       sentence(
         `re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since ${params?.since || 'the backup'}`,
       ),
-      row(button('Confirm the restore', confirm)),
+      row(button('Confirm the restore', () => confirm(params?.kind === 'replacement'))),
     );
   return () => [change.view(), state.value?.problems.filter((it) => is(it, 'restore_unconfirmed')).map(waiting)];
 }

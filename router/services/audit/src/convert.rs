@@ -238,7 +238,7 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
             let event = if *kind == RestoreKind::Copy { "restored_as_copy" } else { "cluster_replaced" };
             outcome(event).with("cluster", format!("{cluster:032x}"))
         }
-        Change::ExtendRestore { source_changes, .. } => outcome("change_log_restored").with("changes", source_changes),
+        Change::ExtendRestore { .. } => outcome("change_log_restored"),
         Change::TakeOver => outcome("took_over"),
         Change::SetSuccessor { cluster, replacement } => outcome(match replacement.state {
             ReplacementState::Contested => "replacement_contested",
@@ -261,6 +261,7 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
         | Change::PlaceShards(_)
         | Change::Read
         | Change::BeginVersion { .. }
+        | Change::BeginRootVersion { .. }
         | Change::SealVersion { .. }
         | Change::Preload { .. }
         | Change::Discard { .. }

@@ -42,6 +42,9 @@ pub struct CatalogBackup {
     /// milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete_after_ms: Option<u64>,
+    /// The ID of each cluster that this one replaces, and how many of its logged changes this one has.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub merged_changes: BTreeMap<String, u64>,
 }
 
 /// The hashes of API keys, never the keys themselves.
@@ -79,7 +82,9 @@ impl CatalogBackup {
         let restored_through_ms = unconfirmed.and_then(|restored| Some(restored.details.as_ref()?.complete_through_ms));
         let recovered_through_ms =
             catalog.recoveries.unconfirmed.as_ref().and_then(|recovery| recovery.complete_through_ms);
+        let merged = |id: u128| Some((format!("{id:032x}"), *catalog.predecessors.merged_changes.get(&id)?));
         Self {
+            merged_changes: catalog.watched_predecessors().into_iter().filter_map(merged).collect(),
             keys: (catalog.level >= LEVEL_5).then(keys),
             awaits_replay: catalog.recoveries.awaiting_replay().is_some(),
             incomplete_after_ms: restored_through_ms.into_iter().chain(recovered_through_ms).min(),

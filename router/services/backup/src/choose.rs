@@ -61,15 +61,16 @@ fn infer_cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Erro
             || named.contains(id)
             || others().any(|backup| backup.cluster_id == *id && succeeds_named(backup))
     };
-    // A setting may still name a cluster that was itself replaced.
+    // A setting may still name a cluster that was itself replaced. But if a replaced cluster is awaited for its stopped
+    // log, it was reinstated, or its successor cannot be restored.
+    let is_superseded = |cluster_id: &String| {
+        let is_lost = |(cluster, clue)| id(cluster) == *cluster_id && clue == &PredecessorEvidence::BackupLocation;
+        others().any(|backup| backup.replaced_clusters.contains(cluster_id)) && !awaited.iter().any(is_lost)
+    };
     let is_match = |id: &&&String| match expected.is_empty() {
         true => candidates.len() == 1,
         false if awaited.is_empty() => restored.as_ref() == Some(*id),
-        false => {
-            expected.contains(id)
-                && is_in_named_line(id)
-                && others().all(|backup| !backup.replaced_clusters.contains(id))
-        }
+        false => expected.contains(id) && is_in_named_line(id) && !is_superseded(id),
     };
     if let [only] = candidates.iter().filter(is_match).collect::<Vec<_>>()[..] {
         return Ok((*only).clone());
@@ -147,6 +148,14 @@ mod tests {
         assert!(newest_suitable(backups.clone(), &catalog, "", RestoreTarget::Latest).is_err());
         catalog.predecessors.awaited.insert(1, PredecessorEvidence::ExpectedId);
         assert_eq!(newest_suitable(backups, &catalog, "", RestoreTarget::Latest).expect("a backup").name, "2-3");
+    }
+
+    #[test]
+    fn operator_must_choose_between_a_reinstated_cluster_and_its_successor() {
+        let backups = vec![test_backup(2, 3, &[1]), test_backup(1, 2, &[])];
+        let mut catalog = Catalog::default();
+        catalog.predecessors.awaited.extend([1, 2].map(|id| (id, PredecessorEvidence::BackupLocation)));
+        assert!(newest_suitable(backups, &catalog, "", RestoreTarget::Latest).is_err());
     }
 
     #[test]

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use dnc_clock::now_ms;
+use dnc_core::catalog::ReplacementState::Contested;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -11,7 +12,7 @@ use super::change_log::ChangeLogWriter;
 use super::{BackupStatus, Backups, Error};
 use crate::telemetry;
 
-const LAG_METRIC_INTERVAL: Duration = Duration::from_secs(1);
+const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the writes in flight at shutdown get before the first flush.
 const EARLY_FLUSH_DELAY: Duration = Duration::from_millis(200);
 const EARLY_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -48,18 +49,21 @@ impl ContinuousBackup {
     pub fn run(mut self) -> BoxFuture<'static, Self> {
         Box::pin(async move {
             let backups = &self.backups.clone();
-            let report_lag = async {
+            let export_metrics = async {
                 loop {
                     let status = backups.status();
                     telemetry::set_backup_lag(status.lag_ms(now_ms()), status.is_unrestorable());
-                    sleep(LAG_METRIC_INTERVAL).await;
+                    let successors = backups.cluster.snapshot().catalog.successors_in(Contested).count();
+                    let predecessors = status.replaced.values().filter(|old| old.is_serving || old.missing_changes > 0);
+                    telemetry::set_replacement_conflicts(successors + predecessors.count());
+                    sleep(METRICS_INTERVAL).await;
                 }
             };
             if backups.status().is_configured {
                 let tasks = async {
                     tokio::join!(
                         self.writer.run(),
-                        report_lag,
+                        export_metrics,
                         backups.watch_integrity(),
                         backups.watch_replaced_clusters(),
                         backups.replay_after_recoveries()

@@ -100,10 +100,10 @@ pub enum Error {
     #[error("the backup location has no usable full backup of this cluster")]
     NoBackup,
     #[error(
-        "the replaced cluster has logged {0} changes since it was restored here; bring them over first: dnc backup \
-         restore LOCATION --latest"
+        "cluster {cluster:032x}, which this one replaces, has logged {changes} changes that are missing here; bring them \
+         over first: dnc backup restore LOCATION --latest --cluster {cluster:032x}"
     )]
-    ChangesNotRestored(u64),
+    ChangesNotRestored { cluster: u128, changes: u64 },
     #[error("this router has no backup location; run this through a router that has backup.place")]
     NotConfigured,
     /// No backup matches the request, or the source cluster is ambiguous.
@@ -169,7 +169,7 @@ impl Failure for Error {
             | Error::AwaitingRestore
             | Error::Recovering
             | Error::NoBackup
-            | Error::ChangesNotRestored(_)
+            | Error::ChangesNotRestored { .. }
             | Error::NotConfigured
             | Error::NoSuitableBackup(_)
             | Error::NotEmpty(_)
@@ -217,7 +217,9 @@ impl Diagnose for Error {
             Self::AwaitingRestore => reason!("awaiting_restore"),
             Self::Recovering => reason!("recovery_not_replayed"),
             Self::NoBackup => reason!("no_suitable_backup"),
-            Self::ChangesNotRestored(changes) => reason!("changes_not_restored", changes),
+            Self::ChangesNotRestored { cluster, changes } => {
+                reason!("changes_not_restored", cluster_id = format!("{cluster:032x}"), changes)
+            }
             Self::NotConfigured => reason!("backup_off"),
             Self::NoSuitableBackup(error) => error.reason(),
             Self::NotEmpty(..) => reason!("cluster_not_empty"),

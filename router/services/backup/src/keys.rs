@@ -1,21 +1,35 @@
 //! Tracks which backup key the operator has saved. A key file that was overwritten encrypts new backups with a key that
 //! exists only on the routers, so that those backups would be lost together with the cluster.
 
+use std::time::Duration;
+
 use dnc_cluster::commit;
 use dnc_core::catalog::Change;
 use dnc_core::release::LEVEL_6;
 use dnc_proto::v1;
+use tokio::time::Instant;
 
 use crate::store::BackupStore;
 use crate::{Backups, Error};
 
+const FIRST_KEY_TIMEOUT: Duration = Duration::from_secs(2);
+
 impl Backups {
-    /// Records the first key, and a rotation: a new key in a file that still has the saved one.
-    pub(crate) async fn record_key(&self, store: &BackupStore) -> Result<(), Error> {
+    /// Records the first key, which also tells a shard recovery that the cluster has a change log.
+    pub(crate) async fn record_first_key(&self, store: &BackupStore) {
+        let catalog = &self.cluster.snapshot().catalog;
+        if catalog.level >= LEVEL_6 && catalog.backup_key.is_none() {
+            let change = Change::SetBackupKey { key: store.encryption_key_name() };
+            // The log must advance without the meta group too. Its next round tries again.
+            let _ = commit::propose(&self.cluster, &change, Instant::now() + FIRST_KEY_TIMEOUT).await;
+        }
+    }
+
+    /// Records a new key in a file that still has the saved one. Only the log's writer does, because the routers' files
+    /// differ during a rotation.
+    pub(crate) async fn record_rotation(&self, store: &BackupStore) -> Result<(), Error> {
         let (catalog, key) = (&self.cluster.snapshot().catalog, store.encryption_key_name());
-        if catalog.level >= LEVEL_6
-            && catalog.backup_key.as_ref().is_none_or(|saved| *saved != key && store.has_key(saved))
-        {
+        if catalog.backup_key.as_ref().is_some_and(|saved| *saved != key && store.has_key(saved)) {
             commit::propose(&self.cluster, &Change::SetBackupKey { key }, commit::deadline()).await?;
         }
         Ok(())

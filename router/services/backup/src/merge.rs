@@ -1,5 +1,5 @@
-//! Adds to a restored cluster the opt-outs and exemptions that its source has logged since the restore. The cluster
-//! keeps serving, and its catalog (the cluster metadata) is not changed.
+//! Adds to a restored cluster the opt-outs and exemptions that its source has logged since the restore, or the
+//! opt-outs of another predecessor. The cluster keeps serving, and its catalog (the cluster metadata) is not changed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -26,14 +26,14 @@ pub async fn run(
     let earlier = catalog.restored.as_ref().ok_or(Error::Unexpected)?;
     let (manifest, replay, names, own_names) =
         (&plan.manifest, &plan.replay, &plan.catalog.names(), &entry_names(catalog));
-    let homeless = AtomicU64::new(0);
+    let (is_source, homeless) = (plan.source == earlier.cluster, AtomicU64::new(0));
     let select = |record: Record| {
         let is_restrictive = is_restrictive(&record);
         // Both clusters may have given the same ID to different tenants or registries since the restore.
         let translated = names.translate(record, own_names);
         homeless.fetch_add(u64::from(is_restrictive && translated.is_none()), Ordering::Relaxed);
         // Once numbers can be CLEAR, people may have opted out or withdrawn consent here, after the source's change.
-        translated.filter(|_| is_restrictive || earlier.unconfirmed)
+        translated.filter(|_| is_restrictive || (is_source && earlier.unconfirmed))
     };
     let loader =
         ShardLoader { cluster, store, manifest, replay, names, select: &select, progress, new_entries: 0.into() };
@@ -43,6 +43,10 @@ pub async fn run(
 
     let (changes, homeless) = (loader.new_entries.into_inner(), homeless.load(Ordering::Relaxed));
     let mut warnings = vec![reason!("restore_extended", entries = changes).message(match earlier.unconfirmed {
+        _ if !is_source => format!(
+            "this cluster was restored from another one, so only opt-outs and revocations were applied, of which {changes} \
+             were new; re-enter any removals, exemptions, lists, rules, settings and API keys"
+        ),
         true => format!(
             "this cluster was already restored, and lacked {changes} opt-outs and exemptions of the change log; \
              repeat any revocation of an exemption that you have entered here since"
@@ -58,7 +62,7 @@ pub async fn run(
              create it with the same name, and restore again"
         )));
     }
-    let has_later_settings = plan.revision > earlier.revision;
+    let has_later_settings = is_source && plan.revision > earlier.revision;
     if has_later_settings {
         warnings.push(reason!("settings_not_restored").message(
             "the old cluster's later changes of lists, rules, tenants and settings were NOT restored, because this \
@@ -72,7 +76,7 @@ pub async fn run(
              repeat those erasures"
         )));
     }
-    let is_whole = homeless == 0 && !has_later_settings;
+    let is_whole = is_source && homeless == 0 && !has_later_settings;
     Ok(Applied {
         changes,
         complete_through_ms: is_whole.then_some(plan.complete_through_ms),

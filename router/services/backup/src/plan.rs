@@ -79,9 +79,15 @@ impl RestorePlan {
             name => verify::read_manifest(store, name).await?,
         };
         choose::ensure_suitable(&manifest, &request.cluster_id, target)?;
-        let own_id = current.bootstrap.as_ref().map(|config| format!("{:032x}", config.cluster));
+        // The restore itself reports the predecessors whose changes it keeps track of.
+        let is_known = |id: &str| {
+            u128::from_str_radix(id, 16).is_ok_and(|id| {
+                current.bootstrap.as_ref().is_some_and(|config| config.cluster == id)
+                    || current.predecessors.merged_changes.contains_key(&id)
+            })
+        };
         let successor_warning =
-            choose::successor(&backups, &manifest.cluster_id).filter(|id| Some(*id) != own_id.as_deref()).map(|id| {
+            choose::successor(&backups, &manifest.cluster_id).filter(|id| !is_known(id)).map(|id| {
                 reason!("successor_not_restored", cluster_id = id).message(format!(
                     "cluster {id} replaced this backup's cluster, and its opt-outs are NOT restored; if it is the \
                  cluster that you lost, do not confirm, and restore it into a new cluster"
@@ -160,17 +166,9 @@ impl RestorePlan {
                 continue;
             }
             progress.start_step("verifying", &registry.name);
-            let is_intact = match self.open_list(registry.id, version).await {
-                Ok(Some(source)) => matches_checksum(source, metadata).await,
-                other => other.map(|_| false),
-            };
-            match is_intact {
-                Ok(true) => {}
-                Ok(false) | Err(Error::Corrupt { .. }) => {
-                    self.catalog_warnings.push(missing_list_warning(registry, metadata));
-                    catalog::remove_list(&mut self.catalog.registries[index]);
-                }
-                Err(error) => return Err(error),
+            if !is_intact(self.open_list(registry.id, version).await, metadata).await? {
+                self.catalog_warnings.push(missing_list_warning(registry, metadata));
+                catalog::remove_list(&mut self.catalog.registries[index]);
             }
         }
         Ok(())
@@ -224,6 +222,18 @@ fn missing_list_warning(registry: &Registry, metadata: &ContentSummary) -> Diagn
         "the list of registry {name} is not in the backup location, so the numbers that it covered are UNKNOWN; \
          load it again{added}"
     ))
+}
+
+/// Whether the result of [`open_list`] is a file that matches the version's `metadata`.
+pub async fn is_intact(opened: Result<Option<FileSource>, Error>, metadata: &ContentSummary) -> Result<bool, Error> {
+    let result = match opened {
+        Ok(Some(source)) => matches_checksum(source, metadata).await,
+        other => other.map(|_| false),
+    };
+    match result {
+        Err(Error::Corrupt { .. }) => Ok(false),
+        result => result,
+    }
 }
 
 /// Whether the checksum and number count of a file's blocks match a list version's `metadata`.

@@ -1,5 +1,5 @@
 //! Replays the backup and its change log on shards that were recovered from one replica. That replica may lack
-//! acknowledged changes, even some that are older than the newest full backup.
+//! acknowledged changes, even some that are older than the newest full backup, and lists.
 
 use std::time::Duration;
 
@@ -7,12 +7,14 @@ use dnc_cluster::commit;
 use dnc_core::catalog::{Change, UnconfirmedRecovery};
 use dnc_core::ids::ShardId;
 use dnc_core::record::Record;
+use dnc_core::registry::Registry;
+use dnc_lists::import::{self, StagingVersion};
 
 use crate::change_log::{ChangeLog, Replay, RestoreTarget};
 use crate::lines::NameMap;
 use crate::shard_loader::{ENTRY_TABLES, ShardLoader};
 use crate::store::BackupStore;
-use crate::{Backups, Error, Manifest, Progress, claim, verify};
+use crate::{Backups, Error, Manifest, Progress, claim, plan, verify};
 
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 
@@ -50,6 +52,11 @@ impl Backups {
         let loader =
             ShardLoader { cluster, store, manifest, replay, names, select: &select, progress, new_entries: 0.into() };
         loader.load_entries(&ENTRY_TABLES).await?;
+        for registry in catalog.registries.values() {
+            if import::is_list_lost(cluster, registry).await {
+                self.reload_list(&loader, registry).await?;
+            }
+        }
         let complete_through_ms = replay.complete_through_ms.min(replay.recovered_after_ms.unwrap_or(u64::MAX));
         let change = Change::RecordReplay { recovery: recovery.recovery, complete_through_ms };
         commit::propose(cluster, &change, commit::deadline()).await?;
@@ -58,6 +65,29 @@ impl Backups {
             complete_through = dnc_clock::format_rfc3339(complete_through_ms),
             "replayed the change log on the recovered shards; re-enter later changes, then run `dnc cluster confirm-recovery`"
         );
+        Ok(())
+    }
+
+    /// Replaces a registry's active version with its copy in the backup location. Without an intact copy, the list stays
+    /// lost, and the status says to import it.
+    async fn reload_list(&self, loader: &ShardLoader<'_>, registry: &Registry) -> Result<(), Error> {
+        let (cluster, store, options) = (loader.cluster, loader.store, &self.list_options.import);
+        let Some((lost, content)) = registry.active_version() else { return Ok(()) };
+        let (backups, log) =
+            (std::slice::from_ref(loader.manifest), ChangeLog::new(store, &loader.manifest.cluster_id));
+        let open = async || plan::open_list(store, backups, &log, (registry.id, lost)).await;
+        if !plan::is_intact(open().await, content).await? {
+            return Ok(());
+        }
+        let source = open().await?.ok_or_else(|| Error::corrupt(&registry.name, "it is missing"))?;
+        let staging = StagingVersion::start_root(cluster, registry, rand::random(), options).await?;
+        if let Err(error) = loader.load_version((registry, staging.version), content, source, options).await {
+            staging.abort(cluster).await;
+            return Err(error);
+        }
+        staging.seal(cluster, content.clone()).await?;
+        staging.activate(cluster).await?;
+        tracing::warn!(registry = registry.name, "reloaded a list that a recovered shard lacked");
         Ok(())
     }
 }

@@ -8,20 +8,20 @@
 //! No registry is active before the last step, so no check returns CLEAR. New opt-outs go to the staged registries.
 //! Every step is idempotent, so an interrupted restore can simply be run again. Running a finished one again applies
 //! what the change log has gained since: by repeating these steps if the source's catalog has changed and this one's has
-//! not, and otherwise by a [`merge`].
+//! not, and otherwise by a [`merge`]. The opt-outs of any other predecessor can be merged too.
 //!
 //! [`confirm`] is the operator's sign-off. It is unrelated to confirming a catalog change in `commit`, which waits
 //! until every shard knows that change.
 //!
 //! The *feature level* is the set of features that all cluster members support.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use dnc_clock::{format_rfc3339, now_ms};
 use dnc_cluster::{SharedCluster, can_serve, commit};
 use dnc_core::catalog::{Catalog, Change, RestoreDetails, RestoreKind, RestoreRecord};
-use dnc_core::command::{MAX_BATCH, SealSummary};
+use dnc_core::command::MAX_BATCH;
 use dnc_core::ids::{RequestId, ShardId};
 use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::record::Table;
@@ -29,7 +29,6 @@ use dnc_core::registry::Registry;
 use dnc_core::release::{LEVEL_5, LEVEL_6};
 use dnc_diagnostic::Diagnostic;
 use dnc_lists::import::ImportOptions;
-use dnc_lists::import::ready::{self, ExpectedContent};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use futures::{StreamExt, TryStreamExt};
@@ -52,7 +51,7 @@ const REPETITION_MASK: u128 = 0xffff;
 enum Method {
     /// Stage and activate everything, as the restore with this ID.
     Full(RequestId),
-    /// Add the entries that an earlier restore from the same cluster lacked.
+    /// Add the entries that an earlier restore lacked.
     Merge,
 }
 
@@ -96,7 +95,10 @@ impl Backups {
             Method::Full(id) => start(cluster, id).await?.then_some(Method::Full(id)),
             Method::Merge => Some(Method::Merge),
         };
-        let mut notes = self.record_kind(&request.place, plan.source, kind).await?;
+        let (location, is_source) =
+            ((store, request.place.as_str()), !is_other_predecessor(&cluster.snapshot().catalog, &plan));
+        let mut notes = if is_source { self.mark_rivals(location, plan.source, kind).await? } else { Vec::new() };
+        notes.extend(self.record_kind(&request.place, plan.source, kind).await?);
         let mut applied = match method {
             Some(Method::Full(id)) => {
                 let changes = load_data(cluster, &self.list_options.import, store, (id, &plan), progress).await?;
@@ -113,20 +115,17 @@ impl Backups {
             None => Applied { warnings: plan.catalog_warnings.clone(), ..Applied::default() },
         };
         if applied.has_all_opt_outs && cluster.snapshot().catalog.level >= LEVEL_6 {
-            let (complete_through_ms, source_changes) = (applied.complete_through_ms, plan.replay.source_changes);
-            commit::propose(
-                cluster,
-                &Change::ExtendRestore { complete_through_ms, source_changes },
-                commit::deadline(),
-            )
-            .await?;
+            record_merged_changes(cluster, &plan, applied.complete_through_ms).await?;
         }
         revoke_keys(cluster, &plan).await?;
-        let restored_keys = if request.with_keys { restore_keys(cluster, &plan).await? } else { 0 };
+        // Another cluster may have given the same ID to a different tenant, or lack a revocation.
+        let restored_keys = if request.with_keys && is_source { restore_keys(cluster, &plan).await? } else { 0 };
+        let missing = self.describe_missing_changes(location, plan.source).await;
         // After the keys, because an unknown key gets a final error once the restore is confirmed.
-        if request.confirm {
+        if request.confirm && missing.is_empty() {
             confirm(cluster).await?;
         }
+        notes.extend(missing);
         let snapshot = cluster.snapshot();
         commit::confirm(cluster, &snapshot, commit::deadline()).await?;
         tracing::info!(name = plan.manifest.name, revision = snapshot.catalog.view_revision, "backup restored");
@@ -154,7 +153,39 @@ impl Backups {
     }
 }
 
+/// Whether the plan is for the whole log of a predecessor other than the one that this cluster was restored from.
+fn is_other_predecessor(catalog: &Catalog, plan: &RestorePlan) -> bool {
+    let predecessors = &catalog.predecessors;
+    plan.target == RestoreTarget::Latest
+        && catalog.restoring.is_none()
+        && catalog.restored.as_ref().is_some_and(|restored| restored.cluster != plan.source)
+        && (predecessors.replaced.contains(&plan.source)
+            || predecessors.kinds.contains_key(&plan.source)
+            || predecessors.merged_changes.contains_key(&plan.source))
+}
+
+/// Records how many changes of each predecessor the cluster now has: the source's, those that the source had restored, and
+/// none of any other that is marked.
+async fn record_merged_changes(
+    cluster: &SharedCluster,
+    plan: &RestorePlan,
+    complete_through_ms: Option<u64>,
+) -> Result<(), Error> {
+    let catalog = &cluster.snapshot().catalog;
+    let mut merged_changes: BTreeMap<u128, u64> = catalog.predecessors.kinds.keys().map(|id| (*id, 0)).collect();
+    let inherited = plan.catalog.merged_changes.iter();
+    merged_changes.extend(inherited.filter_map(|(id, changes)| Some((u128::from_str_radix(id, 16).ok()?, *changes))));
+    merged_changes.insert(plan.source, plan.replay.source_changes);
+    merged_changes.retain(|id, _| catalog.bootstrap.as_ref().is_none_or(|config| config.cluster != *id));
+    commit::propose(cluster, &Change::ExtendRestore { complete_through_ms, merged_changes }, commit::deadline())
+        .await?;
+    Ok(())
+}
+
 fn choose_method(catalog: &Catalog, plan: &RestorePlan) -> Method {
+    if is_other_predecessor(catalog, plan) {
+        return Method::Merge;
+    }
     let is_same_request = |id: RequestId| id.0 & !REPETITION_MASK == plan.id.0 & !REPETITION_MASK;
     if let Some(pending) = &catalog.restoring {
         return Method::Full(if is_same_request(pending.backup) { pending.backup } else { plan.id });
@@ -190,7 +221,10 @@ async fn check_restorable(cluster: &SharedCluster, plan: &RestorePlan) -> Result
     let is_repeated = |earlier: &RestoreRecord| {
         earlier.backup == plan.id || (plan.target == RestoreTarget::Latest && earlier.cluster == plan.source)
     };
-    if catalog.restoring.is_some() || catalog.restored.as_ref().is_some_and(is_repeated) {
+    if catalog.restoring.is_some()
+        || catalog.restored.as_ref().is_some_and(is_repeated)
+        || is_other_predecessor(catalog, plan)
+    {
         return Ok(());
     }
     match catalog.non_empty_reason().or(catalog.restored.as_ref().map(|_| "it was already restored")) {
@@ -254,7 +288,10 @@ async fn load_data(
         ShardLoader { cluster, store, manifest, replay, names, select: &Some, progress, new_entries: 0.into() };
     let replayed = loader.load_entries(&Table::ALL).await?;
     for registry in &plan.catalog.registries {
-        restore_version(&loader, plan, registry, options).await?;
+        let Some((version, content)) = registry.active_version() else { continue };
+        let source = plan.open_list(registry.id, version).await?;
+        let source = source.ok_or_else(|| Error::corrupt(&registry.name, "it is missing"))?;
+        loader.load_version((registry, version), content, source, options).await?;
     }
     Ok(replayed)
 }
@@ -300,31 +337,4 @@ async fn restore_keys(cluster: &SharedCluster, plan: &RestorePlan) -> Result<u64
         commit::propose(cluster, &change, commit::deadline()).await?;
     }
     Ok(active.len() as u64)
-}
-
-/// Writes a registry's active list version to the shards, and waits until the replicas can serve it. A *seal* is one
-/// shard's checksum and count for the completed version.
-async fn restore_version(
-    loader: &ShardLoader<'_>,
-    plan: &RestorePlan,
-    registry: &Registry,
-    options: &ImportOptions,
-) -> Result<(), Error> {
-    let Some((version, metadata)) = registry.active_version() else {
-        return Ok(());
-    };
-    let source =
-        plan.open_list(registry.id, version).await?.ok_or_else(|| Error::corrupt(&registry.name, "it is missing"))?;
-    let seals = loader.load_version(registry.id, version, source).await?;
-    let sum = seals.iter().fold(SealSummary { checksum: 0, numbers: 0 }, |sum, seal| SealSummary {
-        checksum: sum.checksum.wrapping_add(seal.checksum),
-        numbers: sum.numbers + seal.numbers,
-    });
-    // The checksum does not depend on how blocks are spread over shards.
-    if sum != (SealSummary { checksum: metadata.checksum, numbers: metadata.numbers }) {
-        return Err(Error::ChecksumMismatch(registry.name.clone()));
-    }
-    let deadline = Instant::now() + Duration::from_secs(options.verify_s);
-    ready::wait(loader.cluster, (registry.id, version), ExpectedContent::Seals(&seals), deadline).await?;
-    Ok(())
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::shard_of;
@@ -10,6 +11,9 @@ use dnc_core::block::{Block, BlockId};
 use dnc_core::command::{BlockEdit, MAX_BATCH, MAX_RUN_BYTES, SealSummary, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::record::{Record, Table};
+use dnc_core::registry::{ContentSummary, Registry};
+use dnc_lists::import::ImportOptions;
+use dnc_lists::import::ready::{self, ExpectedContent};
 use dnc_optouts::suppress::{Format, RecordSplitter};
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
@@ -123,8 +127,29 @@ impl ShardLoader<'_> {
             .await
     }
 
-    /// Restores all blocks of a list version and seals it (marks it complete). Returns each shard's checksum and count.
+    /// Restores a list version, verifies it against `content`, and waits until the replicas can serve it.
     pub async fn load_version(
+        &self,
+        (registry, version): (&Registry, VersionId),
+        content: &ContentSummary,
+        source: FileSource,
+        options: &ImportOptions,
+    ) -> Result<(), Error> {
+        let seals = self.load_blocks(registry.id, version, source).await?;
+        let sum = seals.iter().fold(SealSummary { checksum: 0, numbers: 0 }, |sum, seal| SealSummary {
+            checksum: sum.checksum.wrapping_add(seal.checksum),
+            numbers: sum.numbers + seal.numbers,
+        });
+        // The checksum does not depend on how blocks are spread over shards.
+        if sum != (SealSummary { checksum: content.checksum, numbers: content.numbers }) {
+            return Err(Error::ChecksumMismatch(registry.name.clone()));
+        }
+        let deadline = Instant::now() + Duration::from_secs(options.verify_s);
+        Ok(ready::wait(self.cluster, (registry.id, version), ExpectedContent::Seals(&seals), deadline).await?)
+    }
+
+    /// Writes all blocks of a list version and seals it (marks it complete). Returns each shard's checksum and count.
+    async fn load_blocks(
         &self,
         registry: RegistryId,
         version: VersionId,

@@ -19,3 +19,8 @@ pub fn set_backup_lag(ms: Option<u64>, is_unrestorable: bool) {
     let seconds = if is_unrestorable { f64::INFINITY } else { ms.map_or(f64::NAN, |ms| ms as f64 / 1_000.0) };
     gauge!("dnc_backup_lag_seconds").set(seconds);
 }
+
+/// Sets how many predecessors and successors may have opt-outs that this cluster lacks while it serves.
+pub fn set_replacement_conflicts(clusters: usize) {
+    gauge!("dnc_replacement_conflicts").set(clusters as f64);
+}

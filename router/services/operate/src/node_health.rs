@@ -9,7 +9,7 @@ use dnc_diagnostic::{Diagnostic, reason};
 use super::advice::{Command, can_recommission, offer};
 use super::health::{DISK_ADVICE, Problem, Severity, format_shards};
 use super::progress;
-use super::snapshot::{ClusterSnapshot, ReplicaHealth};
+use super::snapshot::{ClusterSnapshot, ReplicaHealth, ShardStatus};
 
 /// Returns the problems of one node.
 pub fn problems(snapshot: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
@@ -43,10 +43,20 @@ pub fn problems(snapshot: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
     if !loading.is_empty() {
         let diagnostic = reason!("lists_loading", node = id)
             .message(format!("node {id} has not loaded the active lists of {} into memory", format_shards(&loading)));
-        let advice =
-            "wait while it loads them from disk or from its peers; the other replicas serve checks in the meantime"
-                .into();
-        problems.push(problem(Severity::Degraded, diagnostic, advice));
+        let is_sole_copy = |(shard, state): (&ShardStatus, ReplicaHealth)| {
+            state == ReplicaHealth::Loading && shard.replicas.len() == 1 && !shard.vacant.is_empty()
+        };
+        let advice = match snapshot.replicas_on(id).any(is_sole_copy) {
+            true if snapshot.catalog.recoveries.awaiting_replay().is_some() => "wait for the replay of the change log",
+            true => {
+                "if this lasts, the recovered replica has missed an import; import that registry's full list again, with the \
+                 files of all area codes: dnc import --registry NAME --force FILE..."
+            }
+            false => {
+                "wait while it loads them from disk or from its peers; the other replicas serve checks in the meantime"
+            }
+        };
+        problems.push(problem(Severity::Degraded, diagnostic, advice.into()));
     }
     problems.extend(mode_problem(snapshot, id, replicas));
     problems

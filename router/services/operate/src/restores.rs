@@ -30,7 +30,7 @@ pub fn fenced(fence: Fence) -> Problem {
         }
         Fence::Replaced { .. } => {
             "send clients to that cluster, and bring this one's last changes there by running this against it: dnc backup \
-            restore LOCATION --latest; or, to use this cluster instead, run dnc backup reinstate here, and import that \
+            restore LOCATION --latest --cluster THIS_CLUSTER_ID; or, to use this cluster instead, run dnc backup reinstate here, and import that \
             cluster's opt-outs before you call"
         }
     };
@@ -48,7 +48,7 @@ fn contested(successor: u128) -> Problem {
              lacks the other's new opt-outs, and this one stops after its next break in service"
         )),
         advice: "if that cluster is only a copy, run dnc backup reinstate here; if it is the replacement, run this against \
-            it: dnc backup restore LOCATION --latest --replaces"
+            it: dnc backup restore LOCATION --latest --cluster THIS_CLUSTER_ID --replaces"
             .into(),
     }
 }
@@ -92,9 +92,10 @@ fn restore_unconfirmed(catalog: &Catalog) -> Option<Problem> {
     let restored = catalog.restored.as_ref().filter(|restored| restored.unconfirmed && catalog.restoring.is_none())?;
     let is_replacement = matches!(catalog.restore_kind(), Some(RestoreKind::Replaces { .. }));
     let since = restored.details.as_ref().map(|details| dnc_clock::format_rfc3339(details.complete_through_ms));
+    let kind = if is_replacement { "replacement" } else { "copy" };
     Some(Problem {
         severity: Severity::Down,
-        diagnostic: reason!("restore_unconfirmed", since = since.clone().unwrap_or_default()).message(format!(
+        diagnostic: reason!("restore_unconfirmed", since = since.clone().unwrap_or_default(), kind).message(format!(
             "the cluster was restored from backup {}, and later opt-outs may be missing: unlisted numbers are UNKNOWN",
             restored.backup_id()
         )),

@@ -134,12 +134,16 @@ impl ChangeLogWriter {
             None => BackupStore::open_writable(&options.place, &list_options.sync).await?,
         };
         let store = self.store.insert(store.with_keys(options).await?);
+        if !is_last {
+            self.backups.record_first_key(store).await;
+        }
         let log = ChangeLog::new(store, &self.backups.cluster_id()?);
         let Some(mut head) = self.current_head(&log).await? else {
             self.backups.status.lock().recovery_point_ms = None;
             self.backups.needs_backup.notify_one();
             return Ok(Pause::Standby);
         };
+        head.location.clone_from(&options.place);
         self.backups.status.lock().recovery_point_ms = Some(head.recovery_point_ms());
         // Only a complete round renews the lease, so a router that cannot reach every shard gives way to one that can.
         let (holder, since_ms) = head.writer.unzip();
@@ -162,7 +166,7 @@ impl ChangeLogWriter {
             return self.run_round(&log, head, Round::Last).await;
         }
         let pause = self.run_round(&log, head, Round::Regular).await?;
-        self.backups.record_key(&log.store).await?;
+        self.backups.record_rotation(&log.store).await?;
         Ok(pause)
     }
 
@@ -210,7 +214,6 @@ impl ChangeLogWriter {
         }
         head.copying = Some(self.copier.pending(&snapshot.catalog));
         head.is_replaced = matches!(snapshot.fence, Some(Fence::Replaced { .. }));
-        head.location.clone_from(&self.backups.options.place);
         let mut pending: Vec<usize> = (0..head.checkpoint.positions.len()).collect();
         let mut is_first = true;
         while !pending.is_empty() && (std::mem::take(&mut is_first) || Instant::now() < deadline) {

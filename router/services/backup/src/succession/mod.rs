@@ -4,12 +4,14 @@
 //!
 //! - [`search`]: an empty cluster looks for a predecessor, and waits for its restore.
 //! - [`successor`]: a restore decides whether it is a replacement, and marks the predecessor in its backup location.
+//! - [`predecessors`]: a successor watches whether they still serve, or have changes that it lacks.
 //! - [`guard`]: a router looks for such a mark, and stops serving.
 
 mod activity;
 mod continuity;
 mod guard;
 mod neighbors;
+mod predecessors;
 mod search;
 mod successor;
 

@@ -1,43 +1,49 @@
-//! The restored cluster's side of a replacement: decides whether the restore is one, marks the predecessor in its backup
-//! location, and watches whether that cluster still serves or has changes that are missing here.
+//! The restored cluster's side of a replacement: decides whether the restore is one, and marks the source in its backup
+//! location. A *rival* is another cluster that has replaced the same source, directly or not. It gets a mark too.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use dnc_clock::now_ms;
 use dnc_cluster::commit;
-use dnc_core::catalog::{Catalog, Change, RestoreKind};
+use dnc_core::catalog::{Change, MAX_PREDECESSORS, RestoreKind};
 use dnc_core::release::LEVEL_6;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
-use tokio::time::{Instant, sleep};
 
 use super::activity;
-use crate::change_log::{ChangeLog, Checkpoint, Head, Mark};
+use crate::change_log::{ChangeLog, Head, Mark};
 use crate::store::BackupStore;
-use crate::{Backups, Error, Progress, ReplacedCluster};
-
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// A predecessor counts as serving for this long after its log last advanced.
-const SERVING_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The last checkpoint seen of each predecessor, and when it was seen to advance.
-type Sightings = BTreeMap<u128, (Checkpoint, Option<Instant>)>;
+use crate::{Backups, Error, Progress};
 
 fn is_same_location(one: &str, other: &str) -> bool {
     one.trim_end_matches('/') == other.trim_end_matches('/')
 }
 
-/// How many changes `head`, of cluster `id`, has beyond those that were restored here.
-fn missing_changes(catalog: &Catalog, id: u128, head: &Head) -> u64 {
-    let is_source = catalog.restored.as_ref().is_some_and(|restored| restored.cluster == id);
-    let merged = catalog.predecessors.merged_changes.filter(|_| is_source && catalog.restoring.is_none());
-    merged.map_or(0, |merged| head.checkpoint.change_count().saturating_sub(merged))
+/// The clusters other than `own_id` whose marks in `store` lead back to `source`.
+async fn rivals_in(store: &BackupStore, source: u128, own_id: u128) -> Result<BTreeSet<u128>, Error> {
+    let (mut rivals, mut unvisited) = (BTreeSet::new(), vec![source]);
+    while let Some(cluster) = unvisited.pop().filter(|_| rivals.len() < MAX_PREDECESSORS) {
+        for (successor, mark) in ChangeLog::of_cluster(store, cluster).marks().await? {
+            if !mark.is_lifted && ![source, own_id].contains(&successor) && rivals.insert(successor) {
+                unvisited.push(successor);
+            }
+        }
+    }
+    Ok(rivals)
+}
+
+/// Whether `source` or a rival serves, as far as `store` shows.
+async fn is_line_serving(store: &BackupStore, source: u128, own_id: u128) -> Result<bool, Error> {
+    let line = rivals_in(store, source, own_id).await?.into_iter().chain([source]);
+    let watched = line.map(|id| async move { activity::watch(&ChangeLog::of_cluster(store, id)).await });
+    let is_serving =
+        |(head, has_advanced): (Option<Head>, bool)| has_advanced && head.is_some_and(|head| !head.is_replaced);
+    Ok(futures::future::try_join_all(watched).await?.into_iter().any(is_serving))
 }
 
 impl Backups {
     /// Decides what a restore from cluster `source` is: what the request says, or what an earlier run decided, or else a
-    /// copy if the source's change log advances.
+    /// copy if the change log of the source or a rival advances.
     pub(crate) async fn decide_kind(
         &self,
         store: &BackupStore,
@@ -45,28 +51,57 @@ impl Backups {
         request: &v1::RestoreBackupRequest,
         progress: &Progress,
     ) -> Result<RestoreKind, Error> {
-        match self.cluster.snapshot().catalog.predecessors.kinds.get(&source).copied() {
+        let (snapshot, own_id) = (self.cluster.snapshot(), self.own_id()?);
+        let inferred = || RestoreKind::Replaces { at_ms: now_ms(), is_inferred: true };
+        match snapshot.catalog.predecessors.kinds.get(&source).copied() {
             _ if request.copy => return Ok(RestoreKind::Copy),
             Some(kind @ RestoreKind::Replaces { is_inferred: false, .. }) => return Ok(kind),
             _ if request.replaces => return Ok(RestoreKind::Replaces { at_ms: now_ms(), is_inferred: false }),
             Some(kind) => return Ok(kind),
+            None if snapshot.catalog.watched_predecessors().contains(&source) => return Ok(inferred()),
             None => {}
         }
         progress.start_step("watching", "the change log");
         // The restore may read a mirror that has stopped, while the source writes to this router's own location.
-        let watch_own = async {
-            let store =
-                self.open_own().await.ok().filter(|_| !is_same_location(&request.place, &self.options.place))?;
-            activity::watch(&ChangeLog::of_cluster(&store, source)).await.ok()
-        };
-        let log = ChangeLog::of_cluster(store, source);
-        let (given, own) = tokio::join!(activity::watch(&log), watch_own);
-        let is_serving =
-            |(head, has_advanced): (Option<Head>, bool)| has_advanced && head.is_some_and(|head| !head.is_replaced);
-        Ok(match is_serving(given?) || own.is_some_and(is_serving) {
-            true => RestoreKind::Copy,
-            false => RestoreKind::Replaces { at_ms: now_ms(), is_inferred: true },
-        })
+        let watch_own = async { is_line_serving(&self.open_other(&request.place).await?, source, own_id).await.ok() };
+        let (given, own) = tokio::join!(is_line_serving(store, source, own_id), watch_own);
+        Ok(if given? || own == Some(true) { RestoreKind::Copy } else { inferred() })
+    }
+
+    /// Opens this router's own location, unless that is `location` or cannot be opened.
+    pub(super) async fn open_other(&self, location: &str) -> Option<BackupStore> {
+        self.open_own().await.ok().filter(|_| !is_same_location(location, &self.options.place))
+    }
+
+    /// Marks the rivals if this cluster replaces `source`, or withdraws those marks if it is a copy. Call it before
+    /// [`Self::record_kind`]. Returns a note for each new mark. No operator has named a rival, so its mark is inferred.
+    pub(crate) async fn mark_rivals(
+        &self,
+        (store, location): (&BackupStore, &str),
+        source: u128,
+        kind: RestoreKind,
+    ) -> Result<Vec<Diagnostic>, Error> {
+        let (own_id, kinds) = (self.own_id()?, self.cluster.snapshot().catalog.predecessors.kinds.clone());
+        let mut rivals = rivals_in(store, source, own_id).await?;
+        if let Some(own) = self.open_other(location).await {
+            rivals.extend(rivals_in(&own, source, own_id).await.unwrap_or_default());
+        }
+        let is_marked = |id: u128| matches!(kinds.get(&id), Some(RestoreKind::Replaces { .. }));
+        let mut notes = Vec::new();
+        for rival in rivals {
+            if kind == RestoreKind::Copy && is_marked(rival) {
+                self.record_kind(location, rival, kind).await?;
+            } else if kind != RestoreKind::Copy && !(is_marked(source) && kinds.contains_key(&rival)) {
+                let kind = RestoreKind::Replaces { at_ms: now_ms(), is_inferred: true };
+                let cluster_id = format!("{rival:032x}");
+                notes.push(reason!("source_already_replaced", cluster_id).message(format!(
+                    "cluster {cluster_id} had already replaced this backup's cluster, and is now marked as replaced too; \
+                     the opt-outs that were added there are NOT restored"
+                )));
+                notes.extend(self.record_kind(location, rival, kind).await?);
+            }
+        }
+        Ok(notes)
     }
 
     /// Records the kind of restore, and brings the mark in `location` and in this router's own location in line with it.
@@ -120,7 +155,7 @@ impl Backups {
 
     /// Writes or withdraws this cluster's mark on `source`, and returns the source's head. With `needs_log`, a location
     /// without the source's change log is left alone. A mark that the source has lifted is replaced only by a later one.
-    async fn sync_mark(
+    pub(super) async fn sync_mark(
         &self,
         url: &str,
         source: u128,
@@ -150,39 +185,8 @@ impl Backups {
         Ok(head)
     }
 
-    /// Keeps the marks in this router's location, and `replaced` in [`Self::status`], up to date. Never returns.
-    pub(crate) async fn watch_replaced_clusters(&self) {
-        let mut sightings = Sightings::new();
-        loop {
-            self.wait_until(|catalog| !catalog.predecessors.kinds.is_empty()).await;
-            // The change log's writer reports an unreachable location.
-            if let Ok(replaced) = self.observe_replaced(&mut sightings).await {
-                self.status.lock().replaced = replaced;
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    async fn observe_replaced(&self, sightings: &mut Sightings) -> Result<BTreeMap<u128, ReplacedCluster>, Error> {
-        let mut replaced = BTreeMap::new();
-        let kinds = self.cluster.snapshot().catalog.predecessors.kinds.clone();
-        for (id, kind) in kinds.into_iter().filter(|(_, kind)| *kind != RestoreKind::Copy) {
-            let Some(head) = self.sync_mark(&self.options.place, id, kind, /* needs_log */ true).await? else {
-                continue;
-            };
-            let (last, advanced_at) = sightings.entry(id).or_insert_with(|| (head.checkpoint.clone(), None));
-            if std::mem::replace(last, head.checkpoint.clone()) != head.checkpoint {
-                *advanced_at = Some(Instant::now());
-            }
-            let is_serving = !head.is_replaced && advanced_at.is_some_and(|at| at.elapsed() < SERVING_TIMEOUT);
-            let missing_changes = missing_changes(&self.cluster.snapshot().catalog, id, &head);
-            replaced.insert(id, ReplacedCluster { is_serving, missing_changes });
-        }
-        Ok(replaced)
-    }
-
     /// Declares that this cluster takes over from the one that it was restored from, which lets the routers continue its
-    /// audit archive. Fails for a copy, and if that cluster is known to have changes that are missing here.
+    /// audit archive. Fails for a copy, and if a predecessor is known to have changes that are missing here.
     pub async fn begin_take_over(&self) -> Result<u128, Error> {
         let (_, snapshot) = commit::propose(&self.cluster, &Change::Read, commit::deadline()).await?;
         let catalog = &snapshot.catalog;
@@ -192,10 +196,10 @@ impl Backups {
         if let (Some(restored), Some(RestoreKind::Replaces { is_inferred, .. })) =
             (&catalog.restored, catalog.restore_kind())
         {
-            let head =
-                async { ChangeLog::of_cluster(&self.open_own().await.ok()?, restored.cluster).head().await.ok()? };
-            if let Some(missing @ 1..) = head.await.map(|head| missing_changes(catalog, restored.cluster, &head)) {
-                return Err(Error::ChangesNotRestored(missing));
+            if let Ok(store) = self.open_own().await
+                && let Some(&(cluster, changes)) = self.missing_changes_in(&store).await.first()
+            {
+                return Err(Error::ChangesNotRestored { cluster, changes });
             }
             if is_inferred {
                 let kind = RestoreKind::Replaces { at_ms: now_ms(), is_inferred: false };

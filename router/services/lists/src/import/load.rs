@@ -35,7 +35,7 @@ use super::scope::{self, ImportScope};
 use super::stage::{StagedDiff, StagedVersion, Stager};
 use super::timeline::Timeline;
 use super::version::StagingVersion;
-use super::{Imports, Progress, additions, areas, edit_plan, line_type, read, report, truncation, version};
+use super::{Imports, Progress, additions, areas, edit_plan, line_type, lost, read, report, truncation, version};
 use crate::registries::gaps;
 use crate::spool::SpooledList;
 
@@ -120,7 +120,7 @@ impl Imports {
                 ..result
             });
         }
-        let staging = StagingVersion::start(&self.cluster, &registry, import_id, &self.options.import).await?;
+        let staging = self.start_version(&mut parsed, &request, &registry, import_id).await?;
         let before = staging.parent.as_ref();
         let deadline = deadline.min(Instant::now() + Duration::from_secs(self.options.import.stage_s));
         let parent = staging.ancestry.first().copied().zip(before);
@@ -177,6 +177,28 @@ impl Imports {
             duration_ms: elapsed_ms(started),
             ..result
         })
+    }
+
+    /// Starts the new version. A lost list is replaced only with `force`, because no safety check can compare the two.
+    async fn start_version(
+        &self,
+        parsed: &mut ParsedImport,
+        request: &ImportSpec,
+        registry: &Registry,
+        import_id: u128,
+    ) -> Result<StagingVersion, Error> {
+        if !lost::is_list_lost(&self.cluster, registry).await {
+            return StagingVersion::start(&self.cluster, registry, import_id, &self.options.import).await;
+        }
+        if !request.force || parsed.add || !matches!(parsed.lists.entries, Entries::Full(_)) {
+            return Err(Error::Incompatible(reason!("list_lost", registry = registry.name).message(format!(
+                "a recovered shard lacks the list of registry {}; force an import of the full list, with the files of all \
+                 area codes, because it replaces the whole list",
+                registry.name
+            ))));
+        }
+        parsed.additions = registry.active_version().map(|(_, lost)| (*lost.additions).clone()).unwrap_or_default();
+        StagingVersion::start_root(&self.cluster, registry, import_id, &self.options.import).await
     }
 
     /// Parses the files and resolves their coverage. This runs before a version is created.
@@ -267,7 +289,9 @@ impl Imports {
         parent: Option<(VersionId, &ContentSummary)>,
         is_sync: bool,
     ) -> Result<(), Error> {
-        parsed.additions = parent.map(|(_, content)| (*content.additions).clone()).unwrap_or_default();
+        if let Some((_, content)) = parent {
+            parsed.additions = (*content.additions).clone();
+        }
         let Entries::Full(blocks) = &mut parsed.lists.entries else {
             return if request.remove {
                 Err(Error::Incompatible(

@@ -41,6 +41,8 @@ pub struct StagingVersion {
     /// The parent version's content, if there is a parent.
     pub parent: Option<ContentSummary>,
     pub import_id: u128,
+    /// The version that must still be active when this one is activated. It is the parent, if there is one.
+    replaces: Option<VersionId>,
 }
 
 // === impl StagingVersion ===
@@ -53,6 +55,30 @@ impl StagingVersion {
         import_id: u128,
         options: &ImportOptions,
     ) -> Result<Self, Error> {
+        let change = Change::BeginVersion { registry: registry.id, import_id, now_ms: now_ms() };
+        Self::start_with(cluster, registry, (&change, import_id), options).await
+    }
+
+    /// Starts an empty version without a parent, to replace an active one that is [lost](super::lost::is_list_lost).
+    pub async fn start_root(
+        cluster: &SharedCluster,
+        registry: &Registry,
+        import_id: u128,
+        options: &ImportOptions,
+    ) -> Result<Self, Error> {
+        let change = Change::BeginRootVersion { registry: registry.id, import_id, now_ms: now_ms() };
+        Ok(Self {
+            replaces: registry.active,
+            ..Self::start_with(cluster, registry, (&change, import_id), options).await?
+        })
+    }
+
+    async fn start_with(
+        cluster: &SharedCluster,
+        registry: &Registry,
+        (change, import_id): (&Change, u128),
+        options: &ImportOptions,
+    ) -> Result<Self, Error> {
         // Without shards, a list would be sealed and activated without being stored anywhere.
         if !can_serve(&cluster.snapshot().catalog) {
             return Err(WriteError::NotPlaced.into());
@@ -60,15 +86,16 @@ impl StagingVersion {
         // An import that is still running would have timed out by now.
         let max_age_ms = options.stage_s * 1_000 + CLOCK_SKEW_GRACE_MS;
         discard_abandoned(cluster, registry, |version| version.started_ms.saturating_add(max_age_ms) < now_ms()).await;
-        let (version, parent, revision) = match create_version(cluster, registry.id, import_id).await {
+        let (version, parent, revision) = match create_version(cluster, registry.id, change).await {
             Err(Error::Rejected(CatalogRejection::Full(_))) => {
                 // An import cannot activate a version whose parent is no longer active.
                 discard_abandoned(cluster, registry, |version| version.parent() != registry.active).await;
-                create_version(cluster, registry.id, import_id).await?
+                create_version(cluster, registry.id, change).await?
             }
             result => result?,
         };
-        let mut staging = Self { registry: registry.id, version, ancestry: Vec::new(), parent: None, import_id };
+        let mut staging =
+            Self { registry: registry.id, version, ancestry: Vec::new(), parent: None, import_id, replaces: parent };
         // The parent may have just been activated, and this router needs its content to continue.
         let caught_up = cluster.wait_for(CATALOG_WAIT_TIMEOUT, |c| c.revision >= revision).await;
         let lineage = caught_up.ok().and_then(|snapshot| {
@@ -109,12 +136,8 @@ impl StagingVersion {
 
     /// Activates the version across the cluster. Returns the catalog revision from which it is active.
     pub async fn activate(&self, cluster: &SharedCluster) -> Result<u64, Error> {
-        let change = Change::Activate {
-            registry: self.registry,
-            version: self.version,
-            from: self.ancestry.first().copied(),
-            now_ms: now_ms(),
-        };
+        let change =
+            Change::Activate { registry: self.registry, version: self.version, from: self.replaces, now_ms: now_ms() };
         let result = match cluster.propose(&change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Done { revision }) => Ok(revision),
             Ok(Decision::Rejected(error)) => Err(Error::Rejected(error)),
@@ -205,11 +228,10 @@ pub async fn cancel_preload(cluster: &SharedCluster, registry: RegistryId, versi
 async fn create_version(
     cluster: &SharedCluster,
     registry: RegistryId,
-    import_id: u128,
+    change: &Change,
 ) -> Result<(VersionId, Option<VersionId>, u64), Error> {
-    let change = Change::BeginVersion { registry, import_id, now_ms: now_ms() };
     for _ in 0..MAX_START_ATTEMPTS {
-        match cluster.propose(&change, PROPOSE_TIMEOUT).await {
+        match cluster.propose(change, PROPOSE_TIMEOUT).await {
             Ok(Decision::Version { id, parent, revision }) => return Ok((id, parent, revision)),
             Ok(Decision::Rejected(error)) => return Err(Error::Rejected(error)),
             Ok(_) => return Err(Error::Unexpected),

@@ -147,8 +147,10 @@ fn replaced_cluster(id: u128, ReplacedCluster { is_serving, missing_changes }: R
     if is_serving {
         let message =
             format!("cluster {cluster_id}, which this one replaces, is serving: each lacks the other's new opt-outs");
-        let fix = "stop it, and bring its changes here: dnc backup restore LOCATION --latest --replaces; or, if this cluster \
-            is only a copy, repeat the restore with --copy";
+        let fix = format!(
+            "stop it, and bring its changes here: dnc backup restore LOCATION --latest --cluster {cluster_id} --replaces; or, \
+             if both are meant to serve, run that with --copy instead"
+        );
         return Some(Finding::new(Critical, reason!("replaced_cluster_serving", cluster_id), message, fix));
     }
     (missing_changes > 0).then(|| {
@@ -156,7 +158,7 @@ fn replaced_cluster(id: u128, ReplacedCluster { is_serving, missing_changes }: R
             "cluster {cluster_id}, which this one replaces, has logged {missing_changes} changes of opt-outs and exemptions \
              that were not restored here"
         );
-        let fix = "bring them here: dnc backup restore LOCATION --latest";
+        let fix = format!("bring them here: dnc backup restore LOCATION --latest --cluster {cluster_id}");
         Finding::new(Critical, reason!("changes_not_restored", cluster_id, changes = missing_changes), message, fix)
     })
 }
