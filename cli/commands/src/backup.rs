@@ -233,7 +233,9 @@ pub fn run(command: Command) -> crate::CommandFuture {
                 let result =
                     connect(&client_args)?.reinstate().await.map_err(user_error).context("failed to lift the mark")?;
                 let text = match sanitize(&result.cluster_ids.join(", ")) {
-                    ids if ids.is_empty() => "this cluster is not marked as replaced; nothing was changed".into(),
+                    _ if result.cluster_ids.is_empty() => {
+                        "this cluster is not marked as replaced; nothing was changed".into()
+                    }
                     ids => format!(
                         "this cluster serves again. Opt-outs that were added in cluster {ids} do NOT apply here: export \
                          them there (dnc suppress export), and import them here (dnc suppress import)"

@@ -122,6 +122,8 @@ async fn replaced_cluster_that_starts_again_stops_and_hands_over_its_last_change
     old.routers[0].restart(READY_TIMEOUT).await?;
     ensure!(verdicts(&old, [numbers.clear[0]]).await? == [Verdict::Clear]);
     wait_for_finding(&new, "replaced_cluster_serving").await?;
+    expect_success(backup_command(&new, &restore)).await?;
+    until(READY_TIMEOUT, "the reinstated cluster to stop again", || async { Ok(old.catalog().await?.fence()) }).await?;
     new.passed()?;
     old.passed()
 }

@@ -108,7 +108,6 @@ impl Catalog {
                 self.begin_version(registry, import_id, now_ms, /* is_root */ false)
             }
             Change::BeginRootVersion { registry, import_id, now_ms } => {
-                self.check_level(crate::release::LEVEL_6)?;
                 self.begin_version(registry, import_id, now_ms, /* is_root */ true)
             }
             Change::SealVersion { registry, version, content } => self.seal_version(registry, version, content),

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::ids::{RegistryId, VersionId};
 use crate::registry::{ContentSummary, Registry, Version, VersionState, prune_waivers};
+use crate::release::LEVEL_6;
 
 /// The maximum number of unsealed versions per registry.
 const MAX_STAGING_VERSIONS: usize = 8;
@@ -18,6 +19,9 @@ impl Catalog {
         now_ms: u64,
         is_root: bool,
     ) -> Result<Decision, CatalogRejection> {
+        if is_root {
+            self.check_level(LEVEL_6)?;
+        }
         let revision = self.revision;
         let registry = self.versioned_registry(id)?;
         if registry.retired {

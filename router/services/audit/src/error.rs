@@ -62,7 +62,8 @@ pub enum Error {
     /// The cluster with this ID owns the archive. A second writer would fork the log.
     #[error(
         "this archive belongs to cluster {0}; if this cluster was restored to replace it, run `dnc backup take-over`; \
-         otherwise use another archive, or set `audit.take_over` to its ID if it is permanently gone"
+         otherwise close any open log (`dnc audit close`), and use another archive, or set `audit.take_over` to that ID \
+         if the cluster is permanently gone"
     )]
     OtherCluster(String),
     /// Another router changed the archive first.

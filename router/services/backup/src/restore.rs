@@ -17,6 +17,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use dnc_clock::{format_rfc3339, now_ms};
 use dnc_cluster::{SharedCluster, can_serve, commit};
@@ -42,6 +43,7 @@ use super::shard_loader::ShardLoader;
 use super::store::BackupStore;
 use super::{Backups, SHARD_TIMEOUT, merge};
 
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(40);
 const MAX_CONCURRENT_QUERIES: usize = 16;
 /// The low bits of a restore's ID count its repetitions. The others identify the backup and the target.
 const REPETITION_MASK: u128 = 0xffff;
@@ -78,6 +80,10 @@ impl Backups {
         if !can_serve(&cluster.snapshot().catalog) {
             return Err(Error::NotReady);
         }
+        // The search for predecessors determines the default source. It cannot finish if this router's own location is
+        // unreadable, which must not prevent a restore from another.
+        let searched = cluster.cache().wait_for_snapshot(|snapshot| !snapshot.local.is_searching);
+        let _ = tokio::time::timeout(SEARCH_TIMEOUT, searched).await;
         // A new cluster reaches its feature level shortly after bootstrap, and only then records which cluster it
         // replaces.
         cluster.wait_for_level(LEVEL_6).await;
@@ -116,6 +122,8 @@ impl Backups {
         };
         if applied.has_all_opt_outs && cluster.snapshot().catalog.level >= LEVEL_6 {
             record_merged_changes(cluster, &plan, applied.complete_through_ms).await?;
+            // The next poll would correct this too, but the operator may run `dnc doctor` before it.
+            self.status.lock().replaced.entry(plan.source).and_modify(|source| source.missing_changes = 0);
         }
         revoke_keys(cluster, &plan).await?;
         // Another cluster may have given the same ID to a different tenant, or lack a revocation.

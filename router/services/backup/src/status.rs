@@ -81,6 +81,8 @@ pub enum SearchObstacle {
 pub struct ReplacedCluster {
     /// Whether its log still advances, and it has not stopped serving.
     pub is_serving: bool,
+    /// Whether every mark on it was lifted, so that it serves whenever it runs.
+    pub is_reinstated: bool,
     /// How many changes it has logged that this cluster has not restored.
     pub missing_changes: u64,
 }

@@ -74,16 +74,21 @@ fn awaiting_restore(catalog: &Catalog) -> Option<Problem> {
         PredecessorEvidence::ExpectedId => "a router's expected_cluster_id names",
         PredecessorEvidence::BackupLocation => "the backup location has backups of the stopped",
     };
+    let others: Vec<String> = catalog.predecessors.awaited.keys().skip(1).map(|id| format!("{id:032x}")).collect();
+    let (others, choice) = match others.is_empty() {
+        true => (String::new(), ""),
+        false => (format!(", as are those of {}", others.join(", ")), " --cluster ID"),
+    };
     Some(Problem {
         severity: Severity::Down,
         diagnostic: reason!("awaiting_restore", cluster_id = format!("{predecessor:032x}")).message(format!(
-            "{evidence} cluster {predecessor:032x}, whose opt-outs are missing here: unlisted numbers are UNKNOWN, and no backups \
+            "{evidence} cluster {predecessor:032x}, whose opt-outs are missing here{others}: unlisted numbers are UNKNOWN, and no backups \
              are made"
         )),
-        advice:
-            "restore it: dnc backup restore LOCATION --latest --with-keys --replaces; or, if this cluster does not need its data: dnc backup \
-            start-fresh"
-                .into(),
+        advice: format!(
+            "restore it: dnc backup restore LOCATION --latest --with-keys --replaces{choice}; or, if this cluster does not \
+             need its data: dnc backup start-fresh"
+        ),
     })
 }
 

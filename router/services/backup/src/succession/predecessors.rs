@@ -54,7 +54,9 @@ impl Backups {
             }
             let is_serving = !head.is_replaced && advanced_at.is_some_and(|at| at.elapsed() < SERVING_TIMEOUT);
             let missing_changes = missing_changes(&self.cluster.snapshot().catalog, id, &head);
-            replaced.insert(id, ReplacedCluster { is_serving, missing_changes });
+            let marks = ChangeLog::of_cluster(&store, id).marks().await?;
+            let is_reinstated = !marks.is_empty() && marks.iter().all(|(_, mark)| mark.is_lifted);
+            replaced.insert(id, ReplacedCluster { is_serving, is_reinstated, missing_changes });
         }
         Ok(replaced)
     }

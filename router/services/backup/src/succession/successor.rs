@@ -55,7 +55,10 @@ impl Backups {
         let inferred = || RestoreKind::Replaces { at_ms: now_ms(), is_inferred: true };
         match snapshot.catalog.predecessors.kinds.get(&source).copied() {
             _ if request.copy => return Ok(RestoreKind::Copy),
-            Some(kind @ RestoreKind::Replaces { is_inferred: false, .. }) => return Ok(kind),
+            // The source may have lifted the earlier mark, and only a later one stops it again.
+            Some(RestoreKind::Replaces { at_ms, .. }) if request.replaces => {
+                return Ok(RestoreKind::Replaces { at_ms: now_ms().max(at_ms.saturating_add(1)), is_inferred: false });
+            }
             _ if request.replaces => return Ok(RestoreKind::Replaces { at_ms: now_ms(), is_inferred: false }),
             Some(kind) => return Ok(kind),
             None if snapshot.catalog.watched_predecessors().contains(&source) => return Ok(inferred()),

@@ -142,7 +142,8 @@ fn failed_replay(inputs: &FindingInputs<'_>) -> Option<Finding> {
     Some(Finding::new(Critical, reason!("recovery_replay_failing"), message, CHECK_ACCESS))
 }
 
-fn replaced_cluster(id: u128, ReplacedCluster { is_serving, missing_changes }: ReplacedCluster) -> Option<Finding> {
+fn replaced_cluster(id: u128, cluster: ReplacedCluster) -> Option<Finding> {
+    let ReplacedCluster { is_serving, is_reinstated, missing_changes } = cluster;
     let cluster_id = format!("{id:032x}");
     if is_serving {
         let message =
@@ -152,6 +153,14 @@ fn replaced_cluster(id: u128, ReplacedCluster { is_serving, missing_changes }: R
              if both are meant to serve, run that with --copy instead"
         );
         return Some(Finding::new(Critical, reason!("replaced_cluster_serving", cluster_id), message, fix));
+    }
+    if is_reinstated && missing_changes == 0 {
+        let message = format!(
+            "cluster {cluster_id}, which this one replaces, was reinstated: if it starts, it serves without the opt-outs that \
+             were added here"
+        );
+        let fix = format!("mark it again: dnc backup restore LOCATION --latest --cluster {cluster_id} --replaces");
+        return Some(Finding::new(Warning, reason!("replaced_cluster_reinstated", cluster_id), message, fix));
     }
     (missing_changes > 0).then(|| {
         let message = format!(
