@@ -44,6 +44,7 @@ declare namespace Api {
     'PATCH /api/v1/dnc/webhooks/{name}': CreatedWebhook;
     'POST /api/v1/cluster/backups': BackupResult;
     'POST /api/v1/cluster/backups/confirm': RestoreConfirmed;
+    'POST /api/v1/cluster/backups/take-over': TakenOver;
     'POST /api/v1/cluster/backups/verify': BackupResult;
     'POST /api/v1/dnc/calls/upload': UploadResult;
     'POST /api/v1/dnc/check/bulk': BulkAnswer;
@@ -362,7 +363,10 @@ declare namespace Api {
   interface BackupResult {
     backup: Backup;
     complete_through?: string;
+    decrypted?: boolean;
     diagnostics?: Array<Diagnostic>;
+    kind?: string;
+    kind_inferred?: boolean;
     later_changes_through?: string;
     notes?: Array<string>;
     replayed_changes?: number;
@@ -372,6 +376,12 @@ declare namespace Api {
   }
   interface RestoreConfirmed {
     backup_id: string;
+    revision: number;
+  }
+  interface TakenOver {
+    audit_log_open: boolean;
+    cluster_id: string;
+    resumed_webhooks: number;
     revision: number;
   }
   interface UploadResult {

@@ -123,8 +123,8 @@ export default function backups(page) {
     );
   const verify = (/** @type {string} */ name) =>
     change.run(() =>
-      call('POST /api/v1/cluster/backups/verify', { json: { place, name }, seconds: 3600 }).then(
-        ({ notes }) => (notes?.length ? sentence(notes.join('; ')) : 'The backup is intact.'),
+      call('POST /api/v1/cluster/backups/verify', { json: { place, name }, seconds: 3600 }).then(({ notes }) =>
+        notes?.length ? sentence(notes.join('; ')) : 'The backup is intact.',
       ),
     );
 
