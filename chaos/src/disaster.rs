@@ -54,7 +54,7 @@ pub async fn run_list_job(cluster: &mut Cluster) -> Result<()> {
 /// Creates a full backup, in addition to the scheduled ones.
 pub async fn create_backup(cluster: &Cluster) -> Result<()> {
     let client = RouterEndpoint::client(&cluster.router_endpoints())?;
-    let request = v1::CreateBackupRequest { place: cluster.backup_url(), ..Default::default() };
+    let request = v1::CreateBackupRequest { place: cluster.backup_url() };
     Ok(client.create_backup(request, |_| {}).await.map(drop)?)
 }
 
@@ -91,6 +91,8 @@ pub async fn recover_shards(cluster: &Cluster, workload: &Workload, lost_at: Mom
         Ok(unconfirmed.map_or(Some(None), |recovery| recovery.complete_through_ms.map(Some)))
     });
     if let Some(through_ms) = through_ms.await? {
+        // Until the replay, the survivor still has the opt-outs whose removal it missed.
+        workload.allow_stale_listings_since(lost_at);
         resend(cluster, workload, Timestamp::from_millisecond(through_ms.try_into()?)?, lost_at).await?;
         client.confirm_recovery(v1::ConfirmRecoveryRequest::default()).await?;
     }

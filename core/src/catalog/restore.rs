@@ -93,7 +93,7 @@ pub struct Predecessors {
     /// are missing here.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub merged_changes: BTreeMap<u128, u64>,
-    /// Whether an operator has told this cluster to continue its predecessor's audit archive.
+    /// Whether an operator has instructed this cluster to continue its predecessor's audit archive.
     #[serde(skip_serializing_if = "is_default")]
     pub takes_over: bool,
 }

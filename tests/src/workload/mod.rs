@@ -129,6 +129,11 @@ impl Workload {
         Ok(events.len())
     }
 
+    /// Allows removed opt-outs to be LISTED from `from` until now, as on a replica that missed their removal.
+    pub fn allow_stale_listings_since(&self, from: history::Moment) {
+        self.recorder.discard_stale_listings(from..self.now());
+    }
+
     /// Validates the history so far. There is no final sweep, so suppressions that were not checked again are assumed
     /// to be intact.
     pub fn report(&self) -> Report {

@@ -1,7 +1,11 @@
 //! Records the operations of all workload clients.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Mutex;
 use std::time::Instant;
+
+use dnc_core::verdict::Verdict;
 
 use crate::history::{Event, Moment, Operation, WriteOutcome};
 
@@ -38,6 +42,18 @@ impl Recorder {
                 event.operation = Operation::Remove(WriteOutcome::Unknown);
             }
         }
+    }
+
+    /// Deletes the LISTED results of removed numbers, for checks that started during `window`.
+    pub fn discard_stale_listings(&self, window: Range<Moment>) {
+        let mut events = self.events.lock().expect("the lock is not poisoned");
+        let removals = events.iter().filter(|event| matches!(event.operation, Operation::Remove(_)));
+        let removed: BTreeSet<_> = removals.map(|event| event.number).collect();
+        events.retain(|event| {
+            !(event.operation == Operation::Check(Ok(Verdict::Listed))
+                && window.contains(&event.started)
+                && removed.contains(&event.number))
+        });
     }
 
     /// Returns a copy of all events so far.

@@ -240,6 +240,7 @@ async fn recovered_shards_get_the_logged_opt_outs_and_are_unknown_until_confirme
     let (numbers, admin) = (TestNumbers::for_clients(1), client(&cluster, "default")?);
     let [in_backup, in_log] = [0, 1].map(|index| numbers.writable[0][index]);
     cluster.import(&numbers.list_files()).await?;
+    cluster.wait_backed_up().await?;
     cluster.wait_in_sync(&cluster.id().await?).await?;
     cluster.nodes[0].kill9()?;
     until(READY_TIMEOUT, "an opt-out to be accepted", || async { opt_out(&cluster, in_backup).await.map(Some) })
@@ -250,12 +251,9 @@ async fn recovered_shards_get_the_logged_opt_outs_and_are_unknown_until_confirme
     let (newly_listed, area) = (numbers.clear[1], numbers.clear[1].area());
     let listed = numbers.listed.iter().copied().filter(|number| number.area() == area).chain([newly_listed]);
     let file = list_file(numbers::today(), area.to_string().parse()?, &listed.collect::<Vec<_>>());
-    cluster.import(std::slice::from_ref(&file)).await?;
-    until(READY_TIMEOUT, "the list to be copied", || async {
-        Ok((backup_files(&cluster, "blocks")?
-            .iter()
-            .any(|path| path.parent().is_some_and(|dir| dir.ends_with("lists"))))
-        .then_some(()))
+    let suffix = format!("-{:020}.blocks", cluster.import(std::slice::from_ref(&file)).await?.version);
+    until(READY_TIMEOUT, "the list to reach the backup location", || async {
+        Ok(backup_files(&cluster, "blocks")?.into_iter().find(|path| path.to_string_lossy().ends_with(&suffix)))
     })
     .await?;
     let logged_at = cluster.wait_backed_up().await?;
