@@ -43,6 +43,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "lose-everything-after-clock-change",
         proves: "a backup is created with all clocks 2 hours ahead, which are then corrected: a restore still loses nothing",
+        needs_audit: true,
         round: |rng| {
             let cluster = TargetSet::whole_cluster();
             let before = vec![
@@ -59,6 +60,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "replaced-cluster-returns",
         proves: "a cluster starts again after its successor has accepted opt-outs: it returns no CLEAR and accepts no write",
+        needs_audit: true,
         round: |rng| {
             let cluster = TargetSet::whole_cluster();
             let swap = || vec![Action::Kill(cluster.clone()), Action::SwapDisks, Action::Start(cluster.clone())];
