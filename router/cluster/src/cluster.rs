@@ -210,10 +210,10 @@ impl Cluster for ClusterClient {
             };
             tokio::time::timeout(timeout, checked.cancelled()).await.map_err(still_starting)?;
         }
-        // A change that appears in the audit log must identify its author.
         if let Some(fence) = self.snapshot().fence.filter(|_| change.is_fenced_off()) {
             return Ok(Decision::Rejected(CatalogRejection::Fenced(fence)));
         }
+        // A change that appears in the audit log must identify its author.
         if change.is_audited() && self.snapshot().catalog.audit.log.is_some() {
             let audited = Change::Audited { actor: actor::current(), change: Box::new(change.clone()) };
             return self.meta().propose(&audited, timeout).await;
