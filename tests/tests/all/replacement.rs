@@ -79,6 +79,7 @@ async fn replaced_cluster_that_starts_again_stops_and_hands_over_its_last_change
         expect_cli(&old, &line, 0, &[]).await?;
     }
     old.wait_backed_up().await?;
+    let old_id = old.id().await?.0;
     // An opt-out that the location lacks, because the location is unmounted when the power fails.
     let unmounted = old.dir().join("unmounted");
     std::fs::rename(old.backup_dir(), &unmounted)?;
@@ -94,6 +95,12 @@ async fn replaced_cluster_that_starts_again_stops_and_hands_over_its_last_change
         result["kind"] == "replacement" && result["kind_inferred"].is_null() && !result.to_string().contains("mark_"),
         "{result}"
     );
+    let head = old.backup_dir().join(format!("changes-{old_id}/head.json"));
+    let intact = std::fs::read(&head)?;
+    std::fs::write(&head, &intact[..intact.len() / 2])?;
+    ensure!(expect_failure(backup_command(&new, &["take-over"])).await?.contains("cannot read the change log"));
+    wait_for_finding(&new, "replaced_cluster_unreadable").await?;
+    std::fs::write(&head, intact)?;
     let result = expect_success(backup_command(&new, &["take-over"])).await?;
     ensure!(result["audit_log_open"] == true && result["resumed_webhooks"] == 1, "{result}");
     while target.respond(|_| 204).await?["subject"] != meanwhile.to_string() {}

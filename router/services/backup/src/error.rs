@@ -104,6 +104,12 @@ pub enum Error {
          over first: dnc backup restore LOCATION --latest --cluster {cluster:032x}"
     )]
     ChangesNotRestored { cluster: u128, changes: u64 },
+    #[error(
+        "cannot read the change log of cluster {cluster:032x}, which this one replaces, so it may have opt-outs that are \
+         missing here ({reason}); make it readable and restore again, or, if it is lost, point backup.place at a new \
+         location"
+    )]
+    PredecessorUnreadable { cluster: u128, reason: String },
     #[error("this router has no backup location; run this through a router that has backup.place")]
     NotConfigured,
     /// No backup matches the request, or the source cluster is ambiguous.
@@ -170,6 +176,7 @@ impl Failure for Error {
             | Error::Recovering
             | Error::NoBackup
             | Error::ChangesNotRestored { .. }
+            | Error::PredecessorUnreadable { .. }
             | Error::NotConfigured
             | Error::NoSuitableBackup(_)
             | Error::NotEmpty(_)
@@ -219,6 +226,9 @@ impl Diagnose for Error {
             Self::NoBackup => reason!("no_suitable_backup"),
             Self::ChangesNotRestored { cluster, changes } => {
                 reason!("changes_not_restored", cluster_id = format!("{cluster:032x}"), changes)
+            }
+            Self::PredecessorUnreadable { cluster, .. } => {
+                reason!("replaced_cluster_unreadable", cluster_id = format!("{cluster:032x}"))
             }
             Self::NotConfigured => reason!("backup_off"),
             Self::NoSuitableBackup(error) => error.reason(),

@@ -9,20 +9,22 @@ use dnc_core::release::LEVEL_6;
 use dnc_proto::v1;
 use tokio::time::Instant;
 
-use crate::store::BackupStore;
+use crate::store::{BackupStore, load_keys, newest_key_name};
 use crate::{Backups, Error};
 
 const FIRST_KEY_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Backups {
-    /// Records the first key, which also tells a shard recovery that the cluster has a change log.
-    pub(crate) async fn record_first_key(&self, store: &BackupStore) {
+    /// Records the first key, which also tells a shard recovery that the cluster has a change log. It does not open the
+    /// location, because a log that is unreachable now still exists.
+    pub(crate) async fn record_first_key(&self) -> Result<(), Error> {
         let catalog = &self.cluster.snapshot().catalog;
         if catalog.level >= LEVEL_6 && catalog.backup_key.is_none() {
-            let change = Change::SetBackupKey { key: store.encryption_key_name() };
+            let change = Change::SetBackupKey { key: newest_key_name(&load_keys(&self.options).await?) };
             // The log must advance without the meta group too. Its next round tries again.
             let _ = commit::propose(&self.cluster, &change, Instant::now() + FIRST_KEY_TIMEOUT).await;
         }
+        Ok(())
     }
 
     /// Records a new key in a file that still has the saved one. Only the log's writer does, because the routers' files

@@ -128,7 +128,7 @@ impl Backups {
         revoke_keys(cluster, &plan).await?;
         // Another cluster may have given the same ID to a different tenant, or lack a revocation.
         let restored_keys = if request.with_keys && is_source { restore_keys(cluster, &plan).await? } else { 0 };
-        let missing = self.describe_missing_changes(location, plan.source).await;
+        let missing = self.describe_missing_changes(&request.place, plan.source).await;
         // After the keys, because an unknown key gets a final error once the restore is confirmed.
         if request.confirm && missing.is_empty() {
             confirm(cluster).await?;

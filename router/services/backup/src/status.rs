@@ -83,6 +83,8 @@ pub struct ReplacedCluster {
     pub is_serving: bool,
     /// Whether every mark on it was lifted, so that it serves whenever it runs.
     pub is_reinstated: bool,
+    /// Whether its log could not be read. The other fields are then from the last read that succeeded.
+    pub is_unreadable: bool,
     /// How many changes it has logged that this cluster has not restored.
     pub missing_changes: u64,
 }

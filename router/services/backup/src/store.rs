@@ -46,6 +46,16 @@ pub struct BackupStore {
 
 // === impl BackupStore ===
 
+pub(crate) async fn load_keys(options: &BackupOptions) -> Result<Keyring, Error> {
+    let file = options.key_file.clone();
+    Ok(tokio::task::spawn_blocking(move || Keyring::load(&file)).await.map_err(|_| Error::ShuttingDown)??)
+}
+
+/// Empty if there is no key.
+pub(crate) fn newest_key_name(keys: &Keyring) -> String {
+    keys.newest_key_name().map_or_else(String::new, |key| key.to_string())
+}
+
 impl BackupStore {
     /// Opens a location for reading: `file:///directory`, or `s3://bucket/path` with credentials from the environment.
     pub async fn open(url: &str, options: &SyncOptions) -> Result<Self, Error> {
@@ -93,10 +103,7 @@ impl BackupStore {
 
     /// Loads the encryption keys. The key file is read on every call, so that keys can be rotated.
     pub async fn with_keys(self, options: &BackupOptions) -> Result<Self, Error> {
-        let file = options.key_file.clone();
-        let keys =
-            tokio::task::spawn_blocking(move || Keyring::load(&file)).await.map_err(|_| Error::ShuttingDown)??;
-        Ok(Self { keys, ..self })
+        Ok(Self { keys: load_keys(options).await?, ..self })
     }
 
     /// Whether this is a directory, which must be opened again to notice that its disk is not mounted.
@@ -106,7 +113,7 @@ impl BackupStore {
 
     /// The name of the key that encrypts new files. Empty if encryption is off.
     pub fn encryption_key_name(&self) -> String {
-        self.keys.newest_key_name().map_or_else(String::new, |key| key.to_string())
+        newest_key_name(&self.keys)
     }
 
     /// Whether the key with this name is loaded. The empty name stands for no encryption, which needs no key.

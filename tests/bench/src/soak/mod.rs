@@ -1,7 +1,7 @@
 //! The soak test: runs a production cluster for hours under a fixed, mixed load, and looks for leaks.
 //!
-//! It fails on a wrong verdict, a process that exits, or growth that data does not explain. It never fails on slow
-//! responses, errors or UNKNOWN, which it only records, so it can share a machine with other work.
+//! It fails on a wrong verdict, a process that exits, growth that data does not explain, or many failed requests.
+//! It never fails on slow responses, so it can share a machine with other work.
 //!
 //! Start at [`run`]. `load` sends requests, `model` verifies their results, and `sample` measures the processes.
 //! `summary` says which measurements have which limits, and `trend` applies a limit.

@@ -6,6 +6,8 @@ use super::trend::{Limit, MIN_MINUTES, Point, sustained_growth};
 use crate::measure::median;
 use crate::report::thousands;
 
+const OPERATIONS: [Operation; 5] =
+    [Operation::Check, Operation::BulkCheck, Operation::OptOut, Operation::Removal, Operation::Import];
 const MB: f64 = 1e6;
 /// The memory that a node may keep for an opt-out or a removal: its entries in the live index, the Bloom filters and
 /// the cache of recent requests.
@@ -15,12 +17,14 @@ const DISK_BYTES_PER_WRITE: f64 = 2_000.0;
 /// RocksDB's files grow for hours between compactions, so a slope says nothing. This allows for a full write-ahead log
 /// and the level-0 files.
 const MAX_STORE_MB: f64 = 600.0;
+/// A run in which more requests of one kind fail, or are UNKNOWN, has not put the cluster under its load.
+const MAX_FAILED_PERCENT: usize = 10;
 
 /// The result of a run.
 pub struct Summary {
     /// Markdown tables.
     pub text: String,
-    /// The names of the series that exceed their limits.
+    /// The names of the measurements that exceed their limits.
     pub exceeded: Vec<String>,
 }
 
@@ -45,8 +49,7 @@ pub fn summarize(samples: &[Sample]) -> Option<Summary> {
         last.restarts,
         cpu_seconds(samples) / (last.minute * 60.0),
     );
-    let operations = [Operation::Check, Operation::BulkCheck, Operation::OptOut, Operation::Removal, Operation::Import];
-    text.extend(operations.map(|operation| operation_row(samples, operation)));
+    text.extend(OPERATIONS.map(|operation| operation_row(samples, operation)));
     text += "\n| measurement | first | last | peak | sustained growth per minute | limit |\n";
     text += "| --- | --- | --- | --- | --- | --- |\n";
     text.extend(all.iter().filter_map(Series::row));
@@ -54,7 +57,16 @@ pub fn summarize(samples: &[Sample]) -> Option<Summary> {
         text += &format!("\nGrowth limits apply only to runs of at least {MIN_MINUTES} minutes.\n");
     }
     let exceeded = all.into_iter().filter(|series| series.limit.is_exceeded_by(&series.points));
-    Some(Summary { text, exceeded: exceeded.map(|series| series.name).collect() })
+    let failing =
+        OPERATIONS.into_iter().filter(|operation| last.minute >= MIN_MINUTES && is_failing(samples, *operation));
+    let failing = failing.map(|operation| format!("{operation:?}: failed requests"));
+    Some(Summary { text, exceeded: exceeded.map(|series| series.name).chain(failing).collect() })
+}
+
+fn is_failing(samples: &[Sample], operation: Operation) -> bool {
+    let all = samples.iter().filter_map(|sample| sample.operations.get(&operation));
+    let (count, failed) = all.fold((0, 0), |(count, failed), stats| (count + stats.count, failed + stats.failed));
+    count == 0 || failed * 100 > count * MAX_FAILED_PERCENT
 }
 
 fn process_series(samples: &[Sample], name: &str) -> Vec<Series> {
@@ -153,7 +165,7 @@ mod tests {
     use crate::soak::sample::OperationStats;
 
     /// Evaluates 2 hours of a node that grows by 2 MB per minute.
-    fn exceeded(cache_mb_per_minute: f64, writes_per_minute: usize) -> Vec<String> {
+    fn exceeded(cache_mb_per_minute: f64, writes_per_minute: usize, failed_writes: usize) -> Vec<String> {
         let sample = |minute: u32| {
             let minute = f64::from(minute);
             let node = ProcessSample {
@@ -161,11 +173,18 @@ mod tests {
                 gauges: [("dnc_node_block_cache_bytes".into(), cache_mb_per_minute * MB * minute)].into(),
                 ..ProcessSample::default()
             };
-            let writes = OperationStats { count: writes_per_minute, ..OperationStats::default() };
+            let stats = |operation| match operation {
+                Operation::OptOut => (writes_per_minute, failed_writes),
+                _ => (1, 0),
+            };
+            let stats = |operation| {
+                let (count, failed) = stats(operation);
+                (operation, OperationStats { count, failed, ..OperationStats::default() })
+            };
             Sample {
                 minute,
                 processes: [("node 0".into(), node)].into(),
-                operations: [(Operation::OptOut, writes)].into(),
+                operations: OPERATIONS.map(stats).into(),
                 ..Sample::default()
             }
         };
@@ -174,8 +193,15 @@ mod tests {
 
     #[test]
     fn memory_growth_fails_unless_caches_or_writes_explain_it() {
-        assert_eq!(exceeded(1.0, 0), ["node 0: unexplained memory, MB"]);
-        assert!(exceeded(2.0, 0).is_empty());
-        assert!(exceeded(1.0, 5_000).is_empty());
+        assert_eq!(exceeded(1.0, 1, 0), ["node 0: unexplained memory, MB"]);
+        assert!(exceeded(2.0, 1, 0).is_empty());
+        assert!(exceeded(1.0, 5_000, 0).is_empty());
+    }
+
+    #[test]
+    fn run_fails_if_requests_are_missing_or_often_fail() {
+        assert!(exceeded(2.0, 100, 10).is_empty());
+        assert_eq!(exceeded(2.0, 100, 11), ["OptOut: failed requests"]);
+        assert_eq!(exceeded(2.0, 0, 0), ["OptOut: failed requests"]);
     }
 }

@@ -223,11 +223,16 @@ impl ChangeLog {
     /// Reads the head. A corrupt head is treated as missing, because a restore needs only the segments, and the writer
     /// starts again from the newest full backup.
     pub async fn head(&self) -> Result<Option<Head>, Error> {
-        Ok(self
-            .store
-            .read_plaintext(&self.directory, HEAD_FILE)
-            .await?
-            .and_then(|bytes| serde_json::from_slice(&bytes).ok()))
+        match self.intact_head().await {
+            Err(Error::Corrupt { .. }) => Ok(None),
+            result => result,
+        }
+    }
+
+    /// Reads the head, and fails with [`Error::Corrupt`] if it cannot be parsed.
+    pub async fn intact_head(&self) -> Result<Option<Head>, Error> {
+        let Some(bytes) = self.store.read_plaintext(&self.directory, HEAD_FILE).await? else { return Ok(None) };
+        serde_json::from_slice(&bytes).map_err(|_| Error::corrupt(HEAD_FILE, "it is not a change log's head"))
     }
 
     /// Deletes the segments that precede `oldest`, the oldest retained backup, and the old ones that cannot be read.

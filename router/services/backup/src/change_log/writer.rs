@@ -128,15 +128,15 @@ impl ChangeLogWriter {
     }
 
     async fn step(&mut self, is_last: bool) -> Result<Pause, Error> {
+        if !is_last {
+            self.backups.record_first_key().await?;
+        }
         let Backups { options, list_options, .. } = &self.backups;
         let store = match self.store.take().filter(|store| !store.is_directory()) {
             Some(store) => store,
             None => BackupStore::open_writable(&options.place, &list_options.sync).await?,
         };
         let store = self.store.insert(store.with_keys(options).await?);
-        if !is_last {
-            self.backups.record_first_key(store).await;
-        }
         let log = ChangeLog::new(store, &self.backups.cluster_id()?);
         let Some(mut head) = self.current_head(&log).await? else {
             self.backups.status.lock().recovery_point_ms = None;

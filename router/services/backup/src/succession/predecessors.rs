@@ -30,62 +30,82 @@ impl Backups {
         let mut sightings = Sightings::new();
         loop {
             self.wait_until(|catalog| !catalog.predecessors.kinds.is_empty()).await;
-            // The change log's writer reports an unreachable location.
-            if let Ok(replaced) = self.observe_replaced(&mut sightings).await {
-                self.status.lock().replaced = replaced;
+            let mut replaced = BTreeMap::new();
+            for id in self.cluster.snapshot().catalog.watched_predecessors() {
+                let observed = self.observe_replaced(id, &mut sightings).await.unwrap_or_else(|_| {
+                    let last = self.status.lock().replaced.get(&id).copied().unwrap_or_default();
+                    Some(ReplacedCluster { is_unreadable: true, ..last })
+                });
+                replaced.extend(observed.map(|cluster| (id, cluster)));
             }
+            self.status.lock().replaced = replaced;
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn observe_replaced(&self, sightings: &mut Sightings) -> Result<BTreeMap<u128, ReplacedCluster>, Error> {
-        let (snapshot, mut replaced) = (self.cluster.snapshot(), BTreeMap::new());
-        let store = BackupStore::open(&self.options.place, &self.list_options.sync).await?;
-        for id in snapshot.catalog.watched_predecessors() {
-            // A cluster that an earlier successor replaced has that one's mark.
-            let head = match snapshot.catalog.predecessors.kinds.get(&id) {
-                Some(kind) => self.sync_mark(&self.options.place, id, *kind, /* needs_log */ true).await?,
-                None => ChangeLog::of_cluster(&store, id).head().await?,
-            };
-            let Some(head) = head else { continue };
-            let (last, advanced_at) = sightings.entry(id).or_insert_with(|| (head.checkpoint.clone(), None));
-            if std::mem::replace(last, head.checkpoint.clone()) != head.checkpoint {
-                *advanced_at = Some(Instant::now());
-            }
-            let is_serving = !head.is_replaced && advanced_at.is_some_and(|at| at.elapsed() < SERVING_TIMEOUT);
-            let missing_changes = missing_changes(&self.cluster.snapshot().catalog, id, &head);
-            let marks = ChangeLog::of_cluster(&store, id).marks().await?;
-            let is_reinstated = !marks.is_empty() && marks.iter().all(|(_, mark)| mark.is_lifted);
-            replaced.insert(id, ReplacedCluster { is_serving, is_reinstated, missing_changes });
+    /// Returns `None` if the cluster has no change log in this router's location.
+    async fn observe_replaced(&self, id: u128, sightings: &mut Sightings) -> Result<Option<ReplacedCluster>, Error> {
+        // A cluster that an earlier successor replaced has that one's mark.
+        if let Some(kind) = self.cluster.snapshot().catalog.predecessors.kinds.get(&id) {
+            self.sync_mark(&self.options.place, id, *kind, /* needs_log */ true).await?;
         }
-        Ok(replaced)
+        let log = self.open_log(&self.options.place, id).await?;
+        let Some(head) = log.intact_head().await? else { return Ok(None) };
+        let (last, advanced_at) = sightings.entry(id).or_insert_with(|| (head.checkpoint.clone(), None));
+        if std::mem::replace(last, head.checkpoint.clone()) != head.checkpoint {
+            *advanced_at = Some(Instant::now());
+        }
+        let marks = log.marks().await?;
+        Ok(Some(ReplacedCluster {
+            is_serving: !head.is_replaced && advanced_at.is_some_and(|at| at.elapsed() < SERVING_TIMEOUT),
+            is_reinstated: !marks.is_empty() && marks.iter().all(|(_, mark)| mark.is_lifted),
+            is_unreadable: false,
+            missing_changes: missing_changes(&self.cluster.snapshot().catalog, id, &head),
+        }))
     }
 
-    /// Each predecessor whose log in `store` is known to have changes that are missing here, and their number.
-    pub(super) async fn missing_changes_in(&self, store: &BackupStore) -> Vec<(u128, u64)> {
-        let (snapshot, mut missing) = (self.cluster.snapshot(), Vec::new());
-        for id in snapshot.catalog.watched_predecessors() {
-            if let Ok(Some(head)) = ChangeLog::of_cluster(store, id).head().await {
-                missing.push((id, missing_changes(&snapshot.catalog, id, &head)));
-            }
-        }
-        missing.retain(|(_, changes)| *changes > 0);
-        missing
+    /// Opens the change log of `cluster` without keys, which suffices for its head and its marks.
+    pub(super) async fn open_log(&self, url: &str, cluster: u128) -> Result<ChangeLog, Error> {
+        Ok(ChangeLog::of_cluster(&BackupStore::open(url, &self.list_options.sync).await?, cluster))
     }
 
-    /// A note for each predecessor, other than the `restored` one, with changes that are missing here. Looks in the given
-    /// location and in this router's own.
-    pub(crate) async fn describe_missing_changes(
-        &self,
-        (store, location): (&BackupStore, &str),
-        restored: u128,
-    ) -> Vec<Diagnostic> {
-        let mut missing: BTreeMap<u128, u64> = self.missing_changes_in(store).await.into_iter().collect();
-        if let Some(own) = self.open_other(location).await {
-            missing.extend(self.missing_changes_in(&own).await);
+    /// Fails if the log of `cluster` at `url` has changes that are missing here, or cannot be read.
+    async fn check_changes_restored(&self, url: &str, cluster: u128) -> Result<(), Error> {
+        let head = async { self.open_log(url, cluster).await?.intact_head().await };
+        let head = head.await.map_err(|error| Error::PredecessorUnreadable { cluster, reason: error.to_string() })?;
+        match head.map_or(0, |head| missing_changes(&self.cluster.snapshot().catalog, cluster, &head)) {
+            0 => Ok(()),
+            changes => Err(Error::ChangesNotRestored { cluster, changes }),
         }
-        missing.remove(&restored);
-        let errors = missing.into_iter().map(|(cluster, changes)| Error::ChangesNotRestored { cluster, changes });
-        errors.map(|error| error.reason().message(error.to_string())).collect()
+    }
+
+    /// Fails if this router's location may have changes of a predecessor that are missing here.
+    pub(super) async fn check_all_changes_restored(&self) -> Result<(), Error> {
+        let Some(own) = self.own_location() else { return Ok(()) };
+        for id in self.cluster.snapshot().catalog.watched_predecessors() {
+            self.check_changes_restored(own, id).await?;
+        }
+        Ok(())
+    }
+
+    /// A note for each predecessor that may have changes that are missing here. Looks in `location`, from which cluster
+    /// `restored` was just restored, and in this router's own.
+    pub(crate) async fn describe_missing_changes(&self, location: &str, restored: u128) -> Vec<Diagnostic> {
+        let mut notes = Vec::new();
+        for id in self.cluster.snapshot().catalog.watched_predecessors() {
+            let given = Some(location).filter(|_| id != restored);
+            for url in given.into_iter().chain(self.other_location(location)) {
+                match self.check_changes_restored(url, id).await {
+                    Ok(()) => {}
+                    // The restore's own window covers what its source has logged since.
+                    Err(Error::ChangesNotRestored { .. }) if id == restored => {}
+                    Err(error) => {
+                        notes.push(error.reason().message(error.to_string()));
+                        break;
+                    }
+                }
+            }
+        }
+        notes
     }
 }

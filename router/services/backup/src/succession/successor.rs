@@ -7,7 +7,7 @@ use dnc_clock::now_ms;
 use dnc_cluster::commit;
 use dnc_core::catalog::{Change, MAX_PREDECESSORS, RestoreKind};
 use dnc_core::release::LEVEL_6;
-use dnc_diagnostic::{Diagnostic, reason};
+use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_proto::v1;
 
 use super::activity;
@@ -71,9 +71,19 @@ impl Backups {
         Ok(if given? || own == Some(true) { RestoreKind::Copy } else { inferred() })
     }
 
-    /// Opens this router's own location, unless that is `location` or cannot be opened.
-    pub(super) async fn open_other(&self, location: &str) -> Option<BackupStore> {
-        self.open_own().await.ok().filter(|_| !is_same_location(location, &self.options.place))
+    pub(super) fn own_location(&self) -> Option<&str> {
+        Some(self.options.place.as_str()).filter(|url| !url.is_empty())
+    }
+
+    /// This router's own location, unless that is `location`.
+    pub(super) fn other_location(&self, location: &str) -> Option<&str> {
+        self.own_location().filter(|own| !is_same_location(location, own))
+    }
+
+    /// Opens [`Self::other_location`] without keys. If that fails, the restore ends with a note and is not confirmed:
+    /// see [`Self::describe_missing_changes`].
+    async fn open_other(&self, location: &str) -> Option<BackupStore> {
+        BackupStore::open(self.other_location(location)?, &self.list_options.sync).await.ok()
     }
 
     /// Marks the rivals if this cluster replaces `source`, or withdraws those marks if it is a copy. Call it before
@@ -86,11 +96,17 @@ impl Backups {
     ) -> Result<Vec<Diagnostic>, Error> {
         let (own_id, kinds) = (self.own_id()?, self.cluster.snapshot().catalog.predecessors.kinds.clone());
         let mut rivals = rivals_in(store, source, own_id).await?;
+        let mut notes = Vec::new();
         if let Some(own) = self.open_other(location).await {
-            rivals.extend(rivals_in(&own, source, own_id).await.unwrap_or_default());
+            match rivals_in(&own, source, own_id).await {
+                Ok(found) => rivals.extend(found),
+                Err(error) => {
+                    let error = Error::PredecessorUnreadable { cluster: source, reason: error.to_string() };
+                    notes.push(error.reason().message(error.to_string()));
+                }
+            }
         }
         let is_marked = |id: u128| matches!(kinds.get(&id), Some(RestoreKind::Replaces { .. }));
-        let mut notes = Vec::new();
         for rival in rivals {
             if kind == RestoreKind::Copy && is_marked(rival) {
                 self.record_kind(location, rival, kind).await?;
@@ -125,10 +141,9 @@ impl Backups {
         if kind == RestoreKind::Copy && !was_marked {
             return Ok(Vec::new());
         }
-        let has_other_location = self.status().is_configured && !is_same_location(location, &self.options.place);
-        let own = match has_other_location {
-            true => self.sync_mark(&self.options.place, source, kind, /* needs_log */ true).await.ok().flatten(),
-            false => None,
+        let own = match self.other_location(location) {
+            Some(own) => self.sync_mark(own, source, kind, /* needs_log */ true).await.ok().flatten(),
+            None => None,
         };
         let given = self.sync_mark(location, source, kind, /* needs_log */ false).await;
         let is_original = |head: &Head, url: &str| is_same_location(&head.location, url);
@@ -165,10 +180,14 @@ impl Backups {
         kind: RestoreKind,
         needs_log: bool,
     ) -> Result<Option<Head>, Error> {
-        let log = ChangeLog::of_cluster(&BackupStore::open(url, &self.list_options.sync).await?, source);
-        let (head, own_id) = (log.head().await?, self.own_id()?);
+        let (log, own_id) = (self.open_log(url, source).await?, self.own_id()?);
+        let (has_log, head) = match log.intact_head().await {
+            Ok(head) => (head.is_some(), head),
+            Err(Error::Corrupt { .. }) => (true, None),
+            Err(error) => return Err(error),
+        };
         let mark = match (kind, log.mark_of(own_id).await?) {
-            _ if needs_log && head.is_none() => None,
+            _ if needs_log && !has_log => None,
             (RestoreKind::Copy, existing) => {
                 existing.filter(|mark| !mark.is_lifted).map(|mark| Mark { is_lifted: true, ..mark })
             }
@@ -189,7 +208,7 @@ impl Backups {
     }
 
     /// Declares that this cluster takes over from the one that it was restored from, which lets the routers continue its
-    /// audit archive. Fails for a copy, and if a predecessor is known to have changes that are missing here.
+    /// audit archive. Fails for a copy, and if a predecessor may have changes that are missing here.
     pub async fn begin_take_over(&self) -> Result<u128, Error> {
         let (_, snapshot) = commit::propose(&self.cluster, &Change::Read, commit::deadline()).await?;
         let catalog = &snapshot.catalog;
@@ -199,11 +218,7 @@ impl Backups {
         if let (Some(restored), Some(RestoreKind::Replaces { is_inferred, .. })) =
             (&catalog.restored, catalog.restore_kind())
         {
-            if let Ok(store) = self.open_own().await
-                && let Some(&(cluster, changes)) = self.missing_changes_in(&store).await.first()
-            {
-                return Err(Error::ChangesNotRestored { cluster, changes });
-            }
+            self.check_all_changes_restored().await?;
             if is_inferred {
                 let kind = RestoreKind::Replaces { at_ms: now_ms(), is_inferred: false };
                 commit::propose(

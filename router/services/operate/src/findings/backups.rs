@@ -143,7 +143,7 @@ fn failed_replay(inputs: &FindingInputs<'_>) -> Option<Finding> {
 }
 
 fn replaced_cluster(id: u128, cluster: ReplacedCluster) -> Option<Finding> {
-    let ReplacedCluster { is_serving, is_reinstated, missing_changes } = cluster;
+    let ReplacedCluster { is_serving, is_reinstated, is_unreadable, missing_changes } = cluster;
     let cluster_id = format!("{id:032x}");
     if is_serving {
         let message =
@@ -153,6 +153,17 @@ fn replaced_cluster(id: u128, cluster: ReplacedCluster) -> Option<Finding> {
              if both are meant to serve, run that with --copy instead"
         );
         return Some(Finding::new(Critical, reason!("replaced_cluster_serving", cluster_id), message, fix));
+    }
+    if is_unreadable && missing_changes == 0 {
+        let message = format!(
+            "cannot read the change log of cluster {cluster_id}, which this one replaces: it may be serving, or have opt-outs \
+             that are missing here"
+        );
+        let fix = format!(
+            "check that the routers can read changes-{cluster_id} in backup.place; if its head.json is damaged, run dnc backup \
+             restore LOCATION --latest --cluster {cluster_id}, and then delete that file"
+        );
+        return Some(Finding::new(Warning, reason!("replaced_cluster_unreadable", cluster_id), message, fix));
     }
     if is_reinstated && missing_changes == 0 {
         let message = format!(
