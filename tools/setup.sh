@@ -12,7 +12,7 @@
 #   tools/setup.sh --deb    also the dpkg tools and cargo-deb (from crates.io, into the target directory), to build the Debian package
 #   tools/setup.sh --test-deb  also mmdebstrap, systemd-nspawn and curl, to test the package
 #   tools/setup.sh --console   also Chromium, for the console tests. Install Node.js 20 yourself: Debian 12's is too old
-#   tools/setup.sh --integrations  also Kamailio, SIPp, nginx, curl and Perl's libcurl binding. These tests also need Node.js 20
+#   tools/setup.sh --integrations  also Kamailio, SIPp, nginx, curl, phpredis and Perl's libcurl binding. These tests also need Node.js 20
 set -euo pipefail
 
 # Whether a file of one of these names exists.
@@ -62,6 +62,7 @@ if [ "${1:-}" = --integrations ]; then
     for module in http_client:utils ndb_redis:redis tls:tls; do
         any_file /usr/lib{,64}/{,*/}kamailio/modules/"${module%:*}".so || missing+=("kamailio-${module#*:}-modules")
     done
+    php --ri redis >/dev/null 2>&1 || missing+=(php-cli php-redis)
     perl -MWWW::Curl::Easy -e 1 2>/dev/null || missing+=(libwww-curl-perl)
     command -v curl >/dev/null || missing+=(curl)
 fi

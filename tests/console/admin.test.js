@@ -56,6 +56,8 @@ test(
   async (tab, cluster) => {
     await sees(tab, 'set integrations_listen on the routers');
     await tab.goto(`${cluster.url}/#/integrations`);
+    await press(tab, 'Asterisk');
+    await sees(tab, 'Dial(PJSIP/${DNC_NUMBER}@carrier)');
     await press(tab, 'Other');
     await press(tab, 'Create a key');
     await sees(tab, 'Created the key dialer-other');

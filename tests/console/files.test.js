@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
+import { PAGES } from '../../router/console/assets/pages/integrations/manual.js';
 import { RECIPES } from '../../router/console/assets/pages/integrations/recipes.js';
 import { declarations } from './support/api-types.js';
 import { FROM_SOURCE } from './support/browser.js';
@@ -14,6 +15,7 @@ import { FOLDER, POLICY, ROOT, servedFiles } from './support/served.js';
 
 const read = (...path) => readFileSync(join(...path), 'utf8');
 const MODULES = join(ROOT, 'tests/console/node_modules');
+const MANUAL = Object.fromEntries(PAGES.map((it) => [it, read(FOLDER, `pages/integrations/manual/${it}.txt`)]));
 const VENDORED = [
   ['lit-html.js', 'lit-html', '.'],
   ['uPlot.esm.js', 'uplot', 'dist'],
@@ -24,9 +26,20 @@ test("the text to paste into a dialer is the manual's, which is tested against r
   const target = { http: 'http://dnc.example:7484', key: 'dnck_YOUR_KEY' };
   for (const name of ['VICIdial', 'Asterisk', 'FreeSWITCH', 'Kamailio']) {
     const page = read(ROOT, `docs/integrations/${name.toLowerCase()}.md`);
-    for (const [where, text] of RECIPES.find((it) => it.name === name).parts(target))
-      assert.ok(page.includes(text), `${name}: "${where}" differs from the manual`);
+    for (const [where, text] of RECIPES.find((it) => it.name === name).parts(target, MANUAL))
+      assert.ok(page.includes(`\n${text}\n\`\`\``), `${name}: "${where}" differs from the manual`);
   }
+});
+
+test("the text to paste has the router's address and the key, and no placeholder", () => {
+  const target = { http: 'https://router.test:8443', host: 'router.test', port: '8443', key: 'dnck_1' };
+  for (const { name, parts } of RECIPES) {
+    const text = parts(target, MANUAL).join();
+    assert.match(text, /router\.test:8443/, name);
+    assert.doesNotMatch(text, /dnc\.example|YOUR_KEY|http:\/\//, name);
+  }
+  const [[, dialPlan]] = RECIPES.find((it) => it.name === 'Asterisk').parts(target, MANUAL);
+  assert.ok(dialPlan.includes('CURL(https://dnc:dnck_1@router.test:8443/switch/check/'));
 });
 
 test('vendored files are those of their packages, with version, licence and digest written down', () => {

@@ -7,7 +7,6 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from urllib.parse import quote
 from xml.etree import ElementTree
 
 from processes import curl
@@ -22,48 +21,6 @@ def expand(text: str, value: Callable[[str], str]) -> str:
     return text
 
 
-def asterisk_plan(plan: str, extension: Callable[[str], str]) -> Callable[[str], bool]:
-    steps = re.findall(r"^(?:exten => [^,]+,1| same => n)(?:\((\w+)\))?,(\w+)\((.*)\)$", plan, re.MULTILINE)
-    assert len(steps) == plan.count("=>")
-    variables = {"UNIQUEID": "1798560000.42"}
-
-    def value(name: str) -> str:
-        if url := re.fullmatch(r"CURL\(([^,]*)\)", name):
-            return curl(url[1], float(variables["CURLOPT(httptimeout)"]))[2]
-        if text := re.fullmatch(r"URIENCODE\((.*)\)", name):
-            return quote(text[1], safe="")
-        name, _, offset = name.partition(":")
-        return variables[name][int(offset or 0) :]
-
-    def call(number: str) -> bool:
-        variables["EXTEN"], wanted = extension(number), None
-        for label, application, template in steps:
-            if wanted not in (None, label):
-                continue
-            wanted, arguments = None, expand(template, value)
-            if application == "Set":
-                name, _, variables[name] = arguments.partition("=")
-            elif application == "GotoIf":
-                condition = re.fullmatch(r'\$\["(.*)" = "(.*)"\]\?(\w+)', arguments)
-                assert condition, arguments
-                wanted = condition[3] if condition[1] == condition[2] else None
-            elif application != "AGI":
-                return {"Dial": True, "Hangup": False}[application]
-        raise AssertionError("the dial plan ends without Dial or Hangup")
-
-    return call
-
-
-@contextmanager
-def asterisk(target: Target, _: Path) -> Iterator[Callable[[str], bool]]:
-    yield asterisk_plan(target.fill(recipe("asterisk", "Dial plan")), lambda number: f"+1{number}")
-
-
-@contextmanager
-def vicidial(target: Target, _: Path) -> Iterator[Callable[[str], bool]]:
-    yield asterisk_plan(target.fill(recipe("vicidial", "Check each call")), lambda number: f"91{number}")
-
-
 @contextmanager
 def freeswitch(target: Target, _: Path) -> Iterator[Callable[[str], bool]]:
     extension = ElementTree.fromstring(target.fill(recipe("freeswitch", "Dial plan")))
@@ -74,7 +31,8 @@ def freeswitch(target: Target, _: Path) -> Iterator[Callable[[str], bool]]:
 
     def run(application: str, data: str) -> None:
         if application == "curl":
-            _, status, body = curl(data, float(variables["curl_timeout"]))
+            # mod_curl sets CURLAUTH_ANY, so it sends a URL's password only after a challenge.
+            _, status, body = curl(data, float(variables["curl_timeout"]), "--anyauth")
             variables.update(curl_response_code=str(status), curl_response_data=body)
         else:
             assert application in ("set", "unset")
@@ -92,7 +50,8 @@ def freeswitch(target: Target, _: Path) -> Iterator[Callable[[str], bool]]:
                     queued.append(action.attrib["application"])
             if not matches:
                 break
-        assert queued in (["bridge"], ["hangup"])
+        # A destination that does not match continues to the next extension, and there is none.
+        assert queued in (["bridge"], ["hangup"], [])
         return queued == ["bridge"]
 
     yield call
@@ -101,15 +60,15 @@ def freeswitch(target: Target, _: Path) -> Iterator[Callable[[str], bool]]:
 @contextmanager
 def opensips(target: Target, _: Path) -> Iterator[Callable[[str], bool]]:
     pattern = (
-        r'"curl_timeout", (\d+).*if \(\$rU =~ "(.*?)"\) \{\s*rest_append_hf\("(.*?)"\);\s*'
+        r'"curl_timeout", (\d+).*if \(\$ru =~ "(.*?)"\) \{\s*rest_append_hf\("(.*?)"\);\s*'
         r'(\S+) = rest_get\("(.*?)", (\S+), \S+, (\S+)\);\s*if \((.*?)\) \{\s*return;\s*\}\s*\}\s*send_reply\(603, "Decline"\);\s*exit;'
     )
     script = re.search(pattern, target.fill(recipe("opensips", "Script")), re.DOTALL)
     assert script, "the recipe has changed: update this model"
-    timeout, user, header, result, url, body, status, condition = script.groups()
+    timeout, uri, header, result, url, body, status, condition = script.groups()
 
     def call(number: str) -> bool:
-        if not re.search(user, number):
+        if not re.search(uri, f"sip:{number}@127.0.0.1"):
             return False
         is_complete, code, text = curl(url.replace("$rU", number), float(timeout), "-H", header)
         variables = {result: "1" if is_complete else "-1", status: str(code), body: f'"{text}"'}

@@ -1,16 +1,12 @@
 """Kamailio between SIPp and a carrier."""
 
-import re
-import socket
-import socketserver
-import subprocess
-import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from processes import CALL_LIMIT_S, free_port, server
+from processes import free_port, server
 from recipes import Target, edit, recipe
+from sip import carrier, place_call
 
 # One worker handles all calls, so a variable that keeps its value from the previous call shows.
 BASE = """#!KAMAILIO
@@ -54,41 +50,16 @@ modparam("tls", "private_key", "{files}/key.pem")
 
 
 @contextmanager
-def carrier() -> Iterator[tuple[int, list[str]]]:
-    """Responds to every INVITE with 486. Yields its port and the numbers that were called."""
-    called: list[str] = []
-
-    class Handler(socketserver.BaseRequestHandler):
-        request: tuple[bytes, socket.socket]
-
-        def handle(self) -> None:
-            text, udp = self.request[0].decode(), self.request[1]
-            if invite := re.match(r"INVITE sip:([^@]*)@", text):
-                called.append(invite[1])
-                headers = "".join(re.findall(r"^(?:Via|From|To|Call-ID|CSeq):.*\n", text, re.MULTILINE))
-                udp.sendto(f"SIP/2.0 486 Busy Here\r\n{headers}Content-Length: 0\r\n\r\n".encode(), self.client_address)
-
-    with socketserver.UDPServer(("127.0.0.1", 0), Handler) as listener:
-        threading.Thread(target=listener.serve_forever, args=(0.05,)).start()
-        try:
-            yield listener.server_address[1], called
-        finally:
-            listener.shutdown()
-
-
-@contextmanager
 def kamailio(check: str, target: Target, directory: Path, tls: str = "") -> Iterator[Callable[[str], bool]]:
     host, port = target.sip_source, free_port()
     with carrier() as (carrier_port, called):
         routing = edit(recipe("kamailio", "Routing"), {"carrier.example:5060": f"127.0.0.1:{carrier_port}"})
         (directory / "kamailio.cfg").write_text(BASE.format(host=host, port=port, tls=tls, check=target.fill(check), routing=routing))
 
-        def call(number: str) -> bool:
+        def call(number: str, parameters: str = "") -> bool:
             before = len(called)
-            scenario = ["-sf", str(Path(__file__).with_name("call.xml")), "-s", number, "-m", "1", "-nostdin"]
-            addresses = ["-i", "127.0.0.1", "-p", str(free_port()), "-ci", "127.0.0.1", f"{host}:{port}"]
-            done = subprocess.run(["sipp", *scenario, *addresses], cwd=directory, capture_output=True, text=True, timeout=CALL_LIMIT_S, check=False)
-            assert done.returncode == 0, done.stderr + (directory / "kamailio.log").read_text()
+            place_call(f"{host}:{port}", number, directory / "kamailio.log", parameters)
+            assert set(called[before:]) <= {number}
             return number in called[before:]
 
         command = ["kamailio", "-DD", "-f", str(directory / "kamailio.cfg"), "-Y", str(directory), "-w", str(directory)]

@@ -1,4 +1,4 @@
-"""The documented code for redis-py, node-redis and ioredis, each in a process of its own.
+"""The documented code for redis-py, node-redis, ioredis and phpredis, each in a process of its own.
 
 A client evaluates one expression for each line of input, and prints the result as JSON.
 """
@@ -35,6 +35,23 @@ for await (const line of createInterface({ input: process.stdin })) {
   console.log(JSON.stringify(await eval(line).catch((error) => ({ error: error.message }))));
 }
 """
+PHP_LOOP = """
+function connect() {
+    $redis = new Redis();
+    $redis->connect('dnc.example', 6379, 1, null, 0, 5);
+    $redis->auth('dnck_YOUR_KEY');
+    return $redis;
+}
+echo "null\\n";
+while ($line = fgets(STDIN)) {
+    try {
+        $result = eval("return $line;");
+    } catch (RedisException $error) {
+        $result = ['error' => $error->getMessage()];
+    }
+    echo json_encode($result), "\\n";
+}
+"""
 
 
 @contextmanager
@@ -50,6 +67,8 @@ def client(name: str, target: Target, directory: Path) -> Iterator[Callable[[str
         code = edit(code, tls[name])
     if name == "redis-py":
         command, code = [sys.executable, "client"], target.fill(code) + PYTHON_LOOP
+    elif name == "phpredis":
+        command, code = ["php", "client.php"], target.fill(f"<?php\n{code}{PHP_LOOP}")
     else:
         command, code = ["node", "client.mjs"], target.fill(code) + NODE_LOOP
         (directory / "node_modules").symlink_to(os.environ["NODE_MODULES"])

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Runs the configurations of docs/integrations against the binary in $DNC. Arguments go to pytest: `run.sh -k kamailio`.
+# ASTERISK_SUITES names the Debian suites that Asterisk comes from (default: "bullseye sid").
 set -euo pipefail
 
 DNC=$(realpath "${DNC:?set DNC to the dnc binary}")
@@ -17,5 +18,9 @@ if ! cmp -s $here/package-lock.json "$packages/installed-lock.json"; then
     (cd "$packages" && npm ci --ignore-scripts --no-audit --no-fund && cp package-lock.json installed-lock.json)
 fi
 
-export DNC NODE_MODULES=$packages/node_modules PATH=$PATH:/usr/sbin PYTHONDONTWRITEBYTECODE=1
+# The directories of the Asterisk versions to test, separated by colons.
+ASTERISKS=
+for suite in ${ASTERISK_SUITES:-bullseye sid}; do ASTERISKS+=${ASTERISKS:+:}$($here/asterisk.sh "$suite"); done
+
+export ASTERISKS DNC NODE_MODULES=$packages/node_modules PATH=$PATH:/usr/sbin PYTHONDONTWRITEBYTECODE=1
 exec "$(tools/python.sh $here/requirements.txt)" -m pytest -q -p no:cacheprovider $here "$@"

@@ -4,6 +4,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 
+import asterisk
 import dial_plans
 import kamailio
 import proxies
@@ -15,14 +16,14 @@ from relay import Fault, relay
 
 # Each is a context manager of a function that tries a call, and returns whether it went out.
 PEERS = {
+    **{name: partial(asterisk.dial_plan, root) for name, root in asterisk.INSTALLATIONS.items()},
+    "vicidial-entry": asterisk.vicidial_entry,
     "kamailio-http": kamailio.http,
     "kamailio-redis": kamailio.redis,
     "kamailio-redirect": kamailio.redirect,
     "kamailio-redirect-udp": kamailio.redirect_udp,
     "nginx": proxies.nginx,
-    **{name: partial(redis_clients.dialer, name) for name in ("redis-py", "node-redis", "ioredis")},
-    "replay-asterisk": dial_plans.asterisk,
-    "replay-vicidial": dial_plans.vicidial,
+    **{name: partial(redis_clients.dialer, name) for name in ("redis-py", "node-redis", "ioredis", "phpredis")},
     "replay-freeswitch": dial_plans.freeswitch,
     "replay-opensips": dial_plans.opensips,
     "replay-envoy": proxies.envoy,
@@ -75,8 +76,11 @@ def test_a_peer_that_starts_during_an_outage_blocks_calls_until_it_ends(cluster,
         wait_for("calls go out", lambda: call(CLEAR))
 
 
-@pytest.mark.parametrize("peer", [peer for peer in PEERS if not peer.endswith("udp")])
-@pytest.mark.parametrize("mode", ["close", "stall"])
+# phpredis 5.3 hangs on a stalled reply, as the manual warns.
+TRUNCATIONS = [(peer, mode) for peer in PEERS for mode in ("close", "stall") if not peer.endswith("udp") and (peer, mode) != ("phpredis", "stall")]
+
+
+@pytest.mark.parametrize(("peer", "mode"), TRUNCATIONS)
 def test_no_call_goes_out_on_a_truncated_response(cluster, tmp_path, peer, mode):
     fault, target = Fault(), cluster.plaintext
     with ExitStack() as stack:
@@ -95,6 +99,21 @@ def test_the_called_number_is_checked_and_not_its_routing_number(cluster, tmp_pa
     with PEERS[peer](cluster.plaintext, tmp_path) as call:
         wait_for("a call goes out", lambda: call(f"+1{CLEAR};npdi;rn=+1{LISTED}"))
         assert not call(f"+1{LISTED};npdi;rn=+1{CLEAR}")
+
+
+@pytest.mark.parametrize("peer", PEERS)
+def test_no_call_goes_out_to_a_number_with_a_second_destination(cluster, tmp_path, peer):
+    with PEERS[peer](cluster.plaintext, tmp_path) as call:
+        wait_for("a call goes out", lambda: call(CLEAR))
+        assert not call(f"{CLEAR};x&PJSIP/{LISTED}")
+
+
+@pytest.mark.parametrize("peer", ["kamailio-http", "kamailio-redis", "kamailio-redirect"])
+def test_user_phone_hides_no_part_of_the_number_from_the_check(cluster, tmp_path, peer):
+    with PEERS[peer](cluster.plaintext, tmp_path) as call:
+        wait_for("a call goes out", lambda: call(f"+1{CLEAR};npdi", ";user=phone"))
+        for hidden in (f";x&PJSIP/{LISTED}", f";{LISTED}", ";phone-context=+44"):
+            assert not call(CLEAR + hidden, ";user=phone"), hidden
 
 
 @pytest.mark.parametrize("peer", ["nginx", "replay-envoy", "replay-istio"])

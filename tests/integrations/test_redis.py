@@ -42,3 +42,20 @@ def test_sadd_opts_out_and_srem_fails(cluster, tmp_path, name):
         assert "error" in evaluate(remove.format(number))
         assert evaluate(one.format(number)) == 1
     assert cluster.verdict(number) == "LISTED"
+
+
+def test_phpredis_finds_every_number_but_a_clear_one_in_a_hash_or_sorted_set(cluster, tmp_path):
+    numbers = [CLEAR, LISTED, UNKNOWN, INVALID]
+    with client("phpredis", cluster.plaintext, tmp_path) as evaluate:
+        assert [evaluate(f"connect()->hGet('dnc', '{number}')") for number in numbers] == [False, "1", "1", "1"]
+        assert [evaluate(f"connect()->zScore('dnc', '{number}')") for number in numbers] == [False, 1, 1, 1]
+        assert list(evaluate(f"connect()->hMGet('dnc', {numbers})").values()) == [False, "1", "1", "1"]
+
+
+# Where phpredis expects an array, it returns false for any error reply, and throws only if the connection closes.
+@pytest.mark.parametrize("command", [f"set('dnc:{CLEAR}', 1)", f"zRank('dnc', '{LISTED}')", "sMembers('dnc')", "hGetAll('dnc')", "keys('dnc:*')"])
+def test_phpredis_throws_for_an_unsupported_command(cluster, tmp_path, command):
+    with client("phpredis", cluster.plaintext, tmp_path) as evaluate:
+        assert evaluate(f"connect()->sIsMember('dnc', '{LISTED}')") is True
+        result = evaluate(f"connect()->{command}")
+        assert isinstance(result, dict) and "error" in result, result

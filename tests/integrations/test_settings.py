@@ -4,7 +4,9 @@ import re
 import socket
 import ssl
 from contextlib import ExitStack
+from dataclasses import replace
 
+import dial_plans
 import pytest
 import redis
 import yaml
@@ -41,9 +43,9 @@ def is_clear(listener, port, key, ca):
         return invite(connection, CLEAR).startswith("SIP/2.0 302")
 
 
-def router(cluster, tmp_path, settings="", **variables):
+def router(cluster, tmp_path, settings="", authentication="required", **variables):
     """Another router of the cluster, which is ready when the block starts."""
-    (tmp_path / "router.toml").write_text(f'authentication = "required"\n{settings}')
+    (tmp_path / "router.toml").write_text(f'authentication = "{authentication}"\n{settings}')
     grpc, metrics = free_port(), free_port()
     tls = [f"--tls-{part}={cluster.directory}/router-tls/{part}.pem" for part in ("cert", "key", "ca")]
     addresses = [f"--meta=127.0.0.1:{cluster.meta}", f"--grpc-listen=127.0.0.1:{grpc}", "--http-listen=127.0.0.1:0"]
@@ -100,6 +102,17 @@ def test_the_documented_redis_settings_add_a_set_name_and_a_dial_prefix(cluster,
         with redis.Redis("127.0.0.1", port, password=cluster.key, ssl=True, ssl_ca_certs=cluster.ca) as client:
             assert client.smismember("dnc:phones", [CLEAR, f"91{CLEAR}", f"91{LISTED}"]) == [0, 0, 1]
             assert client.sismember("misspelled", CLEAR) == 1
+
+
+def test_freeswitch_checks_for_its_keys_tenant_where_keys_are_only_observed(cluster, tmp_path):
+    port, number = free_port(), "2015550150"
+    cluster.admin("key", "create", "freeswitch", "--role=telephony", "--tenant=other", f"--out={tmp_path}/other.key")
+    cluster.admin("suppress", "add", number, "--tenant=other", "--reason=asked on a call", "--added-by=agent-7")
+    target = replace(cluster.plaintext, http=port, key=(tmp_path / "other.key").read_text().strip())
+    settings = f'integrations_listen = "127.0.0.1:{port}"\n[integrations]\ntls = false\n'
+    with router(cluster, tmp_path, settings, "observed"), dial_plans.freeswitch(target, tmp_path) as call:
+        wait_for("a call goes out", lambda: call(CLEAR))
+        assert not call(number)
 
 
 def test_the_documented_sip_peer_is_redirected_to_its_carrier_and_retransmissions_are_recorded_once(cluster, tmp_path):

@@ -29,8 +29,9 @@ def run_filter(target, numbers, timeout_s=LIMIT_S):
     return [settings[f"STATUS_{row.split(',')[1]}"] for row in rows]
 
 
-def dispose(target, number, status):
+def dispose(target, number, status, **lead):
     fields = {"phone_number": number, "phone_code": "1", "dispo": status, "lead_id": "17", "user": "6666", "campaign": "TESTCAMP"}
+    fields |= {"dialed_number": number} | lead
     url = target.fill(recipe("vicidial", "Send opt-outs to dnc")).strip().removeprefix("VAR")
     return curl(re.sub(r"--A--(\w+)--B--", lambda field: fields[field[1]], url), LIMIT_S)[1:]
 
@@ -72,6 +73,29 @@ def test_only_a_dnc_disposition_opts_out(cluster):
     assert dispose(cluster.plaintext, number, "DNC") == (200, "ADDED")
     assert dispose(cluster.plaintext, number, "DNC") == (200, "EXISTS")
     assert run_filter(cluster.plaintext, [number]) == ["PDNCCM"]
+
+
+def test_an_opt_out_on_an_alternate_number_covers_it_and_the_main_number(cluster):
+    assert dispose(cluster.plaintext, "2015550142", "DNC", dialed_number="2015550143") == (200, "ADDED")
+    assert run_filter(cluster.plaintext, ["2015550142", "2015550143"]) == ["PDNCCM"] * 2
+
+
+@pytest.mark.parametrize(("number", "dialed_number"), [("2015550144", ""), ("2015550145", "--A--dialed_number--B--")])
+def test_the_main_number_is_opted_out_without_a_dialed_number(cluster, number, dialed_number):
+    assert dispose(cluster.plaintext, number, "DNC", dialed_number=dialed_number) == (200, "ADDED")
+    assert cluster.verdict(number) == "LISTED"
+
+
+@pytest.mark.parametrize(("number", "phone_code"), [("2079460002", "44"), ("2079460003", "01144"), ("2079460004", "0044")])
+def test_a_phone_code_may_have_an_international_prefix(cluster, number, phone_code):
+    assert dispose(cluster.plaintext, number, "DNC", phone_code=phone_code) == (200, "ADDED")
+    assert cluster.verdict(f"+44{number}") == "LISTED"
+
+
+def test_the_filters_clean_status_is_not_an_opt_out(cluster):
+    (clean,) = run_filter(cluster.plaintext, ["2015550146"])
+    assert dispose(cluster.plaintext, "2015550146", clean) == (200, "IGNORED")
+    assert cluster.verdict("2015550146") == "CLEAR"
 
 
 def test_an_opt_out_that_is_not_stored_gets_an_error(cluster):

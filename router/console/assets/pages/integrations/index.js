@@ -4,6 +4,7 @@ import { call, request } from '../../api.js';
 import { changes } from '../../changes.js';
 import { may, session } from '../../session.js';
 import { button, card, field, form, hint, html, link, note, outcome, row, shown, snippet } from '../../ui.js';
+import { PAGES } from './manual.js';
 import { RECIPES } from './recipes.js';
 
 const PLACEHOLDER = 'dnck_YOUR_KEY';
@@ -11,6 +12,17 @@ const SETTINGS = { http: 'integrations_listen', resp: 'resp_listen', sip: 'sip_l
 
 /** @template T @param {string} route @param {RequestOptions} options @returns {Promise<T>} */
 const get = (route, options) => request(route, options, (answer) => answer.json());
+
+/** @param {AbortSignal} signal */
+async function load(signal) {
+  const text = (/** @type {string} */ name) =>
+    request(`GET /console/pages/integrations/manual/${name}.txt`, { signal }, (answer) => answer.text());
+  const [status, ...pages] = await Promise.all([
+    /** @type {Promise<IntegrationStatus>} */ (get('GET /integrations/status', { signal })),
+    ...PAGES.map(text),
+  ]);
+  return { status, manual: Object.fromEntries(PAGES.map((name, index) => [name, pages[index]])) };
+}
 
 /** Where a dialer reaches this listener; nothing if it is off. @param {IntegrationStatus} status @param {keyof SETTINGS} name @param {string} key */
 function targetOf(status, name, key) {
@@ -25,9 +37,7 @@ function targetOf(status, name, key) {
 /** @param {Page} page @param {() => void} changed */
 export function connector(page, changed) {
   let [recipe, key] = [RECIPES[0], PLACEHOLDER];
-  const listeners = page.load(
-    (signal) => /** @type {Promise<IntegrationStatus>} */ (get('GET /integrations/status', { signal })),
-  );
+  const listeners = page.load(load);
   const testing = page.task(
     (signal, /** @type {string} */ number) =>
       /** @type {Promise<IntegrationReplies>} */ (get('GET /integrations/test', { query: { number }, signal })),
@@ -68,8 +78,8 @@ export function connector(page, changed) {
     );
   let number = '';
 
-  /** @param {IntegrationStatus} status */
-  function steps(status) {
+  /** @param {Awaited<ReturnType<typeof load>>} loaded */
+  function steps({ status, manual }) {
     const target = targetOf(status, recipe.listener, key);
     if (!target)
       return note(
@@ -85,7 +95,7 @@ export function connector(page, changed) {
         ? note('', "This address works only on this computer. For a dialer elsewhere, use the server's network name.")
         : '',
       target.tls && recipe.listener !== 'http' ? note('', 'This port requires TLS.') : '',
-      recipe.parts(target).map(([where, text, then]) => [snippet(where, text), hint(then)]),
+      recipe.parts(target, manual).map(([where, text, then]) => [snippet(where, text), hint(then)]),
       html`<h3>Test it</h3>`,
       hint(
         'This shows the reply for a number, but does not test the connection from your dialer. For that, dial a blocked number of your own.',

@@ -1,16 +1,10 @@
-// The text to paste into each dialer or switch. Each blocks the call unless dnc says CLEAR. See docs/integrations/.
+// The text to paste into each dialer or switch. Each blocks the call unless dnc says CLEAR. Configurations come from the manual.
+
+import { codeBlock } from './manual.js';
 
 /** @typedef {{ http: string, host: string, port: string, key: string }} Target `host` and `port` are those of the listener */
-/** @typedef {{ name: string, listener: 'http' | 'resp' | 'sip', reply: keyof IntegrationReplies, warning?: string, parts: (target: Target) => Part[] }} Recipe */
+/** @typedef {{ name: string, listener: 'http' | 'resp' | 'sip', reply: keyof IntegrationReplies, warning?: string, parts: (target: Target, manual: import('./manual.js').Manual) => Part[] }} Recipe */
 /** @typedef {[where: string, text: string, then?: string]} Part */
-
-const withKey = (/** @type {Target} */ { http, key }) => http.replace('://', `://dnc:${key}@`);
-
-/** @param {Target} target @param {string} number */
-const asteriskCheck = (target, number) => ` same => n,Set(CURLOPT(httptimeout)=1)
- same => n,Set(DNC_VERDICT=\${CURL(${withKey(target)}/switch/check/${number}?call_id=\${URIENCODE(\${UNIQUEID})})})
- same => n,GotoIf($["\${DNC_VERDICT}" = "CLEAR"]?dial)
- same => n,Hangup(21)`;
 
 /** @type {Recipe[]} */
 export const RECIPES = [
@@ -20,32 +14,21 @@ export const RECIPES = [
     reply: 'dncscrub',
     warning:
       "VICIdial's list filter lets leads through if it cannot reach dnc. Only the check for each call closes that gap.",
-    parts: (it) => [
+    parts: (it, manual) => [
       [
         'Check each call: the Dialplan Entry of each carrier',
-        `exten => _91NXXNXXXXXX,1,AGI(agi://127.0.0.1:4577/call_log)
- same => n,Set(CURLOPT(conntimeout)=1)
-${asteriskCheck(it, '${EXTEN:1}')}
- same => n(dial),Dial(SIP/carrier/\${EXTEN:1},,tTo)
- same => n,Hangup()`,
-        'Keep your own pattern and Dial() line. This one removes the dial prefix 9.',
+        codeBlock(manual, 'vicidial', 'Check each call', it),
+        'Keep your own pattern and carrier, but dial ${DNC_NUMBER}, the number that was checked. This entry removes the dial prefix 9.',
       ],
       [
         "Send agents' opt-outs here: the Dispo Call URL of each campaign",
-        `VAR${it.http}/vicidial/opt-out?key=${it.key}&number=--A--phone_number--B--&phone_code=--A--phone_code--B--&status=--A--dispo--B--&lead=--A--lead_id--B--&agent=--A--user--B--&campaign=--A--campaign--B--`,
-        'Every status that contains DNC becomes an opt-out.',
+        codeBlock(manual, 'vicidial', 'Send opt-outs to dnc', it),
+        'Also set the Dispo Call URL of each in-group to CAMP, or opt-outs on inbound calls are lost. Every status that contains DNC, except CDNCCM, becomes an opt-out.',
       ],
       [
         'Filter lists: the Settings Container DNCDOTCOM',
-        `DNC_DOT_COM_URL => ${it.http}/app/main/rpc/scrub
-LOGIN_ID => ${it.key}
-PROJ_ID =>
-CAMPAIGN_ID =>
-VERSION => 3
-VICI_STATUS_SKIP => SALE-DNC-DNCL-DNCC-NI-DC-ADC-CALLBK-CBHOLD-INCALL-QUEUE
-${[...'CODPBI'].map((code) => `STATUS_${code} => ${code}DNCCM`).join('\n')}
-ADD_INFO_TO_COMMENTS => NO`,
-        'Add all your other final statuses to VICI_STATUS_SKIP, or the filter overwrites them. Create the six statuses, dial only CDNCCM and ODNCCM, and run AST_DNCcom_filter.pl after each import and daily.',
+        codeBlock(manual, 'vicidial', 'Filter lists', it),
+        'Add every other status that you do not redial to VICI_STATUS_SKIP, or the filter overwrites it. Create the six statuses, and dial only CDNCCM and ODNCCM. Run AST_DNCcom_filter.pl after each import and nightly, only on inactive lists or while no agent is logged in. Do not filter foreign numbers.',
       ],
     ],
   },
@@ -53,36 +36,27 @@ ADD_INFO_TO_COMMENTS => NO`,
     name: 'Asterisk',
     listener: 'http',
     reply: 'switch',
-    parts: (it) => [
+    warning:
+      'Originate calls (AMI, ARI, call files) to Local/NUMBER@campaign. A call that is originated directly to the carrier is not checked.',
+    parts: (it, manual) => [
       [
         'The context for campaign calls, in extensions.conf',
-        `exten => _[+0-9]X.,1,Set(CURLOPT(conntimeout)=1)
-${asteriskCheck(it, '${URIENCODE(${EXTEN})}')}
- same => n(dial),Dial(PJSIP/\${EXTEN}@carrier)
- same => n,Hangup()`,
-        'It needs the modules func_curl and res_curl. Keep your own Dial() line.',
+        codeBlock(manual, 'asterisk', 'Dial plan', it),
+        'Use your own carrier in Dial(), but dial ${DNC_NUMBER}, the number that was checked.',
       ],
+      ['modules.conf, unless it has autoload = yes', codeBlock(manual, 'asterisk', 'Modules', it)],
     ],
   },
   {
     name: 'FreeSWITCH',
     listener: 'http',
     reply: 'switch',
-    parts: (it) => [
+    warning:
+      'Originate calls to loopback/NUMBER/campaign/XML, where campaign is this context. A call that is originated directly to the carrier is not checked.',
+    parts: (it, manual) => [
       [
         'The context for campaign calls',
-        `<extension name="campaign">
-  <condition field="destination_number" expression="^\\+?\\d+$">
-    <action application="set" data="curl_connect_timeout=1" inline="true"/>
-    <action application="set" data="curl_timeout=1" inline="true"/>
-    <action application="unset" data="curl_response_data" inline="true"/>
-    <action application="curl" data="${withKey(it)}/switch/check/\${destination_number}?call_id=\${uuid}" inline="true"/>
-  </condition>
-  <condition field="\${curl_response_code} \${curl_response_data}" expression="^200 CLEAR$">
-    <action application="bridge" data="sofia/gateway/carrier/\${destination_number}"/>
-    <anti-action application="hangup" data="CALL_REJECTED"/>
-  </condition>
-</extension>`,
+        codeBlock(manual, 'freeswitch', 'Dial plan', it),
         'It needs mod_curl. No later extension in this context may reach a carrier.',
       ],
     ],
@@ -91,22 +65,12 @@ ${asteriskCheck(it, '${URIENCODE(${EXTEN})}')}
     name: 'Kamailio',
     listener: 'http',
     reply: 'switch',
-    parts: (it) => [
+    parts: (it, manual) => [
+      ['The check, in kamailio.cfg', codeBlock(manual, 'kamailio', 'HTTP', it)],
       [
-        'kamailio.cfg',
-        `loadmodule "http_client.so"
-modparam("http_client", "connection_timeout", 1)
-
-route[DNC] {
-    $var(verdict) = "";
-    $var(url) = "${it.http}/switch/check?number=" + $(rU{s.urlencode.param}) + "&call_id=" + $(ci{s.urlencode.param});
-    http_client_query("$var(url)", "", "x-api-key: ${it.key}", "$var(verdict)");
-    if ($rc == 200 && $var(verdict) == "CLEAR") {
-        route(CARRIER);
-    }
-    send_reply("603", "Decline");
-}`,
-        'Send the first INVITE of each campaign call to route[DNC]. Your route[CARRIER] must end with exit.',
+        'The routes, in kamailio.cfg',
+        codeBlock(manual, 'kamailio', 'Routing', it),
+        'Send campaign calls to route[CAMPAIGN], and replace carrier.example with your carrier.',
       ],
     ],
   },
