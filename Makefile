@@ -96,16 +96,17 @@ client-test: $(BUILD_TESTED) ## test the standard gRPC client with docs/grpc-ser
 clients:     ## lint and build the Python and Node clients, into clients/ in the target directory; needs Node.js 20
 	tools/clients.sh
 
-test-clients: $(BUILD_TESTED) clients ## install both client packages, and test them while routers are killed and paused
+test-clients: $(BUILD_TESTED) clients ## test both clients while routers are killed and paused, also on the oldest and newest Python and Node; needs micromamba
 	DNC=$(TESTED) tests/clients/run.sh
+	DNC=$(TESTED) tests/clients/versions.sh
 
-test-client-mocks: clients ## the same, only against mock routers
+test-client-mocks: clients ## test both client packages against mock routers, on the installed Python and Node
 	tests/clients/run.sh -k test_mock
 
 test-hours: $(BUILD_TESTED) ## compare the calling hours of 100,000 queries with an independent model
 	DNC=$(TESTED) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -p no:cacheprovider tests/hours
 
-test-integrations: $(BUILD_TESTED) ## run the configurations of docs/integrations with Kamailio, nginx and Redis clients; needs Node.js 20
+test-integrations: $(BUILD_TESTED) ## run the configurations of docs/integrations with Asterisk, Kamailio, nginx and Redis clients; needs Node.js 20
 	@tools/setup.sh --integrations
 	DNC=$(TESTED) tests/integrations/run.sh
 

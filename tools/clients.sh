@@ -9,7 +9,6 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 root=$PWD
-openapi=$root/docs/reference/openapi.json
 out=$(realpath -m "${CARGO_TARGET_DIR:-target}")/clients
 work=$out/build
 
@@ -26,7 +25,8 @@ fi
 PATH=$work/node_modules/.bin:$PATH
 
 formatting() {
-    prettier --config tests/console/prettier.json --log-level warn "$1" clients/node tests/clients/*.mjs '!clients/node/package-lock.json'
+    prettier --config tests/console/prettier.json --log-level warn "$1" clients/node tests/clients/*.mjs \
+        '!clients/node/package-lock.json' '!clients/node/dist' '!clients/node/src/openapi.ts'
 }
 if [ "${1:-}" = format ]; then
     formatting --write
@@ -42,27 +42,19 @@ fi
 python=$(tools/python.sh tools/clients.txt)
 lint=$(tools/python.sh tools/lint.txt)
 rm -rf "$work/python" "$work/node" "$out"/*.whl "$out"/*.tgz
-for language in python node; do
-    cp -r "clients/$language" "$work"
-    cp LICENSE "$work/$language"
-    cp docs/clients.md "$work/$language/README.md"
-done
+# An install from a source directory leaves build products there.
+tar --create --dereference --directory clients --exclude node_modules --exclude dist python node | tar --extract --directory "$work"
 
 "$lint" -m ruff check --no-cache --quiet clients/python tests/clients
 cd "$work/python"
-# The warnings are about dnc's own string formats, which become str.
-"$python" -W ignore::UserWarning -m datamodel_code_generator --input "$openapi" --input-file-type openapi --output src/dnc_client/models.py \
-    --openapi-scopes schemas paths parameters --use-operation-id-as-name --output-model-type typing.TypedDict --no-use-closed-typed-dict \
-    --target-python-version 3.11 --use-schema-description --use-field-description --disable-timestamp --formatters builtin
-"$lint" -m mypy --config-file= --strict --python-executable "$python" --cache-dir "$work/mypy" src
 "$python" -m hatchling build --target wheel --directory "$out"
+MYPYPATH=src "$lint" -m mypy --config-file= --strict --python-executable "$python" --cache-dir "$work/mypy" src examples hatch_build.py
 
 cd "$root"
 formatting --check
 cd "$work/node"
 mkdir tests
 cp "$root"/tests/clients/*.mjs tests
-openapi-typescript "$openapi" --default-non-nullable false --output src/openapi.ts
-tsc
-eslint --max-warnings 0 .
+# This runs build.mjs.
 npm pack --silent --pack-destination "$out"
+eslint --max-warnings 0 .

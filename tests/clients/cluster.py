@@ -1,4 +1,4 @@
-"""A secured cluster of real processes: 1 voter, 3 nodes and 3 routers, with TLS and API keys."""
+"""A secured cluster of real processes: 1 voter, 3 nodes and 3 routers, with TLS, API keys and an audit log."""
 
 import json
 import os
@@ -54,7 +54,9 @@ class Cluster:
         self.dnc("cert", "ca", "--out", "ca", "--cluster", "clients")
         self.dnc("key", "generate", "--out", "admin.key")
         self.admin_key = (directory / "admin.key").read_text().strip()
-        (directory / "secret.key").write_text(secrets.token_hex(32))
+        for name in ("secret", "audit"):
+            (directory / f"{name}.key").write_text(secrets.token_hex(32))
+        (directory / "audit").mkdir()
         for line in (directory / "ca" / "join-tokens").read_text().splitlines():
             if line.startswith(("node ", "router ")):
                 role, token = line.split()[:2]
@@ -94,6 +96,7 @@ class Cluster:
                 ["router", f"--grpc-listen=127.0.0.1:{grpc}", f"--http-listen=127.0.0.1:{rest}", f"--meta={self.meta}", f"--spool-dir={name}"],
                 DNC_TLS__JOIN_TOKEN="router.token", DNC_TLS__HOSTS="127.0.0.1", DNC_AUTHENTICATION="required", DNC_ADMIN_KEY_FILE="admin.key",
                 DNC_SECRET_KEY_FILE="secret.key", DNC_EVENTS__PRIVATE_TARGETS="127.0.0.1/32",
+                DNC_AUDIT__PLACE=f"file://{self.directory}/audit", DNC_AUDIT__KEY_FILE="audit.key",
             )
         for router in self.routers:
             wait_for(f"{router} is ready", lambda at=router: self.get(f"{at}/readyz", self.admin_key))

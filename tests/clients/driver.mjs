@@ -15,6 +15,7 @@ const methods = {
   gate: (name, request) => clients.get(name).gate(request),
   opt_out: (name, { idempotency_key, ...request }) =>
     clients.get(name).optOut(request, { idempotencyKey: idempotency_key }),
+  report_calls: (name, request) => clients.get(name).reportCalls(request),
   scrub: async (name, { file, ...options }) =>
     (await clients.get(name).scrub(Buffer.from(file, 'hex'), options)).toString('hex'),
   subscribe: (name, query) => streams.push(clients.get(name).subscribe(query)) - 1,

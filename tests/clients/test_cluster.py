@@ -6,6 +6,7 @@ import threading
 import uuid
 import zipfile
 from concurrent.futures import Future, ThreadPoolExecutor
+from datetime import UTC, datetime
 
 import pytest
 from cloudevents.v1.http import from_json
@@ -40,6 +41,12 @@ def test_a_scrub_splits_a_lead_file(dialer):
     archive = zipfile.ZipFile(io.BytesIO(dialer().scrub(file=leads, file_name="leads.csv", verbatim=True)))
     assert archive.read("clean.csv").decode().splitlines() == ["Name,Phone", f"B,{CLEAR}"]
     assert LISTED in archive.read("blocked.csv").decode()
+
+
+def test_a_call_report_can_be_repeated(dialer):
+    calls = [{"phone_number": number, "called_at": datetime.now(UTC).isoformat(), "call_id": str(uuid.uuid4())} for number in (CLEAR, CLEAR, LISTED)]
+    client = dialer()
+    assert [client.report_calls(calls=calls + calls[:1])["recorded"] for _ in range(2)] == [4, 4]
 
 
 def test_an_opt_out_is_recorded_once_per_key_on_any_router(cluster, dialer):

@@ -83,6 +83,14 @@ def test_the_gate_fails_closed(connect, mock):
     assert_all_fail(connect, mock, responses, lambda client: client.gate(phone_number=CLEAR))
 
 
+def test_a_call_report_fails_unless_every_call_is_recorded(connect, mock):
+    calls, valid = [{"phone_number": CLEAR, "called_at": "2026-12-21T14:30:00-05:00"}] * 2, {"recorded": 2}
+    assert connect(mock(response(200, valid)).url, PATIENT).report_calls(calls=calls) == valid
+    for reply in (response(200, {}), response(200, {"recorded": 1}), response(500, valid), Hang()):
+        with pytest.raises(DncError):
+            connect(mock(reply).url, {"opt_out": 0.15}).report_calls(calls=calls)
+
+
 def test_a_redirect_is_not_followed(connect, mock):
     target = mock(response(204, dnc_verdict="CLEAR"))
     with pytest.raises(DncError):

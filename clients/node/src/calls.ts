@@ -1,7 +1,19 @@
 // The request of each operation, and the validation of its response.
 
+import type { Response } from 'undici';
+
 import { isObject, parseObject, responseError, type JsonObject } from './errors.js';
-import type { AddedSuppression, Answer, BulkAnswer, BulkCheck, Check, NewSuppression, ScrubQuery } from './models.js';
+import type {
+  AddedSuppression,
+  Answer,
+  BulkAnswer,
+  BulkCheck,
+  Check,
+  MadeCalls,
+  NewSuppression,
+  RecordedCalls,
+  ScrubQuery,
+} from './models.js';
 import type { Policy, Timeouts } from './retry.js';
 
 export const API = '/api/v1/dnc';
@@ -97,6 +109,15 @@ export function optOut(request: NewSuppression, key: string, timeouts: Timeouts)
     ...json('/suppression', { ...request, request_id: undefined }, { 'idempotency-key': key }),
     policy: { failoverMs: timeouts.failoverMs, totalMs: timeouts.optOutMs },
     read: jsonReader(201, (document) => typeof document.suppression_id === 'string'),
+  };
+}
+
+export function reportCalls(request: MadeCalls, { failoverMs, optOutMs }: Timeouts): Call<RecordedCalls> {
+  return {
+    ...json('/calls', request),
+    policy: { failoverMs, totalMs: optOutMs },
+    isSlow: true,
+    read: jsonReader(200, (document) => document.recorded === request.calls.length),
   };
 }
 

@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 
-import { Agent } from 'undici';
+// Node's own fetch has another version of undici, which may reject this version's Agent.
+import { Agent, fetch, Headers, type Response } from 'undici';
 
 import * as calls from './calls.js';
 import { DncError, responseError } from './errors.js';
@@ -32,7 +33,6 @@ export interface SubscribeOptions {
 export class Client {
   readonly #routers: Routers;
   readonly #timeouts = { ...DEFAULT_TIMEOUTS };
-  // Creating this also loads fetch, which would otherwise happen within the deadline of the first check.
   readonly #headers = new Headers();
   readonly #agent: Agent;
   readonly #closed = new AbortController();
@@ -86,6 +86,11 @@ export class Client {
       if (error instanceof DncError) error.idempotencyKey = key;
       throw error;
     }
+  }
+
+  /** Reports up to 10,000 calls that were made, for the compliance report. A retry counts no call twice. */
+  async reportCalls(request: models.MadeCalls): Promise<models.RecordedCalls> {
+    return this.#send(calls.reportCalls(request, this.#timeouts));
   }
 
   /** Scrubs the content of a lead file. Resolves to a zip with the clean rows, the blocked rows and a receipt. */
@@ -174,8 +179,7 @@ export class Client {
       body,
       signal,
       redirect: 'manual',
-      // Node declares this with its own copy of undici's types.
-      dispatcher: this.#agent as unknown as RequestInit['dispatcher'],
+      dispatcher: this.#agent,
     });
   }
 }

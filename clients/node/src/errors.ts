@@ -1,3 +1,5 @@
+import type { Response } from 'undici';
+
 import type { Problem } from './models.js';
 
 /** A request failed. After any error, do not call the number. */

@@ -1,4 +1,4 @@
-// Short names for the types in openapi.ts, which `make clients` generates.
+// Short names for the types in openapi.ts, which build.mjs generates.
 
 import type { components, operations } from './openapi.js';
 
@@ -8,7 +8,9 @@ export type Answer = Schemas['Answer'];
 export type BulkAnswer = Schemas['BulkAnswer'];
 export type BulkCheck = Schemas['BulkCheck'];
 export type Check = Schemas['Check'];
+export type MadeCalls = Schemas['MadeCalls'];
 export type NewSuppression = Schemas['NewSuppression'];
 export type Problem = Schemas['Problem'];
+export type RecordedCalls = Schemas['RecordedCalls'];
 export type ScrubQuery = Omit<NonNullable<operations['scrub_leads']['parameters']['query']>, 'dry_run'>;
 export type SubscribeQuery = NonNullable<operations['subscribe_events']['parameters']['query']>;

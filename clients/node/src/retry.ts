@@ -13,7 +13,7 @@ export interface Timeouts {
   failoverMs: number;
   /** All attempts of a check or a gate request. */
   checkMs: number;
-  /** All attempts of an opt-out. */
+  /** All attempts of an opt-out or a call report. */
   optOutMs: number;
   /** All attempts of a scrub. */
   scrubMs: number;

@@ -8,7 +8,18 @@ import httpx
 from . import _calls, _events
 from ._errors import DncError, response_error
 from ._retry import FAILURES, Attempts, Policy, Routers, Timeouts
-from .models import AddedSuppression, Answer, BulkAnswer, BulkCheck, Check, NewSuppression, ScrubLeadsParametersQuery, SubscribeEventsParametersQuery
+from .models import (
+    AddedSuppression,
+    Answer,
+    BulkAnswer,
+    BulkCheck,
+    Check,
+    MadeCalls,
+    NewSuppression,
+    RecordedCalls,
+    ScrubLeadsParametersQuery,
+    SubscribeEventsParametersQuery,
+)
 
 T = TypeVar("T")
 
@@ -59,6 +70,10 @@ class AsyncClient:
         except DncError as error:
             error.idempotency_key = key
             raise
+
+    async def report_calls(self, **request: Unpack[MadeCalls]) -> RecordedCalls:
+        """Reports up to 10,000 calls that were made, for the compliance report. A retry counts no call twice."""
+        return await self._send(_calls.report_calls(request, self._timeouts))
 
     async def scrub(self, file: bytes, **options: Unpack[ScrubLeadsParametersQuery]) -> bytes:
         """Scrubs the content of a lead file. Returns a zip with the clean rows, the blocked rows and a receipt."""

@@ -12,7 +12,7 @@ import httpx
 
 from ._errors import parse_object, response_error
 from ._retry import Policy, Timeouts
-from .models import AddedSuppression, Answer, BulkAnswer, BulkCheck, Check, NewSuppression, ScrubLeadsParametersQuery
+from .models import AddedSuppression, Answer, BulkAnswer, BulkCheck, Check, MadeCalls, NewSuppression, RecordedCalls, ScrubLeadsParametersQuery
 
 T = TypeVar("T")
 
@@ -123,6 +123,11 @@ def opt_out(request: NewSuppression, key: str, timeouts: Timeouts) -> Call[Added
     body = {name: value for name, value in request.items() if name != "request_id"}
     read = _json_reader(201, lambda document: isinstance(document.get("suppression_id"), str))
     return Call("POST", f"{API}/suppression", {"json": body, "headers": {"idempotency-key": key}}, Policy(timeouts.failover, timeouts.opt_out), read)
+
+
+def report_calls(request: MadeCalls, timeouts: Timeouts) -> Call[RecordedCalls]:
+    read = _json_reader(200, lambda document: document.get("recorded") == len(request["calls"]))
+    return Call("POST", f"{API}/calls", {"json": request}, Policy(timeouts.failover, timeouts.opt_out), read, is_slow=True)
 
 
 def scrub(file: bytes, options: ScrubLeadsParametersQuery, timeouts: Timeouts) -> Call[bytes]:

@@ -25,7 +25,7 @@ class Timeouts:
     check: float = 1.0
     """All attempts of a check or a gate request."""
     opt_out: float = 10.0
-    """All attempts of an opt-out."""
+    """All attempts of an opt-out or a call report."""
     scrub: float = 600.0
     """All attempts of a scrub."""
     stream_idle: float = 40.0
