@@ -149,12 +149,24 @@ impl DevCluster {
         tokio::select! {
             () = all_ready => return Ok(true),
             () = self.stop.cancelled() => return Ok(false),
-            Some(exit) = self.components.join_next() => unexpected_exit(exit)?,
+            Some(exit) = self.components.join_next() => return Err(self.cause_of(exit).await),
             () = tokio::time::sleep(timeout) => {}
         }
         let not_ready: Vec<&str> =
             self.ready.iter().filter(|(_, ready)| !*ready.borrow()).map(|(name, _)| name.as_str()).collect();
         bail!("not ready within {} s: {}", timeout.as_secs(), not_ready.join(", "))
+    }
+
+    /// Stops the cluster after a component's early exit. A failed router stops the others, whose exits can arrive first.
+    async fn cause_of(&mut self, first: ComponentExit) -> anyhow::Error {
+        self.stop.cancel();
+        let mut cause = first;
+        while matches!(cause, Ok((_, Ok(()))))
+            && let Some(exit) = self.components.join_next().await
+        {
+            cause = if matches!(exit, Ok((_, Ok(())))) { cause } else { exit };
+        }
+        unexpected_exit(cause).err().unwrap_or_else(|| anyhow!("a component stopped unexpectedly"))
     }
 
     /// Like [`Self::wait_ready`], but waits for the router without a time limit. A router that must not serve, such as

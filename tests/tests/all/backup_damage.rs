@@ -63,5 +63,8 @@ async fn damaged_backup_is_critical_and_is_replaced_without_pruning() -> Result<
     wait_for_finding(&cluster, "backup_key_changed").await?;
     expect_success(backup_command(&cluster, &["confirm-key"])).await?;
     wait_doctor_passes(&cluster).await?;
+
+    std::fs::remove_file(cluster.backup_key_file())?;
+    expect_critical(&cluster, "invalid_key_file").await?;
     cluster.passed()
 }

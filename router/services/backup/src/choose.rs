@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use dnc_core::catalog::{Catalog, PredecessorEvidence};
-use dnc_diagnostic::reason;
+use dnc_diagnostic::{Diagnostic, reason};
 
 use super::change_log::RestoreTarget;
 use super::{Error, Manifest};
@@ -33,6 +33,33 @@ pub fn ensure_suitable(backup: &Manifest, cluster_id: &str, target: RestoreTarge
         return Err(no_suitable_backup(format!("backup {} is of cluster {}", backup.name, backup.cluster_id)));
     }
     if supports_target(backup, target) { Ok(()) } else { Err(too_early(backup)) }
+}
+
+/// Fails if `backup` is of a staging copy whose original is awaited too. The copy lacks the original's later opt-outs,
+/// although its backups may be newer.
+pub fn ensure_not_copy_of_awaited(backup: &Manifest, catalog: &Catalog) -> Result<(), Error> {
+    let is_awaited =
+        |original: &&String| catalog.predecessors.awaited.keys().any(|id| format!("{id:032x}") == **original);
+    let Some(cluster_id) = backup.copy_of.as_ref().filter(is_awaited) else { return Ok(()) };
+    Err(Error::NoSuitableBackup(reason!("backup_is_of_copy", cluster_id).message(format!(
+        "cluster {} is a staging copy of cluster {cluster_id}, which has stopped too, and it lacks that cluster's later \
+         opt-outs; restore cluster {cluster_id}, or restore this one as a copy",
+        backup.cluster_id
+    ))))
+}
+
+/// Warns of the other stopped clusters in the location, which the cluster no longer waits for after this restore.
+pub fn other_awaited(backup: &Manifest, catalog: &Catalog) -> Option<Diagnostic> {
+    let is_lost = |(_, clue): &(&u128, &PredecessorEvidence)| **clue == PredecessorEvidence::BackupLocation;
+    let lost = catalog.predecessors.awaited.iter().filter(is_lost).map(|(id, _)| format!("{id:032x}"));
+    let cluster_ids: Vec<String> =
+        lost.filter(|id| *id != backup.cluster_id && !backup.replaced_clusters.contains(id)).collect();
+    let message = format!(
+        "these clusters in the location have stopped too, and their opt-outs are NOT restored: {}; if you lost one of \
+         them, do not confirm, and restore it into a new cluster",
+        cluster_ids.join(", ")
+    );
+    (!cluster_ids.is_empty()).then(|| reason!("other_clusters_not_restored", cluster_ids).message(message))
 }
 
 /// A backup may contain changes up to its completion time, so it cannot restore an earlier point.
@@ -76,9 +103,11 @@ fn infer_cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Erro
         return Ok((*only).clone());
     }
     let describe = |id: &&String| {
-        let newest = others().find(|backup| backup.cluster_id == **id).map_or("", |backup| &backup.name);
+        let newest = others().find(|backup| backup.cluster_id == **id);
+        let copy = newest.and_then(|backup| Some(format!("; a staging copy of {}", backup.copy_of.as_ref()?)));
+        let newest = newest.map_or("", |backup| &backup.name);
         let later = successor(backups, id).map(|later| format!("; replaced by {later}, which has later changes"));
-        format!("{id} (newest backup: {newest}{})", later.unwrap_or_default())
+        format!("{id} (newest backup: {newest}{}{})", copy.unwrap_or_default(), later.unwrap_or_default())
     };
     Err(Error::NoSuitableBackup(match candidates.iter().map(describe).collect::<Vec<_>>().join(", ") {
         none if none.is_empty() => {
@@ -126,6 +155,21 @@ mod tests {
         newest_suitable(backups.to_vec(), &catalog, "", target)
             .map(|backup| backup.name)
             .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn staging_copy_does_not_replace_its_stopped_original() {
+        let (original, copy_of) = (test_backup(1, 2, &[]), Some(format!("{:032x}", 1)));
+        let (copy, mut catalog) = (Manifest { copy_of, ..test_backup(2, 3, &[]) }, Catalog::default());
+        catalog.predecessors.awaited.insert(2, PredecessorEvidence::BackupLocation);
+        assert!(ensure_not_copy_of_awaited(&copy, &catalog).is_ok() && other_awaited(&copy, &catalog).is_none());
+        catalog.predecessors.awaited.insert(1, PredecessorEvidence::BackupLocation);
+        assert!(ensure_not_copy_of_awaited(&copy, &catalog).is_err());
+        assert!(
+            ensure_not_copy_of_awaited(&original, &catalog).is_ok() && other_awaited(&original, &catalog).is_some()
+        );
+        let error = newest_suitable(vec![copy, original], &catalog, "", RestoreTarget::Latest).expect_err("ambiguous");
+        assert!(error.to_string().contains("a staging copy of"), "{error}");
     }
 
     #[test]

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use dnc_clock as clock;
 use dnc_cluster::{SharedCluster, can_serve, commit};
 use dnc_core::block::BlockId;
+use dnc_core::catalog::RestoreKind;
 use dnc_core::catalog::{Catalog, Change};
 use dnc_core::command::SealSummary;
 use dnc_core::ids::{RequestId, ShardId, VersionId};
@@ -93,6 +94,7 @@ pub async fn run(
     if cluster.snapshot().catalog.recoveries.past.len() != recoveries {
         return Err(Error::Recovering);
     }
+    let original = catalog.restored.as_ref().filter(|_| catalog.restore_kind() == Some(RestoreKind::Copy));
     let manifest = Manifest {
         format: if store.encryption_key_name().is_empty() { PLAINTEXT_FORMAT } else { ENCRYPTED_FORMAT },
         name: writer.name.clone(),
@@ -107,6 +109,7 @@ pub async fn run(
         encrypted_with: store.encryption_key_name(),
         feed_positions,
         replaced_clusters: catalog.replaced_clusters().map(|id| format!("{id:032x}")).collect(),
+        copy_of: original.map(|restored| format!("{:032x}", restored.cluster)),
         files: std::mem::take(&mut writer.files),
         sha256: String::new(),
     };

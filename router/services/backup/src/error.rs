@@ -58,6 +58,11 @@ pub enum Error {
          backup.key_file"
     )]
     MissingKey(String),
+    #[error(
+        "the change log is encrypted with key {key} after {readable_through}, and this router does not have that key; add \
+         it to backup.key_file, or, if it is lost, restore until that time"
+    )]
+    MissingLogKey { key: String, readable_through: String },
     /// The router's backup key file cannot be loaded.
     #[error("backup.key_file: {0}")]
     KeyFile(#[from] KeyFileError),
@@ -106,8 +111,8 @@ pub enum Error {
     ChangesNotRestored { cluster: u128, changes: u64 },
     #[error(
         "cannot read the change log of cluster {cluster:032x}, which this one replaces, so it may have opt-outs that are \
-         missing here ({reason}); make it readable and restore again, or, if it is lost, point backup.place at a new \
-         location"
+         missing here ({reason}); make it readable and restore again. If only its head.json is damaged, restore again and \
+         delete that file. If the location is lost, set another one"
     )]
     PredecessorUnreadable { cluster: u128, reason: String },
     #[error("this router has no backup location; run this through a router that has backup.place")]
@@ -168,6 +173,7 @@ impl Failure for Error {
             | Error::UnsupportedFormat(_)
             | Error::TooNew { .. }
             | Error::MissingKey(_)
+            | Error::MissingLogKey { .. }
             | Error::KeyFile(_)
             | Error::Corrupt { .. }
             | Error::ChangeLogCorrupt { .. }
@@ -212,7 +218,7 @@ impl Diagnose for Error {
             Self::NotFound(backup) => reason!("backup_not_found", backup),
             Self::Incomplete(backup) => reason!("backup_incomplete", backup),
             Self::UnsupportedFormat(..) | Self::TooNew { .. } => reason!("backup_too_new"),
-            Self::MissingKey(key) => reason!("backup_key_missing", key),
+            Self::MissingKey(key) | Self::MissingLogKey { key, .. } => reason!("backup_key_missing", key),
             Self::KeyFile(..) => reason!("invalid_key_file"),
             Self::Corrupt { file, .. } => reason!("backup_corrupt", file),
             Self::ChangeLogCorrupt { file, complete_through } => {

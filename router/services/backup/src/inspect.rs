@@ -32,7 +32,7 @@ impl Inspection<'_> {
     pub async fn find_damage(&self, depth: Depth) -> Result<Option<Damage>, Error> {
         match self.inspect(depth).await {
             Err(Error::Corrupt { file, reason }) => Ok(Some(Damage::File { file, reason })),
-            Err(Error::MissingKey(key)) => Ok(Some(Damage::MissingKey(key))),
+            Err(Error::MissingKey(key) | Error::MissingLogKey { key, .. }) => Ok(Some(Damage::MissingKey(key))),
             result => result,
         }
     }

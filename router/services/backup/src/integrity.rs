@@ -6,6 +6,7 @@ use std::time::Duration;
 use dnc_clock::now_ms;
 use tokio::time::{Instant, timeout};
 
+use super::change_log::{ChangeLog, LogCorruption};
 use super::inspect::{Depth, Inspection};
 use super::{BackupStatus, Backups, Damage, Error, Integrity, Manifest, verify};
 
@@ -71,7 +72,14 @@ impl Backups {
 
     /// Returns `None` if the result was outdated before the check finished.
     async fn check_integrity(&self, schedule: &mut ReadSchedule) -> Result<Option<Integrity>, Error> {
-        let (store, cluster_id) = (self.open_own().await?, self.cluster_id()?);
+        let (cluster_id, has_logged) = (self.cluster_id()?, self.status().recovery_point_ms.is_some());
+        let store = match self.open_own().await {
+            Err(error @ Error::KeyFile(_)) => {
+                let damage = Damage::KeyFile(error.to_string());
+                return Ok(Some(Integrity::Damaged { backup: schedule.backup.clone(), damage }));
+            }
+            result => result?,
+        };
         let snapshot = self.cluster.snapshot();
         self.status.lock().lost_key = snapshot.catalog.backup_key.clone().filter(|key| !store.has_key(key));
         let backups = verify::backups_of(&store, &cluster_id).await?;
@@ -81,8 +89,12 @@ impl Backups {
         }
         let started = Instant::now();
         let depth = Depth { contents: schedule.contents_due <= started, log: schedule.log_due <= started };
-        let damage =
+        let mut damage =
             Inspection { store: &store, backups: &backups, catalog: &snapshot.catalog }.find_damage(depth).await?;
+        // In the files alone, a log that was deleted looks like one that has not started yet.
+        if damage.is_none() && has_logged && ChangeLog::new(&store, &cluster_id).head().await?.is_none() {
+            damage = Some(Damage::Log(LogCorruption { file: None, complete_through_ms: backups[0].started_ms() }));
+        }
         let Some(damage) = damage else {
             if depth.log {
                 schedule.log_due = Instant::now() + (started.elapsed() * LOG_PAUSE_FACTOR).min(MAX_LOG_PAUSE);
@@ -120,7 +132,8 @@ impl Backups {
             (_, Integrity::Damaged { damage, .. }) => {
                 tracing::error!("{damage}; starting a new full backup");
                 // A missing key has its own finding, which an operator ends.
-                status.last_damage = (!matches!(damage, Damage::MissingKey(_))).then(|| (damage, now_ms()));
+                status.last_damage =
+                    (!matches!(damage, Damage::MissingKey(_) | Damage::KeyFile(_))).then(|| (damage, now_ms()));
             }
             (_, _) => return,
         }

@@ -64,6 +64,9 @@ pub struct Manifest {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "replaced")]
     pub replaced_clusters: Vec<String>,
+    /// The ID of the cluster that the source cluster is a staging copy of, if it is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_of: Option<String>,
     /// Every file of the backup except the manifest.
     pub files: Vec<BackupFile>,
     /// SHA-256 of this manifest, in JSON without spaces and with this field empty.
@@ -305,6 +308,7 @@ pub mod tests {
             encrypted_with: String::new(),
             feed_positions: None,
             replaced_clusters: Vec::new(),
+            copy_of: None,
             files: vec![
                 file("catalog.json", BackupFileKind::Catalog),
                 file("suppressions.jsonl", BackupFileKind::Table(Table::Active)),

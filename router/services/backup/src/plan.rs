@@ -79,6 +79,9 @@ impl RestorePlan {
             name => verify::read_manifest(store, name).await?,
         };
         choose::ensure_suitable(&manifest, &request.cluster_id, target)?;
+        if !request.copy {
+            choose::ensure_not_copy_of_awaited(&manifest, current)?;
+        }
         // The restore itself reports the predecessors whose changes it keeps track of.
         let is_known = |id: &str| {
             u128::from_str_radix(id, 16).is_ok_and(|id| {
@@ -86,6 +89,7 @@ impl RestorePlan {
                     || current.predecessors.merged_changes.contains_key(&id)
             })
         };
+        let awaited_warning = choose::other_awaited(&manifest, current);
         let successor_warning =
             choose::successor(&backups, &manifest.cluster_id).filter(|id| !is_known(id)).map(|id| {
                 reason!("successor_not_restored", cluster_id = id).message(format!(
@@ -119,7 +123,11 @@ impl RestorePlan {
             catalog_warnings: Vec::new(),
             source: u128::from_str_radix(&manifest.cluster_id, 16).map_err(|_| Error::Unexpected)?,
             revision,
-            warnings: successor_warning.into_iter().chain(std::mem::take(&mut replay.warnings)).collect(),
+            warnings: successor_warning
+                .into_iter()
+                .chain(awaited_warning)
+                .chain(std::mem::take(&mut replay.warnings))
+                .collect(),
             store: store.clone(),
             target,
             manifest,

@@ -98,7 +98,9 @@ async fn newest_intact(store: &BackupStore, cluster_id: &str, progress: &Progres
     for backup in verify::backups_of(store, cluster_id).await? {
         match verify::run(store, &backup, progress).await.and_then(|()| store.check_key(&backup)) {
             Ok(()) => return Ok(backup),
-            Err(error @ (Error::Corrupt { .. } | Error::MissingKey(_))) => _ = first_error.get_or_insert(error),
+            Err(error @ (Error::Corrupt { .. } | Error::MissingKey(_) | Error::MissingLogKey { .. })) => {
+                _ = first_error.get_or_insert(error)
+            }
             Err(error) => return Err(error),
         }
     }

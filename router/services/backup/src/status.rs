@@ -63,6 +63,8 @@ pub enum Damage {
     },
     /// The backup or its log is encrypted with this key, which the router lacks.
     MissingKey(String),
+    /// The key file cannot be read. Contains the error message.
+    KeyFile(String),
     Log(LogCorruption),
     /// The active list of this registry is missing or corrupt.
     List(String),
@@ -116,6 +118,7 @@ impl std::fmt::Display for Damage {
             Damage::MissingKey(key) => {
                 write!(f, "the backup is encrypted with key {key}, which is not in backup.key_file")
             }
+            Damage::KeyFile(error) => f.write_str(error),
             Damage::Log(LogCorruption { file: None, .. }) => f.write_str("the backup's change log lacks a file"),
             Damage::Log(LogCorruption { file: Some(file), .. }) => {
                 write!(f, "the backup's change log has a corrupt file, {file}")

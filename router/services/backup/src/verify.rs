@@ -146,7 +146,7 @@ pub async fn with_change_log(store: &BackupStore, name: &str, progress: &Progres
                 "the change log continues this backup only through {complete_through}; later changes need a newer backup"
             )));
         }
-        Err(Error::MissingKey(key)) if store.encryption_key_name().is_empty() => {
+        Err(Error::MissingKey(key) | Error::MissingLogKey { key, .. }) if store.encryption_key_name().is_empty() => {
             result.diagnostics.push(reason!("backup_not_decrypted", key).message(format!(
                 "the checksums match, but this router does not have key {key}, so what it encrypts was NOT decrypted \
                  and the change log was not verified; a restore needs that key"

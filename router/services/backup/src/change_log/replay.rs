@@ -249,13 +249,17 @@ impl Replay {
         let reaches = |checkpoint: &Checkpoint| coverage.as_ref().is_some_and(|coverage| coverage.reaches(checkpoint));
         let reached_ms = coverage.as_ref().map_or(backup.started_ms(), |coverage| coverage.through_ms);
         let reaches_head = head.is_some_and(|head| reaches(&head.checkpoint));
+        // A segment can have changes that are a little later than its checkpoint.
+        let reached_rank = spans.iter().map(|span| &span.to).filter(|to| reaches(to)).map(Checkpoint::rank).max();
+        let readable = scan.change_times.iter().filter(|(rank, _)| Some(*rank) <= reached_rank);
+        let readable_ms = readable.map(|(_, at_ms)| *at_ms).fold(reached_ms.max(backup.completed_ms()), u64::max);
         let needs_more = match self.target {
             RestoreTarget::Backup => false,
-            RestoreTarget::Until(until_ms) => reached_ms < until_ms,
+            RestoreTarget::Until(until_ms) => readable_ms < until_ms,
             RestoreTarget::Latest => true,
         };
         if let Some(key) = scan.missing_key.clone().filter(|_| needs_more && !reaches_head) {
-            return Err(Error::MissingKey(key));
+            return Err(Error::MissingLogKey { key, readable_through: dnc_clock::format_rfc3339(readable_ms) });
         }
         // A known gap is not corruption. The writer has already requested a full backup for it.
         if !reaches_head && start.is_some() && head.is_some_and(|head| head.gap.is_none()) {

@@ -21,7 +21,11 @@ pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
     }
     let findings = [
         lost_key(status),
-        damage(status).or_else(|| lag(status, inputs.now_ms)).or_else(|| unverified(status)),
+        // These often have one cause. The most severe one is reported.
+        [damage(status), lag(status, inputs.now_ms), unverified(status)]
+            .into_iter()
+            .flatten()
+            .min_by_key(|finding| finding.severity),
         past_damage(status, inputs.now_ms),
         failed_replay(inputs),
         other_clusters(inputs),
@@ -73,6 +77,15 @@ fn damage(status: &BackupStatus) -> Option<Finding> {
         Damage::NoBackup => (reason!("backup_missing"), "losing the cluster would lose all opt-outs".into()),
         Damage::File { file, .. } => (reason!("backup_corrupt", file), "it cannot be restored".into()),
         Damage::MissingKey(key) => (reason!("backup_key_missing", key), "this router cannot restore it".into()),
+        Damage::KeyFile(_) => {
+            let message = format!("{damage}: this router can neither write nor restore backups");
+            return Some(Finding::new(
+                Critical,
+                reason!("invalid_key_file"),
+                message,
+                "put your saved copy of backup.key_file back",
+            ));
+        }
         Damage::List(registry) => (reason!("backup_corrupt", registry), "a restore would lack that list".into()),
         Damage::Log(corruption) => {
             let complete_through = format_rfc3339(corruption.complete_through_ms);

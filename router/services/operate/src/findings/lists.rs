@@ -39,6 +39,7 @@ pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding>
         let candidates = [
             expired,
             expiring,
+            future_list(inputs, registry, is_subscribed),
             coverage_gap(inputs, registry, is_subscribed),
             super::policies::expired_line_types(inputs, registry),
             held_version(registry),
@@ -117,6 +118,28 @@ fn expiry_findings(
         Finding::new(Warning, reason!("list_expiring", registry = name, days_left, areas), message, fix)
     });
     [expired, expiring]
+}
+
+/// Checks do not use a list that is dated after today, which is what a clock that was set back leaves behind.
+fn future_list(
+    inputs: &FindingInputs<'_>,
+    registry: &Registry,
+    is_subscribed: impl Fn(Area) -> bool,
+) -> Option<Finding> {
+    let (_, content) = registry.active_version().filter(|_| registry.is_in_use() && registry.kind.can_expire())?;
+    let list_date = match &content.coverage {
+        Coverage::Everywhere(source) => source.list_date,
+        Coverage::Areas(areas) => {
+            areas.iter().filter(|(area, _)| is_subscribed(**area)).map(|(_, source)| source.list_date).max()?
+        }
+    };
+    let (name, today) = (&registry.name, inputs.today);
+    let message = format!(
+        "the list in registry {name} is dated {list_date}, but this router's date is {today} (UTC): its unlisted numbers \
+         are UNKNOWN"
+    );
+    let fix = format!("correct the clocks; if they are right, load the list again: {} --force", load_command(registry));
+    (list_date > today).then(|| Finding::new(Critical, reason!("list_dated_in_future", registry = name), message, fix))
 }
 
 fn coverage_gap(

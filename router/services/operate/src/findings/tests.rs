@@ -59,6 +59,7 @@ fn list_warns_in_its_last_week_and_is_critical_once_expired() {
     let expected =
         ["warning state_list_missing", "warning list_expiring", "warning list_expiring", "critical list_expired"];
     assert_eq!([23, 24, 31, 32].map(first_code_after_days), expected);
+    assert_eq!(first_code_after_days(-1), "critical list_dated_in_future");
 }
 
 #[test]
@@ -158,6 +159,7 @@ fn backup_that_cannot_be_restored_is_critical() {
         (damaged(Damage::NoBackup), "backup_missing"),
         (damaged(Damage::File { file: "catalog.json".into(), reason: "it is missing".into() }), "backup_corrupt"),
         (damaged(Damage::MissingKey("0a".into())), "backup_key_missing"),
+        (damaged(Damage::KeyFile("no such file".into())), "invalid_key_file"),
         (damaged(Damage::List("federal".into())), "backup_corrupt"),
         (BackupStatus { lost_key: Some("0a".into()), ..backup_with_lag(1_000) }, "backup_key_changed"),
         (BackupStatus { integrity: unreadable, ..backup_with_lag(1_000) }, "backup_unverified"),
