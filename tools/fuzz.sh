@@ -14,5 +14,5 @@ targets="${*:2}"
 for target in ${targets:-$(cargo fuzz list --fuzz-dir tests/fuzz)}; do
     mkdir -p "$build/corpus/$target"
     cargo fuzz run --fuzz-dir tests/fuzz --target-dir "$build" -s none --codegen-units 16 "$target" "$build/corpus/$target" docs/samples \
-        -- -max_total_time="$seconds" -max_len=2048 -len_control=0 -verbosity=0 -print_final_stats=1
+        -- -max_total_time="$seconds" -rss_limit_mb=1024 -max_len=2048 -len_control=0 -verbosity=0 -print_final_stats=1
 done

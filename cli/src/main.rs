@@ -28,6 +28,7 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::FromArgMatches;
 use dnc_commands::{self as commands, connection, health, mistyped, output};
+use dnc_files::isolation;
 
 use self::args::{Args, AuditCommand, BackupCommand, Command};
 
@@ -44,6 +45,9 @@ const IS_OPTIMIZED: bool = !cfg!(debug_assertions);
 const THREAD_KEEP_ALIVE: Duration = Duration::from_millis(250);
 
 fn main() -> ExitCode {
+    if std::env::args_os().nth(1).is_some_and(|argument| argument == isolation::WORKER_ARGUMENT) {
+        return isolation::run_worker().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     #[cfg(feature = "planted-bugs")]
     announce_planted_bugs();
     panics::mask_numbers();
@@ -77,6 +81,7 @@ fn announce_planted_bugs() {
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
     if matches!(command, Command::Dev(_) | Command::Meta(_) | Command::Node(_) | Command::Router(_)) {
         data_dir::restrict_umask();
+        isolation::enable();
     }
     match command {
         Command::Dev(flags) => dev::run(flags).await,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::is_default;
 use crate::ids::RequestId;
 use crate::registry::SealedKey;
+use crate::release::{LEVEL_5, LEVEL_6};
 
 pub const MAX_WEBHOOKS_PER_TENANT: usize = 20;
 /// The maximum number of webhooks per cluster. A single router delivers all of them.
@@ -96,14 +97,33 @@ pub struct InboundOptions {
     pub previous_secret: Option<(SealedKey, u64)>,
     /// The URL that every request is forwarded to. Empty disables forwarding.
     pub forward_url: String,
+    /// Set for [`Provider::Generic`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub generic: Option<GenericSender>,
+}
+
+/// How to read the requests of a system that has no built-in format. A *path* is a form field's name, or the names of
+/// nested JSON fields with dots between them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GenericSender {
+    pub number_paths: Vec<String>,
+    /// If it is empty, every request is an opt-out.
+    pub condition_path: String,
+    /// The values at `condition_path` that mean an opt-out.
+    pub condition_values: Vec<String>,
+    /// The header with the body's HMAC, in lowercase. If it is empty, requests contain the secret itself.
+    pub signature_header: String,
 }
 
 impl Webhook {
-    /// Returns whether the webhook uses options that need feature level 5.
-    pub fn has_options(&self) -> bool {
+    /// The feature level that the webhook's settings need, because an older release would drop them.
+    pub fn needed_level(&self) -> u32 {
         match &self.direction {
-            Direction::Outbound(outbound) => !is_default(&outbound.options),
-            Direction::Inbound(inbound) => !is_default(&inbound.options),
+            Direction::Inbound(inbound) if inbound.provider == Provider::Generic => LEVEL_6,
+            Direction::Inbound(inbound) if !is_default(&inbound.options) => LEVEL_5,
+            Direction::Outbound(outbound) if !is_default(&outbound.options) => LEVEL_5,
+            _ => 0,
         }
     }
 }
@@ -135,7 +155,7 @@ pub struct Inbound {
     pub options: InboundOptions,
 }
 
-/// A provider of text messages.
+/// The sender of an inbound webhook's requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Provider {
     /// Signs the URL and the form fields with the account's auth token.
@@ -144,13 +164,15 @@ pub enum Provider {
     Telnyx,
     /// Authenticates with a username and password.
     Bandwidth,
+    /// A CRM or any other system, as [`GenericSender`] describes it.
+    Generic,
 }
 
 // === impl Provider ===
 
 impl Provider {
     /// Every supported provider.
-    pub const ALL: [Provider; 3] = [Provider::Twilio, Provider::Telnyx, Provider::Bandwidth];
+    pub const ALL: [Provider; 4] = [Provider::Twilio, Provider::Telnyx, Provider::Bandwidth, Provider::Generic];
 
     /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
@@ -158,6 +180,7 @@ impl Provider {
             Provider::Twilio => "twilio",
             Provider::Telnyx => "telnyx",
             Provider::Bandwidth => "bandwidth",
+            Provider::Generic => "generic",
         }
     }
 }

@@ -82,8 +82,9 @@ pub enum Weight {
     Subscription,
     /// Health and metrics. Takes no admission slot.
     Probe,
-    /// An inbound webhook. Takes no admission slot; once its signature is verified, it has a budget of its own.
-    Inbound,
+    /// An inbound webhook or a sign-in. Takes no admission slot, which stalled clients without a key could hold. Its
+    /// handler has a limit of its own.
+    SelfLimited,
 }
 
 include!(concat!(env!("OUT_DIR"), "/endpoints.rs"));
@@ -105,13 +106,13 @@ const OTHERS: &[Endpoint] = &[
     unauthenticated("GET", "/api/v1/openapi.json", Weight::Light),
     unauthenticated("GET", "/api/v1/docs", Weight::Light),
     // These validate the key, or pass a code or a refresh token to the identity provider.
-    unauthenticated("GET", "/api/v1/session", Weight::Light),
-    unauthenticated("GET", "/api/v1/session/provider", Weight::Light),
-    unauthenticated("POST", "/api/v1/session/token", Weight::Light),
-    unauthenticated("POST", "/api/v1/session/refresh", Weight::Light),
-    unauthenticated("POST", "/api/v1/session/revoke", Weight::Light),
+    unauthenticated("GET", "/api/v1/session", Weight::SelfLimited),
+    unauthenticated("GET", "/api/v1/session/provider", Weight::SelfLimited),
+    unauthenticated("POST", "/api/v1/session/token", Weight::SelfLimited),
+    unauthenticated("POST", "/api/v1/session/refresh", Weight::SelfLimited),
+    unauthenticated("POST", "/api/v1/session/revoke", Weight::SelfLimited),
     // Each request is signed with its webhook's secret.
-    unauthenticated("POST", "/api/v1/dnc/inbound/{tenant}/{name}", Weight::Inbound),
+    unauthenticated("POST", "/api/v1/dnc/inbound/{tenant}/{name}", Weight::SelfLimited),
     Endpoint {
         access: Access::Guarded(Permission::Read, Reach::Cluster),
         ..unauthenticated("GET", "/metrics", Weight::Probe)
@@ -162,7 +163,7 @@ impl Weight {
 
     /// Whether a request takes an admission slot.
     pub fn takes_slot(self) -> bool {
-        !matches!(self, Weight::Subscription | Weight::Probe | Weight::Inbound)
+        !matches!(self, Weight::Subscription | Weight::Probe | Weight::SelfLimited)
     }
 }
 

@@ -12,3 +12,6 @@ runs:
     - name: Trust the checkout, which another user owns
       shell: bash
       run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none

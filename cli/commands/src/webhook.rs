@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use dnc_proto::v1::{
-    CreateWebhookRequest, CreatedWebhook, DeliveryLog, ListDeliveriesRequest, ReplayEventsRequest,
+    CreateWebhookRequest, CreatedWebhook, DeliveryLog, GenericSettings, ListDeliveriesRequest, ReplayEventsRequest,
     ResyncWebhookRequest, SkipEventsRequest, TestWebhookRequest, UpdateWebhookRequest, VicidialSettings, Webhook,
 };
 
@@ -58,15 +58,15 @@ enum Command {
         #[arg(long)]
         remove_released: bool,
     },
-    /// Add an inbound webhook, which turns text replies from a provider into opt-outs or reviews.
+    /// Add an inbound webhook, which turns text replies, or a CRM's requests, into opt-outs or reviews.
     AddInbound {
         #[command(flatten)]
         webhook: WebhookNameArgs,
-        /// SMS provider that sends the messages.
-        #[arg(long, value_parser = ["twilio", "telnyx", "bandwidth"])]
+        /// SMS provider that sends the messages, or generic for a CRM or any other system.
+        #[arg(long, value_parser = ["twilio", "telnyx", "bandwidth", "generic"])]
         provider: String,
-        /// File with Twilio's auth token or shared key, Telnyx's public key, or user:password for Bandwidth; - for
-        /// standard input.
+        /// File with Twilio's auth token or shared key, Telnyx's public key, user:password for Bandwidth, or a secret of
+        /// at least 16 characters for generic; - for standard input.
         #[arg(long, value_name = "FILE")]
         secret_file: PathBuf,
         /// For Twilio: the webhook URL, exactly as configured at Twilio. It must lead to
@@ -79,6 +79,8 @@ enum Command {
         /// Also send every request of the provider to this URL of your own.
         #[arg(long, value_name = "URL")]
         forward_url: Option<String>,
+        #[command(flatten)]
+        generic: GenericOptions,
     },
     /// List the tenant's webhooks and their status.
     List(ClientArgs),
@@ -91,7 +93,7 @@ enum Command {
     Update {
         #[command(flatten)]
         webhook: WebhookNameArgs,
-        /// The new URL.
+        /// The new URL. Give the extra headers, and VICIdial's secret, again with it.
         #[arg(long, group = "change")]
         url: Option<String>,
         /// File with the new secret; - for standard input.
@@ -163,6 +165,34 @@ struct RequestOptions {
     content_type: Option<String>,
 }
 
+#[derive(clap::Args)]
+struct GenericOptions {
+    /// For generic: the form field or JSON path of the phone number, such as contact.phone. Repeatable.
+    #[arg(long, value_name = "PATH", required_if_eq("provider", "generic"))]
+    number_path: Vec<String>,
+    /// For generic: only a request with one of these comma-separated values is an opt-out, such as contact.dnd=true.
+    /// Default: every request is one.
+    #[arg(long, value_name = "PATH=VALUES", requires = "number_path")]
+    when: Option<String>,
+    /// For generic: the header with the HMAC-SHA256 of the body. Default: requests contain the secret itself.
+    #[arg(long, value_name = "NAME", requires = "number_path")]
+    signature_header: Option<String>,
+}
+
+impl GenericOptions {
+    fn into_settings(self) -> Result<Option<GenericSettings>> {
+        let condition =
+            self.when.as_deref().map(|when| when.split_once('=').context("--when must look like PATH=VALUE"));
+        let (path, values) = condition.transpose()?.unwrap_or_default();
+        Ok((!self.number_path.is_empty()).then(|| GenericSettings {
+            condition_path: path.into(),
+            condition_values: values.split_terminator(',').map(String::from).collect(),
+            number_paths: self.number_path.clone(),
+            signature_header: self.signature_header.clone().unwrap_or_default(),
+        }))
+    }
+}
+
 impl RequestOptions {
     /// Returns the headers from the flags and the header file, and the content type.
     fn read(self) -> Result<(HashMap<String, String>, String)> {
@@ -201,11 +231,19 @@ pub fn run(args: WebhookArgs) -> crate::CommandFuture {
                     })
                     .await
             }
-            Command::AddInbound { webhook, provider, secret_file, url, scope, forward_url } => {
-                let forward_url = forward_url.unwrap_or_default();
+            Command::AddInbound { webhook, provider, secret_file, url, scope, forward_url, generic } => {
+                let (forward_url, generic) = (forward_url.unwrap_or_default(), generic.into_settings()?);
                 let (secret, url) = (read_secret(&secret_file)?, url.unwrap_or_default());
                 webhook
-                    .create(CreateWebhookRequest { provider, secret, url, scope, forward_url, ..Default::default() })
+                    .create(CreateWebhookRequest {
+                        provider,
+                        secret,
+                        url,
+                        scope,
+                        forward_url,
+                        generic,
+                        ..Default::default()
+                    })
                     .await
             }
             Command::List(client_args) => list(&client_args).await,
@@ -351,6 +389,13 @@ fn details(webhook: &Webhook) -> impl Iterator<Item = String> {
                 "VICIdial list {}, country code {}; released numbers are {removal}",
                 list.campaign_id, list.country_code
             )
+        }))
+        .chain(webhook.generic.as_ref().map(|generic| {
+            let numbers = format!("opts out the numbers at {}", generic.number_paths.join(", "));
+            match generic.condition_path.as_str() {
+                "" => numbers,
+                path => format!("{numbers} if {path} is {}", generic.condition_values.join(" or ")),
+            }
         }))
         .chain(webhook.resyncing.then(|| "a resync is in progress".into()))
         .map(|line| format!("{}: {}", webhook.name, sanitize(&line)))

@@ -6,6 +6,8 @@
 
 pub mod exposure;
 pub mod integrations;
+#[cfg(test)]
+mod limits;
 pub mod meta;
 pub mod node;
 #[cfg(test)]

@@ -41,8 +41,8 @@ pub(super) fn open<'a>(
     mut source: &'a mut dyn ReadSeek,
     options: &Options,
 ) -> Result<Archive<'a>, ListFileError> {
-    let broken = |why| ListFileError::BrokenArchive { file: name.into(), why };
-    let unpack = |source| ListFileError::Unpack { file: name.into(), source };
+    let broken = |why: &str| ListFileError::BrokenArchive { file: name.into(), why: why.into() };
+    let unpack = |source| ListFileError::Unpack { file: name.into(), source: io::Error::other(source) };
     let files = directory(&mut source, length).map_err(|error| ListFileError::read(name, error))?.map_err(broken)?;
     if files > options.max_files as u64 {
         return Err(ListFileError::TooManyFiles { file: name.into(), max: options.max_files });
@@ -72,7 +72,7 @@ pub(super) fn each(
     options: &Options,
     visit: &mut Visit<'_>,
 ) -> Result<Vec<String>, ListFileError> {
-    let unpack = |source| ListFileError::Unpack { file: name.into(), source };
+    let unpack = |source| ListFileError::Unpack { file: name.into(), source: io::Error::other(source) };
     let (mut members, mut names, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
     for at in 0..archive.len() {
         let entry = archive.by_index_raw(at).map_err(unpack)?;

@@ -136,8 +136,8 @@ pub enum LineError {
     NotApproved,
 }
 
-/// Why a list file is refused.
-#[derive(Debug, thiserror::Error)]
+/// Why a list file is refused. Only the errors that cross the boundary of [`super::isolation`] can be serialized.
+#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum ListFileError {
     /// The input failed, or an archive's content does not match its checksum.
     #[error("cannot read {file}")]
@@ -146,10 +146,12 @@ pub enum ListFileError {
         file: String,
         /// What failed.
         #[source]
+        #[serde(with = "as_message")]
         source: io::Error,
     },
     /// The receiver of the numbers refused one.
     #[error("cannot store the numbers")]
+    #[serde(skip)]
     Sink(#[source] SinkError),
     /// None of the known forms.
     #[error(
@@ -186,10 +188,12 @@ pub enum ListFileError {
     },
     /// A format that has no rows to scrub.
     #[error("{file}: this is {what}, not a lead file; export the leads as CSV or .xlsx with a header")]
+    #[serde(skip)]
     NotLeads {
         /// The file's name.
         file: String,
         /// What it is.
+        #[serde(skip)]
         what: &'static str,
     },
     /// An export that contains subscribers as well as opt-outs.
@@ -229,6 +233,7 @@ pub enum ListFileError {
     },
     /// A line for which no limit on bad lines makes up.
     #[error("{0}")]
+    #[serde(skip)]
     FatalLine(BadLine),
     /// A truncated last line, in a list that must be complete.
     #[error(
@@ -237,6 +242,7 @@ pub enum ListFileError {
         .0.file,
         .0.line
     )]
+    #[serde(skip)]
     Truncated(BadLine),
     /// A full list and a change list in one archive.
     #[error("{file}: the archive contains both full lists and change lists; import them separately")]
@@ -246,9 +252,11 @@ pub enum ListFileError {
     },
     /// The mapping cannot be used.
     #[error("invalid mapping")]
+    #[serde(skip)]
     Mapping(#[from] BadMapping),
     /// The mapped format without a mapping, or a mapping together with another format.
     #[error("format {0}: a mapping requires the format `mapped`, and that format requires a mapping")]
+    #[serde(skip)]
     MappingAndFormat(Format),
     /// The mapping has no column for times, and nothing else says when the changes happened.
     #[error(
@@ -264,6 +272,7 @@ pub enum ListFileError {
         "too many invalid lines (at least {count}, limit {max}): {}; fix the file or raise the limit",
         list(.first)
     )]
+    #[serde(skip)]
     TooManyBadLines {
         /// Bad lines seen before reading stopped.
         count: u64,
@@ -312,6 +321,16 @@ pub enum ListFileError {
         /// The limit.
         max: u64,
     },
+    /// The process that unpacks the file reached its memory limit.
+    #[error("{file}: unpacking it needs more than the limit of {} MiB of memory; save it as plain CSV", .max >> 20)]
+    MemoryLimit {
+        file: String,
+        /// The limit in bytes.
+        max: u64,
+    },
+    /// The process that unpacks the file reached its limit on CPU time.
+    #[error("{file}: unpacking it needs more than the limit of {seconds} seconds of CPU time; save it as plain CSV")]
+    CpuLimit { file: String, seconds: u64 },
     /// More files in an archive than allowed.
     #[error("{file}: more than {max} files in the archive; split it into smaller archives")]
     TooManyFiles {
@@ -353,7 +372,7 @@ pub enum ListFileError {
         /// The archive's name.
         file: String,
         /// What is wrong with it.
-        why: &'static str,
+        why: String,
     },
     /// The archive cannot be unpacked.
     #[error("cannot extract {file}")]
@@ -362,7 +381,8 @@ pub enum ListFileError {
         file: String,
         /// What failed.
         #[source]
-        source: zip::result::ZipError,
+        #[serde(with = "as_message")]
+        source: io::Error,
     },
     /// Name, archive and tags declare different areas.
     #[error(
@@ -452,6 +472,21 @@ impl ListFileError {
 
     pub(super) fn read(file: &str, source: io::Error) -> Self {
         Self::Read { file: file.into(), source }
+    }
+}
+
+/// Serializes an I/O error as its message.
+mod as_message {
+    use std::io;
+
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    pub fn serialize<S: Serializer>(error: &io::Error, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(error)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<io::Error, D::Error> {
+        String::deserialize(deserializer).map(io::Error::other)
     }
 }
 

@@ -9,12 +9,12 @@ use super::{ListFileError, Options};
 
 /// What is read at once, at least. A fuzzer's inputs are small: to meet the edges of the buffer, it must be smaller.
 #[allow(unexpected_cfgs, reason = "`cargo fuzz` sets this cfg, and nothing else knows it")]
-const BUFFER_BYTES: usize = if cfg!(fuzzing) { 256 } else { 256 << 10 };
+pub(super) const BUFFER_BYTES: usize = if cfg!(fuzzing) { 256 } else { 256 << 10 };
 /// No option allows longer lines: the buffer must hold them.
-const MAX_LINE_BYTES: usize = 16 << 20;
+pub(super) const MAX_LINE_BYTES: usize = 16 << 20;
 /// An archive may always unpack to this much: small ones of repeated lines pack very well.
 const RATIO_FREE_BYTES: u64 = 10 << 20;
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+pub(super) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// What a list file comes from.
 pub(super) trait ReadSeek: Read + Seek {}
@@ -140,16 +140,23 @@ impl<'a> Budget<'a> {
         Self { max_bytes: options.max_bytes, ratio, used: 0, position, reported: 0, progress }
     }
 
-    pub fn spend(&mut self, bytes: u64, file: &str) -> Result<(), ListFileError> {
-        self.used = self.used.saturating_add(bytes);
-        if self.used > self.max_bytes {
+    /// Fails if `bytes` more would exceed a limit.
+    pub fn check(&self, bytes: u64, file: &str) -> Result<(), ListFileError> {
+        let used = self.used.saturating_add(bytes);
+        if used > self.max_bytes {
             return Err(ListFileError::TooLarge { file: file.into(), max: self.max_bytes });
         }
         if let Some((length, max)) = self.ratio
-            && self.used > RATIO_FREE_BYTES.max(length.saturating_mul(max))
+            && used > RATIO_FREE_BYTES.max(length.saturating_mul(max))
         {
             return Err(ListFileError::Bomb { file: file.into(), max });
         }
+        Ok(())
+    }
+
+    pub fn spend(&mut self, bytes: u64, file: &str) -> Result<(), ListFileError> {
+        self.check(bytes, file)?;
+        self.used += bytes;
         // Files of an archive need not lie in the order of its directory, but progress only goes forward.
         self.reported = self.reported.max(self.position.get());
         (self.progress)(self.reported);

@@ -3,12 +3,13 @@
 //! A row is an element of the top-level array, an element of the one array in a top-level object, or a line.
 
 use std::collections::BTreeMap;
+use std::io::Read;
 
 use serde_json::value::RawValue;
 use serde_json::{Deserializer, Value};
 
 use super::field::Country;
-use super::input::Input;
+use super::input::Budget;
 use super::split::MAX_COLUMNS;
 use super::{ListFileError, Options, sample};
 
@@ -35,21 +36,14 @@ fn is_title(array: &str) -> bool {
     (3..9).contains(&array.len()) && array[1..array.len() - 1].bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Reads the rest of the input and returns it as CSV with a header.
-pub(super) fn to_csv(input: &mut Input<'_, '_>) -> Result<Vec<u8>, ListFileError> {
-    let file = input.name();
-    let invalid = |why: String| ListFileError::Json { file: file.into(), why };
+/// Reads all of `source` and returns it as CSV with a header.
+pub(super) fn to_csv(file: &str, source: &mut dyn Read, budget: &mut Budget<'_>) -> Result<Vec<u8>, ListFileError> {
     let mut text = Vec::new();
-    loop {
-        text.extend_from_slice(input.window());
-        input.consume(usize::MAX);
-        if text.len() > MAX_BYTES {
-            return Err(invalid(TOO_LARGE.into()));
-        }
-        if !input.fill()? {
-            return table(&text).map_err(invalid);
-        }
-    }
+    source.take(MAX_BYTES as u64 + 1).read_to_end(&mut text).map_err(|error| ListFileError::read(file, error))?;
+    budget.spend(text.len() as u64, file)?;
+    text.shrink_to_fit();
+    let table = if text.len() > MAX_BYTES { Err(TOO_LARGE.into()) } else { table(&text) };
+    table.map_err(|why| ListFileError::Json { file: file.into(), why })
 }
 
 fn table(text: &[u8]) -> Result<Vec<u8>, String> {

@@ -8,8 +8,9 @@
 //! from the numbers in it: coverage is what a file's name and tags declare ([`ListMetadata`]).
 //!
 //! The entry points are [`read`] for lists, [`preview()`] for their first rows, [`rows`] for opt-outs, [`leads`] for lead
-//! files and [`table`] for exemptions. All get their text from `walk.rs`, which unpacks archives (`archive.rs`), gzip,
-//! workbooks (`workbook.rs`), JSON (`json.rs`) and UTF-16 (`decode.rs`). `input.rs` has the buffer and the limits.
+//! files and [`table`] for exemptions. All get their text from `walk.rs`. `containers.rs` unpacks archives
+//! (`archive.rs`), gzip, workbooks (`workbook.rs`), JSON (`json.rs`) and UTF-16 (`decode.rs`), which a server does in a child
+//! process ([`isolation`]). `input.rs` has the buffer and the limits.
 //!
 //! `detect.rs` identifies the format. `text.rs`, `change.rs`, `xml.rs` and `mapped.rs` each read one, `field.rs` and `time.rs`
 //! parse numbers and times, and `tally.rs` counts and validates. [`Changes`] orders the items of change lists.
@@ -19,11 +20,13 @@
 //! `cell.rs` parses typed numbers. [`ReadAs`] reports what was decided, and [`Rejects`] returns the rows that did not load.
 
 mod archive;
+mod cancelable;
 mod cell;
 mod change;
 mod changes;
 mod column_mapping;
 mod columns;
+mod containers;
 mod csv;
 mod dates;
 mod decode;
@@ -34,6 +37,7 @@ mod field;
 mod flags;
 mod header;
 mod input;
+pub mod isolation;
 mod json;
 mod leads;
 mod mapped;
@@ -65,6 +69,7 @@ mod xml;
 
 use std::io::{Read, Seek};
 
+pub use cancelable::Cancelable;
 pub use cell::phone_number;
 pub use changes::{AmbiguousChange, BlockChange, Changes, Latest, Settled, TooManyChanges};
 pub use column_mapping::{ColumnMapping, plain_name};

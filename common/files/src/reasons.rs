@@ -79,6 +79,8 @@ impl Diagnose for ListFileError {
             Self::LineTooLong { file, line, max: limit } => reason!("line_too_long", file, line, limit),
             Self::TooLarge { file, max: limit } => reason!("file_too_large", file, limit),
             Self::Bomb { file, max: limit } => reason!("compression_ratio_too_high", file, limit),
+            Self::MemoryLimit { file, max: limit } => reason!("file_memory_limit", file, limit),
+            Self::CpuLimit { file, seconds: limit } => reason!("file_cpu_limit", file, limit),
             Self::TooManyFiles { file, max: limit } => reason!("too_many_files", file, limit),
             Self::NestedArchive { file } => reason!("nested_archive", file),
             Self::SeveralTables { file } => reason!("several_tables", file),

@@ -20,7 +20,32 @@ pub fn original(cell: &str) -> &str {
 
 /// Whether a text begins as formulas do, behind apostrophes of its own: those are text too, and must be told apart.
 fn is_run(text: &str) -> bool {
-    text.trim_start_matches('\'').starts_with(['=', '+', '-', '@', '\t', '\r'])
+    starts_formula(text.trim_start_matches('\'').as_bytes())
+}
+
+/// Whether a cell starts with one of the characters that OWASP lists for CSV injection.
+pub fn starts_formula(cell: &[u8]) -> bool {
+    match cell {
+        [b'=' | b'+' | b'-' | b'@' | b'\t' | b'\r' | b'\n', ..] => true,
+        // The full-width forms of + - = and @, in UTF-8.
+        [0xef, 0xbc, 0x8b | 0x8d | 0x9d | 0xa0, ..] => true,
+        _ => false,
+    }
+}
+
+/// Whether text in the middle of a cell would be a formula that does something, if a spreadsheet split the cell there.
+/// A list item or a phone number would not.
+pub fn starts_inner_formula(text: &[u8]) -> bool {
+    let calls = |rest: &[u8]| {
+        let name =
+            rest.iter().take(64).take_while(|byte| byte.is_ascii_alphanumeric() || b"+-*.".contains(byte)).count();
+        rest[..name].last().is_some_and(u8::is_ascii_alphabetic) && matches!(rest.get(name), Some(b'(' | b'|'))
+    };
+    match text {
+        [b'=', ..] | [0xef, 0xbc, 0x9d, ..] => true,
+        [b'+' | b'-' | b'@', rest @ ..] => calls(rest),
+        _ => false,
+    }
 }
 
 /// One line of CSV.

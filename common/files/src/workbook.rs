@@ -13,6 +13,7 @@ use memchr::{memmem, memrchr};
 use zip::ZipArchive;
 
 use super::archive::{Archive, reject_mixed_audience};
+use super::input::{Budget, MAX_LINE_BYTES};
 use super::name::printable_name;
 use super::{ListFileError, Options, Purpose};
 
@@ -103,18 +104,22 @@ pub(super) fn open<'a>(
     name: &'a str,
     mut archive: Archive<'a>,
     options: &'a Options,
+    budget: &Budget<'_>,
 ) -> Result<Workbook<'a>, ListFileError> {
     let reject = |why: String| ListFileError::Workbook { file: name.into(), why };
-    let survey = survey(&mut archive, options).map_err(|error| ListFileError::read(name, error))?;
-    if survey.held_bytes > options.max_workbook_bytes {
-        return Err(reject("the workbook contains too much text".into()));
-    }
-    if survey.merged > MAX_MERGED {
-        return Err(reject("the workbook contains too many merged cells".into()));
-    }
-    if survey.sheet_bytes > options.max_bytes {
-        return Err(ListFileError::TooLarge { file: name.into(), max: options.max_bytes });
-    }
+    let fits = |survey: &Survey| {
+        if survey.held_bytes > options.max_workbook_bytes {
+            let max = options.max_workbook_bytes >> 20;
+            return Err(reject(format!("the workbook contains too much text (the limit is {max} MiB)")));
+        }
+        if survey.merged > MAX_MERGED {
+            return Err(reject(format!("the workbook contains too many merged cells (the limit is {MAX_MERGED})")));
+        }
+        budget.check(survey.sheet_bytes.max(survey.held_bytes), name)
+    };
+    let survey =
+        survey(&mut archive, |survey| fits(survey).is_ok()).map_err(|error| ListFileError::read(name, error))?;
+    fits(&survey)?;
     let is_binary = archive.index_for_name(BINARY_PART).is_some();
     // Hidden rows may be those that the user meant to leave out.
     if options.purpose == Purpose::Exemptions
@@ -128,6 +133,9 @@ pub(super) fn open<'a>(
         false => Xlsx::new(source).map(|book| Box::new(book) as _).map_err(|error| error.to_string()),
     };
     let book = book.map_err(|error| reject(format!("cannot read the workbook: {error}")))?;
+    if book.sheets().len() > options.max_files {
+        return Err(reject(format!("the workbook has more than {} sheets", options.max_files)));
+    }
     let (has_merged_cells, unpacked_bytes) = (!is_binary && survey.merged > 0, survey.held_bytes + survey.sheet_bytes);
     Ok(Workbook { name, options, book, has_merged_cells, unpacked_bytes })
 }
@@ -212,14 +220,14 @@ fn hides_rows(sheet: impl Read) -> io::Result<bool> {
     }
 }
 
-/// Measures what would be held in memory, whatever sizes the archive's directory claims. Stops at the limits.
-fn survey(archive: &mut Archive<'_>, options: &Options) -> io::Result<Survey> {
+/// Measures what would be held in memory, whatever sizes the archive's directory claims. Stops once it no longer `fits`.
+fn survey(archive: &mut Archive<'_>, fits: impl Fn(&Survey) -> bool) -> io::Result<Survey> {
     const TAG: &[u8] = b"mergeCell";
     let (mut survey, mut chunk) = (Survey::default(), Vec::new());
     for at in 0..archive.len() {
         let mut part = archive.by_index(at).map_err(io::Error::other)?;
         let is_sheet = part.name().map_err(io::Error::other)?.starts_with(SHEETS);
-        while survey.held_bytes <= options.max_workbook_bytes && survey.sheet_bytes <= options.max_bytes {
+        while fits(&survey) {
             // The end of the previous chunk may be the start of a tag.
             chunk.drain(..chunk.len().saturating_sub(TAG.len() - 1));
             let length = part.by_ref().take(64 << 10).read_to_end(&mut chunk)? as u64;
@@ -291,9 +299,15 @@ impl<'a> Lines<'a> {
         Ok(())
     }
 
-    /// Whether a cell has as many digits as a number; reads to the end to know.
+    /// Whether a cell has as many digits as a number. Consumes the cells up to the first such one.
     fn holds_number(&mut self) -> io::Result<bool> {
-        io::copy(self, &mut io::sink())?;
+        while !self.holds_number && !(self.at_end && self.next.is_none()) {
+            if let Some(cell) = self.next.take() {
+                self.text.clear();
+                self.write_cell(cell.get_value())?;
+            }
+            self.fetch()?;
+        }
         Ok(self.holds_number)
     }
 
@@ -315,7 +329,7 @@ impl<'a> Lines<'a> {
                     if at >= MAX_COLUMNS || at < count {
                         return Err(io::Error::other("a cell is out of order or beyond column 1,024"));
                     }
-                    self.pad(count, at);
+                    self.pad(count, at)?;
                     self.text.extend((at > 0).then_some(','));
                     let start = self.text.len();
                     self.write_cell(cell.get_value())?;
@@ -328,20 +342,28 @@ impl<'a> Lines<'a> {
             }
         }
         self.width = self.width.max(count);
-        self.pad(count, self.width);
+        self.pad(count, self.width)?;
         self.text.push('\n');
         self.row += 1;
         Ok(())
     }
 
     /// Writes the cells that the sheet leaves out. They are empty unless a merged range covers them.
-    fn pad(&mut self, from: u32, to: u32) {
-        for at in from..to {
+    /// Fails once the row is longer than any line may be, because many cells can share one long text.
+    fn pad(&mut self, from: u32, to: u32) -> io::Result<()> {
+        for at in from..=to {
+            if self.text.len() > MAX_LINE_BYTES {
+                return Err(io::Error::other(format!("row {} is longer than {MAX_LINE_BYTES} bytes", self.row + 1)));
+            }
+            if at == to {
+                break;
+            }
             self.text.extend((at > 0).then_some(','));
             if let Some((_, text)) = self.repeated.get(&at).filter(|(last, _)| self.row <= *last) {
                 self.text.push_str(text);
             }
         }
+        Ok(())
     }
 
     fn write_cell(&mut self, value: &DataRef<'_>) -> io::Result<()> {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
+use dnc_files::spreadsheet::{starts_formula, starts_inner_formula};
 use dnc_files::{LeadTable, cell_spans};
 
 /// The column name for a file that has one number per line.
@@ -62,8 +63,26 @@ pub fn column_names(table: &LeadTable) -> Vec<Vec<u8>> {
 
 /// Whether a spreadsheet would run this text as a formula. A signed number or a phone number is harmless.
 fn is_formula(text: &[u8]) -> bool {
-    matches!(text, [b'=' | b'+' | b'-' | b'@' | b'\t' | b'\r', ..])
-        && !text.iter().all(|byte| byte.is_ascii_digit() || b" +-().,%$/\"".contains(byte))
+    starts_formula(text) && !text.iter().all(|byte| byte.is_ascii_digit() || b" +-().,%$/\"".contains(byte))
+}
+
+/// The cell with an apostrophe before each formula, or `None` if it has none. Quotes before a formula do not hide it.
+///
+/// A spreadsheet may split at another delimiter than the file's, so text after one can start a formula too.
+fn escaped(cell: &[u8]) -> Option<Vec<u8>> {
+    let after_quotes = |start: usize| start + cell[start..].iter().take_while(|byte| **byte == b'"').count();
+    // The apostrophe goes inside the cell's quotes, but not between the two of an empty pair.
+    let opening = after_quotes(0) % 2;
+    let first = Some(opening).filter(|_| is_formula(&cell[after_quotes(0)..]));
+    let inner = cell.iter().zip(1..).filter(|(byte, _)| b",;\t\r\n".contains(byte)).map(|(_, start)| start);
+    let inner = inner.filter(|start| starts_inner_formula(&cell[after_quotes(*start)..]));
+    let (mut text, mut copied) = (Vec::new(), 0);
+    for start in first.into_iter().chain(inner) {
+        text.extend_from_slice(&cell[copied..start]);
+        text.push(b'\'');
+        copied = start;
+    }
+    (!text.is_empty()).then(|| [&text, &cell[copied..]].concat())
 }
 
 impl RowFormatter {
@@ -98,10 +117,11 @@ impl RowFormatter {
                 self.row.push(self.delimiter.unwrap_or(b','));
             }
             let cell = &text[span.clone()];
-            let (quote, content) = cell.split_at(usize::from(cell.starts_with(b"\"")));
-            if self.escapes_formulas && is_formula(content) && edit(column) == CellEdit::Escape {
+            if let Some(escaped) = self.escapes_formulas.then(|| escaped(cell)).flatten()
+                && edit(column) == CellEdit::Escape
+            {
                 self.escaped_cells += 1;
-                self.row.extend([quote, b"'", content].concat());
+                self.row.extend(escaped);
             } else if edit(column) != CellEdit::Empty {
                 self.row.extend_from_slice(cell);
             }
@@ -130,16 +150,41 @@ impl RowFormatter {
     fn push_text(&mut self, text: &[u8], may_escape: bool) {
         let is_special = |byte: &u8| b"\"\r\n,;\t|".contains(byte) || Some(*byte) == self.delimiter;
         let is_quoted = (self.is_workbook && !text.is_empty()) || text.iter().any(is_special);
-        self.row.extend(is_quoted.then_some(b'"'));
-        if self.escapes_formulas && may_escape && is_formula(text) {
-            self.escaped_cells += 1;
-            self.row.push(b'\'');
-        }
+        let start = self.row.len();
         if is_quoted {
+            self.row.push(b'"');
             self.row.extend(text.iter().flat_map(|byte| std::iter::repeat_n(*byte, 1 + usize::from(*byte == b'"'))));
             self.row.push(b'"');
         } else {
             self.row.extend_from_slice(text);
+        }
+        if self.escapes_formulas
+            && may_escape
+            && let Some(escaped) = escaped(&self.row[start..])
+        {
+            self.escaped_cells += 1;
+            self.row.splice(start.., escaped);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formula_is_escaped_wherever_a_spreadsheet_could_start_a_cell() {
+        for (cell, expected) in [
+            ("\"\"=1+1", "'\"\"=1+1"),
+            ("\"\n=1+1\"", "\"'\n'=1+1\""),
+            ("＝1+1", "'＝1+1"),
+            ("x;=1+1", "x;'=1+1"),
+            ("\"Ann,@SUM(A1)\"", "\"Ann,'@SUM(A1)\""),
+        ] {
+            assert_eq!(escaped(cell.as_bytes()).as_deref(), Some(expected.as_bytes()), "{cell}");
+        }
+        for harmless in ["", "-12.5", "\"to do:\n- call (today)\"", "a;+1(201)555-0100", "x = 1"] {
+            assert_eq!(escaped(harmless.as_bytes()), None, "{harmless}");
         }
     }
 }

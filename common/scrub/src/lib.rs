@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use dnc_core::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
-use dnc_files::{ListFileError, SinkError};
+use dnc_files::{Cancelable, ListFileError, SinkError};
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
@@ -39,6 +39,9 @@ pub use self::checker::{CheckError, Checker};
 pub use self::preview::{Preview, TablePreview, preview};
 pub use self::receipt::{FileDigest, ListUsed, Receipt, RowCounts, TableSummary};
 pub use self::results::ScrubResults;
+
+/// Each sheet keeps 2 result files open until the scrub ends.
+const MAX_TABLES: usize = 200;
 
 /// What to do with a row that has a number that is not CLEAR.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
@@ -75,6 +78,8 @@ pub struct Scrub {
     pub call: dnc_proto::v1::CallOptions,
     /// Adds the time zones and the weekly calling window of each phone column.
     pub with_hours: bool,
+    /// The limit on the text of all result rows together.
+    pub max_output_bytes: u64,
 }
 
 /// Why a scrub has no results.
@@ -87,6 +92,11 @@ pub enum Error {
     /// earlier scrub. Also used for I/O errors while parsing it.
     #[error("{0}")]
     UnsupportedInput(String),
+    #[error(
+        "the results would be larger than the limit of {0} bytes for this upload; split the file, or use the dnc \
+         command, which writes them locally"
+    )]
+    OutputTooLarge(u64),
     /// The numbers could not be checked.
     #[error("cannot check the numbers: {0}")]
     Check(CheckError),
@@ -95,6 +105,11 @@ pub enum Error {
     Output(io::Error),
     #[error("the scrub was interrupted; run it again")]
     Canceled,
+}
+
+fn check_table_count(count: usize) -> Result<(), Error> {
+    let message = || format!("the file has more than {MAX_TABLES} sheets with phone numbers; split it");
+    if count > MAX_TABLES { Err(Error::UnsupportedInput(message())) } else { Ok(()) }
 }
 
 pub fn new_id() -> String {
@@ -120,8 +135,9 @@ impl Scrub {
     ) -> Result<ScrubResults, Error> {
         let started_at = Timestamp::now();
         let mut batcher = RowBatcher::new(self, directory, checker, cancel);
-        let notes =
-            dnc_files::leads(&self.file_name, &mut input, &self.effective_read_options(), &mut batcher, progress)?;
+        let (reader, options) = (Cancelable::new(&input, || cancel.is_cancelled()), self.effective_read_options());
+        let notes = dnc_files::leads(&self.file_name, reader, &options, &mut batcher, progress)
+            .map_err(|error| if cancel.is_cancelled() { Error::Canceled } else { error.into() })?;
         let (files, tally) = batcher.finish()?;
         input.rewind()?;
         let digest = FileDigest::compute(&self.file_name, input)?;
@@ -155,7 +171,7 @@ impl From<ListFileError> for Error {
 impl Failure for Error {
     fn kind(&self) -> FailureKind {
         match self {
-            Self::Input(_) | Self::UnsupportedInput(_) => FailureKind::Invalid,
+            Self::Input(_) | Self::UnsupportedInput(_) | Self::OutputTooLarge(_) => FailureKind::Invalid,
             Self::Check(error) => error.kind,
             Self::Output(_) | Self::Canceled => FailureKind::Unavailable,
         }
@@ -171,6 +187,7 @@ impl Diagnose for Error {
         match self {
             Self::Input(error) => error.reason(),
             Self::UnsupportedInput(..) => reason!("file_unsuitable"),
+            Self::OutputTooLarge(limit) => reason!("results_too_large", limit),
             Self::Check(..) => reason!("check_failed"),
             Self::Output(..) => reason!("spool_failed"),
             Self::Canceled => reason!("canceled"),

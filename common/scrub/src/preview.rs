@@ -1,6 +1,6 @@
 //! A dry run: how a lead file would be read. Nothing is checked.
 
-use std::fs::File;
+use std::io::{Read, Seek};
 
 use dnc_files::{LeadRow, LeadSink, LeadTable, SinkError, text_of};
 use serde::Serialize;
@@ -53,7 +53,7 @@ struct Collector {
 }
 
 /// Reads the whole file. This blocks.
-pub fn preview(scrub: &Scrub, input: File) -> Result<Preview, Error> {
+pub fn preview(scrub: &Scrub, input: impl Read + Seek) -> Result<Preview, Error> {
     let mut collector = Collector::default();
     let notes =
         dnc_files::leads(&scrub.file_name, input, &scrub.effective_read_options(), &mut collector, &mut |_| {})?;
@@ -63,6 +63,7 @@ pub fn preview(scrub: &Scrub, input: File) -> Result<Preview, Error> {
 
 impl LeadSink for Collector {
     fn table(&mut self, table: LeadTable) -> Result<(), SinkError> {
+        crate::check_table_count(self.preview.tables.len() + 1)?;
         self.delimiter = table.delimiter;
         self.preview.tables.push(TablePreview {
             name: TableSummary::new(&table).name,

@@ -19,6 +19,9 @@ const VERDICT_COLUMNS: [&str; 2] = ["dnc_verdict", "dnc_reason"];
 /// The columns that are added to the clean or annotated file on request, for each phone column.
 const HOURS_COLUMNS: [&str; 2] = ["dnc_time_zone", "dnc_calling_window"];
 
+/// How much of a column's name each blocked row repeats.
+const MAX_COLUMN_NAME_BYTES: usize = 255;
+
 /// A row with the outcomes of its numbers.
 pub struct CheckedRow<'a> {
     pub line: u64,
@@ -37,7 +40,16 @@ pub struct Sorter<'a> {
     formatter: RowFormatter,
     column_names: Vec<Vec<u8>>,
     phone_columns: Vec<usize>,
+    table_count: usize,
+    output_bytes: u64,
     pub tally: Tally,
+}
+
+fn shortened(name: &[u8]) -> &[u8] {
+    match str::from_utf8(name) {
+        Ok(text) => &name[..text.floor_char_boundary(MAX_COLUMN_NAME_BYTES)],
+        Err(_) => &name[..name.len().min(MAX_COLUMN_NAME_BYTES)],
+    }
 }
 
 impl<'a> Sorter<'a> {
@@ -50,6 +62,8 @@ impl<'a> Sorter<'a> {
             formatter,
             column_names: Vec::new(),
             phone_columns: Vec::new(),
+            table_count: 0,
+            output_bytes: 0,
             tally,
         }
     }
@@ -57,6 +71,8 @@ impl<'a> Sorter<'a> {
     /// Starts a table, and writes its headers.
     pub fn start_table(&mut self, table: &LeadTable) -> Result<(), Error> {
         let is_annotated = self.scrub.mode == ScrubMode::Annotate;
+        self.table_count += 1;
+        crate::check_table_count(self.table_count)?;
         if self.outputs.is_empty() {
             let stems: &[&str] = if is_annotated { &["annotated"] } else { &["clean", "blocked"] };
             let create = |stem: &&str| OutputFile::create(self.directory, stem, table);
@@ -80,11 +96,11 @@ impl<'a> Sorter<'a> {
         if !is_annotated && (table.header.is_some() || self.scrub.with_hours) {
             self.formatter.copy(&header, self.scrub.with_hours, |_| CellEdit::Escape);
             hours.iter().for_each(|name| self.formatter.add_cell(name));
-            self.outputs[0].write_row(&self.formatter.row)?;
+            self.write_to(0)?;
         }
         self.formatter.copy(&header, true, |_| CellEdit::Escape);
         added.iter().for_each(|name| self.formatter.add_cell(name));
-        Ok(self.outputs[usize::from(!is_annotated)].write_row(&self.formatter.row)?)
+        self.write_to(usize::from(!is_annotated))
     }
 
     /// The names of the calling hours columns. With several phone columns, each is prefixed with its phone column's
@@ -164,7 +180,7 @@ impl<'a> Sorter<'a> {
                         .map_or(String::new(), |number| number.to_string())
                         .as_bytes(),
                 );
-                self.formatter.add_cell(cause.map_or(b"", |finding| &self.column_names[finding.column]));
+                self.formatter.add_cell(cause.map_or(b"", |finding| shortened(&self.column_names[finding.column])));
                 self.formatter.add_cell(row.line.to_string().as_bytes());
             }
         }
@@ -183,7 +199,16 @@ impl<'a> Sorter<'a> {
                 }
             }
         }
-        Ok(self.outputs[usize::from(!is_annotated && !is_clean_file)].write_row(&self.formatter.row)?)
+        self.write_to(usize::from(!is_annotated && !is_clean_file))
+    }
+
+    /// Writes the formatter's row to one of the outputs.
+    fn write_to(&mut self, output: usize) -> Result<(), Error> {
+        self.output_bytes += self.formatter.row.len() as u64;
+        if self.output_bytes > self.scrub.max_output_bytes {
+            return Err(Error::OutputTooLarge(self.scrub.max_output_bytes));
+        }
+        Ok(self.outputs[output].write_row(&self.formatter.row)?)
     }
 
     fn add_verdict(&mut self, outcome: Option<&ScrubOutcome>) {

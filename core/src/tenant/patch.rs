@@ -30,18 +30,24 @@ pub struct SettingsPatch {
     pub rollout: BTreeMap<RegistryId, Option<RolloutStage>>,
     /// New values for the remaining settings, or `None` to keep the current ones.
     pub options: Option<TenantOptions>,
+    /// Suspends the tenant for this reason, or resumes it if that is empty. Unlike `options`, it needs no `edition`, so
+    /// the tenant's own changes cannot make it fail. Needs feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspension: Option<String>,
 }
 
 impl SettingsPatch {
     /// A patch that changes nothing.
     pub fn new(tenant: TenantId, edition: Option<u64>) -> Self {
-        Self { tenant, edition, terms: None, audit: None, rollout: BTreeMap::new(), options: None }
+        Self { tenant, edition, terms: None, audit: None, rollout: BTreeMap::new(), options: None, suspension: None }
     }
 
     /// Returns the equivalent change for a cluster below feature level 5, which does not support patches. Returns
     /// `None` unless the patch changes a single setting that such a cluster has.
     pub fn to_legacy_change(&self) -> Option<Change> {
-        let Self { tenant, edition, terms, audit, rollout, options } = self.clone();
+        let Self { tenant, edition, terms, audit, rollout, options, suspension: None } = self.clone() else {
+            return None;
+        };
         match (edition, terms, audit, &Vec::from_iter(rollout)[..], options) {
             (Some(edition), Some(terms), None, [], None) => Some(Change::UpdateTenant { tenant, edition, terms }),
             (Some(edition), None, Some(policy), [], None) => Some(Change::SetAuditPolicy { tenant, edition, policy }),
@@ -52,8 +58,12 @@ impl SettingsPatch {
 
     /// Returns whether the patch only ends rollouts, so that their registries are fully enforced.
     pub fn only_ends_rollouts(&self) -> bool {
-        let Self { tenant: _, edition: _, terms, audit, rollout, options } = self;
-        terms.is_none() && audit.is_none() && options.is_none() && rollout.values().all(Option::is_none)
+        let Self { tenant: _, edition: _, terms, audit, rollout, options, suspension } = self;
+        terms.is_none()
+            && audit.is_none()
+            && options.is_none()
+            && suspension.is_none()
+            && rollout.values().all(Option::is_none)
     }
 
     /// Returns whether the patch weakens the tenant's checks, for example by dropping a subscription or a requirement.

@@ -492,6 +492,7 @@ pub fn changes() -> Vec<Change> {
         Change::SetWebhook { tenant: TENANT, name: "sms".into(), webhook: webhook(false) },
         Change::RemoveWebhook { tenant: TENANT, name: "crm".into() },
         Change::PatchTenant(Box::new(dnc_core::tenant::SettingsPatch {
+            suspension: None,
             tenant: TENANT,
             edition: Some(4),
             terms: Some(terms()),

@@ -44,7 +44,7 @@ pub fn check(change: &Change, catalog: &Catalog, peer: &AuthenticatedPeer) -> Re
 #[allow(clippy::result_large_err)]
 fn require_owner(peer: &AuthenticatedPeer, catalog: &Catalog, incarnation: u128) -> Result<(), Status> {
     let registered = catalog.nodes.values().find(|node| node.incarnation == incarnation);
-    registered.map_or(Ok(()), |node| require_node_at(peer, &node.addresses.service))
+    require_node_at(peer, registered.map_or("", |node| &node.addresses.service))
 }
 
 #[allow(clippy::result_large_err)]

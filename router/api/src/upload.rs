@@ -10,7 +10,8 @@ use axum::http::{HeaderMap, StatusCode};
 use dnc_cluster::shares::{Account, Permit};
 use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason, reason};
-use dnc_files::ColumnMapping;
+use dnc_files::{Cancelable, ColumnMapping};
+use dnc_pipeline::TicketWatch;
 use dnc_proto::v1;
 use futures::{Stream, StreamExt, TryStreamExt};
 use prost::bytes::Bytes;
@@ -21,7 +22,7 @@ use crate::rest::{ADVICE, Problem, media_type};
 use crate::{Call, Result};
 
 /// The most text that an uploaded workbook may keep in the router's memory.
-const MAX_WORKBOOK_BYTES: u64 = 64 << 20;
+pub const MAX_WORKBOOK_BYTES: u64 = 64 << 20;
 
 /// The time limit for receiving a whole file, so that a slow client cannot keep its slot.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
@@ -43,6 +44,8 @@ pub enum UploadError {
 pub struct SpooledFile {
     /// Positioned at its start.
     pub file: File,
+    /// Reading fails once the request has ended, so that no thread or process keeps working for it.
+    request: TicketWatch,
     /// One of the router's `max_uploads` slots.
     pub slot: Permit,
 }
@@ -85,7 +88,7 @@ pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + 
     }
     file.flush().await.map_err(UploadError::Spool)?;
     file.rewind().await.map_err(UploadError::Spool)?;
-    Ok(SpooledFile { file: file.into_std().await, slot })
+    Ok(SpooledFile { file: file.into_std().await, request: call.ticket.watch(), slot })
 }
 
 /// Stores an opt-out file, an exemption file or a call log.
@@ -99,15 +102,21 @@ pub async fn receive(
     Ok(UploadedFile { name, content: spool(call, chunks).await?, read_options })
 }
 
+impl SpooledFile {
+    fn reader(&self) -> impl Read + Seek {
+        Cancelable::new(&self.file, || self.request.has_ended())
+    }
+}
+
 impl Read for SpooledFile {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.file.read(buffer)
+        self.reader().read(buffer)
     }
 }
 
 impl Seek for SpooledFile {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        self.file.seek(to)
+        self.reader().seek(to)
     }
 }
 

@@ -109,15 +109,17 @@ impl CheckCounters {
             return backlog.is_empty();
         }
         backlog.start_increments();
-        let increments: Vec<(DayAndTenant, ShardCommand)> =
-            backlog.in_flight.iter().map(|(key, (request, counts))| (*key, command(*key, *request, counts))).collect();
+        let increments = backlog.in_flight.iter();
+        let increments: Vec<(DayAndTenant, ShardCommand, u64)> =
+            increments.map(|(key, (request, counts))| (*key, command(*key, *request, counts), counts.checks)).collect();
         let finished: Vec<DayAndTenant> = futures::stream::iter(increments)
-            .map(|(key, command)| async move {
+            .map(|(key, command, checks)| async move {
                 let shard = shard_of(key.0, shards);
                 match cluster.write(shard, &command, deadline).await {
                     Ok(ShardReply::Done) => Some(key),
                     Ok(other) => {
                         tracing::error!(day = %key.0, ?other, "shard rejected report counters; they are lost");
+                        metrics::counter!("dnc_counts_lost_total").increment(checks);
                         Some(key)
                     }
                     Err(error) => {

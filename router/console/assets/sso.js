@@ -17,6 +17,10 @@ const base64url = (/** @type {Uint8Array} */ bytes) =>
 
 const random = () => base64url(crypto.getRandomValues(new Uint8Array(32)));
 
+/** The claims of an ID token that the router has validated. @returns {{ nonce?: string, sub?: string }} */
+const claims = (/** @type {string} */ token) =>
+  JSON.parse(atob(token.split('.')[1].replaceAll('-', '+').replaceAll('_', '/')));
+
 /** @param {string} page @param {Record<string, string>} parameters */
 function navigate(page, parameters) {
   const url = new URL(page);
@@ -28,7 +32,7 @@ function navigate(page, parameters) {
 export async function startSignIn() {
   if (!isSecureContext) throw new Failure('Single sign-on needs an encrypted connection. Open this page with https.');
   const provider = await call('GET /api/v1/session/provider', ANONYMOUS);
-  const attempt = { verifier: random(), state: random(), hash: location.hash };
+  const attempt = { verifier: random(), state: random(), nonce: random(), hash: location.hash };
   const digest = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(attempt.verifier));
   sessionStorage.setItem('sign-in', JSON.stringify(attempt));
   navigate(provider.authorization_endpoint, {
@@ -37,6 +41,7 @@ export async function startSignIn() {
     response_mode: 'query',
     redirect_uri: HOME,
     state: attempt.state,
+    nonce: attempt.nonce,
     code_challenge: base64url(new Uint8Array(digest)),
     code_challenge_method: 'S256',
   });
@@ -52,7 +57,10 @@ export async function finishSignIn() {
   if (!state || state !== attempt.state) throw new Failure('That sign-in was not started in this tab. Sign in again.');
   if (error) throw new Failure(`Your company's sign-in page did not sign you in: ${why ?? error}.`);
   const json = { code, code_verifier: attempt.verifier, redirect_uri: HOME };
-  keep(await call('POST /api/v1/session/token', { ...ANONYMOUS, json }));
+  const tokens = await call('POST /api/v1/session/token', { ...ANONYMOUS, json });
+  if (tokens.id_token && claims(tokens.id_token).nonce !== attempt.nonce)
+    throw new Failure('Those tokens belong to another sign-in. Sign in again.');
+  keep(tokens);
 }
 
 /** @param {Api.SessionTokens} tokens @param {SsoState} [before] */
@@ -72,7 +80,10 @@ session.renew = async (seconds) => {
   if (left > Math.min(Math.max(seconds, MARGIN_S), sso.lifetime * (seconds > MARGIN_S ? 0.9 : 0.5))) return;
   renewal ??= call('POST /api/v1/session/refresh', { ...ANONYMOUS, json: { refresh_token: sso.refreshToken } })
     .then((tokens) => {
-      if (session.sso === sso) keep(tokens, sso);
+      if (session.sso !== sso) return;
+      const isOtherUser = tokens.id_token && sso.idToken && claims(tokens.id_token).sub !== claims(sso.idToken).sub;
+      if (isOtherUser) remember({ sso: { ...sso, refreshToken: '' } });
+      else keep(tokens, sso);
     })
     .finally(() => (renewal = undefined));
   await renewal.catch((/** @type {Failure} */ error) => {

@@ -27,8 +27,9 @@ pub const BULK_OPT_OUT_ENDPOINT: Endpoint = Endpoint { while_suspended: true, ..
 pub const REMOVE_ENDPOINT: Endpoint = for_tenant(Permission::Write, Weight::Light);
 /// Reading counts and settings.
 pub const READ_ENDPOINT: Endpoint = for_tenant(Permission::Read, Weight::Light);
-/// Input that arrives before its key. It is charged to the client's address.
-pub const ANONYMOUS_ENDPOINT: Endpoint = Endpoint { weight: Weight::Light, ..NO_HANDLER };
+/// Input that arrives before its key. Its bytes are charged to the client's address. It takes no admission slot, because
+/// stalled connections could hold all of those.
+pub const ANONYMOUS_ENDPOINT: Endpoint = NO_HANDLER;
 
 const fn for_tenant(permission: Permission, weight: Weight) -> Endpoint {
     Endpoint { access: Access::Guarded(permission, Reach::Tenant), weight, takes_tenant: true, ..NO_HANDLER }
@@ -77,7 +78,8 @@ impl Integrations {
 }
 
 impl MemoryReservation {
-    /// Reserves memory for `input_bytes` of input, its parsed form and the response. Waits if none is available.
+    /// Reserves memory for `input_bytes` of input, its parsed form and the response. Waits if none is available. The
+    /// first `endpoint` that admits the client determines who is charged.
     pub async fn reserve(
         &mut self,
         integrations: &Integrations,

@@ -5,6 +5,7 @@
 //! | `http/scrub`, `http/pdnc`, `http/dispo` | DNCScrub and VICIdial | status 200 with a blocking code |
 //! | `http/switch` | a one-word response, for dial plans | a word other than `CLEAR` |
 //! | `http/authz` | Envoy's `ext_authz`, nginx's `auth_request` | 403 |
+//! | `http/vapi` | Vapi's pre-dial webhook | `"eligible": false` |
 //! | `sip` | a stateless redirect server | 603 |
 //! | `resp` | the Redis protocol | 1 |
 //!
@@ -83,7 +84,7 @@ impl Integrations {
     pub fn new(services: Services, settings: Settings) -> Self {
         let Listeners { http, resp, sip, sip_tls } = &settings.listeners;
         let has_http = http.is_some() || settings.options.on_rest_port;
-        let apis = [Api::DncScrub, Api::Vicidial, Api::Switch, Api::Authz].map(|api| (api, has_http));
+        let apis = [Api::DncScrub, Api::Vicidial, Api::Switch, Api::Authz, Api::Vapi].map(|api| (api, has_http));
         let apis = apis.into_iter().chain([(Api::Resp, resp.is_some()), (Api::Sip, sip.or(*sip_tls).is_some())]);
         for (api, _) in apis.filter(|(_, is_enabled)| *is_enabled) {
             FailureLog::initialize(api);

@@ -1,24 +1,19 @@
 //! Stores opt-outs from dialers. Each is recorded as the consumer's own request, is permanent, and applies to all of
 //! the tenant's calls.
 //!
-//! Dialers often resend opt-outs, and some push their whole list every night. A shard keeps only 64 entries per number,
-//! so a duplicate is stored only a few times, as evidence. Further duplicates are acknowledged without a write, because
-//! an equivalent entry is already durable.
-//!
 //! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-use dnc_core::command::ShardRejection;
 use dnc_core::failure::FailureKind;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{CallScope, Evaluation, Reason, Verdict};
 use dnc_optouts::suppress::bulk::MAX_BULK_ITEMS;
-use dnc_optouts::suppress::{self, Addition, Bulk, BulkItemOutcome, Error, SearchRequest};
+use dnc_optouts::suppress::repeated::{SEARCH_TIMEOUT, is_redundant};
+use dnc_optouts::suppress::{Addition, Bulk, BulkItemOutcome, Error};
 use dnc_pipeline::{Rejection, Ticket};
-use dnc_proto::v1;
 use futures::{FutureExt, StreamExt, stream};
 use tokio::time::Instant;
 
@@ -28,13 +23,8 @@ use crate::error::AdapterError;
 
 /// A request with more numbers than this is a bulk write, which a key with only `dnc:check` cannot make.
 const BULK_THRESHOLD: usize = 100;
-/// Maximum equivalent entries stored for a number. They are at least `DUPLICATE_INTERVAL_MS` apart.
-const MAX_DUPLICATES: usize = 4;
-const DUPLICATE_INTERVAL_MS: u64 = 24 * 3_600 * 1_000;
 /// How many numbers are looked up or written concurrently.
 pub const CONCURRENCY: usize = 32;
-/// Timeout for looking up a number's existing entries.
-const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Integrations {
@@ -73,16 +63,6 @@ impl Integrations {
         }
     }
 
-    /// The tenant's active opt-outs for a number.
-    pub(crate) async fn active_opt_outs(
-        &self,
-        tenant: TenantId,
-        number: PhoneNumber,
-    ) -> Result<Vec<v1::Suppression>, Error> {
-        let query = SearchRequest { number: number.to_string(), ..SearchRequest::default() };
-        Ok(self.services().suppressions.with_timeout(SEARCH_TIMEOUT).search(tenant, &query).await?.suppressions)
-    }
-
     /// Returns how many opt-outs are new. Small requests are written individually, so that they do not queue behind an
     /// import.
     async fn add_all(
@@ -98,7 +78,8 @@ impl Integrations {
             numbers.retain(|number| !stored.contains_key(number));
         }
         // One unavailable shard does not keep the other numbers from being stored.
-        let writes = stream::iter(numbers).map(|number| self.add_one(tenant, number, details));
+        let writes = stream::iter(numbers)
+            .map(|number| self.services().suppressions.add_unless_repeated(tenant, number, details));
         let results: Vec<_> = writes.buffer_unordered(CONCURRENCY).collect().await;
         results.into_iter().try_fold(added, |added, is_new| Ok(added + usize::from(is_new?)))
     }
@@ -117,7 +98,10 @@ impl Integrations {
         let is_new = |index| results.evaluations.get(index).is_some_and(|result| lacks_opt_out(result.evaluation()));
         let (new, others): (Vec<_>, Vec<_>) =
             numbers.iter().copied().enumerate().partition(|(index, _)| is_new(*index));
-        let search = |(_, number)| self.duplicate_times_ms(tenant, number).map(move |earlier| (number, earlier));
+        let search = |(_, number)| {
+            let earlier = self.services().suppressions.equivalent_times_ms(tenant, number, &details.scope);
+            earlier.map(move |earlier| (number, earlier))
+        };
         let searches = stream::iter(others).map(search).buffer_unordered(CONCURRENCY);
         let mut existing: Vec<_> = searches.take_until(tokio::time::sleep(REQUEST_TIMEOUT / 4)).collect().await;
         existing.extend(new.into_iter().map(|(_, number)| (number, Vec::new())));
@@ -136,27 +120,6 @@ impl Integrations {
         }
         stored
     }
-
-    /// Returns when the number's equivalent opt-outs were added. On a read error it returns none, so that the new
-    /// opt-out is stored.
-    async fn duplicate_times_ms(&self, tenant: TenantId, number: PhoneNumber) -> Vec<u64> {
-        added_times(&self.active_opt_outs(tenant, number).await.unwrap_or_default())
-    }
-
-    /// Returns whether the opt-out is new.
-    async fn add_one(&self, tenant: TenantId, number: PhoneNumber, details: &Addition) -> Result<bool, Error> {
-        let equivalents = || self.duplicate_times_ms(tenant, number);
-        let earlier = equivalents().await;
-        if is_redundant(&earlier, dnc_clock::now_ms()) {
-            return Ok(false);
-        }
-        let addition = Addition { phone_number: number.to_string(), ..details.clone() };
-        match self.services().suppressions.add(tenant, addition).await {
-            Ok(_) => Ok(earlier.is_empty()),
-            Err(Error::Rejected(ShardRejection::TooManyEntries(_))) if !equivalents().await.is_empty() => Ok(false),
-            Err(error) => Err(error),
-        }
-    }
 }
 
 fn lacks_opt_out(evaluation: &Evaluation) -> bool {
@@ -164,37 +127,9 @@ fn lacks_opt_out(evaluation: &Evaluation) -> bool {
         && !evaluation.reasons.contains(&Reason::ConsumerOptOut)
 }
 
-/// Returns the creation times (Unix milliseconds) of the entries with the same scope and duration as a new opt-out.
-fn added_times(entries: &[v1::Suppression]) -> Vec<u64> {
-    let is_equivalent = |entry: &&v1::Suppression| {
-        (entry.registry.as_str(), entry.scope.as_str(), entry.origin.as_str())
-            == (suppress::DEFAULT_REGISTRY, "tenant", "consumer")
-            && entry.expires_at.is_empty()
-    };
-    entries
-        .iter()
-        .filter(is_equivalent)
-        .filter_map(|entry| suppress::parse_time("added_at", &entry.added_at).ok())
-        .collect()
-}
-
-fn is_redundant(earlier_ms: &[u64], now_ms: u64) -> bool {
-    earlier_ms.len() >= MAX_DUPLICATES
-        || earlier_ms.iter().any(|added| now_ms.saturating_sub(*added) < DUPLICATE_INTERVAL_MS)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn duplicate_is_stored_at_most_daily_and_four_times() {
-        let day = DUPLICATE_INTERVAL_MS;
-        assert!(!is_redundant(&[], 0));
-        assert!(is_redundant(&[0], day - 1));
-        assert!(!is_redundant(&[0, day, 2 * day], 3 * day));
-        assert!(is_redundant(&[0, day, 2 * day, 3 * day], 99 * day));
-    }
 
     #[test]
     fn only_definite_verdict_without_opt_out_skips_search() {
@@ -207,23 +142,5 @@ mod tests {
             Evaluation::unavailable(),
         ];
         assert_eq!(evaluations.each_ref().map(lacks_opt_out), [true, true, false, false]);
-    }
-
-    #[test]
-    fn narrower_or_expiring_entry_is_not_equivalent() {
-        let entry = v1::Suppression {
-            registry: "internal".into(),
-            scope: "tenant".into(),
-            origin: "consumer".into(),
-            added_at: "1970-01-01T00:00:01Z".into(),
-            ..Default::default()
-        };
-        let entries = [
-            v1::Suppression { scope: "brand acme".into(), ..entry.clone() },
-            v1::Suppression { origin: "company".into(), ..entry.clone() },
-            v1::Suppression { expires_at: "2099-01-01T00:00:00Z".into(), ..entry.clone() },
-            entry,
-        ];
-        assert_eq!(added_times(&entries), [1_000]);
     }
 }

@@ -46,6 +46,8 @@ const _: () = assert!(
     Method::Packed.max_message_bytes() < STREAM_WINDOW_BYTES as usize,
     "a shortcut message must fit in the stream window"
 );
+/// The most that an HTTP/1 connection buffers, which limits the head of a request. A URL can have 64 KiB.
+const MAX_HTTP_BUFFER_BYTES: usize = 96 << 10;
 /// The delay after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The time that an unauthenticated connection gets to finish its calls once it is being closed.
@@ -155,6 +157,7 @@ pub fn serve_http(listener: TcpListener, tls: Tls, app: HttpApp, state: State) -
             http1::Builder::new()
                 .timer(TokioTimer::new())
                 .header_read_timeout(header_timeout)
+                .max_buf_size(MAX_HTTP_BUFFER_BYTES)
                 // Most responses are small, and one buffer is cheaper to send than two.
                 .writev(false)
                 .serve_connection(TokioIo::new(connection), service)

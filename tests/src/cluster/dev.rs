@@ -66,6 +66,11 @@ impl DevCluster {
         self.process.http
     }
 
+    /// The process's ID, while it runs.
+    pub fn pid(&self) -> Option<u32> {
+        self.process.pid()
+    }
+
     pub fn grpc_addr(&self) -> SocketAddr {
         self.process.grpc
     }

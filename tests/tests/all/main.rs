@@ -28,6 +28,7 @@ mod memory;
 mod meta_down;
 mod moves;
 mod opt_outs;
+mod oversized_files;
 mod packed;
 mod policies;
 mod privacy;

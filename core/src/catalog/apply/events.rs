@@ -18,9 +18,7 @@ impl Catalog {
         webhook: Webhook,
     ) -> Result<Decision, CatalogRejection> {
         check_name(&name)?;
-        if webhook.has_options() {
-            self.check_level(crate::release::LEVEL_5)?;
-        }
+        self.check_level(webhook.needed_level())?;
         let mut updated = self.tenant_for_webhook_update(tenant)?;
         match updated.webhooks.get(&name) {
             Some(existing) if *existing == webhook => {}

@@ -37,8 +37,8 @@ impl Catalog {
 
     /// Applies a patch, if the cluster's feature level is at least `min_level`.
     pub(super) fn patch_tenant(&mut self, min_level: u32, patch: SettingsPatch) -> Result<Decision, CatalogRejection> {
-        let SettingsPatch { tenant, edition, terms, audit, rollout, options } = patch;
-        self.check_level(min_level)?;
+        let SettingsPatch { tenant, edition, terms, audit, rollout, options, suspension } = patch;
+        self.check_level(if suspension.is_some() { crate::release::LEVEL_6 } else { min_level })?;
         if let Some(terms) = &terms {
             self.check_terms(Some(tenant), terms)?;
         }
@@ -47,6 +47,9 @@ impl Catalog {
         updated.terms = terms.unwrap_or(updated.terms);
         updated.audit = audit.unwrap_or(updated.audit);
         updated.options = options.unwrap_or(updated.options);
+        if let Some(reason) = suspension {
+            updated.options.suspended = Some(reason).filter(|reason| !reason.is_empty());
+        }
         for (id, stage) in rollout {
             let registry =
                 self.registries.get(&id).filter(|existing| existing.owner.is_none_or(|owner| owner == tenant));

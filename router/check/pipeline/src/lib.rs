@@ -51,7 +51,7 @@ pub use self::outputs::{AuditIds, AuditSink, CheckEvents, CheckRecord, EventSink
 pub use self::packed::packed_response;
 use self::policy::PolicyCache;
 pub use self::request::{Api, Rejection, RequestHead, RequestTooLarge, TenantError, request_id};
-pub use self::ticket::{Ticket, memory_cost, time_budget};
+pub use self::ticket::{Ticket, TicketWatch, memory_cost, time_budget};
 
 /// The pipeline of one router. Clones share it.
 #[derive(Clone)]

@@ -29,6 +29,8 @@ pub enum Api {
     Switch,
     /// External authorization for proxies.
     Authz,
+    /// Vapi's pre-dial webhook.
+    Vapi,
     /// The SIP redirect server.
     Sip,
     /// The Redis protocol.
@@ -163,6 +165,7 @@ impl Api {
             Api::Vicidial => "vicidial",
             Api::Switch => "switch",
             Api::Authz => "authz",
+            Api::Vapi => "vapi",
             Api::Sip => "sip",
             Api::Resp => "resp",
         }

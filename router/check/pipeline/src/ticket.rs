@@ -1,7 +1,7 @@
 //! The [`Ticket`] of an admitted request: its identity, tenant, time budget and reserved capacity.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use dnc_cluster::actor;
@@ -30,6 +30,9 @@ const SLOT_MEMORY: usize = 32 << 10;
 #[derive(Clone)]
 pub struct Ticket(pub(crate) Arc<TicketData>);
 
+/// Tells whether a request has ended, without keeping its ticket.
+pub struct TicketWatch(Weak<TicketData>);
+
 pub(crate) struct TicketData {
     pub stages: Arc<Stages>,
     pub api: Api,
@@ -47,6 +50,14 @@ pub(crate) struct TicketData {
     memory: Mutex<Option<Permit>>,
     _slot: Option<Permit>,
     _health_watch: Option<OwnedSemaphorePermit>,
+}
+
+// === impl TicketWatch ===
+
+impl TicketWatch {
+    pub fn has_ended(&self) -> bool {
+        self.0.strong_count() == 0
+    }
 }
 
 // === impl Ticket ===
@@ -90,6 +101,10 @@ impl Ticket {
             account,
             session,
         })))
+    }
+
+    pub fn watch(&self) -> TicketWatch {
+        TicketWatch(Arc::downgrade(&self.0))
     }
 
     /// The client's request ID, or a generated one.

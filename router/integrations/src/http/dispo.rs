@@ -16,6 +16,8 @@ use crate::admission::truncate_id;
 use crate::error::AdapterError;
 
 const SOURCE: &str = "VICIdial";
+/// The status that VICIdial's DNC.COM filter gives a lead that may be called.
+const CLEAN_STATUS: &str = "CDNCCM";
 /// The start of a field that VICIdial did not replace.
 const PLACEHOLDER: &str = "--A--";
 
@@ -39,7 +41,16 @@ async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str
     if status.is_some_and(|status| !is_opt_out(status, params)) {
         return Ok("IGNORED");
     }
-    let number = called_number(&with_country(params)?, params.text("prefix"))?;
+    // After an alternate dial, the person who objected answered at another number than the lead's main one.
+    let texts = [params.unique(&["number", "phone_number"])?, params.unique(&["dialed_number"])?];
+    let is_given = |text: &&str| !text.trim().is_empty() && !text.contains(PLACEHOLDER);
+    let parse = |text| called_number(&with_country(text, params.text("phone_code")), params.text("prefix"));
+    let parsed: Vec<_> = texts.into_iter().filter(is_given).map(parse).collect();
+    let numbers: Vec<_> = parsed.iter().flatten().copied().collect();
+    let invalid = parsed.into_iter().find_map(Result::err);
+    if numbers.is_empty() {
+        return Err(invalid.unwrap_or_else(|| AdapterError::invalid("the number is missing, or was not filled in")));
+    }
     let field = |names| params.first(names).filter(|value| !value.contains(PLACEHOLDER) && !value.trim().is_empty());
     let metadata = [("status", status), ("lead", field(&["lead", "lead_id"])), ("campaign", field(&["campaign"]))];
     let details = Addition {
@@ -49,8 +60,13 @@ async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str
         metadata: metadata.into_iter().filter_map(|(name, value)| Some((name.into(), truncate_id(value?)))).collect(),
         ..Addition::default()
     };
-    let added = exchange.integrations.add_opt_outs(ticket, vec![number], details).await?;
-    Ok(if added == 0 { "EXISTS" } else { "ADDED" })
+    let added = exchange.integrations.add_opt_outs(ticket, numbers, details).await?;
+    match invalid {
+        Some(error) => {
+            Err(AdapterError::invalid(format!("only one of the two numbers was opted out: {}", error.message)))
+        }
+        None => Ok(if added == 0 { "EXISTS" } else { "ADDED" }),
+    }
 }
 
 /// VICIdial calls the URL after every call, so most statuses are not opt-outs.
@@ -59,14 +75,18 @@ fn is_opt_out(status: &str, params: &Params) -> bool {
     let separators: [&[char]; 2] = [&[',', ' ', ';', '|'], &[',', ' ', ';', '|', '-']];
     let mut extra_statuses =
         params.all("statuses").flat_map(|list| separators.into_iter().flat_map(move |chars| list.split(chars)));
-    status.to_ascii_uppercase().contains("DNC") || extra_statuses.any(|other| other.eq_ignore_ascii_case(status.trim()))
+    let upper = status.trim().to_ascii_uppercase();
+    (upper.contains("DNC") && upper != CLEAN_STATUS)
+        || extra_statuses.any(|other| other.eq_ignore_ascii_case(status.trim()))
 }
 
-/// VICIdial sends the country code separately from the national number.
-fn with_country(params: &Params) -> Result<String, AdapterError> {
-    let number = params.unique(&["number", "phone_number"])?;
-    Ok(match params.text("phone_code").trim().trim_start_matches('+').parse::<u16>() {
+/// VICIdial sends the country code separately from the national number. Some sites put their international prefix before
+/// that code.
+fn with_country(number: &str, phone_code: &str) -> String {
+    let code = phone_code.trim().trim_start_matches('+');
+    let code = ["0011", "011", "00"].into_iter().find_map(|prefix| code.strip_prefix(prefix)).unwrap_or(code);
+    match code.parse::<u16>() {
         Ok(code @ 2..) if !number.starts_with('+') => format!("+{code}{number}"),
         _ => number.to_owned(),
-    })
+    }
 }

@@ -16,11 +16,14 @@ use futures::TryStreamExt;
 
 use super::params::Params;
 use crate::Integrations;
-use crate::admission::{ANONYMOUS_ENDPOINT, Client, MemoryReservation, TRANSFER_TIMEOUT};
+use crate::admission::{ANONYMOUS_ENDPOINT, Client, LOGIN_ENDPOINT, MemoryReservation, TRANSFER_TIMEOUT};
 use crate::error::AdapterError;
 
 /// Large enough for 100,000 numbers in every encoding.
 pub const MAX_BODY_BYTES: usize = 2 << 20;
+
+/// A body up to this size needs no reservation, so that nothing can keep an opt-out from being read.
+const MAX_UNRESERVED_BYTES: usize = 8 << 10;
 
 /// A request that is being served.
 pub struct Exchange<'a> {
@@ -65,6 +68,7 @@ impl<'a> Exchange<'a> {
     /// Extracts the client's credentials and tenant. Many dialers can send a key only in the URL or the form.
     pub fn client(&self) -> Client<'_> {
         let credential = (self.header(API_KEY).or_else(|| self.header("loginid")))
+            .or_else(|| self.header("x-vapi-secret").filter(|secret| !secret.is_empty()))
             .or_else(|| self.params.first(&["loginid", "key"]).map(str::as_bytes))
             .or(self.basic_password.as_deref())
             .or_else(|| self.header("authorization").map(bearer_credential));
@@ -85,34 +89,47 @@ impl<'a> Exchange<'a> {
         self.params.add_form(self.head.uri.query().unwrap_or_default().as_bytes())
     }
 
-    /// Reads the query and the body of a GET or POST. The API key may be in the body, so the body's memory is charged
-    /// to the client's address.
+    /// Reads the query and the body of a GET or POST.
     pub async fn read_form(&mut self, body: Body) -> Result<(), AdapterError> {
         self.require_method(&[Method::GET, Method::POST], "use GET or POST")?;
-        self.params.add_form(self.head.uri.query().unwrap_or_default().as_bytes())?;
-        if body.is_end_stream() {
-            return Ok(());
-        }
-        let timed_out = |_| AdapterError::new(FailureKind::Unavailable, "timed out reading the request body");
-        let bytes = tokio::time::timeout(TRANSFER_TIMEOUT, self.receive(body)).await.map_err(timed_out)??;
+        let bytes = self.read_query_and_body(body).await?;
         let content_type = self.head.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        self.params.add_body(content_type.unwrap_or_default(), bytes).await
+        if bytes.is_empty() { Ok(()) } else { self.params.add_body(content_type.unwrap_or_default(), bytes).await }
     }
 
+    /// Reads the query of a POST, and returns its body.
+    pub async fn read_post(&mut self, body: Body) -> Result<Vec<u8>, AdapterError> {
+        self.require_method(&[Method::POST], "use POST")?;
+        self.read_query_and_body(body).await
+    }
+
+    async fn read_query_and_body(&mut self, body: Body) -> Result<Vec<u8>, AdapterError> {
+        self.params.add_form(self.head.uri.query().unwrap_or_default().as_bytes())?;
+        let timed_out = |_| AdapterError::new(FailureKind::Unavailable, "timed out reading the request body");
+        tokio::time::timeout(TRANSFER_TIMEOUT, self.receive(body)).await.map_err(timed_out)?
+    }
+
+    /// Charges the body to the tenant if the head of the request has its key. Otherwise the key may be in the body, and
+    /// the client's address is charged, but only for the bytes that have arrived.
     async fn receive(&mut self, body: Body) -> Result<Vec<u8>, AdapterError> {
-        let mut expected = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
-        let (mut chunks, mut bytes, mut reservation) =
-            (body.into_data_stream(), Vec::new(), MemoryReservation::default());
+        let declared = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+        let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
+        let (mut reservation, mut tries_key) = (MemoryReservation::default(), self.client().credential.is_some());
         loop {
-            if expected > MAX_BODY_BYTES {
+            if declared.max(bytes.len()) > MAX_BODY_BYTES {
                 return Err(self.too_large(format!("the body can have at most {MAX_BODY_BYTES} bytes")));
             }
-            reservation.reserve(self.integrations, self.client(), &ANONYMOUS_ENDPOINT, expected).await?;
+            if bytes.len() > MAX_UNRESERVED_BYTES {
+                if std::mem::take(&mut tries_key) {
+                    // The handler reports an invalid key, in its protocol's own way.
+                    let _ = reservation.reserve(self.integrations, self.client(), &LOGIN_ENDPOINT, declared).await;
+                }
+                reservation.reserve(self.integrations, self.client(), &ANONYMOUS_ENDPOINT, bytes.len()).await?;
+            }
             match chunks.try_next().await.map_err(|_| AdapterError::invalid("failed to read the request body"))? {
                 Some(chunk) => bytes.extend_from_slice(&chunk),
                 None => break,
             }
-            expected = expected.max(bytes.len());
         }
         self.reservation = reservation;
         Ok(bytes)
@@ -134,12 +151,12 @@ impl<'a> Exchange<'a> {
     /// Rejects a write that a web page may have triggered in a browser (CSRF).
     ///
     /// This is stricter than the REST API's guard, because these writes work by GET: an image on a plain HTTP page is
-    /// requested with neither `Origin` nor `Sec-Fetch-Site`.
+    /// requested with neither `Origin` nor `Sec-Fetch-Site`, and a page's prefetch has `Sec-Fetch-Site: none`.
     pub fn reject_cross_site(&self) -> Result<(), AdapterError> {
         let is_browser = self.header("user-agent").is_some_and(|agent| agent.starts_with(b"Mozilla/"))
             && self.header("accept-language").is_some();
         let is_cross_site = match self.header("sec-fetch-site") {
-            Some(site) => !matches!(site, b"same-origin" | b"none"),
+            Some(site) => site != b"same-origin",
             None => is_browser || self.header("origin").is_some(),
         };
         let message = "web pages cannot change opt-outs through this URL; call it from a server, or use the REST API";
@@ -165,10 +182,13 @@ impl<'a> Exchange<'a> {
 
     pub fn finish(self, mut response: Response) -> Response {
         let (tenant, is_defaulted) = self.tenant.unzip();
+        // libcurl, as FreeSWITCH uses it, sends the password of a URL only after this challenge.
+        let challenges = self.api == Api::Switch && response.status() == StatusCode::UNAUTHORIZED;
         let headers = [
             // A cached response would still be CLEAR after an opt-out.
             ("cache-control", Some(HeaderValue::from_static("no-store"))),
             ("x-content-type-options", Some(HeaderValue::from_static("nosniff"))),
+            ("www-authenticate", challenges.then_some(HeaderValue::from_static("Basic realm=\"dnc\""))),
             (REQUEST_ID_KEY, self.request_id.try_into().ok()),
             (TENANT_KEY, tenant),
             (TENANT_DEFAULTED_KEY, (is_defaulted == Some(true)).then_some(HeaderValue::from_static("true"))),

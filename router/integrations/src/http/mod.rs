@@ -15,6 +15,7 @@ mod scrub;
 mod switch;
 #[cfg(test)]
 mod tests;
+mod vapi;
 
 use std::sync::Arc;
 
@@ -47,10 +48,32 @@ enum Handler {
     Scrub,
     InternalDnc,
     Disposition,
+    Predial,
     ConsoleStatus,
     ConsoleTest,
     Liveness,
     Readiness,
+}
+
+/// Every path. `/switch/check` and `/authz` also match the paths below them.
+const ROUTES: [(&str, Handler); 10] = [
+    (switch::PATH, Handler::Switch),
+    ("/authz", Handler::Authz),
+    ("/app/main/rpc/scrub", Handler::Scrub),
+    ("/app/main/rpc/pdnc", Handler::InternalDnc),
+    ("/vicidial/opt-out", Handler::Disposition),
+    ("/vapi/predial", Handler::Predial),
+    ("/integrations/status", Handler::ConsoleStatus),
+    ("/integrations/test", Handler::ConsoleTest),
+    ("/healthz", Handler::Liveness),
+    ("/readyz", Handler::Readiness),
+];
+
+impl Route {
+    /// The paths of all routes, on either port.
+    pub fn paths() -> impl Iterator<Item = &'static str> {
+        ROUTES.into_iter().map(|(path, _)| path)
+    }
 }
 
 impl Integrations {
@@ -59,21 +82,18 @@ impl Integrations {
         if path.starts_with("/api/") {
             return None;
         }
-        let is_path = |route: &str| path.trim_end_matches('/').eq_ignore_ascii_case(route);
-        let is_under = |route| path.strip_prefix(route).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        Some(Route(match port {
-            HttpPort::Rest if is_path("/integrations/status") => Handler::ConsoleStatus,
-            HttpPort::Rest if is_path("/integrations/test") => Handler::ConsoleTest,
-            HttpPort::Rest if !self.settings().options.on_rest_port => return None,
-            HttpPort::Dedicated if is_path("/healthz") => Handler::Liveness,
-            HttpPort::Dedicated if is_path("/readyz") => Handler::Readiness,
-            _ if is_under(switch::PATH) => Handler::Switch,
-            _ if is_under("/authz") => Handler::Authz,
-            _ if is_path("/app/main/rpc/scrub") => Handler::Scrub,
-            _ if is_path("/app/main/rpc/pdnc") => Handler::InternalDnc,
-            _ if is_path("/vicidial/opt-out") => Handler::Disposition,
-            _ => return None,
-        }))
+        let (_, handler) = ROUTES.into_iter().find(|(route, handler)| match handler {
+            Handler::Switch | Handler::Authz => {
+                path.strip_prefix(route).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            }
+            _ => path.trim_end_matches('/').eq_ignore_ascii_case(route),
+        })?;
+        let is_served = match handler {
+            Handler::ConsoleStatus | Handler::ConsoleTest => port == HttpPort::Rest,
+            Handler::Liveness | Handler::Readiness => port == HttpPort::Dedicated,
+            _ => port == HttpPort::Dedicated || self.settings().options.on_rest_port,
+        };
+        is_served.then_some(Route(handler))
     }
 
     /// Dispatches a request to its route's handler, and adds the common response headers.
@@ -89,6 +109,7 @@ impl Integrations {
                 Handler::Authz => Api::Authz,
                 Handler::Scrub | Handler::InternalDnc => Api::DncScrub,
                 Handler::Disposition => Api::Vicidial,
+                Handler::Predial => Api::Vapi,
                 Handler::ConsoleStatus | Handler::ConsoleTest | Handler::Liveness | Handler::Readiness => Api::Rest,
             };
             let (head, body) = request.into_parts();
@@ -99,6 +120,7 @@ impl Integrations {
                 Handler::Scrub => Box::pin(scrub::respond(&mut exchange, body)).await,
                 Handler::InternalDnc => Box::pin(pdnc::respond(&mut exchange, body)).await,
                 Handler::Disposition => Box::pin(dispo::respond(&mut exchange, body)).await,
+                Handler::Predial => Box::pin(vapi::respond(&mut exchange, body)).await,
                 Handler::ConsoleStatus => console::respond(console::status(&mut exchange).await),
                 Handler::ConsoleTest => console::respond(console::test(&mut exchange).await),
                 Handler::Liveness => "ok\n".into_response(),

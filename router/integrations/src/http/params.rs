@@ -15,7 +15,7 @@ const MAX_JSON_COMMAS: usize = 101_000;
 const MAX_JSON_CONTAINERS: usize = 64;
 /// In these parameters, an unescaped leading `+` is a plus sign. Decoding it as a space would make some foreign numbers
 /// look North American.
-const NUMBER_PARAMS: [&str; 2] = ["number", "phone_number"];
+const NUMBER_PARAMS: [&str; 3] = ["number", "phone_number", "dialed_number"];
 
 /// Lowercase names and their values, in request order.
 #[derive(Default)]

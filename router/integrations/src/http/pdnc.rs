@@ -102,8 +102,9 @@ async fn status(exchange: &mut Exchange<'_>, list: &str) -> Result<Response, Ada
     if numbers.len() > MAX_STATUS_NUMBERS {
         return Err(exchange.too_large(format!("status takes at most {MAX_STATUS_NUMBERS} numbers")));
     }
-    let searches =
-        stream::iter(numbers).map(|number| integrations.active_opt_outs(tenant, number)).buffered(CONCURRENCY);
+    let searches = stream::iter(numbers)
+        .map(|number| integrations.services().suppressions.active_opt_outs(tenant, number))
+        .buffered(CONCURRENCY);
     let listed: Vec<bool> = ticket.run(searches.map_ok(|entries| !entries.is_empty()).try_collect()).await??;
     let rows = rows::entries(list).map(|entry| entry.phone.trim()).zip(listed);
     Ok(match Format::new(exchange.params.text("output"), "") {

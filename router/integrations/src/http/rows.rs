@@ -95,7 +95,11 @@ impl Format {
         match self {
             Self::Csv(columns) => {
                 for (column, value) in values.take(columns).enumerate() {
+                    let start = out.len();
                     out.extend(value.bytes().take(MAX_CSV_FIELD).map(sanitize));
+                    if is_formula(&out[start..]) {
+                        out[start] = b'_';
+                    }
                     out.push(if column + 1 < columns { b',' } else { b'\n' });
                 }
             }
@@ -110,6 +114,11 @@ impl Format {
             }
         }
     }
+}
+
+/// Whether a spreadsheet would run a sanitized field. An apostrophe cannot escape it here, because of the SQL.
+fn is_formula(field: &[u8]) -> bool {
+    matches!(field, [b'+' | b'-', ..]) && field.contains(&b'(') && field.iter().any(u8::is_ascii_alphabetic)
 }
 
 fn sanitize(byte: u8) -> u8 {

@@ -219,7 +219,14 @@ async fn only_a_do_not_call_disposition_is_an_opt_out() {
         ok("ADDED")
     );
     assert_eq!(router.opt_outs(), ["+12015550101", "+442079460100"]);
-    let entry = router.integrations.active_opt_outs(DEFAULT_TENANT_ID, number(CLEAR)).await.unwrap().remove(0);
+    let entry = router
+        .integrations
+        .services()
+        .suppressions
+        .active_opt_outs(DEFAULT_TENANT_ID, number(CLEAR))
+        .await
+        .unwrap()
+        .remove(0);
     assert_eq!([&entry.added_by, &entry.scope, &entry.metadata["lead"]], ["6666", "tenant", "12"]);
 }
 
@@ -244,6 +251,7 @@ async fn a_web_page_cannot_write_by_get() {
     for url in [format!("/vicidial/opt-out?number={CLEAR}"), format!("{PDNC}?actionType=add&phoneList={CLEAR}")] {
         for headers in [
             vec![("sec-fetch-site", "cross-site")],
+            vec![("sec-fetch-site", "none")],
             vec![("origin", "https://other.example")],
             vec![("user-agent", "Mozilla/5.0"), ("accept-language", "en")],
         ] {
@@ -266,4 +274,67 @@ async fn the_console_sees_the_listeners_and_each_reply() {
     assert_eq!([&status["resp"], &status["needs_key"]], [&Value::Null, &json!(true)]);
     let test = read(&format!("/integrations/test?number={LISTED}")).await;
     assert_eq!([&test["switch"], &test["authz"], &test["resp"], &test["sip"]], ["LISTED", "403", "1", "603 Decline"]);
+}
+
+#[tokio::test]
+async fn a_disposition_opts_out_the_main_and_the_dialed_number() {
+    let router = TestRouter::new(AuthMode::Off);
+    let dispo = async |query: &str| get(&router, &format!("/vicidial/opt-out?{query}")).await;
+    assert_eq!(dispo(&format!("number={CLEAR}&status=CDNCCM")).await, ok("IGNORED"));
+    assert_eq!(dispo("number=2015550131&dialed_number=2015550132&status=DNC").await, ok("ADDED"));
+    assert_eq!(dispo("number=2079460100&phone_code=01144&dialed_number=--A--x--B--").await, ok("ADDED"));
+    assert_eq!(dispo("number=123&dialed_number=2015550133").await.0, 400);
+    let mut stored = router.opt_outs();
+    stored.sort();
+    assert_eq!(stored, ["+12015550131", "+12015550132", "+12015550133", "+442079460100"]);
+}
+
+#[tokio::test]
+async fn stalled_bodies_without_a_key_block_no_other_request() {
+    let router = TestRouter::new(AuthMode::Required);
+    let ((key, _), peer) = (router.create_key(Role::Telephony).await, Arc::default());
+    let stall = |bytes: usize| {
+        let chunk = futures::stream::iter([Ok::<_, std::io::Error>(vec![b'x'; bytes])]);
+        let body = Body::from_stream(futures::StreamExt::chain(chunk, futures::stream::pending()));
+        let route = router.integrations.route(HttpPort::Dedicated, SCRUB).unwrap();
+        router.integrations.respond(route, &peer, Request::post(SCRUB).body(body).unwrap())
+    };
+    let mut stalled: Vec<_> = [1_900_000; 8].into_iter().chain([100; 200]).map(stall).collect();
+    for request in &mut stalled {
+        assert!(futures::poll!(request).is_pending());
+    }
+    let list = format!("phoneList={}", [CLEAR; 5_000].join(","));
+    let (status, csv) = send(&router, "POST", SCRUB, &[("loginid", &key)], &list).await;
+    assert_eq!((status, result_codes(&csv)), (200, "C".repeat(5_000)));
+    let add = format!("loginId={key}&actionType=add&phoneList={CLEAR}");
+    assert_eq!(send(&router, "POST", PDNC, &[], &add).await, ok(""));
+}
+
+#[tokio::test]
+async fn a_vapi_contact_is_eligible_only_if_the_gate_allows_its_one_number() {
+    let router = TestRouter::new(AuthMode::Required);
+    let (key, _) = router.create_key(Role::Telephony).await;
+    let predial = |number: &str| json!({"type": "campaign.predial", "contact": {"id": "c1", "number": number}});
+    let (clear, listed) = (format!("+1{CLEAR}"), format!("+1{LISTED}"));
+    let with = |name: &str, value: Value| {
+        let mut message = predial(&clear);
+        message[name] = value;
+        message
+    };
+    for (query, key, message, is_eligible) in [
+        ("", key.as_str(), predial(&clear), true),
+        ("", &key, with("customer", json!({"number": clear})), true),
+        ("", &key, with("customer", json!({"number": listed})), false),
+        ("", &key, with("type", json!("campaign.ended")), false),
+        ("", &key, with("contact", Value::Null), false),
+        ("", &key, predial(&listed), false),
+        ("", &key, predial(&format!("+1{UNKNOWN}")), false),
+        ("", &key, predial(CLEAR), false),
+        ("?tenat=acme", &key, predial(&clear), false),
+        ("", "wrong", predial(&clear), false),
+    ] {
+        let (url, body) = (format!("/vapi/predial{query}"), json!({ "message": message }).to_string());
+        let response = send(&router, "POST", &url, &[("x-vapi-secret", key)], &body).await;
+        assert_eq!(response, ok(&json!({ "eligible": is_eligible }).to_string()), "{url} {body}");
+    }
 }

@@ -1,5 +1,5 @@
-//! The Redis commands that check numbers. They never reply with an error or nil, which clients read as "not in the DNC
-//! set".
+//! The Redis commands that check numbers. Clients read an error or nil as "not in the DNC set", so a check never replies
+//! with an error, and with nil only for CLEAR.
 //!
 //! A packed check is a bulk check with the phone numbers as integers.
 
@@ -31,18 +31,25 @@ pub struct PendingChecks {
 enum ReplyShape {
     Member,
     Members,
+    /// A hash field or a score: 1, or nil for CLEAR.
+    Value,
+    Values,
     Verdict,
     Verdicts,
     Count,
 }
 
-const CHECK_COMMANDS: [(&str, ReplyShape); 8] = [
+const CHECK_COMMANDS: [(&str, ReplyShape); 12] = [
     ("SISMEMBER", ReplyShape::Member),
     ("SMISMEMBER", ReplyShape::Members),
     ("GET", ReplyShape::Verdict),
     ("MGET", ReplyShape::Verdicts),
     ("EXISTS", ReplyShape::Count),
     ("HEXISTS", ReplyShape::Member),
+    ("HGET", ReplyShape::Value),
+    ("HMGET", ReplyShape::Values),
+    ("ZSCORE", ReplyShape::Value),
+    ("ZMSCORE", ReplyShape::Values),
     ("BF.EXISTS", ReplyShape::Member),
     ("BF.MEXISTS", ReplyShape::Members),
 ];
@@ -57,9 +64,10 @@ impl PendingChecks {
         let Some(&(_, shape)) = CHECK_COMMANDS.iter().find(|(name, _)| command.is(name)) else { return false };
         let mut args = command.words();
         args.next();
-        let set = matches!(shape, ReplyShape::Member | ReplyShape::Members).then(|| args.next().unwrap_or_default());
+        let names_set = !matches!(shape, ReplyShape::Verdict | ReplyShape::Verdicts | ReplyShape::Count);
+        let set = names_set.then(|| args.next().unwrap_or_default());
         let (count, packed) = (args.len(), |text| dialed::parse_to_u64(text, &options.dial_prefixes));
-        if count == 0 || (count > 1 && matches!(shape, ReplyShape::Member | ReplyShape::Verdict)) {
+        if count == 0 || (count > 1 && matches!(shape, ReplyShape::Member | ReplyShape::Value | ReplyShape::Verdict)) {
             self.usage_error = Some("a check has the wrong number of arguments");
             self.digits.push(NOT_A_NUMBER);
             self.commands.push((shape, 1));
@@ -92,11 +100,14 @@ impl PendingChecks {
             let outcomes;
             (outcomes, rest) = rest.split_at(count);
             let blocked = outcomes.iter().map(|outcome| *outcome != DialOutcome::Clear);
-            if matches!(shape, ReplyShape::Members | ReplyShape::Verdicts) {
+            if matches!(shape, ReplyShape::Members | ReplyShape::Values | ReplyShape::Verdicts) {
                 replies.array(count);
             }
             match shape {
                 ReplyShape::Member | ReplyShape::Members => blocked.for_each(|is_blocked| replies.flag(is_blocked)),
+                ReplyShape::Value | ReplyShape::Values => {
+                    blocked.for_each(|is_blocked| if is_blocked { replies.bulk("1") } else { replies.null() })
+                }
                 // Bulk strings, because Kamailio reads a simple string as null.
                 ReplyShape::Verdict | ReplyShape::Verdicts => {
                     outcomes.iter().for_each(|outcome| replies.bulk(outcome.as_str()))

@@ -4,11 +4,12 @@
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use dnc_pipeline::{Api, PeerState};
 use dnc_wire::resp::{Command, MAX_COMMAND_BYTES, Parser, ProtocolError, Replies};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::checks::PendingChecks;
 use super::session::Session;
@@ -20,6 +21,14 @@ use crate::error::AdapterError;
 /// without a [`MemoryReservation`].
 const INITIAL_BUFFER_BYTES: usize = 4 << 10;
 const MAX_UNRESERVED_BYTES: usize = 64 << 10;
+/// A connection that is idle for this long frees the buffers that it has grown.
+const SHRINK_DELAY: Duration = Duration::from_secs(1);
+/// Where keys are required, a connection that never logged in is closed after being idle for this long.
+const ANONYMOUS_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// These get no reply, and their connection is closed: phpredis turns any error in place of an array into `false`, which
+/// reads as an empty set.
+const LISTING_COMMANDS: &str = "SMEMBERS SSCAN SINTER SUNION SDIFF SRANDMEMBER HGETALL HKEYS HVALS HSCAN KEYS SCAN SORT \
+    LRANGE ZRANGE ZREVRANGE ZRANGEBYSCORE ZRANGEBYLEX ZSCAN";
 
 pub struct Connection<S> {
     socket: S,
@@ -73,18 +82,30 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let mut stopped = pin!(self.session.integrations.services().stop.child_token().cancelled_owned());
         let (mut input, mut parser, mut deadline) = (Vec::with_capacity(INITIAL_BUFFER_BYTES), Parser::default(), None);
         loop {
-            let reading = self.socket.read_buf(&mut input);
-            let timed_out = |_| {
-                CloseReason::Rejected(AdapterError::invalid(
-                    "timed out waiting for the rest of a command or transaction",
-                ))
+            let is_grown = input.capacity() > INITIAL_BUFFER_BYTES;
+            let idle_timeout = match () {
+                () if is_grown => Some(SHRINK_DELAY),
+                () => self.session.is_anonymous().then_some(ANONYMOUS_IDLE_TIMEOUT),
             };
+            let reading = self.socket.read_buf(&mut input);
+            let timed_out =
+                |what: &str| CloseReason::Rejected(AdapterError::invalid(format!("timed out waiting for {what}")));
             let read = match deadline {
-                Some(deadline) => timeout_at(deadline, reading).await.map_err(timed_out)?,
+                Some(deadline) => timeout_at(deadline, reading)
+                    .await
+                    .map_err(|_| timed_out("the rest of a command or transaction"))?,
                 None => tokio::select! {
                     biased;
                     read = reading => read,
                     () = &mut stopped => return Ok(()),
+                    () = async { sleep(idle_timeout.unwrap_or_default()).await }, if idle_timeout.is_some() => {
+                        if !is_grown {
+                            return Err(timed_out("AUTH"));
+                        }
+                        (input, parser) = (Vec::with_capacity(INITIAL_BUFFER_BYTES), Parser::default());
+                        (self.checks, self.replies.bytes) = Default::default();
+                        continue;
+                    }
                 },
             };
             if read.map_err(CloseReason::Io)? == 0 {
@@ -101,12 +122,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.run_checks().await;
             self.flush_replies().await.map_err(CloseReason::Io)?;
             input.drain(..consumed);
-            if was_full && (input.capacity() < MAX_UNRESERVED_BYTES || consumed == 0) {
+            // A larger buffer makes a pipeline faster. A client without a key gets one only for a single long command.
+            let is_anonymous = self.session.is_anonymous();
+            if was_full && (consumed == 0 || (input.capacity() < MAX_UNRESERVED_BYTES && !is_anonymous)) {
                 Box::pin(self.reserve(2 * input.capacity())).await?;
                 input.reserve_exact(2 * input.capacity() - input.len());
             } else if self.reservation.is_held() && input.is_empty() && self.transaction.is_none() {
                 (input, parser) = (Vec::with_capacity(MAX_UNRESERVED_BYTES), Parser::default());
                 (self.checks, self.replies.bytes, self.reservation) = Default::default();
+            } else if is_anonymous && is_grown && input.len() < INITIAL_BUFFER_BYTES {
+                input.shrink_to(INITIAL_BUFFER_BYTES);
+                (self.checks, self.replies.bytes) = Default::default();
             }
             // An idle connection may stay open. One that holds a partial command or a memory reservation must make
             // progress.
@@ -136,6 +162,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             // A web page can make a browser send an HTTP request here, with commands in its body.
             (b"POST" | b"HOST:", _) => {
                 return Err(CloseReason::Rejected(AdapterError::invalid("this port does not serve HTTP")));
+            }
+            (name, _) if LISTING_COMMANDS.split(' ').any(|listing| listing.as_bytes() == name) => {
+                let error =
+                    AdapterError::invalid("a client tried to download a set; it must check each number instead");
+                self.session.integrations.failure_log().record(Api::Resp, &error);
+                return Err(CloseReason::Quit);
             }
             (b"QUIT", _) => {
                 self.replies.status("OK");

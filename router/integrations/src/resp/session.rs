@@ -36,6 +36,7 @@ pub struct Session {
     credential: Option<Vec<u8>>,
     tenant: Option<Vec<u8>>,
     pub is_logged_in: bool,
+    has_logged_in: bool,
     client_name: String,
 }
 
@@ -49,13 +50,20 @@ impl Session {
             credential: None,
             tenant: None,
             is_logged_in,
+            has_logged_in: false,
             client_name: String::new(),
         }
     }
 
+    /// Whether keys are required, and this connection has never had a valid one.
+    pub fn is_anonymous(&self) -> bool {
+        !self.is_logged_in && !self.has_logged_in
+    }
+
     /// Restores the state of a new connection.
     pub fn reset(&mut self) {
-        *self = Self::new(self.integrations.clone(), Arc::clone(&self.peer));
+        *self =
+            Self { has_logged_in: self.has_logged_in, ..Self::new(self.integrations.clone(), Arc::clone(&self.peer)) };
     }
 
     pub fn client(&self) -> Client<'_> {
@@ -113,13 +121,17 @@ impl Session {
             // Clients probe with these, and expect the error. `CLIENT TRACKING` in particular must fail, so that no
             // client caches a CLEAR verdict.
             (b"CLIENT" | b"CLUSTER" | b"JSON.DEBUG", _) => replies.error("ERR", "unknown subcommand"),
+            (b"SENTINEL" | b"SUBSCRIBE" | b"PSUBSCRIBE" | b"READONLY" | b"READWRITE" | b"MODULE", _) => {
+                replies.error("ERR", "unknown command")
+            }
             (b"SREM" | b"SPOP" | b"SMOVE" | b"DEL" | b"UNLINK" | b"RENAME" | b"EXPIRE" | b"FLUSHDB" | b"FLUSHALL", _) => {
                 let message = "opt-outs cannot be removed through the Redis protocol; use `dnc suppress remove`";
                 return Err(("NOPERM", AdapterError::new(FailureKind::Forbidden, message)));
             }
             _ => {
                 let message = "unknown command or wrong number of arguments; use SISMEMBER, SMISMEMBER, GET or SADD";
-                return Err(("ERR", AdapterError::invalid(message)));
+                // For the code `ERR`, phpredis returns `false` instead of throwing, which reads as "not listed".
+                return Err(("UNSUPPORTED", AdapterError::invalid(message)));
             }
         }
         Ok(())
@@ -135,6 +147,7 @@ impl Session {
         let result = ticket.and_then(|ticket| Ok(ticket.tenant().map_err(Rejection::from)?));
         let error = result.err().filter(|error| error.outcome == DialOutcome::Error);
         self.is_logged_in = error.is_none();
+        self.has_logged_in |= self.is_logged_in;
         error.map_or(Ok(()), |error| Err(("WRONGPASS", error)))
     }
 

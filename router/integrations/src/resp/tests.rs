@@ -1,4 +1,5 @@
 use std::sync::Arc;
+use std::time::Duration;
 
 use dnc_cluster::testing::WriteMode;
 use dnc_core::access::Role;
@@ -50,6 +51,9 @@ async fn pipelined_checks_share_a_lookup_and_only_clear_is_a_non_member() {
         ("SISMEMBER".into(), ":1"),
         (format!("SMISMEMBER dnc 1 +1{CLEAR} {UNKNOWN} 2 sip:{CLEAR}@host 3"), "*6 :1 :0 :1 :1 :0 :1"),
         (format!("GET dnc:{CLEAR}"), "$5 CLEAR"),
+        (format!("HGET dnc {LISTED}"), "$1 1"),
+        (format!("ZSCORE other {CLEAR}"), "$1 1"),
+        (format!("HMGET dnc {CLEAR} {UNKNOWN}"), "*2 $-1 $1 1"),
         (format!("MGET {LISTED} dnc:{UNKNOWN} other:{CLEAR}"), "*3 $6 LISTED $7 UNKNOWN $7 INVALID"),
         (format!("EXISTS dnc:{CLEAR} dnc:{LISTED} dnc"), ":2"),
     ];
@@ -169,4 +173,29 @@ async fn bad_input_closes_connection_after_earlier_replies() {
     stalled.write_all(b"*2\r\n").await.unwrap();
     stalled.read_to_string(&mut reply).await.unwrap();
     assert!(reply.starts_with("-ERR timed out"), "{reply}");
+}
+
+#[tokio::test]
+async fn an_unsupported_read_or_write_is_an_error_that_clients_raise() {
+    let router = TestRouter::new(AuthMode::Off);
+    for command in ["SCARD dnc", &format!("SET dnc:{CLEAR} 1")] {
+        assert!(pipeline(&router, &[command]).await.starts_with("-UNSUPPORTED "), "{command}");
+    }
+    assert_eq!(pipeline(&router, &["PING", "smembers dnc", "PING"]).await, "+PONG");
+    assert_eq!(pipeline(&router, &["SENTINEL MASTERS"]).await, "-ERR unknown command");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_connection_is_closed_only_if_it_needs_a_key_and_never_sent_one() {
+    for (mode, logs_in, is_closed) in
+        [(AuthMode::Required, false, true), (AuthMode::Required, true, false), (AuthMode::Off, false, false)]
+    {
+        let router = TestRouter::new(mode);
+        let (key, _) = router.create_key(Role::Telephony).await;
+        let (mut client, login) = (connect(&router), if logs_in { format!("AUTH {key}\r\n") } else { String::new() });
+        client.write_all((login + &"GET\n".repeat(5_000)).as_bytes()).await.unwrap();
+        let closed =
+            tokio::time::timeout(Duration::from_secs(3_600), client.read_to_end(&mut Vec::new())).await.is_ok();
+        assert_eq!(closed, is_closed, "{mode:?}, {logs_in}");
+    }
 }

@@ -57,8 +57,10 @@ pub fn parse(text: &str, prefixes: &[DialPrefix]) -> Result<PhoneNumber, DialErr
     let user = percent_decode_str(user_part(uri)?).decode_utf8().map_err(|_| NumberError::NonAscii)?;
     let mut parts = user.split(';');
     let digits = parts.next().unwrap_or_default();
-    // `2015550100;2015550101` is two numbers.
-    if !parts.clone().all(|parameter| parameter.starts_with(|first: char| first.is_ascii_alphabetic())) {
+    // `2015550100;2015550101` is two numbers, and so is `2015550100;x&PJSIP/2015550101` to Asterisk.
+    let is_parameter = |text: &str| text.starts_with(|first: char| first.is_ascii_alphabetic()) && !text.contains('&');
+    let names_destination = |text: &str| text.split('=').next().is_some_and(|name| name.contains('/'));
+    if !parts.clone().all(is_parameter) || parts.clone().any(names_destination) {
         return Err(DialError::InvalidUri);
     }
     if !digits.starts_with('+') && parts.chain(uri.split(';').skip(1)).any(is_foreign_context) {
@@ -222,6 +224,9 @@ mod tests {
             "sip:ann@host;rn=2015550100",
             "sip:2015550100@host@2015550101",
             "2015550100;2015550101",
+            "2015550100;x&PJSIP/2015550101",
+            "2015550100;x=%26PJSIP/2015550101",
+            "2015550100;x/2015550101",
             "tel:2015550100;npdi,tel:2015550101",
             "<tel:2015550100>, <tel:2015550101>",
             "tel:2015550100, <tel:2015550101>",

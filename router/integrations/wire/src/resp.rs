@@ -160,6 +160,10 @@ impl Replies {
         self.bytes.extend_from_slice(&[b':', b'0' + u8::from(is_set), b'\r', b'\n']);
     }
 
+    pub fn null(&mut self) {
+        self.bytes.extend_from_slice(if self.is_resp3 { b"_\r\n" } else { b"$-1\r\n" });
+    }
+
     /// Appends a bulk string.
     pub fn bulk(&mut self, value: impl AsRef<[u8]>) {
         self.line('$', value.as_ref().len());

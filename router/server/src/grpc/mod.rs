@@ -27,7 +27,7 @@ use dnc_proto::served::check_service_server::{self, CheckServiceServer};
 use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY, v1};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use http::{HeaderMap, HeaderValue, header};
+use http::{HeaderMap, HeaderValue, StatusCode, header};
 use hyper::body::{Bytes, Frame, Incoming};
 use hyper::{Request, Response};
 use tonic::Status;
@@ -153,6 +153,15 @@ impl Service<Request<Incoming>> for Services {
     }
 
     fn call(&mut self, mut request: Request<Incoming>) -> Self::Future {
+        // gRPC reports its errors with status 200, which a proxy that was pointed at this port would take for a yes.
+        let content_type = request.headers().get(header::CONTENT_TYPE).map(HeaderValue::as_bytes);
+        if !content_type.is_some_and(|kind| kind.starts_with(b"application/grpc"))
+            || request.uri().path().starts_with("/authz")
+        {
+            let mut response = Response::new(Body::empty());
+            *response.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+            return std::future::ready(Ok(response)).boxed();
+        }
         // Assigned here, so that every response has it, including rejections.
         let request_id = dnc_pipeline::request_id(request.headers().get(REQUEST_ID_KEY).map(HeaderValue::as_bytes));
         let value = HeaderValue::from_str(&request_id).expect("request IDs are printable");

@@ -8,7 +8,7 @@ use axum::body::{Body, BodyDataStream, HttpBody};
 use dnc_api::Settings;
 use dnc_api::rest::Problem;
 use dnc_pipeline::{Rejection, Ticket, memory_cost};
-use dnc_proto::endpoint::{Endpoint, Weight};
+use dnc_proto::endpoint::{Access, Endpoint, Weight};
 use dnc_proto::shape::ItemCount;
 use futures::TryStreamExt;
 
@@ -36,8 +36,10 @@ pub async fn receive(body: Body, endpoint: &Endpoint, ticket: &Ticket, settings:
     let declared = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
     let mut chunks = body.into_data_stream();
     let read = async {
-        admit(declared, ItemCount::default())?;
-        let mut bytes = Vec::with_capacity(declared);
+        // A client without a key is charged only for what it sends, because the others share its limit.
+        let expected = if endpoint.access == Access::Open && declared <= max { 0 } else { declared };
+        admit(expected, ItemCount::default())?;
+        let mut bytes = Vec::with_capacity(expected);
         while let Some(chunk) =
             chunks.try_next().await.map_err(|_| Problem::malformed("failed to read the request body"))?
         {

@@ -45,6 +45,8 @@ pub fn with_cors(app: Router, allowed: &[Origin]) -> Router {
                 RETRY_AFTER_MS,
                 "retry-after",
                 super::check::VERDICT_HEADER,
+                "dnc-until",
+                "dnc-next-allowed",
                 TENANT_KEY,
                 TENANT_DEFAULTED_KEY,
             ]

@@ -363,6 +363,7 @@ fn patch_outcome(patch: &SettingsPatch, catalog: &Catalog) -> RecordOutcome {
         "rollout",
         list(patch.rollout.iter().map(|(id, value)| format!("{}={}", name(id), stage(value))).collect()),
     );
+    outcome = patch.suspension.iter().fold(outcome, |outcome, reason| outcome.with("suspended", reason));
     let Some(options) = &patch.options else { return outcome };
     let sources = options.exemption_sources.iter();
     let sources = sources.map(|(name, source)| format!("{name}={}d from {}", source.max_age_days, source.imported_on));
@@ -407,6 +408,10 @@ fn with_webhook(outcome: RecordOutcome, webhook: &Webhook) -> RecordOutcome {
                 or_empty(Some(outbound.options.skip_parked_ms).filter(|ms| *ms > 0).map(format_rfc3339)),
             ),
         Direction::Inbound(inbound) => {
+            let outcome = inbound.options.generic.iter().fold(outcome, |outcome, sender| {
+                let condition = format!("{}={}", sender.condition_path, sender.condition_values.join(","));
+                outcome.with("number_paths", sender.number_paths.join(",")).with("condition", condition)
+            });
             outcome.with("provider", inbound.provider.as_str()).with("scope", &inbound.scope).with(
                 "forwards_to",
                 or_empty(

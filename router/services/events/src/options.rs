@@ -1,5 +1,7 @@
 //! A router's `events` settings.
 
+use std::collections::BTreeMap;
+
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
@@ -13,15 +15,23 @@ pub struct EventOptions {
     pub per_minute: u32,
     /// Replaces `per_minute` for the `admin` and `compliance` roles.
     pub admin_per_minute: u32,
-    /// Private networks that webhooks may target, with or without TLS.
+    /// Private networks that all tenants' webhooks may target, with or without TLS.
     pub private_targets: Vec<IpNet>,
+    /// Further such networks for single tenants, by name.
+    pub tenant_targets: BTreeMap<String, Vec<IpNet>>,
 }
 
 // === impl EventOptions ===
 
 impl Default for EventOptions {
     fn default() -> Self {
-        EventOptions { max_subscribers: 5_000, per_minute: 100, admin_per_minute: 600_000, private_targets: Vec::new() }
+        EventOptions {
+            max_subscribers: 5_000,
+            per_minute: 100,
+            admin_per_minute: 600_000,
+            private_targets: Vec::new(),
+            tenant_targets: BTreeMap::new(),
+        }
     }
 }
 

@@ -3,7 +3,6 @@
 //!
 //! A request's `ticket` proves that it was authenticated and admitted.
 
-use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
@@ -18,13 +17,16 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, Stream};
 use prost::bytes::Bytes;
 
+/// How many times the size of a compressed upload its results may be, with their added columns.
+const MAX_OUTPUT_RATIO: u64 = 400;
+const MIN_OUTPUT_LIMIT: u64 = 64 << 20;
+
 /// A fully received lead file.
 pub struct Upload {
     router: Arc<dnc_api::Context>,
     scrub: Scrub,
     context: RequestContext,
-    file: File,
-    slot: Permit,
+    file: SpooledFile,
 }
 
 /// The results of a scrub, which hold its concurrency slot until they are dropped.
@@ -58,18 +60,15 @@ impl Upload {
             (name, "") | ("", name) => name.into(),
             (name, key) => format!("{name} ({key})"),
         };
-        let SpooledFile { file, slot } = upload::spool(call, chunks).await?;
-        Ok(Self { router: Arc::clone(&call.context), scrub, context, file, slot })
+        let file = upload::spool(call, chunks).await?;
+        Ok(Self { router: Arc::clone(&call.context), scrub, context, file })
     }
 
     /// Reports how the file would be parsed, without checking any number.
     pub async fn preview(self) -> Result<Preview> {
-        let Self { scrub, file, slot, .. } = self;
-        run_blocking(move || {
-            let _slot = slot;
-            dnc_scrub::preview(&scrub, file)
-        })
-        .await
+        // The context keeps the request's ticket until this future ends.
+        let Self { scrub, file, context: _context, .. } = self;
+        run_blocking(move || dnc_scrub::preview(&scrub, file)).await
     }
 
     /// Scrubs the file. `pack` runs on the same blocking thread. Dropping the future cancels the scrub.
@@ -78,7 +77,9 @@ impl Upload {
         mut progress: impl FnMut(u64) + Send + 'static,
         pack: fn(ScrubResults, &std::path::Path) -> io::Result<T>,
     ) -> Result<ScrubOutput<T>> {
-        let Self { router, scrub, context, file, slot } = self;
+        let Self { router, mut scrub, context, file: SpooledFile { file, slot, .. } } = self;
+        let upload_bytes = file.metadata().map_err(upload::UploadError::Spool)?.len();
+        scrub.max_output_bytes = max_output_bytes(upload_bytes, router.settings.max_upload_bytes);
         let (cancel, directory) = (router.stop.child_token(), router.settings.spool_dir.clone());
         let _cancel_on_drop = cancel.clone().drop_guard();
         run_blocking(move || {
@@ -89,6 +90,11 @@ impl Upload {
         })
         .await
     }
+}
+
+/// All tenants share the spool directory, so the results of a small upload must be small too.
+fn max_output_bytes(upload_bytes: u64, max_upload_bytes: u64) -> u64 {
+    upload_bytes.saturating_mul(MAX_OUTPUT_RATIO).min(2 * max_upload_bytes).max(MIN_OUTPUT_LIMIT)
 }
 
 async fn run_blocking<T: Send + 'static>(
@@ -128,6 +134,7 @@ fn parse_header(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<
         campaign,
         call: options.unwrap_or_default(),
         with_hours,
+        max_output_bytes: 0,
     })
 }
 

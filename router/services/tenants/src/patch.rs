@@ -10,6 +10,7 @@ use dnc_core::catalog::{Catalog, CatalogRejection};
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::gate::RolloutStage;
 use dnc_core::registry::Registry;
+use dnc_core::release::LEVEL_6;
 use dnc_core::scope_name::DeclaredNames;
 use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_core::tenant::{DEFAULT_TENANT_ID, ExemptionSource, ListTerms, SettingsPatch, Tenant, TenantOptions};
@@ -72,6 +73,11 @@ pub fn build(
         patch.terms = Some(new_terms);
     } else if is_empty {
         patch.terms = Some(before.terms.clone());
+    }
+    let only_suspends =
+        *request == v1::TenantSettingsPatch { suspended: request.suspended.clone(), ..Default::default() };
+    if only_suspends && request.suspended.is_some() && catalog.level >= LEVEL_6 {
+        return Ok(SettingsPatch { suspension: request.suspended.clone(), ..SettingsPatch::new(tenant.id, None) });
     }
     if request.edition == 0 && patch.terms.is_none() && patch.audit.is_none() && patch.options.is_none() {
         // Rollout stages do not depend on the current settings.

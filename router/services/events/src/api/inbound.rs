@@ -19,7 +19,9 @@ pub fn routes() -> OpenApiRouter<Arc<EventsApi>> {
     OpenApiRouter::new().routes(routes!(receive))
 }
 
-/// Receives text messages from Twilio, Telnyx or Bandwidth, and records opt-outs and replies that need a review.
+/// Receives text messages from Twilio, Telnyx or Bandwidth, or opt-outs from a CRM.
+///
+/// Records opt-outs, and replies that need a review.
 ///
 /// No API key is needed. The request is authenticated with the webhook's secret, using the provider's own scheme.
 #[utoipa::path(
@@ -32,7 +34,7 @@ pub fn routes() -> OpenApiRouter<Arc<EventsApi>> {
     responses(
         (status = 200, description = "Twilio: any opt-outs are recorded. The TwiML is empty, or that of \
             the URL that requests are forwarded to.", body = String, content_type = "text/xml"),
-        (status = 204, description = "Telnyx and Bandwidth: any opt-outs are recorded."),
+        (status = 204, description = "All other senders: any opt-outs are recorded."),
         (status = 401, description = "The webhook does not exist, or the request is not signed with its secret."),
         (status = 409, description = "The webhook's secret cannot be decrypted, or the opt-out registry accepts no \
             new entries."),

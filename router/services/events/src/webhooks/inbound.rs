@@ -1,5 +1,6 @@
 //! Turns inbound SMS replies into opt-outs or, if they are ambiguous, manual reviews, and forwards the requests to the
-//! customer. START never removes an opt-out, because it is not consent to be called.
+//! customer. START never removes an opt-out, because it is not consent to be called. A [`generic`] sender's requests
+//! are opt-outs without any text.
 
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use dnc_clock::now_ms;
 use dnc_cluster::shares::Account;
 use dnc_cluster::{actor, can_serve};
 use dnc_core::command::ShardRejection;
+use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_core::webhook::{Direction, Inbound, Provider, Webhook};
@@ -17,11 +19,16 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::providers::{InboundRequest, TextMessage};
 use super::replies::{self, ReplyIntent};
-use super::{WebhookSecretOwner, Webhooks};
+use super::{WebhookSecretOwner, Webhooks, generic};
 use crate::reviews::TEXT_OPT_OUT_REASON;
 use crate::{Error, Reviews, telemetry};
 
 const MAX_SHORT_CODE_DIGITS: usize = 6;
+/// The most messages or phone numbers in one request.
+const MAX_ITEMS: usize = 1_000;
+/// The signature of a larger body is verified off the threads that serve checks.
+const MAX_INLINE_BYTES: usize = 16 << 10;
+const GENERIC_REASON: &str = "do-not-call request";
 /// The time limit for the customer's URL to respond. Must be shorter than the inbound request's own timeout.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
 /// The largest TwiML response that is relayed to Twilio.
@@ -33,8 +40,56 @@ const FORWARDED_HEADER: &str = "x-dnc-forwarded";
 pub enum InboundResponse {
     /// A TwiML document, for Twilio.
     Twiml(Vec<u8>),
-    /// No content, for Telnyx and Bandwidth.
+    /// No content, for all other senders.
     Empty,
+}
+
+/// One message or record of a request.
+enum Item {
+    Reply(TextMessage, ReplyIntent),
+    /// A generic sender's phone number, as it was sent.
+    OptOut(String),
+    /// A generic sender's record whose condition is not met.
+    Ignored,
+    Invalid(InvalidField),
+}
+
+/// Parses and classifies a request, which can take a second of CPU time.
+fn read_items(request: InboundRequest<'_>, inbound: &Inbound) -> Result<Vec<Item>, InvalidField> {
+    let check_count = |count: usize| match count {
+        0..=MAX_ITEMS => Ok(()),
+        _ => {
+            Err(InvalidField::new("body", format!("has more than {MAX_ITEMS} messages or numbers; none was recorded")))
+        }
+    };
+    let Some(sender) = &inbound.options.generic else {
+        let messages = request.messages(inbound.provider)?;
+        check_count(messages.len())?;
+        return Ok(messages.into_iter().map(classify).collect());
+    };
+    let (records, mut items) = (generic::records(request.body)?, Vec::new());
+    for record in &records {
+        match generic::opted_out_numbers(record, sender) {
+            Ok(numbers) if numbers.is_empty() => items.push(Item::Ignored),
+            Ok(numbers) => items.extend(numbers.into_iter().map(Item::OptOut)),
+            Err(error) => items.push(Item::Invalid(error)),
+        }
+        check_count(items.len())?;
+    }
+    Ok(items)
+}
+
+fn classify(message: TextMessage) -> Item {
+    // A short code or an alphanumeric sender ID cannot be called. Any other invalid sender is rejected when its opt-out
+    // is stored, so that it gets noticed.
+    let is_uncallable =
+        !message.from.is_empty() && message.from.bytes().filter(u8::is_ascii_digit).count() <= MAX_SHORT_CODE_DIGITS;
+    let intent = match () {
+        () if is_uncallable => ReplyIntent::Other,
+        () if message.is_flagged_opt_out => ReplyIntent::OptOut,
+        () => replies::classify_parts(&message.texts),
+    };
+    Item::Reply(message, intent)
 }
 
 impl Webhooks {
@@ -55,19 +110,30 @@ impl Webhooks {
         let (tenant, webhook) =
             entry.ok_or_else(|| if snapshot.expects_restore() { Error::NotReady } else { Error::InvalidSignature })?;
         let Direction::Inbound(inbound) = &webhook.direction else { return Err(Error::InvalidSignature) };
-        let secret = self.verify(webhook, inbound, request)?;
+        let secret = match request.body.len() {
+            0..=MAX_INLINE_BYTES => self.verify(webhook, inbound, request)?,
+            _ => self.turns.run(None, || self.verify(webhook, inbound, request)).await?,
+        };
         let slot =
             self.inbound_slots.try_acquire(Account::Tenant(tenant), 1, &snapshot.catalog).map_err(|_| Error::Busy)?;
         let process = async {
-            // A failed message must not keep the others from being recorded.
+            // A failed item must not keep the others from being recorded.
             let mut result = Ok(());
-            for message in request.messages(inbound.provider)? {
-                match self.process_message(tenant, name, inbound, message).await {
+            for item in self.turns.run(Some(tenant), || read_items(request, inbound)).await? {
+                let stored = match item {
+                    Item::Reply(message, intent) => self.store_reply(tenant, name, inbound, message, intent).await,
+                    Item::OptOut(number) => self.store_opt_out(tenant, name, inbound, &number).await,
+                    Item::Ignored => Ok(ReplyIntent::Other),
+                    Item::Invalid(error) => Err(error.into()),
+                };
+                match stored {
                     Ok(intent) => {
                         telemetry::record_inbound(intent.as_str());
                         self.activity.record_message(webhook.id, intent);
                     }
-                    Err(error) => result = Err(error),
+                    // A temporary failure comes first, because it makes the sender retry.
+                    Err(error) if result.is_ok() || error.kind() != FailureKind::Invalid => result = Err(error),
+                    Err(_) => {}
                 }
             }
             result
@@ -94,22 +160,32 @@ impl Webhooks {
         secrets.find(|secret| request.is_signed(inbound, secret, now_ms() / 1_000)).ok_or(Error::InvalidSignature)
     }
 
-    async fn process_message(
+    async fn store_opt_out(
+        &self,
+        tenant: TenantId,
+        name: &str,
+        inbound: &Inbound,
+        number: &str,
+    ) -> Result<ReplyIntent, Error> {
+        let details = Addition {
+            reason: GENERIC_REASON.into(),
+            added_by: format!("webhook {name}"),
+            source: format!("webhook {name}"),
+            scope: inbound.scope.clone(),
+            ..Addition::default()
+        };
+        self.suppressions.add_unless_repeated(tenant, suppress::parse_number(number)?, &details).await?;
+        Ok(ReplyIntent::OptOut)
+    }
+
+    async fn store_reply(
         &self,
         tenant: TenantId,
         name: &str,
         inbound: &Inbound,
         message: TextMessage,
+        intent: ReplyIntent,
     ) -> Result<ReplyIntent, Error> {
-        // A short code or an alphanumeric sender ID cannot be called. Any other invalid sender is rejected below, so
-        // that it gets noticed.
-        let is_uncallable = !message.from.is_empty()
-            && message.from.bytes().filter(u8::is_ascii_digit).count() <= MAX_SHORT_CODE_DIGITS;
-        let intent = match () {
-            () if is_uncallable => ReplyIntent::Other,
-            () if message.is_flagged_opt_out => ReplyIntent::OptOut,
-            () => replies::classify_parts(&message.texts),
-        };
         // A deterministic request ID makes provider retries and replay attacks add nothing.
         let dedup_key = format!("{tenant} {name} {} {} {}", inbound.scope, message.from, message.id);
         let text = message.texts.join(" | ");
@@ -155,11 +231,11 @@ impl Webhooks {
             .try_acquire(Account::Tenant(tenant), 1, &self.cluster.snapshot().catalog)
             .map_err(|_| Error::Busy)?;
         let forward_error = |error| Error::NotForwarded(http_cause(error));
-        let post = self.targets.post(url).map_err(Error::NotForwarded)?.headers(request.forwarded_headers(
-            inbound.provider,
-            url,
-            secret,
-        ));
+        let post = self
+            .targets(tenant)
+            .post(url)
+            .map_err(Error::NotForwarded)?
+            .headers(request.forwarded_headers(inbound, url, secret));
         let mut response = post
             .header(FORWARDED_HEADER, "1")
             .timeout(FORWARD_TIMEOUT)

@@ -24,7 +24,7 @@ use http::{HeaderName, HeaderValue};
 
 use super::deliver::RESTORED_PAUSE_REASON;
 use super::send::{CLOUD_EVENTS, JSON, WebhookHeadersOwner};
-use super::{WebhookSecretOwner, Webhooks, providers, sign, vicidial};
+use super::{WebhookSecretOwner, Webhooks, generic, providers, sign, vicidial};
 use crate::event::EventKind;
 use crate::filter::Filter;
 use crate::{Error, cursor};
@@ -56,6 +56,13 @@ fn reject_for_vicidial(field: &'static str, is_set: bool, options: &OutboundOpti
     } else {
         Ok(())
     }
+}
+
+/// A user who changes a URL must know the credentials that are sent there, or could have them sent to their own server.
+fn require_for_new_url(field: &'static str, is_given: bool) -> Result<(), InvalidField> {
+    let error =
+        || InvalidField::new(field, "must be given again with a new URL, which would receive it as a credential");
+    if is_given { Ok(()) } else { Err(error().with_code("credential_required")) }
 }
 
 fn parse_filter(request: v1::EventFilter) -> Result<EventFilter, Error> {
@@ -99,7 +106,13 @@ impl Webhooks {
             content_type,
             forward_url,
             vicidial: vicidial_settings,
+            generic: generic_settings,
         } = request;
+        if generic_settings.is_some() != (provider == Provider::Generic.as_str()) {
+            return Err(
+                InvalidField::new("generic", "is required for the provider generic, and applies to no other").into()
+            );
+        }
         check_name(&name).map_err(|error| InvalidField::new("name", error.to_string()).with_code("invalid_name"))?;
         let requested_filter = requested_filter.unwrap_or_default();
         let id = RequestId(rand::random());
@@ -111,7 +124,7 @@ impl Webhooks {
             reject_for_vicidial("filter", requested_filter != v1::EventFilter::default(), &options)?;
             reject_for_vicidial("content_type", !content_type.is_empty(), &options)?;
             reject_if_set("scope", !scope.is_empty(), "inbound")?;
-            let url = self.validate_outbound_url(&url, &options)?;
+            let url = self.validate_outbound_url(tenant, &url, &options)?;
             let filter = options.vicidial.as_ref().map_or_else(
                 || parse_filter(requested_filter),
                 |vicidial_settings| Ok(vicidial::filter(vicidial_settings)),
@@ -131,11 +144,14 @@ impl Webhooks {
             reject_if_set("headers", !headers.is_empty(), "outbound")?;
             reject_if_set("vicidial", vicidial_settings.is_some(), "outbound")?;
             reject_if_set("content_type", !content_type.is_empty(), "outbound")?;
-            let options =
-                InboundOptions { forward_url: self.validate_forward_url(&forward_url)?, previous_secret: None };
+            let options = InboundOptions {
+                forward_url: self.validate_forward_url(tenant, &forward_url)?,
+                previous_secret: None,
+                generic: generic_settings.map(generic::parse_settings).transpose()?,
+            };
             let provider = Provider::ALL.into_iter().find(|candidate| candidate.as_str() == provider);
-            let provider =
-                provider.ok_or_else(|| InvalidField::new("provider", "must be twilio, telnyx or bandwidth"))?;
+            let provider = provider
+                .ok_or_else(|| InvalidField::new("provider", "must be twilio, telnyx, bandwidth or generic"))?;
             let scope = suppress::format_scope(&suppress::parse_scope(&scope)?);
             Direction::Inbound(Inbound { provider, url: providers::validate_url(provider, url)?, scope, options })
         };
@@ -169,6 +185,9 @@ impl Webhooks {
             let secret;
             (secret, generated) = self.encrypt_secret(webhook.id, &webhook.direction, &request.secret)?;
             previous = Some((std::mem::replace(&mut webhook.secret, secret), now_ms() + u64::from(overlap_s) * 1_000));
+        } else if !request.secret.is_empty() {
+            // The router's key may have been rotated since.
+            (webhook.secret, _) = self.encrypt_secret(webhook.id, &webhook.direction, &request.secret)?;
         }
         match &mut webhook.direction {
             Direction::Inbound(inbound) => {
@@ -179,7 +198,13 @@ impl Webhooks {
                     inbound.options.previous_secret = previous;
                 }
                 if let Some(url) = &request.forward_url {
-                    inbound.options.forward_url = self.validate_forward_url(url)?;
+                    let url = self.validate_forward_url(tenant, url)?;
+                    if providers::sends_secret(inbound) && !url.is_empty() && url != inbound.options.forward_url {
+                        require_for_new_url("secret", !request.secret.is_empty())?;
+                        // Requests with the previous secret would be forwarded too, and disclose it.
+                        inbound.options.previous_secret = None;
+                    }
+                    inbound.options.forward_url = url;
                 }
                 if !request.url.is_empty() {
                     inbound.url = providers::validate_url(inbound.provider, request.url)?;
@@ -194,7 +219,18 @@ impl Webhooks {
                     outbound.options.is_cloud_events = is_cloud_events(&request.content_type)?;
                 }
                 if !request.url.is_empty() {
-                    outbound.url = self.validate_outbound_url(&request.url, &outbound.options)?;
+                    let url = self.validate_outbound_url(tenant, &request.url, &outbound.options)?;
+                    if url != outbound.url {
+                        require_for_new_url(
+                            "secret",
+                            outbound.options.vicidial.is_none() || !request.secret.is_empty(),
+                        )?;
+                        require_for_new_url(
+                            "headers",
+                            outbound.options.headers.is_none() || !request.headers.is_empty(),
+                        )?;
+                    }
+                    outbound.url = url;
                 }
                 outbound.previous_secret =
                     previous.or(outbound.previous_secret.take()).filter(|_| outbound.options.vicidial.is_none());
@@ -283,16 +319,10 @@ impl Webhooks {
         webhook: Webhook,
         secret: String,
     ) -> Result<v1::CreatedWebhook, Error> {
-        if webhook.has_options() {
-            // Options need feature level 5, because meta voters running an older release would drop them. A new cluster
-            // reaches that level shortly after it starts.
-            if !self.cluster.wait_for_level(LEVEL_5).await {
-                return Err(CatalogRejection::LevelTooLow {
-                    current: self.cluster.snapshot().catalog.level,
-                    needed: LEVEL_5,
-                }
-                .into());
-            }
+        // A new cluster reaches its feature level shortly after it starts.
+        let needed = webhook.needed_level();
+        if !self.cluster.wait_for_level(needed).await {
+            return Err(CatalogRejection::LevelTooLow { current: self.cluster.snapshot().catalog.level, needed }.into());
         }
         self.cluster.wait_for_level(dnc_core::feed::EVENTS_LEVEL).await;
         let change = Change::SetWebhook { tenant, name: name.clone(), webhook: Box::new(webhook.clone()) };
@@ -304,8 +334,13 @@ impl Webhooks {
         Ok(v1::CreatedWebhook { webhook: Some(webhook), secret })
     }
 
-    fn validate_outbound_url(&self, url: &str, options: &OutboundOptions) -> Result<String, InvalidField> {
-        let url = self.targets.parse_url(url)?;
+    fn validate_outbound_url(
+        &self,
+        tenant: TenantId,
+        url: &str,
+        options: &OutboundOptions,
+    ) -> Result<String, InvalidField> {
+        let url = self.targets(tenant).parse_url(url)?;
         // VICIdial's own examples have the password there, and URLs are not stored encrypted.
         if options.vicidial.is_some() && url.query().is_some() {
             return Err(InvalidField::new(
@@ -316,11 +351,11 @@ impl Webhooks {
         Ok(url.into())
     }
 
-    fn validate_forward_url(&self, url: &str) -> Result<String, InvalidField> {
+    fn validate_forward_url(&self, tenant: TenantId, url: &str) -> Result<String, InvalidField> {
         if url.is_empty() {
             return Ok(String::new());
         }
-        let mut url = self.targets.parse_url_field("forward_url", url)?;
+        let mut url = self.targets(tenant).parse_url_field("forward_url", url)?;
         url.set_fragment(None);
         Ok(url.into())
     }

@@ -3,11 +3,12 @@
 //!
 //! [`manage`] stores webhooks in the catalog. One router at a time runs [`dispatch`], which starts a [`deliver`] task
 //! for each outbound webhook, and [`target`] restricts the addresses that it may reach. [`inbound`] handles requests
-//! from SMS [`providers`], and [`replies`] classifies their text.
+//! from SMS [`providers`] and [`generic`] senders, and [`replies`] classifies texts.
 
 mod activity;
 mod deliver;
 mod dispatch;
+mod generic;
 mod inbound;
 mod manage;
 mod providers;
@@ -20,14 +21,16 @@ mod status;
 mod target;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod vicidial;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::lease::VersionWatch;
 use dnc_cluster::shares::FairSemaphore;
-use dnc_core::ids::RequestId;
+use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::webhook::EventFilter;
 use dnc_keyring::secrets::{SecretOwner, Secrets};
 use dnc_optouts::suppress::Suppressions;
@@ -37,6 +40,7 @@ use self::activity::ActivityBuffer;
 pub use self::inbound::InboundResponse;
 pub use self::providers::InboundRequest;
 use self::target::TargetClients;
+use self::turns::Turns;
 use crate::Events;
 
 /// The limit on authenticated inbound requests in progress, shared fairly among tenants. It is separate from other
@@ -52,7 +56,10 @@ pub struct Webhooks {
     events: Events,
     suppressions: Suppressions,
     secrets: Secrets,
-    targets: Arc<TargetClients>,
+    shared_targets: Arc<TargetClients>,
+    /// By name, for the tenants that have private networks of their own.
+    tenant_targets: Arc<BTreeMap<String, TargetClients>>,
+    turns: Arc<Turns>,
     inbound_slots: Arc<FairSemaphore>,
     forwarding_slots: Arc<FairSemaphore>,
     activity: Arc<ActivityBuffer>,
@@ -70,14 +77,20 @@ impl Webhooks {
     /// Creates a service that delivers `events` and records inbound opt-outs in `suppressions`. Both require
     /// [`Self::with_secrets`].
     pub fn new(events: Events, suppressions: Suppressions) -> Webhooks {
-        let targets = Arc::new(TargetClients::new(&events.options.private_targets));
+        let shared = &events.options.private_targets;
+        let shared_targets = Arc::new(TargetClients::new(shared));
+        let clients =
+            |(name, own): (&String, &Vec<_>)| (name.clone(), TargetClients::new(&[shared.as_slice(), own].concat()));
+        let tenant_targets = Arc::new(events.options.tenant_targets.iter().map(clients).collect());
         let (cluster, inbound_slots) = (events.hub.cluster.clone(), FairSemaphore::new(MAX_INBOUND));
         Webhooks {
             cluster,
             events,
             suppressions,
             secrets: Secrets::default(),
-            targets,
+            shared_targets,
+            tenant_targets,
+            turns: Arc::default(),
             inbound_slots,
             forwarding_slots: FairSemaphore::new(MAX_FORWARDING),
             activity: Arc::default(),
@@ -88,6 +101,13 @@ impl Webhooks {
     /// Sets the keys that encrypt and decrypt webhook secrets.
     pub fn with_secrets(self, secrets: Secrets) -> Webhooks {
         Webhooks { secrets, ..self }
+    }
+
+    /// The clients for the addresses that a tenant's webhooks may reach.
+    fn targets(&self, tenant: TenantId) -> &TargetClients {
+        let snapshot = self.cluster.snapshot();
+        let own = snapshot.catalog.tenants.get(&tenant).and_then(|tenant| self.tenant_targets.get(&tenant.name));
+        own.unwrap_or(&self.shared_targets)
     }
 }
 

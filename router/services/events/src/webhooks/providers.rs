@@ -12,6 +12,8 @@ use reqwest::Url;
 use ring::{hmac, signature};
 use serde_json::Value;
 
+use super::generic;
+
 /// The allowed difference between Telnyx's signed timestamp and the local time.
 const MAX_CLOCK_SKEW_S: u64 = 300;
 const TWILIO_SIGNATURE: &str = "x-twilio-signature";
@@ -52,7 +54,7 @@ pub fn validate_url(provider: Provider, configured: String) -> Result<String, In
         Provider::Twilio if !is_url => {
             Err(InvalidField::new("url", "must be the webhook URL exactly as configured in Twilio"))
         }
-        Provider::Telnyx | Provider::Bandwidth if !configured.is_empty() => {
+        Provider::Telnyx | Provider::Bandwidth | Provider::Generic if !configured.is_empty() => {
             Err(InvalidField::new("url", "must be omitted for this provider"))
         }
         _ => Ok(configured),
@@ -72,12 +74,19 @@ pub fn check_secret(provider: Provider, secret: &str) -> Result<(), InvalidField
             secret.split_once(':').is_some_and(|(_, password)| !password.is_empty()),
             "user:password, as configured in Bandwidth",
         ),
+        Provider::Generic => (secret.len() >= generic::MIN_SECRET_BYTES, "at least 16 characters"),
     };
     if is_valid && secret.len() <= 1_024 {
         Ok(())
     } else {
         Err(InvalidField::new("secret", format!("must be {expected}")))
     }
+}
+
+/// Whether the sender's requests contain the secret itself, so that forwarding them discloses it.
+pub fn sends_secret(inbound: &Inbound) -> bool {
+    inbound.provider == Provider::Bandwidth
+        || inbound.options.generic.as_ref().is_some_and(|sender| sender.signature_header.is_empty())
 }
 
 /// Returns the URL as configured, without its port and with an explicit port, because Twilio may sign either form.
@@ -141,10 +150,15 @@ fn string_or_empty(value: &Value) -> String {
 
 // === impl InboundRequest ===
 
-impl InboundRequest<'_> {
+impl<'a> InboundRequest<'a> {
+    /// A header's value, or an empty string.
+    pub(super) fn header(self, name: &str) -> &'a str {
+        self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+    }
+
     /// Whether the request's signature or credentials match `secret`.
     pub(super) fn is_signed(self, inbound: &Inbound, secret: &str, now_s: u64) -> bool {
-        let header = |name| self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let header = |name| self.header(name);
         let decoded = |text: &str| STANDARD.decode(text).unwrap_or_default();
         match inbound.provider {
             Provider::Twilio => {
@@ -162,11 +176,14 @@ impl InboundRequest<'_> {
             Provider::Bandwidth => header("authorization").split_once(' ').is_some_and(|(scheme, provided)| {
                 scheme.eq_ignore_ascii_case("basic") && constant_time_eq(&decoded(provided), secret.as_bytes())
             }),
+            Provider::Generic => {
+                inbound.options.generic.as_ref().is_some_and(|sender| generic::is_authentic(self, sender, secret))
+            }
         }
     }
 
     fn twilio_signature(self, url: &str, secret: &str) -> hmac::Tag {
-        let settings = self.headers.get(TWILIO_SETTINGS).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let settings = self.header(TWILIO_SETTINGS);
         let is_sha256 = settings.split(',').any(|part| part.trim().eq_ignore_ascii_case("algorithm=HMAC_SHA256"));
         let algorithm = if is_sha256 { hmac::HMAC_SHA256 } else { hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY };
         let fields: BTreeSet<_> = form_urlencoded::parse(self.body).collect();
@@ -177,14 +194,20 @@ impl InboundRequest<'_> {
 
     /// Builds the headers for forwarding to `url`, so that the receiver can verify the request as if it came from the
     /// provider.
-    pub(super) fn forwarded_headers(self, provider: Provider, url: &str, secret: &str) -> HeaderMap {
-        let names: &[&'static str] = match provider {
+    pub(super) fn forwarded_headers(self, inbound: &Inbound, url: &str, secret: &str) -> HeaderMap {
+        let provider = inbound.provider;
+        let signature_header = inbound.options.generic.as_ref().map_or("", |sender| &sender.signature_header);
+        let names: &[&str] = match provider {
             Provider::Twilio => &["content-type", TWILIO_SETTINGS, "i-twilio-idempotency-token"],
             Provider::Telnyx => &["content-type", "telnyx-timestamp", "telnyx-signature-ed25519"],
             Provider::Bandwidth => &["content-type", "authorization"],
+            Provider::Generic if signature_header.is_empty() => {
+                &["content-type", "authorization", generic::SECRET_HEADER]
+            }
+            Provider::Generic => &["content-type", signature_header],
         };
         let copied =
-            names.iter().filter_map(|name| Some((HeaderName::from_static(name), self.headers.get(*name)?.clone())));
+            names.iter().filter_map(|name| Some((HeaderName::try_from(*name).ok()?, self.headers.get(*name)?.clone())));
         let mut headers: HeaderMap = copied.collect();
         let signature = || HeaderValue::try_from(STANDARD.encode(self.twilio_signature(url, secret))).ok();
         headers.extend(
@@ -256,6 +279,7 @@ impl InboundRequest<'_> {
                 };
                 Ok(received.map(|event| parse(&event["message"])).collect())
             }
+            Provider::Generic => Err(invalid()),
         }
     }
 }

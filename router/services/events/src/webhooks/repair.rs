@@ -143,7 +143,7 @@ impl Webhooks {
         let number = outbound.options.vicidial.as_ref().and_then(|_| PhoneNumber::from_u64(vicidial::TEST_NUMBER).ok());
         let event = Event::now(EventKind::Control("dnc.webhook.test"), Severity::Low, json!({ "webhook": name }));
         let message = Message { event: Event { number, ..event }, source, cursor: String::new() };
-        Ok(self.send(&webhook, outbound, &message.into()).await.0.into())
+        Ok(self.send(tenant, &webhook, outbound, &message.into()).await.0.into())
     }
 
     /// Saves the changed options with a new edition (resource version), which makes the delivering router restart the

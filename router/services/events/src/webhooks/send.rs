@@ -105,7 +105,7 @@ impl Webhooks {
         match self.is_outdated(tenant, outbound, event).await {
             Ok(true) => (None, Ok(())),
             Ok(false) => {
-                let (attempt, result) = self.send(webhook, outbound, event).await;
+                let (attempt, result) = self.send(tenant, webhook, outbound, event).await;
                 (Some(attempt), result)
             }
             Err(reason) => (None, Err(DeliveryFailure { reason, ..DeliveryFailure::default() })),
@@ -115,12 +115,13 @@ impl Webhooks {
     /// Makes one delivery attempt, and returns its log entry and result.
     pub(super) async fn send(
         &self,
+        tenant: TenantId,
         webhook: &Webhook,
         outbound: &Outbound,
         event: &OutgoingEvent,
     ) -> (Attempt, DeliveryResult) {
         let (at_ms, started) = (now_ms(), Instant::now());
-        let (status, result) = match self.post(webhook, outbound, event).await {
+        let (status, result) = match self.post(tenant, webhook, outbound, event).await {
             Ok(response) => response,
             Err(reason) => (
                 0,
@@ -145,11 +146,12 @@ impl Webhooks {
     /// Returns the response's status, and whether the target has accepted the event.
     async fn post(
         &self,
+        tenant: TenantId,
         webhook: &Webhook,
         outbound: &Outbound,
         event: &OutgoingEvent,
     ) -> Result<(u16, DeliveryResult), String> {
-        let mut request = self.targets.post(&outbound.url)?;
+        let mut request = self.targets(tenant).post(&outbound.url)?;
         if let Some((_, encrypted)) = &outbound.options.headers {
             let json = self
                 .secrets

@@ -58,6 +58,7 @@ impl WebhookStatuses {
             url: inbound.url.clone(),
             scope: inbound.scope.clone(),
             forward_url: inbound.options.forward_url.clone(),
+            generic: inbound.options.generic.as_ref().map(super::generic::settings_to_proto),
             last_message_at: time_unless_zero(message_ms),
             last_message_outcome,
             last_refusal_at: time_unless_zero(rejection_ms),

@@ -17,7 +17,7 @@ use reqwest::{Client, RequestBuilder, Url, redirect};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_URL_BYTES: usize = 1_024;
 const NOT_ALLOWED: &str = "must be an https:// URL with a public address, unless its network is listed in the router \
-    setting events.private_targets";
+    setting events.private_targets, or for this tenant in events.tenant_targets";
 
 /// Ranges that are not globally reachable according to IANA's special-purpose registries, plus IPv6 ranges that tunnel
 /// to IPv4.

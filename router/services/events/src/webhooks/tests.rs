@@ -135,7 +135,11 @@ fn a_forwarded_twilio_request_is_signed_for_its_new_url_with_the_same_algorithm(
     for settings in ["", "key=k,algorithm=HMAC_SHA256"] {
         let (body, url) = (b"Body=hi".as_slice(), "https://crm.example/sms");
         let original = headers(&[("x-twilio-webhooks-signature-settings", settings)]);
-        let headers = InboundRequest { headers: &original, body }.forwarded_headers(Provider::Twilio, url, "token");
+        let headers = InboundRequest { headers: &original, body }.forwarded_headers(
+            &inbound_config(Provider::Twilio, ""),
+            url,
+            "token",
+        );
         let signature = STANDARD.decode(&headers["x-twilio-signature"]).expect("base64");
         assert_eq!(signature.len(), if settings.is_empty() { 20 } else { 32 });
         let is_signed = |url| {
@@ -244,4 +248,46 @@ async fn restored_webhook_is_paused_and_rotation_signs_with_both_secrets() {
         header("webhook-signature") == signed && body.contains("+12015550000") && body.contains(header("webhook-id")),
         "{body}"
     );
+}
+
+#[tokio::test]
+async fn new_url_needs_the_credentials_that_would_be_sent_there() {
+    let webhooks = loopback_webhooks(&FakeCluster::at_latest_level());
+    let (old, new) = (String::from("http://127.0.0.1:1/old"), String::from("http://127.0.0.1:1/new"));
+    let token = std::collections::HashMap::from([("authorization".to_owned(), "Bearer hush".to_owned())]);
+    for (name, vicidial, secret, headers) in
+        [("dialer", Some(v1::VicidialSettings::default()), "user:hush", Default::default()), ("crm", None, "", token)]
+    {
+        let (name, secret, url) = (name.to_owned(), secret.to_owned(), old.clone());
+        let again = v1::UpdateWebhookRequest {
+            name: name.clone(),
+            url: new.clone(),
+            secret: secret.clone(),
+            headers: headers.clone(),
+            ..Default::default()
+        };
+        let bare = |url: &str| v1::UpdateWebhookRequest { name: name.clone(), url: url.into(), ..Default::default() };
+        let request =
+            v1::CreateWebhookRequest { name: name.clone(), url, vicidial, secret, headers, ..Default::default() };
+        webhooks.create(DEFAULT_TENANT_ID, request).await.expect("created");
+        webhooks.update(DEFAULT_TENANT_ID, bare(&old)).await.expect("the same URL");
+        assert!(
+            webhooks
+                .update(DEFAULT_TENANT_ID, bare(&new))
+                .await
+                .is_err_and(|error| error.to_string().contains("again"))
+        );
+        webhooks.update(DEFAULT_TENANT_ID, again).await.expect("updated");
+    }
+}
+
+#[tokio::test]
+async fn private_network_of_one_tenant_is_closed_to_the_others() {
+    for (owner, is_allowed) in [("default", true), ("acme", false)] {
+        let fake = FakeCluster::at_latest_level();
+        let tenant_targets = [(owner.into(), vec!["10.1.0.0/16".parse().expect("a network")])].into();
+        let events = events(&fake, &EventOptions { tenant_targets, ..EventOptions::default() });
+        let webhooks = Webhooks::new(events, Suppressions::new(fake.shared(), Duration::from_secs(1)));
+        assert_eq!(webhooks.targets(DEFAULT_TENANT_ID).parse_url("http://10.1.2.3/").is_ok(), is_allowed);
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use dnc_core::block::{Block, BlockId, BlockSetBuilder, TooManyBlocksError};
-use dnc_files::{Changes, Entry, FileSummary, Latest, ListKind, Rejects, SinkError, TooManyChanges};
+use dnc_files::{Cancelable, Changes, Entry, FileSummary, Latest, ListKind, Rejects, SinkError, TooManyChanges};
 use dnc_proto::v1;
 
 use super::Progress;
@@ -60,11 +60,6 @@ pub struct ParsedFile {
     pub lists: Vec<FileSummary>,
 }
 
-/// Aborts the parser when the import is canceled.
-#[derive(Debug, thiserror::Error)]
-#[error("the import was aborted")]
-struct AbortedError;
-
 /// Tells the thread to stop when the future that waits for it is dropped.
 struct StopOnDrop(Arc<AtomicBool>);
 
@@ -112,9 +107,10 @@ fn read_all(
         rejects: Rejects::default(),
     };
     let mut bytes_read = 0;
-    for mut file in files {
+    for file in files {
+        let reader = || Cancelable::new(&file.file, || stop.load(Ordering::Relaxed));
         if config.preview && lists.previews.len() < messages::MAX_PREVIEWS {
-            let preview = dnc_files::preview(&file.name, &mut file.file, &config.options, messages::PREVIEW_ROWS)?;
+            let preview = dnc_files::preview(&file.name, reader(), &config.options, messages::PREVIEW_ROWS)?;
             let remaining = messages::MAX_PREVIEWS - lists.previews.len();
             lists.previews.extend(preview.files.iter().take(remaining).map(messages::preview));
         }
@@ -124,12 +120,8 @@ fn read_all(
         };
         let mut numbers = lists.processed;
         let mut sink = |entry| -> Result<(), SinkError> {
-            // Report progress and check for cancellation only periodically.
             if numbers.is_multiple_of(65_536) {
                 progress.set_numbers(numbers);
-                if stop.load(Ordering::Relaxed) {
-                    return Err(AbortedError.into());
-                }
             }
             numbers += 1;
             match entry {
@@ -139,8 +131,8 @@ fn read_all(
             Ok(())
         };
         let mut on_progress = |position: u64| progress.set_done(bytes_read + position);
-        let summary = dnc_files::read(&file.name, &mut file.file, &options, &mut sink, &mut on_progress)
-            .map_err(classify_error)?;
+        let summary =
+            dnc_files::read(&file.name, reader(), &options, &mut sink, &mut on_progress).map_err(classify_error)?;
         if *kind.get_or_insert(summary.kind) != summary.kind {
             return Err(Error::MixedKinds(file.name));
         }
@@ -164,13 +156,12 @@ fn read_all(
     Ok(lists)
 }
 
-/// Distinguishes errors of this module's sink (limits, cancellation) from errors in the file.
+/// Distinguishes errors of this module's sink from errors in the file.
 fn classify_error(error: dnc_files::ListFileError) -> Error {
     match error {
         dnc_files::ListFileError::Sink(cause) if cause.is::<TooManyBlocksError>() || cause.is::<TooManyChanges>() => {
             Error::TooLarge(format!("{cause}; nothing was changed"))
         }
-        dnc_files::ListFileError::Sink(_) => Error::ClientDisconnected,
         other => Error::List(other),
     }
 }

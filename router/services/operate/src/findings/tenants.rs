@@ -29,7 +29,11 @@ pub fn all(inputs: &FindingInputs<'_>, principal: &Principal) -> Vec<Finding> {
     for tenant in inputs.catalog.tenants.values().filter(|tenant| is_visible(Some(tenant.id))) {
         findings.extend(settings_findings(inputs, tenant, principal.tenant.is_some(), &tenant_flag(tenant.id)));
     }
+    let may_list_webhooks = principal.roles().any(|role| role.permissions().contains(&Permission::Compliance));
     for (tenant, webhook) in inputs.webhooks.iter().filter(|(tenant, ..)| is_visible(Some(*tenant))) {
+        // An operator on call must see the problem, even without the right to see the webhook.
+        let name = if may_list_webhooks { webhook.name.clone() } else { "NAME".into() };
+        let webhook = &v1::Webhook { name, ..webhook.clone() };
         findings.extend(
             webhook_findings(webhook, inputs.now_ms, &tenant_flag(*tenant))
                 .into_iter()

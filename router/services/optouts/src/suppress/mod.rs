@@ -29,6 +29,7 @@ pub mod page;
 pub mod prefix;
 mod records;
 mod remove;
+pub mod repeated;
 mod scopes;
 mod search;
 mod target;

@@ -15,6 +15,9 @@ use super::{JwtOptions, TokenError};
 /// Marks a role name as cluster-wide.
 const CLUSTER_WIDE_PREFIX: &str = "whole-cluster:";
 
+/// The end of the year 9999.
+const MAX_EXPIRY_S: f64 = 253_402_300_800.0;
+
 /// The payload of a JWT.
 #[derive(Deserialize)]
 pub struct Claims {
@@ -86,7 +89,7 @@ impl Claims {
     pub fn subject(&self, options: &JwtOptions) -> String {
         [&options.subject_claim, "sub"]
             .into_iter()
-            .find_map(|name| self.find(name)?.as_str())
+            .find_map(|name| self.trusted_text(name))
             .unwrap_or("nameless")
             .to_owned()
     }
@@ -101,8 +104,28 @@ impl Claims {
         let chosen = Some(options.subject_claim.as_str()).filter(|claim| *claim != "sub");
         let mut claims = chosen.into_iter().chain(["email", "preferred_username", "upn", "name", "sub"]);
         let is_usable = |name: &&str| (1..=MAX_ID_BYTES).contains(&name.len());
-        let name = claims.find_map(|claim| self.find(claim)?.as_str().map(str::trim).filter(is_usable));
+        let name = claims.find_map(|claim| self.trusted_text(claim).map(str::trim).filter(is_usable));
         Some(name.unwrap_or("nameless").to_owned())
+    }
+
+    /// A claim's text, unless that is an email address that the provider has not verified: anyone could have typed it.
+    fn trusted_text(&self, claim: &str) -> Option<&str> {
+        self.find(claim)?.as_str().filter(|text| Some(*text) != self.unverified_email())
+    }
+
+    pub fn unverified_email(&self) -> Option<&str> {
+        let is_unverified = self.others.get("email_verified").is_some_and(|value| value == false || value == "false");
+        self.others.get("email")?.as_str().filter(|_| is_unverified)
+    }
+
+    /// Whether there is one issuer, and `exp` is in seconds. In milliseconds, the token would never expire.
+    pub fn is_well_formed(&self) -> bool {
+        self.others.get("iss").is_some_and(Value::is_string) && self.exp < MAX_EXPIRY_S
+    }
+
+    /// Whether this ID token was issued to another client, which has only added this one to its audience.
+    pub fn is_for_other_client(&self, client_id: &str) -> bool {
+        self.others.get("azp").is_some_and(|party| party != client_id)
     }
 
     /// Whether the token reports an event, such as a logout (RFC 8417). Such a token has the issuer and audience of an

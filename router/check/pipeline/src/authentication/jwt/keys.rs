@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, PublicKeyUse};
+use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyOperations, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey};
 use parking_lot::RwLock;
 use reqwest::Certificate;
@@ -229,7 +229,8 @@ impl PublicKey {
         };
         let algorithm_matches = jwk.common.key_algorithm.is_none_or(|declared| declared == algorithm.into());
         let is_signing_key = jwk.common.public_key_use.as_ref().is_none_or(|usage| *usage == PublicKeyUse::Signature);
-        let key = DecodingKey::from_jwk(&jwk).ok().filter(|_| algorithm_matches && is_signing_key)?;
+        let verifies = jwk.common.key_operations.as_ref().is_none_or(|all| all.contains(&KeyOperations::Verify));
+        let key = DecodingKey::from_jwk(&jwk).ok().filter(|_| algorithm_matches && is_signing_key && verifies)?;
         Some(Self { id: jwk.common.key_id, algorithm, key, material: jwk.algorithm })
     }
 }

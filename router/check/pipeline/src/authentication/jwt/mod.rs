@@ -95,7 +95,7 @@ pub struct Token {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// The credential is not a JWT, or lacks a required claim.
-    #[error("invalid token: expected a JWT that is signed with RS256 or ES256 and has an `exp` claim")]
+    #[error("invalid token: expected a JWT that is signed with RS256 or ES256 and has an `exp` claim in seconds")]
     Malformed,
     /// This router has not loaded the signing keys or the catalog yet.
     #[error("this router has not loaded the token signing keys (JWKS) yet; retry shortly")]
@@ -201,14 +201,14 @@ impl TokenVerifier {
         credential.contains(&b'.')
     }
 
-    /// Verifies a token's signature and claims.
-    pub fn verify(&self, token: &[u8], now_ms: u64) -> Result<Token, TokenError> {
+    /// Verifies a token's signature, issuer, audience and validity period. Also returns its key.
+    fn verify_for(&self, audience: &str, token: &[u8], now_ms: u64) -> Result<(Claims, Arc<PublicKey>), TokenError> {
         let header = decode_header(token).map_err(|_| TokenError::Malformed)?;
         let key = self.keys.find(header.kid.as_deref())?;
         // The algorithm comes from the key, never from the token's header.
         let mut validation = Validation::new(key.algorithm);
         validation.set_issuer(&[&self.options.issuer]);
-        validation.set_audience(&[&self.options.audience]);
+        validation.set_audience(&[audience]);
         validation.set_required_spec_claims(&["iss", "aud"]);
         // Expiry is validated below, against the cluster's clock.
         validation.validate_exp = false;
@@ -218,16 +218,25 @@ impl TokenVerifier {
             _ => TokenError::Malformed,
         })?;
         let claims = claims.claims;
+        if !claims.is_well_formed() {
+            return Err(TokenError::Malformed);
+        }
         if claims.is_event() || header.typ.is_some_and(|kind| kind.to_ascii_lowercase().ends_with("logout+jwt")) {
             return Err(TokenError::SecurityEvent);
         }
-        let expires_ms = claims.expires_ms().saturating_add(LEEWAY_MS);
-        if expires_ms <= now_ms {
+        if claims.expires_ms().saturating_add(LEEWAY_MS) <= now_ms {
             return Err(TokenError::Expired);
         }
         if claims.not_before_ms() > now_ms.saturating_add(LEEWAY_MS) {
             return Err(TokenError::NotYetValid);
         }
+        Ok((claims, key))
+    }
+
+    /// Verifies a token's signature and claims.
+    pub fn verify(&self, token: &[u8], now_ms: u64) -> Result<Token, TokenError> {
+        let (claims, key) = self.verify_for(&self.options.audience, token, now_ms)?;
+        let expires_ms = claims.expires_ms().saturating_add(LEEWAY_MS);
         let (roles, tenants) = claims.roles_and_tenants(&self.options)?;
         let (&role, other_roles) = roles.split_first().ok_or(TokenError::NoRole)?;
         let (subject, signed_by) = (claims.subject(&self.options), Arc::downgrade(&key));

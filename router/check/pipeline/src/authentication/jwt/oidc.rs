@@ -19,7 +19,7 @@ use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
 
 use super::keys::{error_chain, https_client, read_body};
-use super::{TokenError, TokenVerifier};
+use super::{Claims, Token, TokenError, TokenVerifier};
 
 /// How long the provider's metadata is reused.
 const METADATA_TTL: Duration = Duration::from_secs(300);
@@ -88,6 +88,13 @@ pub enum SignInError {
     /// The provider's tokens are not valid here.
     #[error("the identity provider signed you in, but {0}")]
     Token(TokenError),
+    #[error("the identity provider's ID token is not valid for jwt.client_id: {0}")]
+    IdToken(TokenError),
+    /// Changes would be recorded under that address.
+    #[error("the identity provider has not verified your email address; verify it, and sign in again")]
+    UnverifiedEmail,
+    #[error("code_verifier must have 43 to 128 characters")]
+    InvalidVerifier,
     /// Too many requests to the provider are in flight.
     #[error("too many sign-ins are in progress; retry shortly")]
     Busy,
@@ -140,6 +147,10 @@ impl OidcClient<'_> {
     /// Exchanges a code or a refresh token for tokens.
     pub async fn exchange(&self, grant: Grant<'_>) -> Result<Credentials, SignInError> {
         let fields = match grant {
+            // RFC 7636, section 4.1. Some providers take an empty verifier for a request without PKCE.
+            Grant::Code { verifier, .. } if !(43..=128).contains(&verifier.len()) => {
+                return Err(SignInError::InvalidVerifier);
+            }
             Grant::Code { code, verifier, redirect_uri } => vec![
                 ("grant_type", "authorization_code"),
                 ("code", code),
@@ -152,7 +163,7 @@ impl OidcClient<'_> {
         let response = self.post(&metadata, &metadata.token_endpoint, fields).await?;
         let response =
             serde_json::from_slice(&response).map_err(|_| provider_error("its token response is malformed"))?;
-        self.select_token(response, now_ms()).map_err(SignInError::Token)
+        self.select_token(response, now_ms())
     }
 
     /// Revokes a refresh token (RFC 7009), if the provider supports that.
@@ -163,13 +174,18 @@ impl OidcClient<'_> {
         self.post(&metadata, endpoint, fields).await.map(drop)
     }
 
-    /// Uses the access token. If that is opaque or for another API, uses the ID token, which is accepted only if
-    /// `audience` is the client ID.
-    fn select_token(&self, response: TokenResponse, now_ms: u64) -> Result<Credentials, TokenError> {
-        let TokenResponse { access_token, refresh_token, id_token } = response;
-        let verify =
-            |text: &String| self.0.verify(text.as_bytes(), now_ms).map(|token| (text.clone(), token.expires_ms));
-        let (token, expires_ms) = match (verify(&access_token), &id_token) {
+    /// Validates the ID token (OpenID Connect Core, section 3.1.3.7), and uses the access token. If that is opaque or
+    /// for another API, uses the ID token, which is accepted only if `audience` is the client ID.
+    fn select_token(&self, response: TokenResponse, now_ms: u64) -> Result<Credentials, SignInError> {
+        let (TokenResponse { access_token, refresh_token, id_token }, client_id) =
+            (response, &self.0.options.client_id);
+        let identity = id_token.as_ref().map(|text| match self.0.verify_for(client_id, text.as_bytes(), now_ms)? {
+            (claims, _) if claims.is_for_other_client(client_id) => Err(TokenError::WrongIssuerOrAudience),
+            (claims, _) => Ok(claims),
+        });
+        let identity = identity.transpose().map_err(SignInError::IdToken)?;
+        let verify = |text: &String| self.0.verify(text.as_bytes(), now_ms).map(|token| (text.clone(), token));
+        let verified = match (verify(&access_token), &id_token) {
             (
                 Err(
                     TokenError::Malformed
@@ -178,9 +194,14 @@ impl OidcClient<'_> {
                     | TokenError::UnknownSigner,
                 ),
                 Some(id_token),
-            ) => verify(id_token)?,
-            (result, _) => result?,
+            ) => verify(id_token),
+            (result, _) => result,
         };
+        let (token, Token { user, expires_ms, .. }) = verified.map_err(SignInError::Token)?;
+        // An access token can have the address without saying that it is unverified.
+        if user.is_some() && identity.as_ref().and_then(Claims::unverified_email) == user.as_deref() {
+            return Err(SignInError::UnverifiedEmail);
+        }
         let expires_in_s = expires_ms.saturating_sub(now_ms + super::LEEWAY_MS) / 1_000;
         Ok(Credentials { token, expires_in_s, refresh_token, id_token })
     }
@@ -288,11 +309,11 @@ fn provider_error(reason: impl Into<String>) -> SignInError {
 impl Failure for SignInError {
     fn kind(&self) -> FailureKind {
         match self {
-            Self::Provider(_) | Self::Token(TokenError::NotReady | TokenError::UnknownSigner) => {
-                FailureKind::Unavailable
-            }
-            Self::Rejected(_) => FailureKind::Invalid,
-            Self::Token(_) => FailureKind::Forbidden,
+            Self::Provider(_)
+            | Self::Token(TokenError::NotReady | TokenError::UnknownSigner)
+            | Self::IdToken(TokenError::NotReady | TokenError::UnknownSigner) => FailureKind::Unavailable,
+            Self::Rejected(_) | Self::InvalidVerifier => FailureKind::Invalid,
+            Self::Token(_) | Self::IdToken(_) | Self::UnverifiedEmail => FailureKind::Forbidden,
             Self::Busy => FailureKind::Exhausted,
         }
     }
@@ -306,8 +327,9 @@ impl Diagnose for SignInError {
     fn reason(&self) -> Reason {
         match self {
             Self::Provider(..) => reason!("identity_provider_unavailable"),
-            Self::Rejected(..) => reason!("sign_in_rejected"),
-            Self::Token(..) => reason!("invalid_token"),
+            Self::Rejected(..) | Self::InvalidVerifier => reason!("sign_in_rejected"),
+            Self::Token(..) | Self::IdToken(..) => reason!("invalid_token"),
+            Self::UnverifiedEmail => reason!("email_not_verified"),
             Self::Busy => reason!("rate_limited"),
         }
     }
@@ -320,27 +342,59 @@ mod tests {
     use super::super::testing::{self, Signer};
     use super::*;
 
+    /// Returns the selected token and its user, for a router with the audience `dnc` and this client ID.
+    fn select(signer: &Signer, client_id: &str, tokens: [&str; 2]) -> Result<(String, Option<String>), SignInError> {
+        let mut verifier = testing::verifier(&[signer]);
+        verifier.options.client_id = client_id.into();
+        let [access_token, id_token] = tokens.map(String::from);
+        let response = TokenResponse { access_token, refresh_token: None, id_token: Some(id_token) };
+        let Credentials { token, expires_in_s, .. } = OidcClient(&verifier).select_token(response, 1_000_000)?;
+        assert_eq!(expires_in_s, 300);
+        Ok((token.clone(), verifier.verify(token.as_bytes(), 1_000_000).expect("a valid token").user))
+    }
+
+    fn sign(signer: &Signer, audience: &str, others: serde_json::Value) -> String {
+        let mut claims = json!({"iss": "login", "aud": audience, "sub": "u1", "exp": 1_300, "dnc_role": "reader"});
+        claims.as_object_mut().expect("an object").extend(others.as_object().expect("an object").clone());
+        signer.sign(&claims)
+    }
+
     #[test]
     fn uses_id_token_only_if_access_token_is_not_for_this_api() {
         let signer = Signer::with_key_id("a");
-        let verifier = testing::verifier(&[&signer]);
-        let sign = |aud, role| signer.sign(&json!({"iss": "login", "aud": aud, "exp": 1_300, "dnc_role": role}));
-        let select = |access_token: &str, id_token: &str| {
-            let response = TokenResponse {
-                access_token: access_token.into(),
-                refresh_token: None,
-                id_token: Some(id_token.into()),
-            };
-            OidcClient(&verifier)
-                .select_token(response, 1_000_000)
-                .map(|credentials| (credentials.token, credentials.expires_in_s))
-        };
+        let sign = |audience, role| sign(&signer, audience, json!({"dnc_role": role}));
+        let select = |client_id, tokens: [&str; 2]| select(&signer, client_id, tokens).map(|(token, _)| token);
         let (reader, admin) = (sign("dnc", "reader"), sign("dnc", "admin"));
-        assert_eq!(select(&reader, &admin), Ok((reader.clone(), 300)));
-        assert_eq!(select("opaque", &reader), Ok((reader.clone(), 300)));
-        assert_eq!(select(&sign("mail", "admin"), &reader), Ok((reader, 300)));
-        assert_eq!(select(&sign("dnc", "guest"), &admin), Err(TokenError::NoRole));
-        assert_eq!(select("opaque", &sign("console", "admin")), Err(TokenError::WrongIssuerOrAudience));
+        for tokens in [[reader.as_str(), &admin], ["opaque", &reader], [&sign("mail", "admin"), &reader]] {
+            assert_eq!(select("dnc", tokens).expect("signed in"), reader);
+        }
+        assert!(matches!(select("dnc", [&sign("dnc", "guest"), &admin]), Err(SignInError::Token(TokenError::NoRole))));
+        let result = select("console", ["opaque", &sign("console", "admin")]);
+        assert!(matches!(result, Err(SignInError::Token(TokenError::WrongIssuerOrAudience))));
+    }
+
+    #[test]
+    fn invalid_id_token_fails_the_sign_in_despite_a_valid_access_token() {
+        let signer = Signer::with_key_id("a");
+        let access = sign(&signer, "dnc", json!({}));
+        assert!(select(&signer, "console", [&access, &sign(&signer, "console", json!({"azp": "console"}))]).is_ok());
+        let invalid = [json!({"azp": "other"}), json!({"exp": 5}), json!({"exp": 1.8e12}), json!({"iss": ["login"]})];
+        let invalid = invalid.map(|others| sign(&signer, "console", others));
+        let forged = sign(&Signer::with_key_id("a"), "console", json!({}));
+        for id_token in invalid.into_iter().chain(["not.a.token".into(), access.clone(), forged]) {
+            assert!(matches!(select(&signer, "console", [&access, &id_token]), Err(SignInError::IdToken(_))));
+        }
+    }
+
+    #[test]
+    fn unverified_email_never_names_the_user() {
+        let signer = Signer::with_key_id("a");
+        let token = |verified| sign(&signer, "dnc", json!({"email": "a@example.com", "email_verified": verified}));
+        let user = |tokens: [&str; 2]| select(&signer, "dnc", tokens).map(|(_, user)| user.expect("a user"));
+        let [verified, unverified, silent] = [Some(true), Some(false), None].map(token);
+        assert_eq!(user([&verified, &verified]).expect("signed in"), "a@example.com");
+        assert_eq!(user([&unverified, &unverified]).expect("signed in"), "u1");
+        assert!(matches!(user([&silent, &unverified]), Err(SignInError::UnverifiedEmail)));
     }
 
     #[test]

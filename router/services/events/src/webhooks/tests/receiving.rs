@@ -60,3 +60,68 @@ async fn missing_secret_key_is_a_retryable_error() {
     let error = send_reply(&webhooks, "user:old", 1, "STOP").await.expect_err("not verified");
     assert_eq!(error.kind(), FailureKind::Unavailable, "{error}");
 }
+
+const CRM_SECRET: &str = "0123456789abcdef";
+
+async fn with_generic(signature_header: &str) -> Webhooks {
+    let webhooks = loopback_webhooks(&FakeCluster::at_latest_level());
+    let generic = v1::GenericSettings {
+        number_paths: vec!["phone".into()],
+        condition_path: "dnd".into(),
+        condition_values: vec!["true".into()],
+        signature_header: signature_header.into(),
+    };
+    let [name, provider, secret] = ["crm", "generic", CRM_SECRET].map(String::from);
+    let request = v1::CreateWebhookRequest { name, provider, secret, generic: Some(generic), ..Default::default() };
+    webhooks.create(DEFAULT_TENANT_ID, request).await.expect("created");
+    webhooks
+}
+
+async fn post(webhooks: &Webhooks, header: (&'static str, &str), body: &str) -> Result<(), FailureKind> {
+    let request = InboundRequest { headers: &headers(&[header]), body: body.as_bytes() };
+    webhooks.receive("default", "crm", request).await.map(drop).map_err(|error| error.kind())
+}
+
+#[tokio::test]
+async fn generic_sender_stores_each_valid_opt_out_once_and_reports_the_invalid_one() {
+    let webhooks = with_generic("").await;
+    let body = r#"[{"phone": "12", "dnd": true}, {"phone": "201-555-0100", "dnd": true}, {"phone": 2015550101, "dnd": false}]"#;
+    let basic = format!("Basic {}", STANDARD.encode(format!("any:{CRM_SECRET}")));
+    let bearer = format!("Bearer {CRM_SECRET}");
+    assert_eq!(post(&webhooks, ("authorization", "Bearer "), body).await, Err(FailureKind::Unauthenticated));
+    for header in [("x-dnc-secret", CRM_SECRET), ("authorization", &basic), ("authorization", &bearer)] {
+        assert_eq!(post(&webhooks, header, body).await, Err(FailureKind::Invalid));
+    }
+    let stored = webhooks.suppressions.search(DEFAULT_TENANT_ID, &SearchRequest::default()).await.expect("found");
+    let stored: Vec<_> = stored.suppressions.iter().map(|entry| [&entry.phone_number, &entry.origin]).collect();
+    assert_eq!(stored, [["+12015550100", "consumer"]]);
+}
+
+#[tokio::test]
+async fn generic_sender_that_signs_cannot_use_the_secret_itself() {
+    let (webhooks, body) = (with_generic("X-Signature").await, "phone=2015550100&dnd=true");
+    let tag = ring::hmac::sign(&ring::hmac::Key::new(ring::hmac::HMAC_SHA256, CRM_SECRET.as_bytes()), body.as_bytes());
+    let hex: String = tag.as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
+    for signature in [STANDARD.encode(tag), format!("sha256={hex}")] {
+        assert_eq!(post(&webhooks, ("x-signature", &signature), body).await, Ok(()));
+        assert_eq!(
+            post(&webhooks, ("x-signature", &signature), &format!("{body}&")).await,
+            Err(FailureKind::Unauthenticated)
+        );
+    }
+    assert_eq!(post(&webhooks, ("x-dnc-secret", CRM_SECRET), body).await, Err(FailureKind::Unauthenticated));
+}
+
+#[tokio::test]
+async fn new_forward_url_receives_no_secret_that_its_author_does_not_know() {
+    let webhooks = with_inbound(&FakeCluster::at_latest_level()).await;
+    let ((port, mut forwarded), name) = (start_target().await, String::from("sms"));
+    let request =
+        v1::UpdateWebhookRequest { name, forward_url: Some(format!("http://127.0.0.1:{port}/")), ..Default::default() };
+    assert!(matches!(webhooks.update(DEFAULT_TENANT_ID, request.clone()).await, Err(Error::Invalid(_))));
+    let request = v1::UpdateWebhookRequest { secret: "user:new".into(), ..request };
+    webhooks.update(DEFAULT_TENANT_ID, request).await.expect("updated");
+    assert!(send_reply(&webhooks, "user:old", 1, "hello").await.is_err() && forwarded.is_empty());
+    send_reply(&webhooks, "user:new", 1, "hello").await.expect("accepted");
+    assert!(forwarded.try_recv().is_ok());
+}
