@@ -365,3 +365,17 @@ test(
     assert.equal(await rowOf(tab, 'Opt-outs', '(303) 555-0142').count(), 0);
   },
 );
+
+test('a CRM is connected, and the numbers in its form become opt-outs', '#/rules', async (tab, cluster) => {
+  await tab.goto(`${cluster.url}/#/webhooks`);
+  await press(tab, 'Connect a CRM');
+  await answer(tab, 'Connect', { 'Fields with phone numbers, separated by commas': 'phone, mobile' });
+  await sees(tab, 'Have the CRM post to this URL');
+  const [url, header] = await tab.locator('.snippet pre').allInnerTexts();
+  const body = new FormData();
+  body.set('mobile', '303-555-0143');
+  const { status } = await fetch(url, { method: 'POST', headers: [header.split(': ')], body });
+  assert.equal(status, 204);
+  await go(tab, 'Internal DNC list');
+  await rowOf(tab, 'Opt-outs', '(303) 555-0143', 'Requested by the consumer').waitFor();
+});

@@ -165,8 +165,9 @@ if runs dnc dnc-meta dnc-node dnc-router; then fail "the install has started a s
 inside systemctl --quiet enable --now dnc
 # It listens as soon as that returns.
 dnc health --live
-printf '%s\n' 201-555-0100 201-555-0101 >"$root/srv/list.txt"
-eventually dnc import /srv/list.txt --list-date "$(date -u +%F)" --covers 201
+# Compressed, so that the service must start its child process inside the sandbox.
+printf '%s\n' 201-555-0100 201-555-0101 | gzip >"$root/srv/list.txt.gz"
+eventually dnc import /srv/list.txt.gz --list-date "$(date -u +%F)" --covers 201
 is LISTED "$listed"
 says "<title>" fetch /
 eventually says '"verdict":"CLEAR"' fetch "/api/v1/dnc/check/$clear"
@@ -248,7 +249,7 @@ caller=("${as_admin[@]}")
 single_opted_out="$opted_out"
 opted_out=+12015550124
 eventually dnc health --ca /etc/dnc/tls/ca.pem
-eventually dnc import /srv/list.txt --list-date "$(date -u +%F)" --covers 201
+eventually dnc import /srv/list.txt.gz --list-date "$(date -u +%F)" --covers 201
 eventually dnc suppress add "$opted_out" --reason "asked by phone" --added-by package-test
 echo 201,5550142 >"$root/srv/lists/$(date -u +%Y-%-m-%-d)_201_1B4E28BA-2FA1-4D3B-A3F5-EF19B5A7633B.txt"
 eventually dnc registry create partners --type partner --url file:///srv/lists

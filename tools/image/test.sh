@@ -95,7 +95,9 @@ if [ "$(of_rest)" != 401 ]; then fail "REST without a key answers $(of_rest)"; f
 if [ "$(of_rest --header "x-api-key: $(<"$DNC_KEY_FILE")")" != 200 ]; then fail "REST with a key does not answer"; fi
 
 say "a list, an opt-out"
-"$DNC" import --list-date "$(date -u +%F)" --covers 201 docs/samples/internal.csv --registry federal
+# Compressed, so that the router must start its child process in the container.
+gzip <docs/samples/internal.csv >"$work/list.csv.gz"
+"$DNC" import --list-date "$(date -u +%F)" --covers 201 "$work/list.csv.gz" --registry federal
 "$DNC" suppress add "$listed" --reason "asked by phone" --added-by image-test
 "$DNC" check "$clear"
 check_on &

@@ -331,6 +331,9 @@ pub enum ListFileError {
     /// The process that unpacks the file reached its limit on CPU time.
     #[error("{file}: unpacking it needs more than the limit of {seconds} seconds of CPU time; save it as plain CSV")]
     CpuLimit { file: String, seconds: u64 },
+    /// The process that unpacks the file could not start, or was stopped from outside. The file may be valid.
+    #[error("{file}: the process that unpacks it {cause}; send the file again")]
+    Interrupted { file: String, cause: String },
     /// More files in an archive than allowed.
     #[error("{file}: more than {max} files in the archive; split it into smaller archives")]
     TooManyFiles {

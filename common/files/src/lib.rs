@@ -88,6 +88,7 @@ pub use options::{Options, Purpose};
 pub use plain::{Cells, table, table_with_local_times};
 pub use preview::{FilePreview, Preview, preview};
 pub use read_as::ReadAs;
+pub use reasons::failure_kind;
 pub use reasons::reading_notes;
 pub use reject_table::RejectTable;
 pub use rejects::{REASON_COLUMN, Rejects};

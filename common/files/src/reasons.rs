@@ -1,5 +1,6 @@
 //! The stable codes of line and file errors, and of notes.
 
+use dnc_core::failure::FailureKind;
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 
 use super::{LineError, ListFileError};
@@ -47,6 +48,11 @@ impl Diagnose for LineError {
     }
 }
 
+/// Whether a file that failed with this code is at fault, or can be sent again.
+pub fn failure_kind(code: &str) -> FailureKind {
+    if code == "unpacking_interrupted" { FailureKind::Unavailable } else { FailureKind::Invalid }
+}
+
 impl Diagnose for ListFileError {
     fn reason(&self) -> Reason {
         match self {
@@ -81,6 +87,7 @@ impl Diagnose for ListFileError {
             Self::Bomb { file, max: limit } => reason!("compression_ratio_too_high", file, limit),
             Self::MemoryLimit { file, max: limit } => reason!("file_memory_limit", file, limit),
             Self::CpuLimit { file, seconds: limit } => reason!("file_cpu_limit", file, limit),
+            Self::Interrupted { file, .. } => reason!("unpacking_interrupted", file),
             Self::TooManyFiles { file, max: limit } => reason!("too_many_files", file, limit),
             Self::NestedArchive { file } => reason!("nested_archive", file),
             Self::SeveralTables { file } => reason!("several_tables", file),

@@ -40,9 +40,6 @@ pub use self::preview::{Preview, TablePreview, preview};
 pub use self::receipt::{FileDigest, ListUsed, Receipt, RowCounts, TableSummary};
 pub use self::results::ScrubResults;
 
-/// Each sheet keeps 2 result files open until the scrub ends.
-const MAX_TABLES: usize = 200;
-
 /// What to do with a row that has a number that is not CLEAR.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -80,6 +77,8 @@ pub struct Scrub {
     pub with_hours: bool,
     /// The limit on the text of all result rows together.
     pub max_output_bytes: u64,
+    /// The limit on sheets with phone numbers. Each keeps 2 result files open until the scrub ends.
+    pub max_tables: usize,
 }
 
 /// Why a scrub has no results.
@@ -107,9 +106,10 @@ pub enum Error {
     Canceled,
 }
 
-fn check_table_count(count: usize) -> Result<(), Error> {
-    let message = || format!("the file has more than {MAX_TABLES} sheets with phone numbers; split it");
-    if count > MAX_TABLES { Err(Error::UnsupportedInput(message())) } else { Ok(()) }
+fn check_table_count(count: usize, max: usize) -> Result<(), Error> {
+    let message =
+        || format!("the file has more than {max} sheets with phone numbers; split it, or use the dnc command");
+    if count > max { Err(Error::UnsupportedInput(message())) } else { Ok(()) }
 }
 
 pub fn new_id() -> String {
@@ -171,7 +171,8 @@ impl From<ListFileError> for Error {
 impl Failure for Error {
     fn kind(&self) -> FailureKind {
         match self {
-            Self::Input(_) | Self::UnsupportedInput(_) | Self::OutputTooLarge(_) => FailureKind::Invalid,
+            Self::Input(error) => dnc_files::failure_kind(&error.reason().code),
+            Self::UnsupportedInput(_) | Self::OutputTooLarge(_) => FailureKind::Invalid,
             Self::Check(error) => error.kind,
             Self::Output(_) | Self::Canceled => FailureKind::Unavailable,
         }

@@ -48,13 +48,14 @@ pub struct TablePreview {
 
 #[derive(Default)]
 struct Collector {
+    max_tables: usize,
     preview: Preview,
     delimiter: Option<u8>,
 }
 
 /// Reads the whole file. This blocks.
 pub fn preview(scrub: &Scrub, input: impl Read + Seek) -> Result<Preview, Error> {
-    let mut collector = Collector::default();
+    let mut collector = Collector { max_tables: scrub.max_tables, ..Collector::default() };
     let notes =
         dnc_files::leads(&scrub.file_name, input, &scrub.effective_read_options(), &mut collector, &mut |_| {})?;
     collector.preview.notes.extend(notes);
@@ -63,7 +64,7 @@ pub fn preview(scrub: &Scrub, input: impl Read + Seek) -> Result<Preview, Error>
 
 impl LeadSink for Collector {
     fn table(&mut self, table: LeadTable) -> Result<(), SinkError> {
-        crate::check_table_count(self.preview.tables.len() + 1)?;
+        crate::check_table_count(self.preview.tables.len() + 1, self.max_tables)?;
         self.delimiter = table.delimiter;
         self.preview.tables.push(TablePreview {
             name: TableSummary::new(&table).name,

@@ -72,7 +72,7 @@ impl<'a> Sorter<'a> {
     pub fn start_table(&mut self, table: &LeadTable) -> Result<(), Error> {
         let is_annotated = self.scrub.mode == ScrubMode::Annotate;
         self.table_count += 1;
-        crate::check_table_count(self.table_count)?;
+        crate::check_table_count(self.table_count, self.scrub.max_tables)?;
         if self.outputs.is_empty() {
             let stems: &[&str] = if is_annotated { &["annotated"] } else { &["clean", "blocked"] };
             let create = |stem: &&str| OutputFile::create(self.directory, stem, table);

@@ -64,6 +64,7 @@ impl ScrubOutput {
 fn settings(mode: ScrubMode, verbatim: bool) -> Scrub {
     Scrub {
         max_output_bytes: u64::MAX,
+        max_tables: usize::MAX,
         id: dnc_scrub::new_id(),
         file_name: "<leads>".into(),
         read_options: dnc_files::Options::default(),

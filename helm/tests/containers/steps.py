@@ -1,6 +1,7 @@
 """What is done to a release of containers, step by step."""
 
 import datetime
+import gzip
 import json
 import subprocess
 from typing import Any
@@ -59,7 +60,10 @@ def nodes(release: Release) -> dict[int, int]:
 def load_lists(release: Release) -> None:
     """One number is listed and one is clear, as callers expect it."""
     today = datetime.datetime.now(datetime.UTC).date().isoformat()
-    done(release, "import", "--list-date", today, "--covers", "201", str(ROOT / "docs" / "samples" / "internal.csv"))
+    # Compressed, so that the router must start its child process in the pod.
+    compressed = release.folder / "list.csv.gz"
+    compressed.write_bytes(gzip.compress((ROOT / "docs" / "samples" / "internal.csv").read_bytes()))
+    done(release, "import", "--list-date", today, "--covers", "201", str(compressed))
     done(release, "suppress", "add", LISTED, "--reason", "asked", "--added-by", "test")
     done(release, "check", CLEAR)
 

@@ -8,6 +8,8 @@ use dnc_tests::binary::dnc;
 use dnc_tests::cluster::{DevCluster, READY_TIMEOUT};
 use dnc_tests::http::{self, Response};
 use dnc_tests::wait::until;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use tokio::io::AsyncWriteExt;
 use zip::write::SimpleFileOptions;
 
@@ -73,11 +75,12 @@ async fn expect_rejection(dev: &DevCluster, path: &str, file: Vec<u8>, expected:
     Ok(())
 }
 
-fn has_child(dev: &DevCluster) -> Result<bool> {
+fn child_pid(dev: &DevCluster) -> Result<Option<i32>> {
     let parent = format!("PPid:\t{}\n", dev.pid().context("the server has exited")?);
     let is_child =
         |process: &Path| std::fs::read_to_string(process.join("status")).is_ok_and(|text| text.contains(&parent));
-    Ok(std::fs::read_dir("/proc")?.flatten().any(|entry| is_child(&entry.path())))
+    let mut children = std::fs::read_dir("/proc")?.flatten().filter(|entry| is_child(&entry.path()));
+    Ok(children.find_map(|entry| entry.file_name().to_str()?.parse().ok()))
 }
 
 #[tokio::test]
@@ -112,12 +115,12 @@ async fn oversized_files_are_rejected_by_name_of_the_limit_after_the_binary_was_
         let preview = upload(&dev, PREVIEW, file).await?.json()?;
         ensure!(preview["tables"][0]["numbers"] == 1, "{preview}");
     }
-    ensure!(!has_child(&dev)?, "a process outlived its request");
+    ensure!(child_pid(&dev)?.is_none(), "a process outlived its request");
     dev.stop().await
 }
 
 #[tokio::test]
-async fn unpacking_ends_when_its_client_leaves() -> Result<()> {
+async fn unpacking_ends_when_its_client_leaves_and_is_retryable_when_killed() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let dev = DevCluster::start(&dnc()?, &directory.path().join("data")).await?;
     // Each hidden sheet is searched for a phone number, and yields no text. The padding raises the CPU limit.
@@ -128,9 +131,16 @@ async fn unpacking_ends_when_its_client_leaves() -> Result<()> {
         let mut client = tokio::net::TcpStream::connect(dev.rest_addr()).await?;
         let head = format!("POST {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n", slow.len());
         client.write_all(&[head.as_bytes(), &slow].concat()).await?;
-        until(READY_TIMEOUT, "the unpacking to start", async || Ok(has_child(&dev)?.then_some(()))).await?;
+        until(READY_TIMEOUT, "the unpacking to start", async || child_pid(&dev)).await?;
         drop(client);
-        until(READY_TIMEOUT, "the unpacking to end", async || Ok((!has_child(&dev)?).then_some(()))).await?;
+        until(READY_TIMEOUT, "the unpacking to end", async || Ok(child_pid(&dev)?.is_none().then_some(()))).await?;
+
+        let kill_child = async {
+            let pid = until(READY_TIMEOUT, "the unpacking to start", async || child_pid(&dev)).await?;
+            Ok(kill(Pid::from_raw(pid), Signal::SIGKILL)?)
+        };
+        let (response, ()) = tokio::try_join!(upload(&dev, path, slow.clone()), kill_child)?;
+        ensure!(response.status == 503, "{path}: {}", response.text());
     }
     dev.stop().await
 }

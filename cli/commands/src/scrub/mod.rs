@@ -162,6 +162,7 @@ impl ScrubArgs {
                 (false, false) => ScrubMode::Split,
             },
             max_output_bytes: u64::MAX,
+            max_tables: usize::MAX,
             verbatim: self.verbatim,
             checked_by: self.checked_by.clone().or_else(login).unwrap_or_else(|| "dnc".into()),
             brand: self.brand.clone(),

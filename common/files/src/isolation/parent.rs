@@ -51,8 +51,9 @@ pub fn unpack(
     let job =
         Job { name: name.into(), length, options: options.clone(), limits: WorkerLimits::for_file(length, options) };
     let position = Cell::new(0);
-    let mut worker = Worker::start(job, file, &position).map_err(|error| {
-        ListFileError::read(name, io::Error::other(format!("cannot start a process to unpack it: {error}")))
+    let mut worker = Worker::start(job, file, &position).map_err(|error| ListFileError::Interrupted {
+        file: name.into(),
+        cause: format!("could not start: {error}"),
     })?;
     // The worker enforces the compression ratio.
     let mut budget = Budget::new(options, None, &position, progress);
@@ -125,8 +126,12 @@ impl<'a> Worker<'a> {
         }
         match self.child.wait().ok().and_then(|status| Signal::try_from(status.signal()?).ok()) {
             Some(Signal::SIGXCPU) => ListFileError::CpuLimit { file, seconds: cpu_seconds },
-            // A failed allocation aborts, and the kernel kills a process whose container is out of memory.
-            Some(Signal::SIGABRT | Signal::SIGKILL) => ListFileError::MemoryLimit { file, max: memory_bytes },
+            // A failed allocation aborts.
+            Some(Signal::SIGABRT) => ListFileError::MemoryLimit { file, max: memory_bytes },
+            Some(Signal::SIGKILL | Signal::SIGTERM | Signal::SIGINT | Signal::SIGHUP) => {
+                let cause = "was stopped, usually because the server is shutting down or out of memory".into();
+                ListFileError::Interrupted { file, cause }
+            }
             _ => ListFileError::Read { file, source: io::Error::other("unpacking failed; the file may be damaged") },
         }
     }

@@ -21,7 +21,8 @@ pub enum Error {
 impl Failure for Error {
     fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) | Error::File(_) => FailureKind::Invalid,
+            Error::Invalid(_) => FailureKind::Invalid,
+            Error::File(error) => dnc_files::failure_kind(&error.code),
             Error::Audit(error) => error.kind(),
             Error::TooManyRecords(_) => FailureKind::Precondition,
         }

@@ -20,6 +20,7 @@ use prost::bytes::Bytes;
 /// How many times the size of a compressed upload its results may be, with their added columns.
 const MAX_OUTPUT_RATIO: u64 = 400;
 const MIN_OUTPUT_LIMIT: u64 = 64 << 20;
+const MAX_TABLES: usize = 200;
 
 /// A fully received lead file.
 pub struct Upload {
@@ -135,6 +136,7 @@ fn parse_header(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<
         call: options.unwrap_or_default(),
         with_hours,
         max_output_bytes: 0,
+        max_tables: MAX_TABLES,
     })
 }
 

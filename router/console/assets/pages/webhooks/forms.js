@@ -6,6 +6,11 @@ import { field, html, select, snippet } from '../../ui.js';
 
 const nameOf = (/** @type {string} */ text) => text.toLowerCase().replace(/\s+/g, '-');
 const create = (/** @type {object} */ json) => call('POST /api/v1/dnc/webhooks', { json, seconds: 40 });
+const originField = () =>
+  field("This server's address on the internet", 'origin', { type: 'url', required: true, value: location.origin });
+/** @param {string} origin @param {string} name */
+const inboundUrl = (origin, name) =>
+  `${origin.replace(/\/$/, '')}/api/v1/dnc/inbound/${session.tenant || 'default'}/${nameOf(name)}`;
 
 /** @param {Changes} change */
 export const addOutbound = (change) =>
@@ -72,21 +77,42 @@ export const addInbound = (change) =>
         ]),
         field('Name', 'name', { required: true, value: 'sms' }),
         field('Secret', 'secret', { type: 'password', required: true }),
-        field("This server's address on the internet", 'origin', {
-          type: 'url',
-          required: true,
-          value: location.origin,
-        }),
+        originField(),
       ],
     },
     async ({ provider, name, secret, origin }) => {
-      const url = `${origin.replace(/\/$/, '')}/api/v1/dnc/inbound/${session.tenant || 'default'}/${nameOf(name)}`;
+      const url = inboundUrl(origin, name);
       const isTwilio = provider === 'twilio';
       await create({ name: nameOf(name), provider, secret, url: isTwilio ? url : undefined });
       // Twilio retries only with these parameters.
       return [
         html`<b>Set this as the provider's URL for incoming messages.</b>`,
         snippet('Webhook URL', isTwilio ? `${url}#rc=5&rp=all` : url),
+      ];
+    },
+  );
+
+/** @param {Changes} change */
+export const addCrm = (change) =>
+  change.ask(
+    {
+      title: 'Connect a CRM',
+      text: 'Every number that it sends becomes a permanent opt-out, so send only the contacts who asked not to be called.',
+      action: 'Connect',
+      fields: [
+        field('Name', 'name', { required: true, value: 'crm-opt-outs' }),
+        field('Fields with phone numbers, separated by commas', 'paths', { required: true, value: 'phone' }),
+        originField(),
+      ],
+    },
+    async ({ name, paths, origin }) => {
+      const bytes = crypto.getRandomValues(new Uint8Array(24));
+      const secret = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+      await create({ name: nameOf(name), provider: 'generic', secret, generic: { number_paths: paths.split(',') } });
+      return [
+        html`<b>Have the CRM post to this URL, with this header. The header will not be shown again.</b>`,
+        snippet('Webhook URL', inboundUrl(origin, name)),
+        snippet('Header', `x-dnc-secret: ${secret}`),
       ];
     },
   );

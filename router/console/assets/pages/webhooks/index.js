@@ -7,7 +7,7 @@ import { may } from '../../session.js';
 import { badge, button, cardWith, empty, hint, html, row, shown, table } from '../../ui.js';
 import { sentence } from '../../words.js';
 import deliveries from './deliveries.js';
-import { addInbound, addOutbound, addVicidial } from './forms.js';
+import { addCrm, addInbound, addOutbound, addVicidial } from './forms.js';
 
 /** @type {Record<string, [Tone, string]>} */
 const STATES = {
@@ -51,7 +51,7 @@ export default function webhooks(page) {
     const text =
       kind === 'outbound'
         ? 'The other system will no longer receive opt-outs.'
-        : 'STOP messages will no longer become opt-outs.';
+        : `${kind === 'generic' ? 'Its requests' : 'STOP messages'} will no longer become opt-outs.`;
     change.ask({ title: `Delete ${name}?`, text, action: 'Delete', danger: true }, () => {
       log.open('');
       return request(
@@ -106,7 +106,7 @@ export default function webhooks(page) {
         Actions: (it) => (mayWrite ? button('Delete', () => remove(it), it.name) : ''),
       },
       empty(
-        'No SMS provider is connected',
+        'No SMS provider or CRM is connected',
         'Connect Twilio, Telnyx or Bandwidth, so that STOP messages become opt-outs.',
       ),
     );
@@ -121,8 +121,10 @@ export default function webhooks(page) {
     log.view(),
     all.value &&
       cardWith(
-        'From your SMS provider',
-        mayWrite ? button('Connect a provider', () => addInbound(change)) : '',
+        'From your SMS provider or CRM',
+        mayWrite
+          ? [button('Connect a provider', () => addInbound(change)), button('Connect a CRM', () => addCrm(change))]
+          : '',
         inbound(all.value),
       ),
   ];

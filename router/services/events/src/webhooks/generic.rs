@@ -2,12 +2,15 @@
 //!
 //! A request that lacks a configured field is an error, so that a wrong path cannot drop opt-outs unnoticed.
 
+use std::convert::Infallible;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dnc_core::access::constant_time_eq;
 use dnc_core::failure::InvalidField;
 use dnc_core::webhook::GenericSender;
 use dnc_proto::v1;
+use futures::{FutureExt, stream};
 use http::HeaderName;
 use ring::hmac;
 use serde_json::{Map, Value};
@@ -81,8 +84,13 @@ pub fn is_authentic(request: InboundRequest<'_>, sender: &GenericSender, secret:
     is_authorized || matches(request.header(SECRET_HEADER).as_bytes(), secret)
 }
 
-/// The records of a body: a JSON object, the objects of a JSON array, or a form.
-pub fn records(body: &[u8]) -> Result<Vec<Value>, InvalidField> {
+/// The records of a body: a JSON object, the objects of a JSON array, or a URL-encoded or multipart form.
+pub fn records(content_type: &str, body: &[u8]) -> Result<Vec<Value>, InvalidField> {
+    if let Ok(boundary) = multer::parse_boundary(content_type) {
+        // The whole body is in memory, so the parser never waits.
+        let record = multipart_record(boundary, body).now_or_never().and_then(Result::ok);
+        return Ok(vec![record.ok_or_else(|| InvalidField::new("body", "is not a valid multipart form"))?]);
+    }
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body).trim_ascii();
     if body.starts_with(b"{") || body.starts_with(b"[") {
         return match serde_json::from_slice(body).map_err(|_| InvalidField::new("body", "is not valid JSON"))? {
@@ -96,11 +104,25 @@ pub fn records(body: &[u8]) -> Result<Vec<Value>, InvalidField> {
         // Decoding an unescaped leading `+` as a space would make some foreign numbers look North American.
         let has_plus = pair.splitn(2, |byte| *byte == b'=').nth(1).is_some_and(|raw| raw.starts_with(b"+"));
         let value = if has_plus { value.replacen(' ', "+", 1) } else { value.into_owned() };
-        if let Value::Array(values) = fields.entry(name).or_insert(Value::Array(Vec::new())) {
-            values.push(value.into());
-        }
+        add_field(&mut fields, name.into_owned(), value);
     }
     Ok(vec![fields.into()])
+}
+
+async fn multipart_record(boundary: String, body: &[u8]) -> multer::Result<Value> {
+    let mut form = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body.to_vec())]), boundary);
+    let mut fields = Map::new();
+    while let Some(field) = form.next_field().await? {
+        add_field(&mut fields, field.name().unwrap_or_default().to_owned(), field.text().await?);
+    }
+    Ok(fields.into())
+}
+
+/// A form can repeat a field, so each is an array.
+fn add_field(fields: &mut Map<String, Value>, name: String, value: String) {
+    if let Value::Array(values) = fields.entry(name).or_insert(Value::Array(Vec::new())) {
+        values.push(value.into());
+    }
 }
 
 /// The phone numbers that a record opts out, as it has them. There are none if its condition is not met.
@@ -168,7 +190,8 @@ mod tests {
             ..Default::default()
         };
         let sender = parse_settings(settings).map_err(|error| error.to_string())?;
-        let records = records(body.as_bytes()).map_err(|error| error.to_string())?;
+        let content_type = if body.starts_with("--b") { "multipart/form-data; boundary=b" } else { "" };
+        let records = records(content_type, body.as_bytes()).map_err(|error| error.to_string())?;
         let numbers =
             records.iter().map(|record| opted_out_numbers(record, &sender).map_err(|error| error.to_string()));
         Ok(numbers.collect::<Result<Vec<_>, _>>()?.concat().join(" "))
@@ -183,6 +206,7 @@ mod tests {
             (r#"{"phones": ["1", "2"], "a.b": 1}"#, "phones.1", "a.b=1", "2"),
             (r#"[{"p": "1", "s": "no"}, {"p": "2", "s": "yes"}, {"s": null}]"#, "p", "s=yes", "2"),
             ("contact%5Bphone%5D=+6562345678&contact[phone]=2", "contact[phone]", "", "+6562345678 2"),
+            ("--b\r\nContent-Disposition: form-data; name=\"phone\"\r\n\r\n1\r\n--b--\r\n", "phone", "", "1"),
         ] {
             assert_eq!(read(body, numbers, condition).as_deref(), Ok(expected), "{body}");
         }
@@ -196,6 +220,7 @@ mod tests {
             (r#"{"phone": "", "dnd": true}"#, "phone", "dnd=true"),
             (r#"{"phone": "1""#, "phone", ""),
             ("", "phone", ""),
+            ("--b\r\nContent-Disposition: form-data; name=\"phone\"\r\n\r\n1", "phone", ""),
             ("phone=1", "", ""),
             ("phone=1&dnd=1", "phone", "dnd="),
         ] {

@@ -2,6 +2,7 @@
 //! customer. START never removes an opt-out, because it is not consent to be called. A [`generic`] sender's requests
 //! are opt-outs without any text.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
@@ -10,10 +11,12 @@ use dnc_cluster::{actor, can_serve};
 use dnc_core::command::ShardRejection;
 use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_core::webhook::{Direction, Inbound, Provider, Webhook};
 use dnc_optouts::suppress::{self, Addition};
 use dnc_remote::http_cause;
+use futures::{StreamExt, stream};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -28,6 +31,7 @@ const MAX_SHORT_CODE_DIGITS: usize = 6;
 const MAX_ITEMS: usize = 1_000;
 /// The signature of a larger body is verified off the threads that serve checks.
 const MAX_INLINE_BYTES: usize = 16 << 10;
+const MAX_CONCURRENT_WRITES: usize = 32;
 const GENERIC_REASON: &str = "do-not-call request";
 /// The time limit for the customer's URL to respond. Must be shorter than the inbound request's own timeout.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,8 +51,8 @@ pub enum InboundResponse {
 /// One message or record of a request.
 enum Item {
     Reply(TextMessage, ReplyIntent),
-    /// A generic sender's phone number, as it was sent.
-    OptOut(String),
+    /// A generic sender's phone number.
+    OptOut(PhoneNumber),
     /// A generic sender's record whose condition is not met.
     Ignored,
     Invalid(InvalidField),
@@ -67,15 +71,20 @@ fn read_items(request: InboundRequest<'_>, inbound: &Inbound) -> Result<Vec<Item
         check_count(messages.len())?;
         return Ok(messages.into_iter().map(classify).collect());
     };
-    let (records, mut items) = (generic::records(request.body)?, Vec::new());
+    let (records, mut items) = (generic::records(request.header("content-type"), request.body)?, Vec::new());
     for record in &records {
         match generic::opted_out_numbers(record, sender) {
             Ok(numbers) if numbers.is_empty() => items.push(Item::Ignored),
-            Ok(numbers) => items.extend(numbers.into_iter().map(Item::OptOut)),
+            Ok(numbers) => items.extend(
+                numbers.iter().map(|text| suppress::parse_number(text).map_or_else(Item::Invalid, Item::OptOut)),
+            ),
             Err(error) => items.push(Item::Invalid(error)),
         }
         check_count(items.len())?;
     }
+    // Concurrent writes of one number would each be stored.
+    let mut seen = HashSet::new();
+    items.retain(|item| !matches!(item, Item::OptOut(number) if !seen.insert(*number)));
     Ok(items)
 }
 
@@ -119,13 +128,19 @@ impl Webhooks {
         let process = async {
             // A failed item must not keep the others from being recorded.
             let mut result = Ok(());
-            for item in self.turns.run(Some(tenant), || read_items(request, inbound)).await? {
-                let stored = match item {
+            let items = self.turns.run(Some(tenant), || read_items(request, inbound)).await?;
+            let writes = stream::iter(items).map(|item| async move {
+                match item {
                     Item::Reply(message, intent) => self.store_reply(tenant, name, inbound, message, intent).await,
-                    Item::OptOut(number) => self.store_opt_out(tenant, name, inbound, &number).await,
+                    Item::OptOut(number) => self.store_opt_out(tenant, name, inbound, number).await,
                     Item::Ignored => Ok(ReplyIntent::Other),
                     Item::Invalid(error) => Err(error.into()),
-                };
+                }
+            });
+            // Text replies are stored in their order.
+            let concurrency = if inbound.provider == Provider::Generic { MAX_CONCURRENT_WRITES } else { 1 };
+            let mut writes = writes.buffer_unordered(concurrency);
+            while let Some(stored) = writes.next().await {
                 match stored {
                     Ok(intent) => {
                         telemetry::record_inbound(intent.as_str());
@@ -165,7 +180,7 @@ impl Webhooks {
         tenant: TenantId,
         name: &str,
         inbound: &Inbound,
-        number: &str,
+        number: PhoneNumber,
     ) -> Result<ReplyIntent, Error> {
         let details = Addition {
             reason: GENERIC_REASON.into(),
@@ -174,7 +189,7 @@ impl Webhooks {
             scope: inbound.scope.clone(),
             ..Addition::default()
         };
-        self.suppressions.add_unless_repeated(tenant, suppress::parse_number(number)?, &details).await?;
+        self.suppressions.add_unless_repeated(tenant, number, &details).await?;
         Ok(ReplyIntent::OptOut)
     }
 

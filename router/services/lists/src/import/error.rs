@@ -200,7 +200,7 @@ impl Failure for Error {
             Error::List(ListFileError::Read { source, .. }) if source.raw_os_error().is_some() => {
                 FailureKind::Unavailable
             }
-            Error::List(_) => FailureKind::Invalid,
+            Error::List(error) => dnc_files::failure_kind(&error.reason().code),
             Error::UnknownRegistry
             | Error::Rejected(CatalogRejection::UnknownRegistry | CatalogRejection::UnknownVersion) => {
                 FailureKind::NotFound

@@ -121,9 +121,8 @@ pub struct ItemError {
 impl Failure for Error {
     fn kind(&self) -> FailureKind {
         match self {
-            Error::Invalid(_) | Error::InvalidItems(_) | Error::InvalidFile(_) | Error::InvalidLine { .. } => {
-                FailureKind::Invalid
-            }
+            Error::InvalidFile(error) => dnc_files::failure_kind(&error.code),
+            Error::Invalid(_) | Error::InvalidItems(_) | Error::InvalidLine { .. } => FailureKind::Invalid,
             Error::UnknownRegistry => FailureKind::NotFound,
             Error::ImportedRegistry(_)
             | Error::RegistryInactive(_)

@@ -85,7 +85,8 @@ async fn post(webhooks: &Webhooks, header: (&'static str, &str), body: &str) -> 
 #[tokio::test]
 async fn generic_sender_stores_each_valid_opt_out_once_and_reports_the_invalid_one() {
     let webhooks = with_generic("").await;
-    let body = r#"[{"phone": "12", "dnd": true}, {"phone": "201-555-0100", "dnd": true}, {"phone": 2015550101, "dnd": false}]"#;
+    let body = r#"[{"phone": "12", "dnd": true}, {"phone": "201-555-0100", "dnd": true}, {"phone": 2015550101, "dnd": false},
+        {"phone": "+12015550100", "dnd": true}]"#;
     let basic = format!("Basic {}", STANDARD.encode(format!("any:{CRM_SECRET}")));
     let bearer = format!("Bearer {CRM_SECRET}");
     assert_eq!(post(&webhooks, ("authorization", "Bearer "), body).await, Err(FailureKind::Unauthenticated));
