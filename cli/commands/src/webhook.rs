@@ -167,7 +167,8 @@ struct RequestOptions {
 
 #[derive(clap::Args)]
 struct GenericOptions {
-    /// For generic: the form field or JSON path of the phone number, such as contact.phone. Repeatable.
+    /// For generic: the form field or JSON path of the phone number, such as contact.phone. Repeatable. End it
+    /// with ? if the sender may omit the field.
     #[arg(long, value_name = "PATH", required_if_eq("provider", "generic"))]
     number_path: Vec<String>,
     /// For generic: only a request with one of these comma-separated values is an opt-out, such as contact.dnd=true.

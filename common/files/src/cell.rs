@@ -13,6 +13,8 @@ use dnc_core::number_input;
 /// What stands between the numbers of a cell.
 const BETWEEN: [char; 7] = [',', ';', '|', '&', '/', '\n', '\t'];
 
+const MAX_TYPED_BYTES: usize = 1_024;
+
 /// Reads one number, with separators between its digits at most.
 pub(super) type One<'a> = dyn Fn(&[u8]) -> Result<PhoneNumber, LineError> + 'a;
 
@@ -40,6 +42,13 @@ pub(super) fn number(text: &[u8], one: &One<'_>) -> Result<PhoneNumber, LineErro
 pub fn phone_number(cell: &str, options: &Options) -> Option<PhoneNumber> {
     let country = Country::new(options).ok()?;
     number(cell.as_bytes(), &|text| country.separated_number(text)).ok()
+}
+
+/// All numbers in a typed text of at most 1 KiB. Without a country code, they are North American.
+pub fn phone_numbers(text: &str) -> Option<Vec<PhoneNumber>> {
+    let (country, mut found) = (Country::new(&Options::default()).ok()?, Vec::new());
+    let one = |text: &[u8]| country.separated_number(text);
+    (text.len() <= MAX_TYPED_BYTES && numbers(text.as_bytes(), &one, &mut found).is_ok()).then_some(found)
 }
 
 #[cold]

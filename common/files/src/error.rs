@@ -334,8 +334,10 @@ pub enum ListFileError {
     /// The process that unpacks the file could not start, or was stopped from outside. The file may be valid.
     #[error("{file}: the process that unpacks it {cause}; send the file again")]
     Interrupted { file: String, cause: String },
+    #[error("{file}: the upload's tables have more than {max} columns together; split it")]
+    TooManyColumns { file: String, max: usize },
     /// More files in an archive than allowed.
-    #[error("{file}: more than {max} files in the archive; split it into smaller archives")]
+    #[error("{file}: more than {max} files or sheets in the archive; split it into smaller archives")]
     TooManyFiles {
         /// The archive's name.
         file: String,

@@ -33,6 +33,9 @@ pub(super) struct Budget<'a> {
     /// The archive's own size and how many times that it may unpack to.
     ratio: Option<(u64, u64)>,
     used: u64,
+    /// The columns of all tables so far, and their limit. Readers keep every table's header until the file ends.
+    columns: usize,
+    pub max_columns: usize,
     position: &'a Cell<u64>,
     reported: u64,
     progress: &'a mut dyn FnMut(u64),
@@ -137,7 +140,16 @@ impl<'a> Budget<'a> {
         progress: &'a mut dyn FnMut(u64),
     ) -> Self {
         let ratio = archive.map(|length| (length, options.max_ratio));
-        Self { max_bytes: options.max_bytes, ratio, used: 0, position, reported: 0, progress }
+        Self {
+            max_bytes: options.max_bytes,
+            ratio,
+            used: 0,
+            columns: 0,
+            max_columns: usize::MAX,
+            position,
+            reported: 0,
+            progress,
+        }
     }
 
     /// Fails if `bytes` more would exceed a limit.
@@ -209,6 +221,15 @@ impl<'a, 'b> Input<'a, 'b> {
         let bytes = bytes.min(self.end - self.start);
         self.start += bytes;
         self.offset = self.offset.saturating_add(bytes as u64);
+    }
+
+    /// Charges a table's header to the budget.
+    pub fn add_columns(&mut self, count: usize) -> Result<(), ListFileError> {
+        self.budget.columns += count;
+        if self.budget.columns > self.budget.max_columns {
+            return Err(ListFileError::TooManyColumns { file: self.name().into(), max: self.budget.max_columns });
+        }
+        Ok(())
     }
 
     /// Reads the beginning: passes over a byte order mark, and finds out how lines end.

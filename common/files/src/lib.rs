@@ -70,7 +70,7 @@ mod xml;
 use std::io::{Read, Seek};
 
 pub use cancelable::Cancelable;
-pub use cell::phone_number;
+pub use cell::{phone_number, phone_numbers};
 pub use changes::{AmbiguousChange, BlockChange, Changes, Latest, Settled, TooManyChanges};
 pub use column_mapping::{ColumnMapping, plain_name};
 pub use dates::{Dates, is_placeholder_date};

@@ -88,6 +88,7 @@ impl Diagnose for ListFileError {
             Self::MemoryLimit { file, max: limit } => reason!("file_memory_limit", file, limit),
             Self::CpuLimit { file, seconds: limit } => reason!("file_cpu_limit", file, limit),
             Self::Interrupted { file, .. } => reason!("unpacking_interrupted", file),
+            Self::TooManyColumns { file, max: limit } => reason!("too_many_columns_in_file", file, limit),
             Self::TooManyFiles { file, max: limit } => reason!("too_many_files", file, limit),
             Self::NestedArchive { file } => reason!("nested_archive", file),
             Self::SeveralTables { file } => reason!("several_tables", file),

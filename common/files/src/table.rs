@@ -88,6 +88,7 @@ impl Table {
                     header.numbers.dedup();
                 }
                 header.check(file)?;
+                input.add_columns(header.names.len())?;
                 for _ in 0..header.line {
                     let Some(next) = input.line(*line)? else { break };
                     title = split::without_end(next.bytes).to_vec();

@@ -153,7 +153,12 @@ impl From<CheckError> for Error {
 
 impl From<io::Error> for Error {
     fn from(error: io::Error) -> Self {
-        Self::Output(error)
+        match error.kind() {
+            io::ErrorKind::InvalidData => {
+                Self::UnsupportedInput(format!("a cell does not fit in the results: {error}"))
+            }
+            _ => Self::Output(error),
+        }
     }
 }
 

@@ -49,7 +49,10 @@ impl WorkbookWriter {
     pub fn write_row(&mut self, row: &[u8]) -> io::Result<()> {
         let sheet = self.workbook.worksheet_from_index(self.sheet_count - 1).map_err(io::Error::other)?;
         for (cell, column) in cells(row, Some(b',')).into_iter().zip(0..).filter(|(cell, _)| !cell.is_empty()) {
-            write_cell(sheet, self.next_row, column, cell, &self.formats).map_err(io::Error::other)?;
+            write_cell(sheet, self.next_row, column, cell, &self.formats).map_err(|error| match error {
+                XlsxError::IoError(error) => error,
+                error => io::Error::new(io::ErrorKind::InvalidData, error),
+            })?;
         }
         self.next_row += 1;
         Ok(())

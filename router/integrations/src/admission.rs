@@ -7,6 +7,7 @@ use std::time::Duration;
 use dnc_core::failure::{FailureKind, MAX_ID_BYTES};
 use dnc_pipeline::{Api, PeerState, RequestHead, Ticket};
 use dnc_proto::endpoint::{Access, Endpoint, NO_HANDLER, Permission, Reach, Weight};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use crate::Integrations;
@@ -47,7 +48,10 @@ pub struct Client<'a> {
 
 /// Memory reserved for a request that is still arriving. It is released on drop.
 #[derive(Default)]
-pub struct MemoryReservation(Option<Ticket>);
+pub struct MemoryReservation {
+    ticket: Option<Ticket>,
+    overdraft: Option<SemaphorePermit<'static>>,
+}
 
 impl Integrations {
     /// Admits a check for a phone call in progress, with the `timeout_ms` deadline.
@@ -87,15 +91,42 @@ impl MemoryReservation {
         endpoint: &Endpoint,
         input_bytes: usize,
     ) -> Result<(), AdapterError> {
-        let ticket = match self.0.take() {
+        let ticket = match self.ticket.take() {
             Some(ticket) => ticket,
             None => integrations.admit_or_wait(client, endpoint).await?,
         };
-        reserve_or_wait(self.0.insert(ticket), 4 * input_bytes).await
+        reserve_or_wait(self.ticket.insert(ticket), 4 * input_bytes).await
+    }
+
+    /// Like [`Self::reserve`], for the part of a body that has arrived.
+    pub async fn grow(
+        &mut self,
+        integrations: &Integrations,
+        client: Client<'_>,
+        input_bytes: usize,
+    ) -> Result<(), AdapterError> {
+        /// Half-received bodies could hold all the memory, and wait for each other. This many may finish without it.
+        static OVERDRAFTS: Semaphore = Semaphore::const_new(2);
+        if self.overdraft.is_none() {
+            self.overdraft = tokio::select! {
+                biased;
+                result = self.reserve(integrations, client, &ANONYMOUS_ENDPOINT, input_bytes) => return result,
+                permit = OVERDRAFTS.acquire() => permit.ok(),
+            };
+        }
+        Ok(())
+    }
+
+    /// Runs the parsing of the input. Input that needed a reservation is parsed off the threads that serve checks.
+    pub async fn parse<F: Future>(&self, work: F) -> F::Output {
+        match &self.ticket {
+            Some(ticket) => ticket.run_heavy(work).await,
+            None => work.await,
+        }
     }
 
     pub fn is_held(&self) -> bool {
-        self.0.is_some()
+        self.ticket.is_some()
     }
 }
 

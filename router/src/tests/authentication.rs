@@ -424,6 +424,19 @@ async fn observed_mode_serves_unauthorized_requests() {
 }
 
 #[tokio::test]
+async fn observed_mode_never_serves_a_tenants_key_for_the_default_tenant() {
+    let fake = cluster();
+    let router = services(&fake, options(AuthMode::Observed), None);
+    let tenant = |key: &str| admit(&router, CHECK_PATH, key).ok().and_then(|ticket| ticket.tenant().ok());
+    let (limited, _) = create_key(&fake, Role::Telephony, false, 10).await;
+    let (denied, _) = create_key(&fake, Role::Reader, false, 0).await;
+    exhaust_rate_limit(admit(&router, CHECK_PATH, &limited).expect("admitted")).await;
+    let acme = fake.snapshot().catalog.tenant_named("acme").map(|tenant| tenant.id);
+    let keys = [&limited, &denied, &limited[..limited.len() - 1], "a vendor's login"];
+    assert_eq!(keys.map(tenant), [acme, acme, None, Some(DEFAULT_TENANT_ID)]);
+}
+
+#[tokio::test]
 async fn initial_admin_key_works_without_the_catalog() {
     let fake = FakeCluster::bootstrapped();
     let key = dnc_keyring::api_key::generate();

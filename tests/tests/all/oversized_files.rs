@@ -15,6 +15,7 @@ use zip::write::SimpleFileOptions;
 
 const SCRUB: &str = "/api/v1/dnc/scrub";
 const PREVIEW: &str = "/api/v1/dnc/scrub?dry_run=true";
+const OPT_OUTS: &str = "/api/v1/dnc/suppression/upload?reason=a&added_by=b";
 const RELATIONSHIPS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 const LEADS: &str = r#"<row r="1"><c r="A1" t="inlineStr"><is><t>phone</t></is></c></row><row r="2"><c r="A2"><v>2015550100</v></c></row>"#;
 
@@ -92,7 +93,7 @@ async fn oversized_files_are_rejected_by_name_of_the_limit_after_the_binary_was_
     let dev = DevCluster::start(&binary, &directory.path().join("data")).await?;
     std::fs::remove_file(&binary)?;
 
-    for path in [SCRUB, PREVIEW, "/api/v1/dnc/calls/upload", "/api/v1/dnc/suppression/upload?reason=a&added_by=b"] {
+    for path in [SCRUB, PREVIEW, "/api/v1/dnc/calls/upload", OPT_OUTS] {
         expect_rejection(&dev, path, style_bomb()?, "limit of 128 MiB of memory").await?;
     }
     let shared_text = format!("<row>{}</row>", r#"<c t="s"><v>0</v></c>"#.repeat(1_000));
@@ -102,6 +103,15 @@ async fn oversized_files_are_rejected_by_name_of_the_limit_after_the_binary_was_
         (workbook(&shared_text, (1, 0), &format!("<si><t>{}</t></si>", "x".repeat(3 << 20)), "")?, "is longer than"),
         (workbook(LEADS, (1, 0), "", &"<xf/>".repeat(3 << 20))?, "compression_ratio_too_high"),
         (workbook(LEADS, (1_001, 0), "", "")?, "more than 1000 sheets"),
+        (
+            workbook(
+                &LEADS.replace("</row>", r#"<c t="s"><v>0</v></c></row>"#),
+                (1, 0),
+                &format!("<si><t>{}</t></si>", "x".repeat(40_000)),
+                "",
+            )?,
+            "Excel's limit",
+        ),
         (workbook(LEADS, (201, 0), "", "")?, "more than 200 sheets"),
         (zip(&[("a.csv", "2015550100\n".repeat(1 << 20).as_bytes())])?, "compression_ratio_too_high"),
         (zip(&[("a.csv", wide.as_bytes())])?, "results_too_large"),
@@ -109,6 +119,12 @@ async fn oversized_files_are_rejected_by_name_of_the_limit_after_the_binary_was_
         expect_rejection(&dev, SCRUB, file, expected).await?;
     }
     ensure!(upload(&dev, &format!("{SCRUB}?csv_column=1"), long_name.into()).await?.status == 200);
+
+    let (many_sheets, name) = (workbook(LEADS, (600, 0), "", "")?, r#"<c t="str"><v>z</v></c>"#);
+    let many_columns = workbook(&LEADS.replacen("</row>", &(name.repeat(1_000) + "</row>"), 1), (60, 0), "", "")?;
+    expect_rejection(&dev, OPT_OUTS, many_columns, "more than 50000 columns").await?;
+    expect_rejection(&dev, OPT_OUTS, zip(&[("a.xlsx", &many_sheets), ("b.xlsx", &many_sheets)])?, "too_many_files")
+        .await?;
 
     let ordinary = workbook(LEADS, (2, 0), "", "")?;
     for file in [zip(&[("leads.xlsx", &ordinary)])?, ordinary, br#"[{"phone": 2015550100}]"#.into()] {
@@ -127,7 +143,7 @@ async fn unpacking_ends_when_its_client_leaves_and_is_retryable_when_killed() ->
     let padding: String = (0..1 << 20).map(|_| format!("{:016x}", rand::random::<u64>())).collect();
     let slow =
         workbook(&"<row><c><v>1</v></c></row>".repeat(300_000), (1_000, 1_000), &format!("<!--{padding}-->"), "")?;
-    for path in [SCRUB, PREVIEW, "/api/v1/dnc/suppression/upload?reason=a&added_by=b"] {
+    for path in [SCRUB, PREVIEW, OPT_OUTS] {
         let mut client = tokio::net::TcpStream::connect(dev.rest_addr()).await?;
         let head = format!("POST {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n", slow.len());
         client.write_all(&[head.as_bytes(), &slow].concat()).await?;

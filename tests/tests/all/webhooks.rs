@@ -14,7 +14,8 @@ use dnc_tests::cluster::{Cluster, ClusterSize, READY_TIMEOUT, RouterEndpoint};
 use dnc_tests::http;
 use dnc_tests::wait::until;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -185,5 +186,28 @@ async fn ambiguous_reply_blocks_calls_until_reviewed_and_every_message_is_forwar
         Ok((sms.last_refusal.contains("not a POST") && sms.last_message_outcome == "review").then_some(()))
     })
     .await?;
+    cluster.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stalled_requests_without_the_secret_do_not_block_a_crms_opt_out() -> Result<()> {
+    let (cluster, path, secret) = (start().await?, "/api/v1/dnc/inbound/default/crm", "0123456789abcdef");
+    let router = cluster.routers[0].http;
+    std::fs::write(cluster.dir().join("secret"), secret)?;
+    expect_cli(&cluster, "webhook add-inbound crm --provider generic --secret-file secret --number-path phone", 0, &[])
+        .await?;
+    let body = json!({"phone": "303-555-0100", "notes": "x".repeat(1_000_000)}).to_string();
+    let unfinished =
+        format!("POST {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n{body}", body.len() + 1);
+    let mut stalled = Vec::new();
+    while http::send(router, "POST", path, &[], body.clone()).await?.status != 429 {
+        ensure!(stalled.len() < 100, "requests without the secret have no limit");
+        let mut connection = TcpStream::connect(router).await?;
+        connection.write_all(unfinished.as_bytes()).await?;
+        stalled.push(connection);
+    }
+    let response = http::send(router, "POST", path, &[("x-dnc-secret", secret)], body).await?;
+    ensure!(response.status == 204, "{response:?}");
+    expect_cli(&cluster, "check +13035550100", 1, &["LISTED"]).await?;
     cluster.passed()
 }

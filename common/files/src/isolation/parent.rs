@@ -21,6 +21,9 @@ const OWN_PROGRAM: &str = "/proc/self/exe";
 /// How often a parent that waits for its worker looks whether the request was canceled.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// With the limit on parts, this bounds what the parent keeps of a file.
+const MAX_COLUMNS_IN_FILE: usize = 50_000;
+
 /// A running worker. It is killed when this is dropped.
 struct Worker<'a> {
     child: Child,
@@ -57,9 +60,15 @@ pub fn unpack(
     })?;
     // The worker enforces the compression ratio.
     let mut budget = Budget::new(options, None, &position, progress);
+    budget.max_columns = MAX_COLUMNS_IN_FILE;
+    let mut parts = 0;
     loop {
         match worker.next_event(&mut Vec::new())? {
+            Event::Part { .. } if parts == options.max_files => {
+                return Err(ListFileError::TooManyFiles { file: name.into(), max: options.max_files });
+            }
             Event::Part { name, file, sheet, outer, encoding } => {
+                parts += 1;
                 worker.reply(&Reply::Continue, &[])?;
                 let part = Part { name: &name, file: &file, sheet: sheet.as_deref(), outer: &outer, encoding };
                 let mut text = PartText { worker: &mut worker, chunk: Vec::new(), taken: 0, end: None };
@@ -137,15 +146,16 @@ impl<'a> Worker<'a> {
     }
 }
 
-/// Reads from the worker. While it waits, it touches the file, which fails if the file is [`crate::Cancelable`] and
+/// Reads from the worker. Each attempt first touches the file, which fails if the file is [`crate::Cancelable`] and
 /// was canceled.
 impl Read for Worker<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
+            self.file.stream_position()?;
             match self.socket.read(buffer) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.file.stream_position()?,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 result => return result,
-            };
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The REST side of a service: route groups, extractors, errors and shared OpenAPI parameters.
 
+pub mod body;
 mod extract;
 pub mod problem;
 mod schemas;

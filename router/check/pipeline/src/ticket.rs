@@ -1,7 +1,7 @@
 //! The [`Ticket`] of an admitted request: its identity, tenant, time budget and reserved capacity.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use dnc_cluster::actor;
@@ -49,6 +49,8 @@ pub(crate) struct TicketData {
     is_check: bool,
     memory: Mutex<Option<Permit>>,
     _slot: Option<Permit>,
+    /// Replaces `account` for memory, once a request without a key has proved that it is a tenant's.
+    memory_owner: OnceLock<TenantId>,
     _health_watch: Option<OwnedSemaphorePermit>,
 }
 
@@ -66,8 +68,11 @@ impl Ticket {
     pub(crate) fn issue(stages: &Arc<Stages>, head: RequestHead<'_>) -> Result<Self, Rejection> {
         let session = stages.authentication.authenticate(&head)?;
         let (snapshot, endpoint) = (stages.cluster.snapshot(), head.endpoint.unwrap_or(&NO_HANDLER));
+        let is_ambiguous =
+            session.is_none() && head.tenant.is_none() && endpoint.takes_tenant && snapshot.catalog.tenants.len() > 1;
+        let observed_tenant = if is_ambiguous { stages.authentication.observed_tenant(&head)? } else { None };
         // A tenant-scoped key determines the tenant. A conflicting tenant header was rejected above.
-        let key_tenant = session.as_ref().and_then(Session::tenant);
+        let key_tenant = session.as_ref().and_then(Session::tenant).or(observed_tenant.as_ref());
         let requested = key_tenant.map(HeaderValue::as_bytes).or(head.tenant);
         let tenant = served_tenant(&snapshot, requested, endpoint, key_tenant.is_some());
         if tenant == Err(TenantError::Suspended) {
@@ -96,6 +101,7 @@ impl Ticket {
             is_defaulted: AtomicBool::new(is_for_tenant && requested.is_none() && snapshot.catalog.tenants.len() > 1),
             is_check: endpoint.weight == Weight::Check,
             memory: Mutex::default(),
+            memory_owner: OnceLock::new(),
             tenant,
             tenant_name,
             account,
@@ -146,10 +152,23 @@ impl Ticket {
         if bytes <= SLOT_MEMORY {
             return Ok(());
         }
-        if bytes > stages.admission.max_memory(*account) {
+        let account = self.0.memory_owner.get().map_or(*account, |tenant| Account::Tenant(*tenant));
+        if bytes > stages.admission.max_memory(account) {
             return Err(RequestTooLarge.into());
         }
-        Ok(stages.admission.reserve_memory(&mut memory.lock(), *account, bytes, &stages.cluster.snapshot().catalog)?)
+        Ok(stages.admission.reserve_memory(&mut memory.lock(), account, bytes, &stages.cluster.snapshot().catalog)?)
+    }
+
+    /// Releases the memory that was charged to the client's address, and charges later reservations to `tenant`.
+    pub fn charge_memory_to(&self, tenant: TenantId) {
+        if self.0.memory_owner.set(tenant).is_ok() {
+            *self.0.memory.lock() = None;
+        }
+    }
+
+    /// Like [`Self::run_cpu_limited`], and off the threads that serve checks.
+    pub async fn run_heavy<F: Future>(&self, work: F) -> F::Output {
+        self.run_cpu_limited(dnc_meta_client::run_blocking_future(work)).await
     }
 
     /// Runs CPU-intensive work. With several tenants, all such work of one tenant uses one core at most.

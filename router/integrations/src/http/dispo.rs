@@ -6,6 +6,7 @@
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use dnc_core::number::PhoneNumber;
 use dnc_optouts::suppress::Addition;
 use dnc_pipeline::Rejection;
 
@@ -16,8 +17,8 @@ use crate::admission::truncate_id;
 use crate::error::AdapterError;
 
 const SOURCE: &str = "VICIdial";
-/// The status that VICIdial's DNC.COM filter gives a lead that may be called.
-const CLEAN_STATUS: &str = "CDNCCM";
+/// The statuses that VICIdial's DNC.COM filter gives a lead that is clean, exempt, unverified or invalid.
+const FILTER_STATUSES: [&str; 4] = ["CDNCCM", "ODNCCM", "BDNCCM", "IDNCCM"];
 /// The start of a field that VICIdial did not replace.
 const PLACEHOLDER: &str = "--A--";
 
@@ -44,9 +45,9 @@ async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str
     // After an alternate dial, the person who objected answered at another number than the lead's main one.
     let texts = [params.unique(&["number", "phone_number"])?, params.unique(&["dialed_number"])?];
     let is_given = |text: &&str| !text.trim().is_empty() && !text.contains(PLACEHOLDER);
-    let parse = |text| called_number(&with_country(text, params.text("phone_code")), params.text("prefix"));
+    let parse = |text| parse_with_country(text, params);
     let parsed: Vec<_> = texts.into_iter().filter(is_given).map(parse).collect();
-    let numbers: Vec<_> = parsed.iter().flatten().copied().collect();
+    let numbers: Vec<_> = parsed.iter().flatten().flatten().copied().collect();
     let invalid = parsed.into_iter().find_map(Result::err);
     if numbers.is_empty() {
         return Err(invalid.unwrap_or_else(|| AdapterError::invalid("the number is missing, or was not filled in")));
@@ -76,17 +77,26 @@ fn is_opt_out(status: &str, params: &Params) -> bool {
     let mut extra_statuses =
         params.all("statuses").flat_map(|list| separators.into_iter().flat_map(move |chars| list.split(chars)));
     let upper = status.trim().to_ascii_uppercase();
-    (upper.contains("DNC") && upper != CLEAN_STATUS)
+    (upper.contains("DNC") && !FILTER_STATUSES.contains(&upper.as_str()))
         || extra_statuses.any(|other| other.eq_ignore_ascii_case(status.trim()))
 }
 
 /// VICIdial sends the country code separately from the national number. Some sites put their international prefix before
 /// that code.
-fn with_country(number: &str, phone_code: &str) -> String {
-    let code = phone_code.trim().trim_start_matches('+');
+///
+/// A lead's number may also have a trunk prefix, or repeat the code. The latter is ambiguous, so both readings are returned.
+fn parse_with_country(number: &str, params: &Params) -> Result<Vec<PhoneNumber>, AdapterError> {
+    let parse = |text: &str| called_number(text, params.text("prefix"));
+    let code = params.text("phone_code").trim().trim_start_matches('+');
     let code = ["0011", "011", "00"].into_iter().find_map(|prefix| code.strip_prefix(prefix)).unwrap_or(code);
-    match code.parse::<u16>() {
-        Ok(code @ 2..) if !number.starts_with('+') => format!("+{code}{number}"),
-        _ => number.to_owned(),
+    let Some(code) = code.parse::<u16>().ok().filter(|code| *code > 1 && !number.starts_with('+')) else {
+        return Ok(vec![parse(number)?]);
+    };
+    let national = parse(&format!("+{code}{number}"))
+        .or_else(|error| parse(&format!("+{code}{}", number.strip_prefix('0').ok_or(error)?)));
+    let digits = ["011", "00"].into_iter().find_map(|prefix| number.strip_prefix(prefix)).unwrap_or(number);
+    match parse(&format!("+{digits}")).ok().filter(|_| digits.starts_with(&code.to_string())) {
+        Some(international) => Ok(national.into_iter().chain([international]).collect()),
+        None => Ok(vec![national?]),
     }
 }

@@ -16,7 +16,7 @@ use futures::TryStreamExt;
 
 use super::params::Params;
 use crate::Integrations;
-use crate::admission::{ANONYMOUS_ENDPOINT, Client, LOGIN_ENDPOINT, MemoryReservation, TRANSFER_TIMEOUT};
+use crate::admission::{Client, LOGIN_ENDPOINT, MemoryReservation, TRANSFER_TIMEOUT};
 use crate::error::AdapterError;
 
 /// Large enough for 100,000 numbers in every encoding.
@@ -94,7 +94,11 @@ impl<'a> Exchange<'a> {
         self.require_method(&[Method::GET, Method::POST], "use GET or POST")?;
         let bytes = self.read_query_and_body(body).await?;
         let content_type = self.head.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        if bytes.is_empty() { Ok(()) } else { self.params.add_body(content_type.unwrap_or_default(), bytes).await }
+        if bytes.is_empty() {
+            Ok(())
+        } else {
+            self.reservation.parse(self.params.add_body(content_type.unwrap_or_default(), bytes)).await
+        }
     }
 
     /// Reads the query of a POST, and returns its body.
@@ -124,7 +128,7 @@ impl<'a> Exchange<'a> {
                     // The handler reports an invalid key, in its protocol's own way.
                     let _ = reservation.reserve(self.integrations, self.client(), &LOGIN_ENDPOINT, declared).await;
                 }
-                reservation.reserve(self.integrations, self.client(), &ANONYMOUS_ENDPOINT, bytes.len()).await?;
+                reservation.grow(self.integrations, self.client(), bytes.len()).await?;
             }
             match chunks.try_next().await.map_err(|_| AdapterError::invalid("failed to read the request body"))? {
                 Some(chunk) => bytes.extend_from_slice(&chunk),

@@ -338,3 +338,30 @@ async fn a_vapi_contact_is_eligible_only_if_the_gate_allows_its_one_number() {
         assert_eq!(response, ok(&json!({ "eligible": is_eligible }).to_string()), "{url} {body}");
     }
 }
+
+#[tokio::test]
+async fn a_disposition_opts_out_a_foreign_number_however_the_lead_has_it() {
+    for number in ["2079460100", "02079460100", "442079460100", "00442079460100", "011442079460100"] {
+        let router = TestRouter::new(AuthMode::Off);
+        assert_eq!(get(&router, &format!("/vicidial/opt-out?phone_code=44&number={number}")).await, ok("ADDED"));
+        assert!(router.opt_outs().contains(&"+442079460100".to_owned()), "{number}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_bodies_with_the_key_inside_do_not_wait_for_each_other() {
+    let router = TestRouter::new(AuthMode::Required);
+    let ((key, _), peer) = (router.create_key(Role::Telephony).await, Arc::default());
+    let form = format!("loginId={key}&phoneList={CLEAR}&padding={}", "x".repeat(1_900_000));
+    let send = |_| {
+        let chunks: Vec<_> = form.as_bytes().chunks(100_000).map(<[u8]>::to_vec).collect();
+        let body = Body::from_stream(futures::StreamExt::then(futures::stream::iter(chunks), async |chunk| {
+            tokio::task::yield_now().await;
+            Ok::<_, std::io::Error>(chunk)
+        }));
+        let route = router.integrations.route(HttpPort::Dedicated, SCRUB).unwrap();
+        router.integrations.respond(route, &peer, Request::post(SCRUB).body(body).unwrap())
+    };
+    let responses = futures::future::join_all((0..8).map(send)).await;
+    assert!(responses.iter().all(|response| response.status() == 200));
+}

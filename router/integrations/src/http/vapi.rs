@@ -51,8 +51,9 @@ async fn gate(exchange: &mut Exchange<'_>, body: Body) -> Result<bool, AdapterEr
         return Err(AdapterError::invalid(format!("unknown or repeated parameter; expected {}", PARAMS.join(", "))));
     }
     let ticket = exchange.record_tenant(exchange.integrations.admit_call(exchange.client())?);
+    let parsed = exchange.reservation.parse(async { serde_json::from_slice(&body) }).await;
     let ServerMessage { message } =
-        serde_json::from_slice(&body).map_err(|_| AdapterError::invalid("the body is not a server message of Vapi"))?;
+        parsed.map_err(|_| AdapterError::invalid("the body is not a server message of Vapi"))?;
     // A campaign sends its other messages to the same URL.
     if message.r#type != PREDIAL {
         return Ok(false);

@@ -212,6 +212,7 @@ fn error_code(kind: FailureKind) -> &'static str {
     match kind {
         FailureKind::Unauthenticated => "NOAUTH",
         FailureKind::Forbidden => "NOPERM",
-        _ => "ERR",
+        // For `ERR`, phpredis returns `false` instead of throwing, which reads as "already a member".
+        _ => "FAILED",
     }
 }

@@ -133,14 +133,14 @@ async fn a_transaction_gets_its_replies_at_exec() {
 async fn sadd_acknowledges_only_durable_opt_outs_and_nothing_deletes() {
     let (router, add) = (TestRouter::new(AuthMode::Off), format!("SADD dnc {CLEAR} {LISTED} {CLEAR}"));
     assert_eq!(pipeline(&router, &[&add, &add]).await, ":2 :0");
-    assert!(pipeline(&router, &[&format!("SADD dnc 12 {UNKNOWN}")]).await.starts_with("-ERR member 1 "));
-    assert!(pipeline(&router, &["SADD other 2015550102"]).await.starts_with("-ERR"));
+    assert!(pipeline(&router, &[&format!("SADD dnc 12 {UNKNOWN}")]).await.starts_with("-FAILED member 1 "));
+    assert!(pipeline(&router, &["SADD other 2015550102"]).await.starts_with("-FAILED"));
     for command in ["FLUSHALL", "DEL dnc", &format!("SREM dnc {CLEAR}")] {
         assert!(pipeline(&router, &[command]).await.starts_with("-NOPERM"), "{command}");
     }
     assert_eq!((router.opt_outs().len(), router.fake.written().len()), (3, 3));
     router.fake.set_write_mode(WriteMode::Fail);
-    assert!(pipeline(&router, &["SADD dnc 2015550102"]).await.starts_with("-ERR"));
+    assert!(pipeline(&router, &["SADD dnc 2015550102"]).await.starts_with("-FAILED"));
 }
 
 #[tokio::test]
@@ -151,7 +151,7 @@ async fn a_large_sadd_is_written_in_batches_and_counts_only_new_numbers() {
     assert_eq!(pipeline(&router, &[&add(0..200), &add(100..400), &add(0..400)]).await, ":200 :200 :0");
     assert_eq!(router.fake.written().len(), 2, "these numbers are in one shard");
     router.fake.set_write_mode(WriteMode::Fail);
-    assert!(pipeline(&router, &[&add(300..500)]).await.starts_with("-ERR"));
+    assert!(pipeline(&router, &[&add(300..500)]).await.starts_with("-FAILED"));
 }
 
 #[tokio::test]

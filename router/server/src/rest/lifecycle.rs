@@ -13,7 +13,7 @@ use axum::extract::{DefaultBodyLimit, MatchedPath, Request, State as StateExtrac
 use axum::http::{HeaderName, HeaderValue, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use dnc_api::rest::{Interceptor, Problem, problem};
+use dnc_api::rest::{Interceptor, Problem, body, problem};
 use dnc_api::{Call, telemetry};
 use dnc_core::privacy::{log_key, masked};
 use dnc_meta_client::trace::{RemoteParent, TRACEPARENT};
@@ -23,7 +23,7 @@ use dnc_proto::{API_KEY, REQUEST_ID_KEY, TENANT_KEY};
 use futures::FutureExt;
 use tracing::{Instrument, Span};
 
-use super::{body, browser};
+use super::browser;
 use crate::admitted::{AdmittedBody, add_tenant_headers};
 use crate::{State, heavy};
 

@@ -5,7 +5,6 @@
 //! Every error, including an unknown path, is returned as `application/problem+json` (RFC 9457). Paths and bodies are
 //! never logged, because they contain phone numbers. Start at [`router`].
 
-mod body;
 mod browser;
 mod bulk;
 mod check;

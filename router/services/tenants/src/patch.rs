@@ -74,8 +74,13 @@ pub fn build(
     } else if is_empty {
         patch.terms = Some(before.terms.clone());
     }
-    let only_suspends =
-        *request == v1::TenantSettingsPatch { suspended: request.suspended.clone(), ..Default::default() };
+    // `keep_held` means nothing without `holds`, and the command line always sets it.
+    let only_suspends = *request
+        == v1::TenantSettingsPatch {
+            suspended: request.suspended.clone(),
+            keep_held: request.keep_held,
+            ..Default::default()
+        };
     if only_suspends && request.suspended.is_some() && catalog.level >= LEVEL_6 {
         return Ok(SettingsPatch { suspension: request.suspended.clone(), ..SettingsPatch::new(tenant.id, None) });
     }
@@ -233,4 +238,22 @@ fn patched_audit_policy(
         return Err(Error::LegalHold);
     }
     if shortens && !request.shorten { Err(Error::ShortensRetention) } else { Ok(policy) }
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_cluster::testing::FakeCluster;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn suspension_does_not_depend_on_the_resource_version() {
+        let snapshot = FakeCluster::at_latest_level().snapshot();
+        let (admin, tenant) = (Principal::admin("tests"), &snapshot.catalog.tenants[&DEFAULT_TENANT_ID]);
+        for keep_held in [false, true] {
+            let request = TenantSettingsPatch { suspended: Some("unpaid".into()), keep_held, ..Default::default() };
+            let patch = build(&admin, &snapshot.catalog, tenant, &request, Date::ZERO).expect("a valid request");
+            assert_eq!((patch.edition, patch.suspension), (None, request.suspended));
+        }
+    }
 }

@@ -163,6 +163,19 @@ impl Authentication {
         }
     }
 
+    /// The tenant of a key that [`AuthMode::Observed`] serves without a session, for example beyond its rate limit. Fails
+    /// for an invalid key or token, because the default tenant's opt-outs may be the wrong ones.
+    pub(crate) fn observed_tenant(&self, head: &RequestHead<'_>) -> Result<Option<HeaderValue>, AuthError> {
+        // A client that has no key yet may send another credential, such as its former vendor's.
+        let is_ours = |credential: &[u8]| {
+            credential.starts_with(b"dnck_") || (self.tokens.is_some() && TokenVerifier::looks_like_jwt(credential))
+        };
+        if self.mode != AuthMode::Observed || !head.credential.is_some_and(is_ours) {
+            return Ok(None);
+        }
+        Ok(self.session_for(head.peer, head.credential, None)?.tenant().cloned())
+    }
+
     /// Returns the client's identity. Unless keys are required, a client without a session is an admin.
     pub fn principal(&self, session: Option<&Session>) -> Result<Principal, AuthError> {
         match session {

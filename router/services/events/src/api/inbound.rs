@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use axum::body::Bytes;
+use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use dnc_api::rest::{NameText, Problem};
+use dnc_api::Call;
+use dnc_api::rest::{NameText, Problem, body};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -44,14 +45,27 @@ async fn receive(
     State(api): State<Arc<EventsApi>>,
     path: Result<Path<(String, String)>, PathRejection>,
     headers: HeaderMap,
-    body: Bytes,
-) -> Response {
-    let (tenant, name) = path.map(|Path(names)| names).unwrap_or_default();
-    let error = match api.webhooks.receive(&tenant, &name, InboundRequest { headers: &headers, body: &body }).await {
-        Ok(InboundResponse::Twiml(twiml)) => return ([(header::CONTENT_TYPE, "text/xml")], twiml).into_response(),
-        Ok(InboundResponse::Empty) => return StatusCode::NO_CONTENT.into_response(),
-        Err(error) => error,
-    };
+    call: Call,
+    content: Body,
+) -> Result<Response, Response> {
+    let ((tenant, name), ticket) = (path.map(|Path(names)| names).unwrap_or_default(), &call.ticket);
+    // The request leaves the memory that all clients without a key share as soon as its tenant is known.
+    let owner =
+        api.webhooks.tenant_by_headers(&tenant, &name, &headers).inspect(|owner| ticket.charge_memory_to(*owner));
+    let bytes = body::read(content, call.settings.max_body_bytes, ticket, owner.is_some())
+        .await
+        .map_err(Problem::into_response)?;
+    let request = InboundRequest { headers: &headers, body: &bytes };
+    let verified = api.webhooks.authenticate(&tenant, &name, request).await.map_err(rejection)?;
+    ticket.charge_memory_to(verified.tenant);
+    body::reserve_for_parsing(ticket, &bytes).map_err(Problem::into_response)?;
+    Ok(match api.webhooks.receive(verified).await.map_err(rejection)? {
+        InboundResponse::Twiml(twiml) => ([(header::CONTENT_TYPE, "text/xml")], twiml).into_response(),
+        InboundResponse::Empty => StatusCode::NO_CONTENT.into_response(),
+    })
+}
+
+fn rejection(error: Error) -> Response {
     let mut response = Problem::from_failure(&error).into_response();
     if matches!(error, Error::InvalidSignature | Error::NeedsPassword) {
         response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"dnc\""));
@@ -71,7 +85,7 @@ struct RejectionReason(Option<String>);
 
 /// Returns the `TENANT/NAME` part if `path` addresses an inbound webhook.
 pub fn inbound_path(path: &str) -> Option<String> {
-    path.strip_prefix("/api/v1/dnc/inbound/").map(String::from)
+    path.strip_prefix(body::INBOUND_PREFIX).map(String::from)
 }
 
 /// Counts a failed request to an inbound webhook, whether the handler or a middleware rejected it.

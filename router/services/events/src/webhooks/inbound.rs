@@ -17,10 +17,12 @@ use dnc_core::webhook::{Direction, Inbound, Provider, Webhook};
 use dnc_optouts::suppress::{self, Addition};
 use dnc_remote::http_cause;
 use futures::{StreamExt, stream};
+use http::HeaderMap;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::providers::{InboundRequest, TextMessage};
+use super::generic::Entry;
+use super::providers::{InboundRequest, TextMessage, sends_secret};
 use super::replies::{self, ReplyIntent};
 use super::{WebhookSecretOwner, Webhooks, generic};
 use crate::reviews::TEXT_OPT_OUT_REASON;
@@ -48,14 +50,21 @@ pub enum InboundResponse {
     Empty,
 }
 
+/// A request that came from its webhook's sender.
+pub struct VerifiedRequest<'a> {
+    pub tenant: TenantId,
+    name: &'a str,
+    id: RequestId,
+    inbound: Inbound,
+    /// The current or previous secret, whichever the request matched.
+    secret: String,
+    request: InboundRequest<'a>,
+}
+
 /// One message or record of a request.
 enum Item {
     Reply(TextMessage, ReplyIntent),
-    /// A generic sender's phone number.
-    OptOut(PhoneNumber),
-    /// A generic sender's record whose condition is not met.
-    Ignored,
-    Invalid(InvalidField),
+    Generic(Entry),
 }
 
 /// Parses and classifies a request, which can take a second of CPU time.
@@ -71,21 +80,12 @@ fn read_items(request: InboundRequest<'_>, inbound: &Inbound) -> Result<Vec<Item
         check_count(messages.len())?;
         return Ok(messages.into_iter().map(classify).collect());
     };
-    let (records, mut items) = (generic::records(request.header("content-type"), request.body)?, Vec::new());
-    for record in &records {
-        match generic::opted_out_numbers(record, sender) {
-            Ok(numbers) if numbers.is_empty() => items.push(Item::Ignored),
-            Ok(numbers) => items.extend(
-                numbers.iter().map(|text| suppress::parse_number(text).map_or_else(Item::Invalid, Item::OptOut)),
-            ),
-            Err(error) => items.push(Item::Invalid(error)),
-        }
-        check_count(items.len())?;
-    }
+    let mut entries = generic::entries(request.header("content-type"), request.body, sender, MAX_ITEMS)?;
+    check_count(entries.len())?;
     // Concurrent writes of one number would each be stored.
     let mut seen = HashSet::new();
-    items.retain(|item| !matches!(item, Item::OptOut(number) if !seen.insert(*number)));
-    Ok(items)
+    entries.retain(|entry| !matches!(entry, Entry::OptOut(number) if !seen.insert(*number)));
+    Ok(entries.into_iter().map(Item::Generic).collect())
 }
 
 fn classify(message: TextMessage) -> Item {
@@ -102,13 +102,23 @@ fn classify(message: TextMessage) -> Item {
 }
 
 impl Webhooks {
-    /// Handles a request to an inbound webhook. On success, all opt-outs in it are durable.
-    pub async fn receive(
+    /// The tenant of a request whose headers contain its webhook's secret. A signature needs the body too.
+    pub fn tenant_by_headers(&self, tenant: &str, name: &str, headers: &HeaderMap) -> Option<TenantId> {
+        let snapshot = self.cluster.snapshot();
+        let tenant = snapshot.catalog.tenant_named(tenant)?;
+        let webhook = tenant.webhooks.get(name)?;
+        let Direction::Inbound(inbound) = &webhook.direction else { return None };
+        let request = InboundRequest { headers, body: &[] };
+        (sends_secret(inbound) && self.verify(webhook, inbound, request).is_ok()).then_some(tenant.id)
+    }
+
+    /// Finds a request's webhook, and verifies its signature or secret.
+    pub async fn authenticate<'a>(
         &self,
         tenant: &str,
-        name: &str,
-        request: InboundRequest<'_>,
-    ) -> Result<InboundResponse, Error> {
+        name: &'a str,
+        request: InboundRequest<'a>,
+    ) -> Result<VerifiedRequest<'a>, Error> {
         let snapshot = self.cluster.snapshot();
         if !can_serve(&snapshot.catalog) {
             return Err(Error::NotReady);
@@ -119,10 +129,17 @@ impl Webhooks {
         let (tenant, webhook) =
             entry.ok_or_else(|| if snapshot.expects_restore() { Error::NotReady } else { Error::InvalidSignature })?;
         let Direction::Inbound(inbound) = &webhook.direction else { return Err(Error::InvalidSignature) };
-        let secret = match request.body.len() {
-            0..=MAX_INLINE_BYTES => self.verify(webhook, inbound, request)?,
-            _ => self.turns.run(None, || self.verify(webhook, inbound, request)).await?,
+        let secret = match request.body.len() <= MAX_INLINE_BYTES || sends_secret(inbound) {
+            true => self.verify(webhook, inbound, request)?,
+            false => self.turns.run(None, || self.verify(webhook, inbound, request)).await?,
         };
+        Ok(VerifiedRequest { tenant, name, id: webhook.id, inbound: inbound.clone(), secret, request })
+    }
+
+    /// Handles a request to an inbound webhook. On success, all opt-outs in it are durable.
+    pub async fn receive(&self, verified: VerifiedRequest<'_>) -> Result<InboundResponse, Error> {
+        let VerifiedRequest { tenant, name, id, ref inbound, secret, request } = verified;
+        let snapshot = self.cluster.snapshot();
         let slot =
             self.inbound_slots.try_acquire(Account::Tenant(tenant), 1, &snapshot.catalog).map_err(|_| Error::Busy)?;
         let process = async {
@@ -132,9 +149,9 @@ impl Webhooks {
             let writes = stream::iter(items).map(|item| async move {
                 match item {
                     Item::Reply(message, intent) => self.store_reply(tenant, name, inbound, message, intent).await,
-                    Item::OptOut(number) => self.store_opt_out(tenant, name, inbound, number).await,
-                    Item::Ignored => Ok(ReplyIntent::Other),
-                    Item::Invalid(error) => Err(error.into()),
+                    Item::Generic(Entry::OptOut(number)) => self.store_opt_out(tenant, name, inbound, number).await,
+                    Item::Generic(Entry::Ignored) => Ok(ReplyIntent::Other),
+                    Item::Generic(Entry::Invalid(error)) => Err(error.into()),
                 }
             });
             // Text replies are stored in their order.
@@ -144,7 +161,7 @@ impl Webhooks {
                 match stored {
                     Ok(intent) => {
                         telemetry::record_inbound(intent.as_str());
-                        self.activity.record_message(webhook.id, intent);
+                        self.activity.record_message(id, intent);
                     }
                     // A temporary failure comes first, because it makes the sender retry.
                     Err(error) if result.is_ok() || error.kind() != FailureKind::Invalid => result = Err(error),

@@ -161,9 +161,10 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
         description,
         "wait, or make the receiver faster; new single opt-outs go first".into(),
     );
+    // An SMS provider retries, so a later message ends the warning. A CRM's rejected opt-out may never come again.
     let is_rejecting = parse_ms(&webhook.last_refusal_at).is_some_and(|at_ms| at_ms + DAY_MS > now_ms)
-        && parse_ms(&webhook.last_refusal_at) >= parse_ms(&webhook.last_message_at);
-    let description = format!("rejected its last request at {}, so opt-outs may be lost", webhook.last_refusal_at);
+        && (webhook.generic.is_some() || parse_ms(&webhook.last_refusal_at) >= parse_ms(&webhook.last_message_at));
+    let description = format!("rejected a request at {}, so opt-outs may be lost", webhook.last_refusal_at);
     add(
         is_rejecting,
         Warning,

@@ -199,3 +199,16 @@ fn auto_paused_or_stalled_webhook_is_critical() {
         assert!(findings.iter().any(|code| code == expected), "{findings:?}");
     }
 }
+
+#[test]
+fn later_message_does_not_hide_a_crms_rejected_request() {
+    let (catalog, backup) = (catalog_with_list(), backup_with_lag(0));
+    for generic in [None, Some(v1::GenericSettings::default())] {
+        let [last_refusal_at, last_message_at] = [NOW_MS - 5_000, NOW_MS].map(dnc_clock::format_rfc3339);
+        let is_crm = generic.is_some();
+        let webhooks =
+            [(DEFAULT_TENANT_ID, v1::Webhook { generic, last_refusal_at, last_message_at, ..Default::default() })];
+        let findings = codes(&FindingInputs { webhooks: &webhooks, ..inputs(&catalog, &backup) }, None, Role::Reader);
+        assert_eq!(findings.contains(&"warning inbound_refused".into()), is_crm);
+    }
+}

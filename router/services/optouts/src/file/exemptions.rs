@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use dnc_core::exemption::Basis;
@@ -33,7 +34,7 @@ pub struct ExemptionRow {
     /// An expired row grants no exemption.
     is_expired: bool,
     /// The row's other fields, if it has more than a number, basis and date.
-    extra: Option<Box<GrantExemptionRequest>>,
+    extra: Option<Arc<GrantExemptionRequest>>,
 }
 
 /// The result of parsing an exemption file.
@@ -115,7 +116,7 @@ fn detect_layout(name: &str, input: impl Read + Seek, options: &ReadOptions) -> 
             for (column, cell) in columns.iter().zip(cells) {
                 let is_date = matches!(column, Column::Date(_) | Column::Since) && !is_placeholder_date(&cell);
                 if is_date && dates.len() < MAX_DATES {
-                    dates.insert(cell);
+                    dates.insert(super::date_sample(&cell).to_owned());
                 }
             }
         }
@@ -292,6 +293,7 @@ fn parse_line(
     if grant.granted_by.is_empty() {
         grant.granted_by.clone_from(&defaults.granted_by);
     }
+    let extra = has_extra.then(|| Arc::new(grant.clone()));
     for (basis, since) in dates {
         if is_placeholder_date(&since) {
             continue;
@@ -316,14 +318,7 @@ fn parse_line(
             request.expires_at.clear();
         }
         let (number, basis) = check_exemption(request).map_err(|error| error.diagnostic())?;
-        rows.push(ExemptionRow {
-            line,
-            number,
-            basis,
-            since,
-            is_expired,
-            extra: has_extra.then(|| Box::new(grant.clone())),
-        });
+        rows.push(ExemptionRow { line, number, basis, since, is_expired, extra: extra.clone() });
     }
     Ok(())
 }

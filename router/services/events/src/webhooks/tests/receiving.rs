@@ -19,7 +19,11 @@ async fn send_reply(webhooks: &Webhooks, login: &str, id: u32, text: &str) -> Re
     let headers = headers(&[("authorization", &format!("Basic {}", STANDARD.encode(login)))]);
     let body =
         format!(r#"[{{"type":"message-received","message":{{"id":"{id}","from":"+12015550100","text":"{text}"}}}}]"#);
-    webhooks.receive("default", "sms", InboundRequest { headers: &headers, body: body.as_bytes() }).await.map(drop)
+    receive(webhooks, "sms", InboundRequest { headers: &headers, body: body.as_bytes() }).await
+}
+
+async fn receive(webhooks: &Webhooks, name: &str, request: InboundRequest<'_>) -> Result<(), Error> {
+    webhooks.receive(webhooks.authenticate("default", name, request).await?).await.map(drop)
 }
 
 #[tokio::test]
@@ -79,7 +83,7 @@ async fn with_generic(signature_header: &str) -> Webhooks {
 
 async fn post(webhooks: &Webhooks, header: (&'static str, &str), body: &str) -> Result<(), FailureKind> {
     let request = InboundRequest { headers: &headers(&[header]), body: body.as_bytes() };
-    webhooks.receive("default", "crm", request).await.map(drop).map_err(|error| error.kind())
+    receive(webhooks, "crm", request).await.map_err(|error| error.kind())
 }
 
 #[tokio::test]
