@@ -136,6 +136,29 @@ async fn replaced_cluster_that_starts_again_stops_and_hands_over_its_last_change
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleted_mark_is_written_again_and_stops_the_old_cluster_even_if_its_successor_is_down() -> Result<()> {
+    let mut old = Cluster::start_in(SIZE, &mut WithBackup(Loopback)).await?;
+    let (location, numbers) = (old.backup_url(), TestNumbers::for_clients(1));
+    let log = old.backup_dir().join(format!("changes-{}", old.id().await?.0));
+    old.import(&numbers.list_files()).await?;
+    old.wait_backed_up().await?;
+    old.kill_all()?;
+    std::fs::remove_dir_all(&log)?;
+    let mut new = start_beside(&old, WithBackup(Loopback), "").await?;
+    expect_success(backup_command(&new, &["restore", &location, "--latest", "--replaces", "--confirm"])).await?;
+    std::fs::remove_dir_all(&log)?;
+    until(READY_TIMEOUT, "the mark to be written again", || async { Ok(marks(&old)?.pop()) }).await?;
+
+    new.wait_backed_up_in(&location).await?;
+    new.kill_all()?;
+    std::fs::remove_dir_all(&log)?;
+    old.processes().try_for_each(Process::spawn)?;
+    wait_stopped(&old, numbers.clear[0]).await?;
+    new.passed()?;
+    old.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_from_a_stale_mirror_catches_up_and_its_inferred_mark_stops_the_source_only_after_a_break() -> Result<()>
 {
     let mut old = Cluster::start_in(SIZE, &mut WithBackup(Loopback)).await?;

@@ -35,27 +35,42 @@ pub fn ensure_suitable(backup: &Manifest, cluster_id: &str, target: RestoreTarge
     if supports_target(backup, target) { Ok(()) } else { Err(too_early(backup)) }
 }
 
-/// Fails if `backup` is of a staging copy whose original is awaited too. The copy lacks the original's later opt-outs,
-/// although its backups may be newer.
-pub fn ensure_not_copy_of_awaited(backup: &Manifest, catalog: &Catalog) -> Result<(), Error> {
-    let is_awaited =
-        |original: &&String| catalog.predecessors.awaited.keys().any(|id| format!("{id:032x}") == **original);
-    let Some(cluster_id) = backup.copy_of.as_ref().filter(is_awaited) else { return Ok(()) };
+/// The stopped clusters in the location that are not in the line of `backup`. A first restore makes them `unrelated`.
+fn other_stopped(backup: &Manifest, catalog: &Catalog) -> Vec<String> {
+    let stopped = catalog.predecessors.awaited.keys().chain(&catalog.predecessors.unrelated);
+    let is_other = |id: &String| *id != backup.cluster_id && !backup.replaced_clusters.contains(id);
+    stopped.map(|id| format!("{id:032x}")).filter(is_other).collect()
+}
+
+/// The cluster that `backup`'s cluster, or one that it replaces, is a staging copy of.
+fn original_of<'a>(backup: &'a Manifest, backups: &'a [Manifest]) -> Option<&'a String> {
+    let predecessors = backups.iter().filter(|other| backup.replaced_clusters.contains(&other.cluster_id));
+    let mut originals = std::iter::once(backup).chain(predecessors).filter_map(|other| other.copy_of.as_ref());
+    // A copy can later become the replacement.
+    originals.find(|original| !backup.replaced_clusters.contains(original))
+}
+
+/// Fails if `backup` is of a staging copy, and a cluster that is no copy has stopped too. That may be the original or its
+/// successor, whose later opt-outs the copy lacks although its backups may be newer.
+pub fn ensure_not_copy_of_stopped(backup: &Manifest, backups: &[Manifest], catalog: &Catalog) -> Result<(), Error> {
+    let is_original = |id: &String| {
+        let newest = backups.iter().find(|other| other.cluster_id == *id);
+        newest.is_none_or(|newest| original_of(newest, backups).is_none())
+    };
+    let stopped = other_stopped(backup, catalog).into_iter().find(is_original);
+    let Some(cluster_id) = original_of(backup, backups).and(stopped) else { return Ok(()) };
     Err(Error::NoSuitableBackup(reason!("backup_is_of_copy", cluster_id).message(format!(
-        "cluster {} is a staging copy of cluster {cluster_id}, which has stopped too, and it lacks that cluster's later \
-         opt-outs; restore cluster {cluster_id}, or restore this one as a copy",
+        "cluster {} is a staging copy, and lacks the opt-outs of cluster {cluster_id}, which has stopped too; for real calls, \
+         restore that one into an empty cluster, and for staging, restore this one as a copy",
         backup.cluster_id
     ))))
 }
 
 /// Warns of the other stopped clusters in the location, which the cluster no longer waits for after this restore.
 pub fn other_awaited(backup: &Manifest, catalog: &Catalog) -> Option<Diagnostic> {
-    let is_lost = |(_, clue): &(&u128, &PredecessorEvidence)| **clue == PredecessorEvidence::BackupLocation;
-    let lost = catalog.predecessors.awaited.iter().filter(is_lost).map(|(id, _)| format!("{id:032x}"));
-    let cluster_ids: Vec<String> =
-        lost.filter(|id| *id != backup.cluster_id && !backup.replaced_clusters.contains(id)).collect();
+    let cluster_ids = other_stopped(backup, catalog);
     let message = format!(
-        "these clusters in the location have stopped too, and their opt-outs are NOT restored: {}; if you lost one of \
+        "these clusters have stopped too, and their opt-outs are NOT restored: {}; if you lost one of \
          them, do not confirm, and restore it into a new cluster",
         cluster_ids.join(", ")
     );
@@ -104,7 +119,7 @@ fn infer_cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Erro
     }
     let describe = |id: &&String| {
         let newest = others().find(|backup| backup.cluster_id == **id);
-        let copy = newest.and_then(|backup| Some(format!("; a staging copy of {}", backup.copy_of.as_ref()?)));
+        let copy = newest.and_then(|backup| Some(format!("; a staging copy of {}", original_of(backup, backups)?)));
         let newest = newest.map_or("", |backup| &backup.name);
         let later = successor(backups, id).map(|later| format!("; replaced by {later}, which has later changes"));
         format!("{id} (newest backup: {newest}{}{})", copy.unwrap_or_default(), later.unwrap_or_default())
@@ -162,14 +177,25 @@ mod tests {
         let (original, copy_of) = (test_backup(1, 2, &[]), Some(format!("{:032x}", 1)));
         let (copy, mut catalog) = (Manifest { copy_of, ..test_backup(2, 3, &[]) }, Catalog::default());
         catalog.predecessors.awaited.insert(2, PredecessorEvidence::BackupLocation);
-        assert!(ensure_not_copy_of_awaited(&copy, &catalog).is_ok() && other_awaited(&copy, &catalog).is_none());
+        assert!(ensure_not_copy_of_stopped(&copy, &[], &catalog).is_ok() && other_awaited(&copy, &catalog).is_none());
         catalog.predecessors.awaited.insert(1, PredecessorEvidence::BackupLocation);
-        assert!(ensure_not_copy_of_awaited(&copy, &catalog).is_err());
+        assert!(ensure_not_copy_of_stopped(&copy, &[], &catalog).is_err());
         assert!(
-            ensure_not_copy_of_awaited(&original, &catalog).is_ok() && other_awaited(&original, &catalog).is_some()
+            ensure_not_copy_of_stopped(&original, &[], &catalog).is_ok()
+                && other_awaited(&original, &catalog).is_some()
         );
         let error = newest_suitable(vec![copy, original], &catalog, "", RestoreTarget::Latest).expect_err("ambiguous");
         assert!(error.to_string().contains("a staging copy of"), "{error}");
+    }
+
+    #[test]
+    fn neither_a_second_restore_nor_a_successor_promotes_a_staging_copy() {
+        let copy = Manifest { copy_of: Some(format!("{:032x}", 1)), ..test_backup(2, 3, &[]) };
+        let (backups, mut catalog) = ([test_backup(3, 4, &[2]), copy, test_backup(4, 2, &[1])], Catalog::default());
+        catalog.predecessors.unrelated.extend([4]);
+        let is_allowed =
+            backups.each_ref().map(|backup| ensure_not_copy_of_stopped(backup, &backups, &catalog).is_ok());
+        assert_eq!(is_allowed, [false, false, true]);
     }
 
     #[test]

@@ -15,8 +15,7 @@ use std::sync::Arc;
 use dnc_clock as clock;
 use dnc_cluster::{SharedCluster, can_serve, commit};
 use dnc_core::block::BlockId;
-use dnc_core::catalog::RestoreKind;
-use dnc_core::catalog::{Catalog, Change};
+use dnc_core::catalog::{Catalog, Change, RestoreKind};
 use dnc_core::command::SealSummary;
 use dnc_core::ids::{RequestId, ShardId, VersionId};
 use dnc_core::query::{QueryResponse, ShardQuery};
@@ -29,6 +28,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::catalog::{CATALOG_FILE, CatalogBackup};
+use super::change_log::Mark;
 use super::error::Error;
 use super::lines::NameMap;
 use super::manifest::{
@@ -95,6 +95,12 @@ pub async fn run(
         return Err(Error::Recovering);
     }
     let original = catalog.restored.as_ref().filter(|_| catalog.restore_kind() == Some(RestoreKind::Copy));
+    let marks = catalog.predecessors.kinds.iter().filter_map(|(id, kind)| match *kind {
+        RestoreKind::Replaces { at_ms, is_inferred } => {
+            Some((format!("{id:032x}"), Mark { at_ms, is_inferred, is_lifted: false }))
+        }
+        RestoreKind::Copy => None,
+    });
     let manifest = Manifest {
         format: if store.encryption_key_name().is_empty() { PLAINTEXT_FORMAT } else { ENCRYPTED_FORMAT },
         name: writer.name.clone(),
@@ -110,6 +116,7 @@ pub async fn run(
         feed_positions,
         replaced_clusters: catalog.replaced_clusters().map(|id| format!("{id:032x}")).collect(),
         copy_of: original.map(|restored| format!("{:032x}", restored.cluster)),
+        marks: marks.collect(),
         files: std::mem::take(&mut writer.files),
         sha256: String::new(),
     };

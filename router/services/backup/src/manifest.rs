@@ -3,7 +3,7 @@
 //!
 //! The *feature level* is the set of features that all cluster members support.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::hex;
 use dnc_core::ids::{RegistryId, RequestId, VersionId};
@@ -13,7 +13,7 @@ use dnc_proto::v1;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::change_log::FeedPosition;
+use super::change_log::{FeedPosition, Mark};
 use super::error::Error;
 
 /// The name of the manifest file in a backup.
@@ -67,6 +67,9 @@ pub struct Manifest {
     /// The ID of the cluster that the source cluster is a staging copy of, if it is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_of: Option<String>,
+    /// The source cluster's marks on the clusters that it replaces, by their IDs, in case the marks' own files are deleted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub marks: BTreeMap<String, Mark>,
     /// Every file of the backup except the manifest.
     pub files: Vec<BackupFile>,
     /// SHA-256 of this manifest, in JSON without spaces and with this field empty.
@@ -309,6 +312,7 @@ pub mod tests {
             feed_positions: None,
             replaced_clusters: Vec::new(),
             copy_of: None,
+            marks: BTreeMap::new(),
             files: vec![
                 file("catalog.json", BackupFileKind::Catalog),
                 file("suppressions.jsonl", BackupFileKind::Table(Table::Active)),

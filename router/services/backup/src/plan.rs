@@ -80,7 +80,7 @@ impl RestorePlan {
         };
         choose::ensure_suitable(&manifest, &request.cluster_id, target)?;
         if !request.copy {
-            choose::ensure_not_copy_of_awaited(&manifest, current)?;
+            choose::ensure_not_copy_of_stopped(&manifest, &backups, current)?;
         }
         // The restore itself reports the predecessors whose changes it keeps track of.
         let is_known = |id: &str| {

@@ -77,7 +77,10 @@ fn awaiting_restore(catalog: &Catalog) -> Option<Problem> {
     let others: Vec<String> = catalog.predecessors.awaited.keys().skip(1).map(|id| format!("{id:032x}")).collect();
     let (others, choice) = match others.is_empty() {
         true => (String::new(), ""),
-        false => (format!(", as are those of {}", others.join(", ")), " --cluster ID"),
+        false => (
+            format!(", as are those of {}", others.join(", ")),
+            " --cluster ID (without --cluster, it lists the clusters and labels staging copies)",
+        ),
     };
     Some(Problem {
         severity: Severity::Down,
@@ -97,6 +100,14 @@ fn restore_unconfirmed(catalog: &Catalog) -> Option<Problem> {
     let restored = catalog.restored.as_ref().filter(|restored| restored.unconfirmed && catalog.restoring.is_none())?;
     let is_replacement = matches!(catalog.restore_kind(), Some(RestoreKind::Replaces { .. }));
     let since = restored.details.as_ref().map(|details| dnc_clock::format_rfc3339(details.complete_through_ms));
+    let others: Vec<String> = catalog.predecessors.unrelated.iter().map(|id| format!("{id:032x}")).collect();
+    let caution = match others.is_empty() {
+        true => String::new(),
+        false => format!(
+            "make sure that the cluster that you lost is not {}, whose opt-outs are NOT restored; ",
+            others.join(" or ")
+        ),
+    };
     let kind = if is_replacement { "replacement" } else { "copy" };
     Some(Problem {
         severity: Severity::Down,
@@ -105,8 +116,8 @@ fn restore_unconfirmed(catalog: &Catalog) -> Option<Problem> {
             restored.backup_id()
         )),
         advice: format!(
-            "re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since {} (see \
-             docs/backup.md), then run: dnc backup {}",
+            "{caution}re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since {} (see \
+             docs/backup.md), resolve any finding about the old cluster, then run: dnc backup {}",
             since.as_deref().unwrap_or("the backup"),
             if is_replacement { "take-over" } else { "confirm" }
         ),

@@ -21,7 +21,7 @@ use super::continuity::Continuity;
 use super::search::is_unused;
 use crate::change_log::{ChangeLog, Mark};
 use crate::store::BackupStore;
-use crate::{Backups, Error};
+use crate::{Backups, Error, Manifest, verify};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// The time limit for one read of the location or the audit archive.
@@ -110,6 +110,12 @@ impl Backups {
                         sleep(START_RETRY_DELAY).await;
                         continue;
                     }
+                    if is_first
+                        && is_read
+                        && let Ok(Ok(found)) = timeout(START_TIMEOUT, self.marks_in_backups()).await
+                    {
+                        remember(&mut marks, found, now_ms());
+                    }
                     if std::mem::take(&mut is_first) && !is_read {
                         tracing::warn!(
                             "cannot read the backup location to check whether this cluster was replaced; serving anyway"
@@ -153,6 +159,15 @@ impl Backups {
         }
         let store = BackupStore::open(&self.options.place, &self.list_options.sync).await?;
         ChangeLog::of_cluster(&store, self.own_id()?).marks().await
+    }
+
+    /// The copies of this cluster's marks in its successors' backups.
+    async fn marks_in_backups(&self) -> Result<Vec<(u128, Mark)>, Error> {
+        let Some(location) = self.own_location() else { return Ok(Vec::new()) };
+        let (store, own_id) = (BackupStore::open(location, &self.list_options.sync).await?, self.cluster_id()?);
+        let mark =
+            |backup: &Manifest| Some((u128::from_str_radix(&backup.cluster_id, 16).ok()?, *backup.marks.get(&own_id)?));
+        Ok(verify::complete_backups(&store).await?.iter().filter_map(mark).collect())
     }
 
     fn set_fence(&self, fence: Option<Fence>) {

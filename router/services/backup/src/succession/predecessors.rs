@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dnc_core::catalog::Catalog;
+use dnc_core::catalog::{Catalog, RestoreKind};
 use dnc_diagnostic::{Diagnose, Diagnostic};
 use tokio::time::{Instant, sleep};
 
@@ -45,11 +45,17 @@ impl Backups {
 
     /// Returns `None` if the cluster has no change log in this router's location.
     async fn observe_replaced(&self, id: u128, sightings: &mut Sightings) -> Result<Option<ReplacedCluster>, Error> {
-        // A cluster that an earlier successor replaced has that one's mark.
-        if let Some(kind) = self.cluster.snapshot().catalog.predecessors.kinds.get(&id) {
-            self.sync_mark(&self.options.place, id, *kind, /* needs_log */ true).await?;
-        }
         let log = self.open_log(&self.options.place, id).await?;
+        // A cluster that an earlier successor replaced has that one's mark, unless its directory was deleted.
+        let kind = match self.cluster.snapshot().catalog.predecessors.kinds.get(&id).copied() {
+            None if log.marks().await?.is_empty() && log.head().await?.is_none() => {
+                Some(RestoreKind::Replaces { at_ms: dnc_clock::now_ms(), is_inferred: true })
+            }
+            kind => kind,
+        };
+        if let Some(kind) = kind {
+            self.sync_mark(&self.options.place, id, kind, /* needs_log */ false).await?;
+        }
         let Some(head) = log.intact_head().await? else { return Ok(None) };
         let (last, advanced_at) = sightings.entry(id).or_insert_with(|| (head.checkpoint.clone(), None));
         if std::mem::replace(last, head.checkpoint.clone()) != head.checkpoint {

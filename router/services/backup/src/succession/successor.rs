@@ -163,7 +163,7 @@ impl Backups {
                 head.location
             ))),
             Ok(_) => Some(reason!("mark_may_be_unseen", cluster_id).message(format!(
-                "cluster {cluster_id} is marked as replaced, but it has no change log here or ran release 0.3, so it may \
+                "cluster {cluster_id} is marked as replaced, but it has no readable change log here or ran release 0.3, so it may \
                  never look for the mark; {risk}: make sure that it stays off"
             ))),
         }

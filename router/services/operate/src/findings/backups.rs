@@ -56,7 +56,9 @@ pub fn search_obstacle(status: &BackupStatus) -> Option<Finding> {
 }
 
 fn lost_key(status: &BackupStatus) -> Option<Finding> {
-    let key = status.lost_key.as_ref()?;
+    // A key file that cannot be read has its own finding, and no key to confirm.
+    let is_readable = !matches!(status.integrity, Integrity::Damaged { damage: Damage::KeyFile(_), .. });
+    let key = status.lost_key.as_ref().filter(|_| is_readable)?;
     let message = format!(
         "backup.key_file no longer has key {key}: older backups need that key, and newer ones cannot be restored with \
          the copy of the file that you saved"
@@ -95,7 +97,9 @@ fn damage(status: &BackupStatus) -> Option<Finding> {
             )
         }
     };
-    let fix = format!("the routers create a new full backup automatically; if none appears, {CHECK_ACCESS}");
+    let fix = format!(
+        "the routers create a new full backup automatically, after any restore; if none appears, {CHECK_ACCESS}"
+    );
     Some(Finding::new(Critical, reason, format!("{damage}{}: {effect}", cause(status)), fix))
 }
 
