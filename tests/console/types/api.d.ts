@@ -508,6 +508,7 @@ declare namespace Api {
     failing_since?: string;
     filter?: EventFilter | null;
     forward_url?: string;
+    generic?: GenericSettings | null;
     header_names?: Array<string>;
     kind: string;
     last_message_at?: string;
@@ -1039,6 +1040,12 @@ declare namespace Api {
     phone_patterns?: Array<string>;
     providers?: Array<string>;
     severities?: Array<string>;
+  }
+  interface GenericSettings {
+    condition_path?: string;
+    condition_values?: Array<string>;
+    number_paths?: Array<string>;
+    signature_header?: string;
   }
   interface VicidialSettings {
     campaign_id?: string;

@@ -249,7 +249,8 @@ mod tests {
     #[tokio::test]
     async fn suspension_does_not_depend_on_the_resource_version() {
         let snapshot = FakeCluster::at_latest_level().snapshot();
-        let (admin, tenant) = (Principal::admin("tests"), &snapshot.catalog.tenants[&DEFAULT_TENANT_ID]);
+        let (admin, tenant) =
+            (Principal::admin("tests"), snapshot.catalog.tenants.get(&DEFAULT_TENANT_ID).expect("a tenant"));
         for keep_held in [false, true] {
             let request = TenantSettingsPatch { suspended: Some("unpaid".into()), keep_held, ..Default::default() };
             let patch = build(&admin, &snapshot.catalog, tenant, &request, Date::ZERO).expect("a valid request");
