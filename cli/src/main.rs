@@ -22,9 +22,8 @@ mod secret_key;
 mod telemetry;
 mod witness;
 
-use std::cell::Cell;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::FromArgMatches;
@@ -45,18 +44,6 @@ const IS_OPTIMIZED: bool = !cfg!(debug_assertions);
 /// seconds a light load keeps all the threads of an earlier burst alive, and each one retains megabytes of heap.
 const THREAD_KEEP_ALIVE: Duration = Duration::from_millis(250);
 
-const HEAP_TRIM_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Returns the free pages of an idle worker's heap to the system. mimalloc otherwise does that only after many more
-/// allocations, so under a light load a thread keeps what each import, backup and audit block has used.
-fn trim_heap() {
-    thread_local!(static TRIMMED_AT: Cell<Instant> = Cell::new(Instant::now()));
-    if TRIMMED_AT.get().elapsed() >= HEAP_TRIM_INTERVAL {
-        mimalloc::collect(/* force */ true);
-        TRIMMED_AT.set(Instant::now());
-    }
-}
-
 fn main() -> ExitCode {
     if std::env::args_os().nth(1).is_some_and(|argument| argument == isolation::WORKER_ARGUMENT) {
         return isolation::run_worker().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
@@ -67,11 +54,7 @@ fn main() -> ExitCode {
     let matches = args::grammar().get_matches();
     let args = Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     listen::raise_open_file_limit();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .thread_keep_alive(THREAD_KEEP_ALIVE)
-        .on_thread_park(trim_heap)
-        .enable_all()
-        .build();
+    let runtime = tokio::runtime::Builder::new_multi_thread().thread_keep_alive(THREAD_KEEP_ALIVE).enable_all().build();
     let runtime = match runtime.context("start the runtime") {
         Ok(runtime) => runtime,
         Err(error) => return output::fail(&error),
