@@ -369,7 +369,7 @@ test(
 test('a CRM is connected, and the numbers in its form become opt-outs', '#/rules', async (tab, cluster) => {
   await tab.goto(`${cluster.url}/#/webhooks`);
   await press(tab, 'Connect a CRM');
-  await answer(tab, 'Connect', { 'Fields with phone numbers, separated by commas': 'phone, mobile' });
+  await answer(tab, 'Connect', { 'Fields with phone numbers, separated by commas': 'phone?, mobile' });
   await sees(tab, 'Have the CRM post to this URL');
   const [url, header] = await tab.locator('.snippet pre').allInnerTexts();
   const body = new FormData();

@@ -301,7 +301,7 @@ impl<'a> Lines<'a> {
 
     /// Whether a cell has as many digits as a number. Consumes the cells up to the first such one.
     fn holds_number(&mut self) -> io::Result<bool> {
-        while !self.holds_number && !(self.at_end && self.next.is_none()) {
+        while !self.holds_number && (self.next.is_some() || !self.at_end) {
             if let Some(cell) = self.next.take() {
                 self.text.clear();
                 self.write_cell(cell.get_value())?;

@@ -432,8 +432,9 @@ async fn observed_mode_never_serves_a_tenants_key_for_the_default_tenant() {
     let (denied, _) = create_key(&fake, Role::Reader, false, 0).await;
     exhaust_rate_limit(admit(&router, CHECK_PATH, &limited).expect("admitted")).await;
     let acme = fake.snapshot().catalog.tenant_named("acme").map(|tenant| tenant.id);
-    let keys = [&limited, &denied, &limited[..limited.len() - 1], "a vendor's login"];
-    assert_eq!(keys.map(tenant), [acme, acme, None, Some(DEFAULT_TENANT_ID)]);
+    let keys =
+        [&limited, &denied, &limited[..limited.len() - 1], &limited[2..], &format!("'{limited}'"), "a vendor's login"];
+    assert_eq!(keys.map(tenant), [acme, acme, None, None, None, Some(DEFAULT_TENANT_ID)]);
 }
 
 #[tokio::test]

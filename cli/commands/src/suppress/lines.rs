@@ -73,7 +73,7 @@ pub fn validate(
 ) -> Result<ScanReport> {
     let ((name, file), mut rejects) = (open(path)?, RejectFile::new(rejects));
     let mut reject = |line: &NumberRow, reason: &str| rejects.add(|table| line.reject(table, reason));
-    let report = opt_outs::scan(&name, file, options, fields, &mut reject);
+    let report = opt_outs::scan(&name, file, options, fields, &mut reject, &|| false);
     rejects.finish()?;
     let report = report?;
     report.read_as.iter().for_each(|read_as| output::note(format_args!("read as: {read_as}")));

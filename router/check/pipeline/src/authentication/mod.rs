@@ -116,6 +116,13 @@ pub fn bearer_credential(value: &[u8]) -> &[u8] {
     }
 }
 
+/// Whether a credential is an API key, or one that was quoted or cut off at either end.
+fn resembles_key(credential: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(credential);
+    let body = text.rsplit('_').next().unwrap_or_default();
+    text.contains("dnck") || format!("dnck_{body}").parse::<ApiKey>().is_ok()
+}
+
 // === impl Authentication ===
 
 impl Authentication {
@@ -168,7 +175,7 @@ impl Authentication {
     pub(crate) fn observed_tenant(&self, head: &RequestHead<'_>) -> Result<Option<HeaderValue>, AuthError> {
         // A client that has no key yet may send another credential, such as its former vendor's.
         let is_ours = |credential: &[u8]| {
-            credential.starts_with(b"dnck_") || (self.tokens.is_some() && TokenVerifier::looks_like_jwt(credential))
+            resembles_key(credential) || (self.tokens.is_some() && TokenVerifier::looks_like_jwt(credential))
         };
         if self.mode != AuthMode::Observed || !head.credential.is_some_and(is_ours) {
             return Ok(None);

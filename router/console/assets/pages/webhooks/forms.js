@@ -97,7 +97,7 @@ export const addCrm = (change) =>
   change.ask(
     {
       title: 'Connect a CRM',
-      text: 'Every number that it sends becomes a permanent opt-out, so send only the contacts who asked not to be called.',
+      text: 'Every number that it sends becomes a permanent opt-out, so send only the contacts who asked not to be called. Put ? after a field that it may leave out.',
       action: 'Connect',
       fields: [
         field('Name', 'name', { required: true, value: 'crm-opt-outs' }),

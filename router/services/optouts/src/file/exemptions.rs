@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use dnc_core::exemption::Basis;
+use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::spreadsheet::original;
@@ -116,7 +117,7 @@ fn detect_layout(name: &str, input: impl Read + Seek, options: &ReadOptions) -> 
             for (column, cell) in columns.iter().zip(cells) {
                 let is_date = matches!(column, Column::Date(_) | Column::Since) && !is_placeholder_date(&cell);
                 if is_date && dates.len() < MAX_DATES {
-                    dates.insert(super::date_sample(&cell).to_owned());
+                    dates.insert(cell[..cell.floor_char_boundary(MAX_ID_BYTES)].to_owned());
                 }
             }
         }

@@ -190,7 +190,6 @@ impl FieldMapper {
         self.truncated +=
             cells.iter().filter(|(field, (kind, text))| text.len() > max_stored_bytes(**field, *kind)).count() as u64;
         for date in self.request_dates(line) {
-            let date = super::date_sample(date);
             // Dates beyond the limit only make the reported count inaccurate.
             if self.seen_dates.len() < MAX_DATES || self.seen_dates.contains_key(date) {
                 *self.seen_dates.entry(date.to_owned()).or_default() += 1;

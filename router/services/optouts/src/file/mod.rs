@@ -20,10 +20,3 @@ pub use self::fields::FieldMapper;
 const MAX_REPORTED_LINES: usize = 20;
 /// The most distinct dates that are examined to infer the order of day and month.
 const MAX_DATES: usize = 100_000;
-const MAX_DATE_BYTES: usize = 128;
-
-/// The part of a date cell that is kept until the file ends. No date is longer.
-fn date_sample(cell: &str) -> &str {
-    let cell = cell.trim();
-    &cell[..cell.floor_char_boundary(MAX_DATE_BYTES)]
-}

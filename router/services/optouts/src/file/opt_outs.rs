@@ -91,16 +91,18 @@ pub fn read(
 }
 
 /// Validates a whole file before any of it is applied, and passes each invalid line to `reject`. `fields` is `None` for
-/// a file of removals.
+/// a file of removals. `is_canceled` is polled for each number, because a few rows can have thousands.
 pub fn scan(
     name: &str,
     input: impl Read + Seek,
     options: &Options,
     mut fields: Option<&mut FieldMapper>,
     reject: &mut dyn FnMut(&NumberRow, &str) -> Result<()>,
+    is_canceled: &dyn Fn() -> bool,
 ) -> Result<ScanReport> {
     let mut report = ScanReport::default();
     let tables = read(name, input, options, &mut |line| {
+        anyhow::ensure!(!is_canceled(), "the upload was canceled");
         report.numbers += 1;
         report.max_row_bytes = report.max_row_bytes.max(line.cells.iter().map(|(_, text)| text.len()).sum());
         let error = line.number.err().map(|error| error.diagnostic());
@@ -177,8 +179,14 @@ mod tests {
         let defaults = Addition { reason: "usual".into(), added_by: "job".into(), ..Addition::default() };
         let mut fields =
             FieldMapper::new(defaults, mappings.iter().map(|text| text.parse().unwrap()).collect(), NOW_MS)?;
-        let report =
-            scan("numbers.csv", Cursor::new(text), &Options::default(), Some(&mut fields), &mut |_, _| Ok(()))?;
+        let report = scan(
+            "numbers.csv",
+            Cursor::new(text),
+            &Options::default(),
+            Some(&mut fields),
+            &mut |_, _| Ok(()),
+            &|| false,
+        )?;
         Ok((report, lines(text)?.iter().map(|line| fields.to_request(line)).collect()))
     }
 

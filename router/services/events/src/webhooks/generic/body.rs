@@ -2,18 +2,20 @@
 //!
 //! A record that lacks a configured field is an error, so that a wrong path cannot drop opt-outs unnoticed.
 
-use std::convert::Infallible;
-
 use dnc_core::failure::InvalidField;
 use dnc_core::number::PhoneNumber;
 use dnc_core::webhook::GenericSender;
-use futures::{FutureExt, stream};
-use serde_json::{Map, Value};
+use serde_json::Value;
+
+use super::formats::parse;
 
 /// Ends a number's path if the sender omits that field when it is empty.
 const OPTIONAL: char = '?';
 /// Senders spell a checkbox in many ways. The values of each group are equal in a condition.
-const BOOLEANS: [[&str; 5]; 2] = [["true", "1", "yes", "y", "on"], ["false", "0", "no", "n", "off"]];
+const BOOLEANS: [[&str; 7]; 2] =
+    [["true", "1", "yes", "y", "on", "t", "1.0"], ["false", "0", "no", "n", "off", "f", "0.0"]];
+/// Tags and multiple choices often come as one text.
+const LIST_PUNCTUATION: [char; 8] = [',', ';', '|', '\n', '[', ']', '"', '\''];
 
 pub enum Entry {
     OptOut(PhoneNumber),
@@ -61,16 +63,11 @@ impl Search<'_> {
             let paths: Vec<&str> = paths.iter().map(|path| &path[start..]).collect();
             self.visit(inner, &paths, condition.map(|path| &path[start..]));
         } else if let Some(path) = condition {
-            let fields = fields_at(value, path);
-            if fields
-                .iter()
-                .any(|field| matches!(field, Field::Text(text) if is_met(text, &self.sender.condition_values)))
-            {
-                self.visit(value, paths, None);
-            } else if fields.iter().all(|field| matches!(field, Field::Text(_))) {
-                self.entries.push(Entry::Ignored);
-            } else {
-                self.reject(format!("has no text, number or boolean at {}", self.sender.condition_path));
+            let is_batch = paths.iter().any(|number_path| share_array(value, number_path, path));
+            match is_met(&fields_at(value, path), &self.sender.condition_values, is_batch) {
+                Ok(true) => self.visit(value, paths, None),
+                Ok(false) => self.entries.push(Entry::Ignored),
+                Err(problem) => self.reject(format!("has {problem} at {}", self.sender.condition_path)),
             }
         } else {
             self.add_numbers(value, paths);
@@ -87,7 +84,8 @@ impl Search<'_> {
                         Some(numbers) => self.entries.extend(numbers.into_iter().map(Entry::OptOut)),
                         None => self.reject(format!("has an invalid phone number at {configured}")),
                     },
-                    Field::Object => self.reject(format!("has an object at {configured}, not a phone number")),
+                    Field::Blank => {}
+                    Field::Mismatch => self.reject(format!("has {configured} in another shape or spelling")),
                     Field::Missing if configured.ends_with(OPTIONAL) => {}
                     Field::Missing => {
                         self.reject(format!("lacks {configured}; if it is optional, end its path with ?"))
@@ -105,81 +103,85 @@ impl Search<'_> {
     }
 }
 
-fn is_met(text: &str, expected: &[String]) -> bool {
+/// Evaluates a condition, or says what keeps it from being decided. In a batch, each field is about another number.
+fn is_met(fields: &[Field], expected: &[String], is_batch: bool) -> Result<bool, &'static str> {
     let normalized = |text: &str| {
         let text = text.trim().to_lowercase();
         BOOLEANS.iter().find(|group| group.contains(&text.as_str())).map_or(text, |group| group[0].into())
     };
+    let is_boolean = |text: &String| text == "true" || text == "false";
     let expected: Vec<String> = expected.iter().map(|value| normalized(value)).collect();
-    // Tags and multiple choices often come as one text.
-    text.split([',', ';']).chain([text]).any(|item| expected.contains(&normalized(item)))
+    let is_checkbox = expected.iter().all(is_boolean);
+    let evaluate = |field: &Field| match field {
+        Field::Text(text)
+            if text.split(LIST_PUNCTUATION).chain([text.as_str()]).any(|item| expected.contains(&normalized(item))) =>
+        {
+            Ok(true)
+        }
+        Field::Text(text) if is_checkbox && !is_boolean(&normalized(text)) => Err("neither yes nor no"),
+        Field::Text(_) | Field::Blank => Ok(false),
+        Field::Mismatch | Field::Missing => Err("no text, number or boolean"),
+    };
+    let results: Vec<_> = fields.iter().map(evaluate).collect();
+    match results.iter().filter(|result| **result == Ok(true)).count() {
+        0 => results.into_iter().find(Result::is_err).unwrap_or(Ok(false)),
+        met if met < results.len() && (is_batch || is_checkbox) => Err("conflicting values for one record"),
+        _ => Ok(true),
+    }
+}
+
+/// Whether two paths go through the same array.
+fn share_array(value: &Value, one: &str, other: &str) -> bool {
+    let mut shared = one.split('.').zip(other.split('.')).take_while(|(one, other)| one == other);
+    let mut value = value;
+    value.is_array()
+        || shared.any(|(name, _)| {
+            value = &value[name];
+            value.is_array()
+        })
+}
+
+/// A field's name without letter case, punctuation or a form's index.
+fn simplified(name: &str) -> impl Iterator<Item = char> {
+    let unindexed = name.strip_suffix("[0]").unwrap_or(name);
+    unindexed.chars().filter(|char| char.is_alphanumeric()).flat_map(char::to_lowercase)
 }
 
 /// What a path leads to.
 enum Field {
     Text(String),
-    Object,
+    Blank,
+    /// The field has another shape or spelling than the path.
+    Mismatch,
     Missing,
 }
 
-/// The fields at a path, without those that are null or blank. The path continues in every element of an array, unless it
-/// has an index there.
+/// The fields at a path. It continues in every element of an array, unless it has an index there.
 fn fields_at(value: &Value, path: &str) -> Vec<Field> {
     let (first, rest) = path.split_once('.').unwrap_or((path, ""));
-    let descend = |inner: Option<&Value>| inner.map_or_else(|| vec![Field::Missing], |inner| fields_at(inner, rest));
     match value {
-        Value::Null => Vec::new(),
+        Value::Null => vec![Field::Blank],
+        Value::String(text) if text.trim().is_empty() => vec![Field::Blank],
         Value::Array(items) => match first.parse::<usize>() {
-            Ok(index) => descend(items.get(index)),
+            Ok(index) => items.get(index).map_or_else(|| vec![Field::Missing], |item| fields_at(item, rest)),
             Err(_) => items.iter().flat_map(|item| fields_at(item, path)).collect(),
         },
-        Value::Object(_) if path.is_empty() => vec![Field::Object],
-        // A field's own name can contain dots.
+        Value::Object(_) if path.is_empty() => vec![Field::Mismatch],
         Value::Object(fields) => {
-            fields.get(path).map_or_else(|| descend(fields.get(first)), |field| fields_at(field, ""))
+            // A field's own name can contain dots.
+            let whole = fields.get(path).filter(|_| path != first).map(|field| fields_at(field, ""));
+            let is_similar = |name: &String| [first, path].iter().any(|wanted| simplified(name).eq(simplified(wanted)));
+            match (fields.get(first).map(|field| fields_at(field, rest)), whole) {
+                (None, None) => vec![if fields.keys().any(is_similar) { Field::Mismatch } else { Field::Missing }],
+                (nested, None) => nested.unwrap_or_default(),
+                (nested, Some(whole)) => {
+                    nested.into_iter().flatten().filter(|field| matches!(field, Field::Text(_))).chain(whole).collect()
+                }
+            }
         }
-        _ if !path.is_empty() => vec![Field::Missing],
-        Value::String(text) if text.trim().is_empty() => Vec::new(),
+        _ if !path.is_empty() => vec![Field::Mismatch],
         Value::String(text) => vec![Field::Text(text.clone())],
         other => vec![Field::Text(other.to_string())],
-    }
-}
-
-/// Parses JSON, or a URL-encoded or multipart form.
-fn parse(content_type: &str, body: &[u8]) -> Result<Value, InvalidField> {
-    if let Ok(boundary) = multer::parse_boundary(content_type) {
-        // The whole body is in memory, so the parser never waits.
-        let record = multipart_record(boundary, body).now_or_never().and_then(Result::ok);
-        return record.ok_or_else(|| InvalidField::new("body", "is not a valid multipart form"));
-    }
-    let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body).trim_ascii();
-    if body.starts_with(b"{") || body.starts_with(b"[") {
-        return serde_json::from_slice(body).map_err(|_| InvalidField::new("body", "is not valid JSON"));
-    }
-    let mut fields = Map::new();
-    for pair in body.split(|byte| *byte == b'&') {
-        let Some((name, value)) = form_urlencoded::parse(pair).next() else { continue };
-        // Decoding an unescaped leading `+` as a space would make some foreign numbers look North American.
-        let has_plus = pair.splitn(2, |byte| *byte == b'=').nth(1).is_some_and(|raw| raw.starts_with(b"+"));
-        let value = if has_plus { value.replacen(' ', "+", 1) } else { value.into_owned() };
-        add_field(&mut fields, name.into_owned(), value);
-    }
-    Ok(fields.into())
-}
-
-async fn multipart_record(boundary: String, body: &[u8]) -> multer::Result<Value> {
-    let mut form = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body.to_vec())]), boundary);
-    let mut fields = Map::new();
-    while let Some(field) = form.next_field().await? {
-        add_field(&mut fields, field.name().unwrap_or_default().to_owned(), field.text().await?);
-    }
-    Ok(fields.into())
-}
-
-/// A form can repeat a field, so each is an array.
-fn add_field(fields: &mut Map<String, Value>, name: String, value: String) {
-    if let Value::Array(values) = fields.entry(name).or_insert(Value::Array(Vec::new())) {
-        values.push(value.into());
     }
 }
 
@@ -216,6 +218,7 @@ mod tests {
             (r#"{"phone": $2, "mobile": null, "tags": "lead, DNC"}"#, "phone,mobile,fax?", "tags=stop,dnc", "2"),
             (r#"{"phones": [{"n": "$1"}, {"n": "$2"}], "tags": ["dnc"]}"#, "phones.n", "tags=dnc", "12"),
             (r#"{"phones": ["$1", "$2"], "a.b": 1}"#, "phones.1", "a.b=1", "2"),
+            (r#"{"phone": $1, "phone": $2, "tags": "vip|dnc"}"#, "phone", "tags=dnc", "12"),
             (r#"{"phone": "$1 ext. 12, $2"}"#, "phone", "", "12"),
             ("c%5Bphone%5D=$2&c[phone]=+6562345678", "c[phone]", "", "2+6562345678"),
             ("--b\r\nContent-Disposition: form-data; name=\"phone\"\r\n\r\n$1\r\n--b--\r\n", "phone", "", "1"),
@@ -235,6 +238,15 @@ mod tests {
     }
 
     #[test]
+    fn condition_that_cannot_be_decided_is_an_error() {
+        let batch = r#"{"c": [{"p": $1, "s": "stop"}, {"p": $2, "s": null}]}"#;
+        assert_eq!(read(batch, "c.p,owner?", "c.s=stop"), "!");
+        assert_eq!(read(batch, "c.1.p", "c.s=stop"), "!");
+        assert_eq!(read("p=$1&dnd=1&p=$2&dnd=0", "p", "dnd=true"), "!");
+        assert_eq!(read("p=$1&dnd=active", "p", "dnd=true"), "!");
+    }
+
+    #[test]
     fn missing_field_is_an_error_that_keeps_the_other_numbers() {
         for (body, numbers, condition, expected) in [
             (r#"{"phone": $1, "DND": true}"#, "phone", "dnd=true", "!"),
@@ -243,6 +255,9 @@ mod tests {
             (r#"{"phones": [], "dnd": true}"#, "phones.n", "dnd=true", "!"),
             (r#"{"phone": $1, "mobilePhone": $2}"#, "phone,mobilephone", "", "1!"),
             (r#"{"phone": $1, "mobile": {"value": $2}}"#, "phone,mobile?", "", "1!"),
+            (r#"{"phone": $1, "Mobile": $2}"#, "phone,mobile?", "", "1!"),
+            (r#"{"phone": $1, "m": $2}"#, "phone,m.n?", "", "1!"),
+            ("phone=$1&mobile[0]=$2", "phone,mobile?", "", "1!"),
             ("", "phone", "", "!"),
             (r#"{"phone": $1"#, "phone", "", "unreadable"),
             ("--b\r\nContent-Disposition: form-data; name=\"phone\"\r\n\r\n$1", "phone", "", "unreadable"),

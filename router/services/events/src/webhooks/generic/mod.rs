@@ -2,6 +2,7 @@
 //! [`body`] finds the opt-outs in its requests. Does no I/O.
 
 mod body;
+mod formats;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -91,13 +91,19 @@ async fn apply<F: Future<Output = Result<BulkWriteResult, Error>>>(
     send: impl Fn(Option<&FieldMapper>, &[NumberRow], String) -> F,
 ) -> Result<UploadResult, Error> {
     file.read_options.csv_column = Some(options.csv_column).filter(|columns| !columns.is_empty());
+    // The receiver is dropped with the request, which stops both passes over the file.
+    let (sender, mut batches) = mpsc::channel(1);
+    let request = sender.clone();
     let (scan, rejects, fields, file) = read_blocking(move || {
         let mut rejects = RejectTable::new(MAX_REJECT_BYTES);
         let mut reject = |line: &NumberRow, error: &str| {
             line.reject(&mut rejects, error);
             Ok(())
         };
-        let scan = opt_outs::scan(&file.name, &mut file.content, &file.read_options, fields.as_mut(), &mut reject)?;
+        let scan =
+            opt_outs::scan(&file.name, &mut file.content, &file.read_options, fields.as_mut(), &mut reject, &|| {
+                request.is_closed()
+            })?;
         file.content.rewind()?;
         Ok((scan, rejects, Arc::new(fields), file))
     })
@@ -116,7 +122,6 @@ async fn apply<F: Future<Output = Result<BulkWriteResult, Error>>>(
         return Ok(report.finish());
     }
     report.result.request_id = options.request_id.to_string();
-    let (sender, mut batches) = mpsc::channel(1);
     let reader_fields = Arc::clone(&fields);
     let reading = read_blocking(move || read_batches(file, Option::as_ref(&reader_fields), &sender));
     let writing = async move {
@@ -142,6 +147,7 @@ fn read_batches(
     let send = |batch: Vec<NumberRow>| batches.blocking_send(batch).map_err(|_| anyhow!("the upload was canceled"));
     let (mut batch, mut bytes) = (Vec::new(), 0);
     opt_outs::read(&file.name, file.content, &file.read_options, &mut |line| {
+        anyhow::ensure!(!batches.is_closed(), "the upload was canceled");
         if line.number.is_err() || fields.is_some_and(|fields| fields.validation_error(&line).is_some()) {
             return Ok(());
         }
