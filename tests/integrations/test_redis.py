@@ -53,7 +53,9 @@ def test_phpredis_finds_every_number_but_a_clear_one_in_a_hash_or_sorted_set(clu
 
 
 # Where phpredis expects an array, it returns false for any error reply, and throws only if the connection closes.
-@pytest.mark.parametrize("command", [f"set('dnc:{CLEAR}', 1)", f"zRank('dnc', '{LISTED}')", "sMembers('dnc')", "hGetAll('dnc')", "keys('dnc:*')", "sAdd('dnc', '12')"])
+@pytest.mark.parametrize(
+    "command", [f"set('dnc:{CLEAR}', 1)", f"zRank('dnc', '{LISTED}')", "sMembers('dnc')", "hGetAll('dnc')", "keys('dnc:*')", "sAdd('dnc', '12')"]
+)
 def test_phpredis_throws_for_an_unsupported_or_failed_command(cluster, tmp_path, command):
     with client("phpredis", cluster.plaintext, tmp_path) as evaluate:
         assert evaluate(f"connect()->sIsMember('dnc', '{LISTED}')") is True
