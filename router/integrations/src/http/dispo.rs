@@ -19,6 +19,9 @@ use crate::error::AdapterError;
 const SOURCE: &str = "VICIdial";
 /// The statuses that VICIdial's DNC.COM filter gives a lead that is clean, exempt, unverified or invalid.
 const FILTER_STATUSES: [&str; 4] = ["CDNCCM", "ODNCCM", "BDNCCM", "IDNCCM"];
+/// The trunk prefixes other than 0, by country code.
+const OTHER_TRUNK_PREFIXES: [(u16, &str); 7] =
+    [(7, "8"), (36, "06"), (370, "8"), (375, "80"), (992, "8"), (993, "8"), (998, "8")];
 /// The start of a field that VICIdial did not replace.
 const PLACEHOLDER: &str = "--A--";
 
@@ -84,7 +87,7 @@ fn is_opt_out(status: &str, params: &Params) -> bool {
 /// VICIdial sends the country code separately from the national number. Some sites put their international prefix before
 /// that code.
 ///
-/// A lead's number may also have a trunk prefix, or repeat the code. The latter is ambiguous, so both readings are returned.
+/// A lead's number may also have a trunk prefix, or repeat the code. If that is ambiguous, all readings are returned.
 fn parse_with_country(number: &str, params: &Params) -> Result<Vec<PhoneNumber>, AdapterError> {
     let parse = |text: &str| called_number(text, params.text("prefix"));
     let code = params.text("phone_code").trim().trim_start_matches('+');
@@ -95,8 +98,9 @@ fn parse_with_country(number: &str, params: &Params) -> Result<Vec<PhoneNumber>,
     let national = parse(&format!("+{code}{number}"))
         .or_else(|error| parse(&format!("+{code}{}", number.strip_prefix('0').ok_or(error)?)));
     let digits = ["011", "00"].into_iter().find_map(|prefix| number.strip_prefix(prefix)).unwrap_or(number);
-    match parse(&format!("+{digits}")).ok().filter(|_| digits.starts_with(&code.to_string())) {
-        Some(international) => Ok(national.into_iter().chain([international]).collect()),
-        None => Ok(vec![national?]),
-    }
+    let trunk_prefix = OTHER_TRUNK_PREFIXES.iter().find(|(country, _)| *country == code);
+    let others =
+        [digits.strip_prefix(&code.to_string()), trunk_prefix.and_then(|(_, prefix)| number.strip_prefix(prefix))];
+    let others: Vec<_> = others.into_iter().filter_map(|rest| parse(&format!("+{code}{}", rest?)).ok()).collect();
+    if others.is_empty() { Ok(vec![national?]) } else { Ok(national.into_iter().chain(others).collect()) }
 }

@@ -346,6 +346,9 @@ async fn a_disposition_opts_out_a_foreign_number_however_the_lead_has_it() {
         assert_eq!(get(&router, &format!("/vicidial/opt-out?phone_code=44&number={number}")).await, ok("ADDED"));
         assert!(router.opt_outs().contains(&"+442079460100".to_owned()), "{number}");
     }
+    let router = TestRouter::new(AuthMode::Off);
+    assert_eq!(get(&router, "/vicidial/opt-out?phone_code=7&number=84951234567").await, ok("ADDED"));
+    assert!(router.opt_outs().contains(&"+74951234567".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
