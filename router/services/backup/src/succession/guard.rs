@@ -105,16 +105,16 @@ impl Backups {
                 let mut is_first = true;
                 loop {
                     let started = Instant::now();
-                    let is_read = self.look_for_marks(&sources, &mut marks).await;
+                    let mut is_read = self.look_for_marks(&sources, &mut marks).await;
+                    if is_first && is_read {
+                        match timeout(START_TIMEOUT, self.marks_in_backups()).await {
+                            Ok(Ok(found)) => remember(&mut marks, found, now_ms()),
+                            Ok(Err(_)) | Err(_) => is_read = false,
+                        }
+                    }
                     if is_first && !is_read && marks.is_empty() && Instant::now() < start_deadline {
                         sleep(START_RETRY_DELAY).await;
                         continue;
-                    }
-                    if is_first
-                        && is_read
-                        && let Ok(Ok(found)) = timeout(START_TIMEOUT, self.marks_in_backups()).await
-                    {
-                        remember(&mut marks, found, now_ms());
                     }
                     if std::mem::take(&mut is_first) && !is_read {
                         tracing::warn!(
