@@ -137,8 +137,9 @@ impl Db {
         // This cache has few shards, each big enough for the largest filter block that an earlier release wrote. An LRU
         // cache has 1 MiB shards, and would reread a larger block on every lookup.
         let cache = Cache::new_hyper_clock_cache(options.block_cache_bytes(), 0);
-        let families = Family::ALL
-            .map(|family| ColumnFamilyDescriptor::new(family.name(), family_options(options, &cache, family)));
+        let describe =
+            |family: Family| Ok(ColumnFamilyDescriptor::new(family.name(), family_options(options, &cache, family)?));
+        let families: Vec<_> = Family::ALL.into_iter().map(describe).collect::<Result<_, _>>().map_err(open_error)?;
         db_options.set_max_total_wal_size(options.wal_mib_max << 20);
         tune(&mut db_options);
         let raw = DB::open_cf_descriptors(&db_options, path, families).map_err(open_error)?;
@@ -284,7 +285,7 @@ fn db_options(options: &StoreOptions) -> Result<Options, rocksdb::Error> {
     Ok(db)
 }
 
-fn family_options(options: &StoreOptions, cache: &Cache, family: Family) -> Options {
+fn family_options(options: &StoreOptions, cache: &Cache, family: Family) -> Result<Options, rocksdb::Error> {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
     table.set_cache_index_and_filter_blocks(true);
@@ -298,7 +299,9 @@ fn family_options(options: &StoreOptions, cache: &Cache, family: Family) -> Opti
         table.set_partition_filters(true);
         table.set_optimize_filters_for_memory(true);
     }
-    let mut result = Options::default();
+    // Evict a table's blocks when a compaction deletes it. By default they stay until the cache is full, so a node with
+    // little data would grow to the cache's limit. The option has no setter, and 10,000 means always.
+    let mut result = Options::default().get_options_from_string("uncache_aggressiveness=10000")?;
     result.set_block_based_table_factory(&table);
     // Level 0 is rewritten soon, so it is not compressed. RocksDB applies the rest of this array from the first deeper
     // level that has files.
@@ -312,7 +315,7 @@ fn family_options(options: &StoreOptions, cache: &Cache, family: Family) -> Opti
     // A write stall would delay heartbeats, so the thresholds are high.
     result.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_TRIGGER);
     result.set_level_zero_stop_writes_trigger(2 * L0_SLOWDOWN_TRIGGER);
-    result
+    Ok(result)
 }
 
 #[cfg(test)]
@@ -379,6 +382,23 @@ mod tests {
         // An unpartitioned filter for this many keys would not fit in the cache, so every lookup would reread it.
         let bytes = bytes_read_per_lookup(1_000_000);
         assert!(bytes < 8 << 10, "{bytes} bytes per lookup");
+    }
+
+    #[test]
+    fn compaction_evicts_the_blocks_of_deleted_tables() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Db::open(dir.path(), &StoreOptions::default()).expect("open");
+        let family = db.family(Family::Data);
+        let cached = || db.raw().property_int_value_cf(family, "rocksdb.block-cache-usage").unwrap().unwrap();
+        for _ in 0..2 {
+            (0..100_u8).for_each(|key| db.raw().put_cf(family, [key], [key; 10_000]).expect("put"));
+            db.raw().flush_cf(family).expect("flush");
+            assert!((0..100).all(|key| db.get(Family::Data, &[key]).expect("get").is_some()));
+        }
+        assert!(cached() > 2_000_000);
+        db.raw().compact_range_cf(family, None::<&[u8]>, None::<&[u8]>);
+        db.raw().wait_for_compact(&rocksdb::WaitForCompactOptions::default()).expect("wait");
+        assert!(cached() < 100_000, "{} bytes", cached());
     }
 
     /// Simulates a crash by copying the files of an open database. `pick_torn_wal` may choose a WAL file to truncate.

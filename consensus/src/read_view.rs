@@ -32,7 +32,8 @@ impl ReadView<'_> {
         result.map_err(|source| db.read_error(source))
     }
 
-    /// Calls `f` as [`Keyspace::scan_from`] does.
+    /// Calls `f` as [`Keyspace::scan_from`] does, but does not fill the block cache: backups, exports and searches read
+    /// each page once.
     pub fn scan_from(
         &self,
         prefix: &[u8],
@@ -41,8 +42,9 @@ impl ReadView<'_> {
     ) -> Result<(), StoreError> {
         let Some((from, to)) = self.state.range(prefix, start) else { return Ok(()) };
         let db = self.state.db();
-        let pairs = self.snapshot.raw_iterator_cf_opt(db.family(Family::Data), range_options(&from, &to));
-        for_each_pair(db, pairs, f)
+        let mut options = range_options(&from, &to);
+        options.fill_cache(false);
+        for_each_pair(db, self.snapshot.raw_iterator_cf_opt(db.family(Family::Data), options), f)
     }
 }
 
