@@ -71,7 +71,8 @@ def lines(name: str) -> list[bytes]:
 
 def measure(dnc: str, rows: int) -> str:
     today = datetime.now(UTC).date().isoformat()
-    subprocess.run([dnc, "import", "list.txt", "--list-date", today, "--covers", ",".join(map(str, AREAS))], check=True)
+    # The list has no high exchanges, so it looks cut off.
+    subprocess.run([dnc, "import", "list.txt", "--force", "--list-date", today, "--covers", ",".join(map(str, AREAS))], check=True)
     subprocess.run([sys.executable, "-c", LOAD], check=True)
     ours, theirs = [], []
     for _ in range(ROUNDS):

@@ -57,8 +57,8 @@ pub struct ListImportArgs {
     /// Remove numbers that were added to a litigation list with --add.
     #[arg(long, conflicts_with_all = ["add", "list_date"])]
     remove: bool,
-    /// Confirm that the publisher's list is unchanged. Without this, a federal or state file with the same bytes as an
-    /// earlier one keeps the earlier date.
+    /// Confirm that the publisher's list is unchanged. Without this, a federal or state file with the same numbers as
+    /// an earlier one keeps the earlier date.
     #[arg(long)]
     confirm_unchanged: bool,
     /// File format: ftc_flat, digits, xml, csv, vcard, change or mapped. Overrides the registry's setting.

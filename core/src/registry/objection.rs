@@ -59,17 +59,21 @@ pub enum Objection {
     /// The version was imported by an older release that did not run all of these checks.
     #[serde(rename = "Unjudged")]
     Unchecked,
+    /// A file ends at a spreadsheet's row limit. Stored from feature level 6.
+    RowLimit { file: String, limit: u64 },
+    /// The first list of these areas stops far short of their last exchange. Stored from feature level 6.
+    EndsEarly { areas: Vec<Area> },
 }
 
 // === impl Objection ===
 
 impl Objection {
-    /// Returns the name used in the API.
+    /// Returns the name used in the API. Released clients accept no other names.
     pub fn as_str(&self) -> &'static str {
         match self {
             Objection::Older { .. } => "older",
             Objection::Gap { .. } => "gap",
-            Objection::Drops { .. } => "drops",
+            Objection::Drops { .. } | Objection::RowLimit { .. } | Objection::EndsEarly { .. } => "drops",
             Objection::Grows { .. } => "grows",
             Objection::Empty { .. } => "empty",
             Objection::Unchecked => "unjudged",
@@ -79,9 +83,12 @@ impl Objection {
     /// Returns the affected areas. Empty means the whole registry.
     pub fn areas(&self) -> &[Area] {
         match self {
-            Objection::Older { areas, .. } | Objection::Gap { areas, .. } | Objection::Empty { areas } => areas,
+            Objection::Older { areas, .. }
+            | Objection::Gap { areas, .. }
+            | Objection::Empty { areas }
+            | Objection::EndsEarly { areas } => areas,
             Objection::Drops { area, .. } | Objection::Grows { area, .. } => area.as_slice(),
-            Objection::Unchecked => &[],
+            Objection::Unchecked | Objection::RowLimit { .. } => &[],
         }
     }
 
@@ -97,6 +104,8 @@ impl Objection {
             Objection::Grows { .. } => "confirm that the list is for this registry",
             Objection::Empty { .. } => "cover only the area codes that the list is for",
             Objection::Unchecked => "load the list again",
+            Objection::RowLimit { .. } => "load the publisher's original file, without saving it in a spreadsheet",
+            Objection::EndsEarly { .. } => "download the file again and compare its size",
         }
     }
 }
@@ -121,6 +130,16 @@ impl fmt::Display for Objection {
             Objection::Empty { .. } => {
                 write!(f, "{scope}: the list has no numbers there, so every number would be CLEAR")
             }
+            Objection::RowLimit { file, limit } => write!(
+                f,
+                "the file {file} looks cut off, because it ends at Excel's limit of {limit} rows; any later numbers \
+                 would not be blocked"
+            ),
+            Objection::EndsEarly { .. } => write!(
+                f,
+                "{scope}: the list looks cut off, because it stops far short of exchange 999; any later numbers would \
+                 not be blocked"
+            ),
             Objection::Unchecked => {
                 f.write_str("the version was loaded by an older release without the current safety checks")
             }

@@ -115,6 +115,12 @@ impl Shards {
                 };
                 Some(QueryResponse::Counts(self.report_counts.values().filter(is_requested).cloned().collect()))
             }
+            ShardQuery::Blocks { version, from, .. } => {
+                // Small pages exercise the callers' paging.
+                let mut rest = self.versions.get(&(shard, *version))?.range(*from..);
+                let blocks = rest.by_ref().take(100).map(|(id, block)| (*id, block.clone())).collect();
+                Some(QueryResponse::Blocks { blocks, next: rest.next().map(|(id, _)| *id) })
+            }
             ShardQuery::Journal => {
                 let entries = self.journals.get(&shard).cloned().unwrap_or_default();
                 Some(QueryResponse::Journal(JournalPage { entries, more: false }))

@@ -97,7 +97,7 @@ function implausibility({ areas }, type) {
 function remedy(objection, type) {
   if (objection.kind !== 'drops') return sentence(objection.remedy);
   const add = TAKES_ADDITIONS.includes(type) ? ' To keep the current numbers, select “Add to the current list”.' : '';
-  return `Confirm that the file is complete and is for this list.${add}`;
+  return `Confirm that the file is complete and is for this list. If it was cut off, download it again and upload it without saving it in Excel.${add}`;
 }
 
 /** @param {Api.Import} found @param {string} type */

@@ -152,7 +152,9 @@ impl Imports {
             objections: Some(objections.clone()),
             ..report::import_report(&parsed.lists, &delta, &staged.diff, elapsed_ms(started))
         };
-        staging.seal(&self.cluster, content.clone()).await?;
+        let mut stored = content.clone();
+        truncation::make_storable(&self.cluster, stored.report.objections.get_or_insert_default()).await;
+        staging.seal(&self.cluster, stored).await?;
         if !objections.is_empty() && !request.force {
             version::cancel_preload(&self.cluster, registry.id, staging.version).await;
             return Err(Error::Held { registry: registry.name, version: staging.version, objections });
@@ -233,12 +235,7 @@ impl Imports {
         let mut notes = Vec::new();
         let mut scope = ImportScope::resolve(registry.kind, &request.declaration, &lists, &mut notes)?;
         let before = registry.active_version().map(|(_, content)| &content.coverage);
-        let is_dated_by_default =
-            request.declaration.list_date.is_none() && scope::is_undated(&lists, request.declaration.today);
-        let may_be_old = registry.kind.is_official()
-            || registry.kind.is_line_type()
-            || (registry.kind == RegistryKind::Litigation && !add && is_dated_by_default);
-        if may_be_old && !request.confirm_unchanged {
+        if may_be_old(request, registry.kind, &lists) {
             notes.extend(scope.keep_dates_of_unchanged_files(registry, &lists));
         }
         if add {
@@ -259,7 +256,7 @@ impl Imports {
         Ok(ParsedImport { lists, scope, timeline, add, removals: None, is_manual: false, additions, lost_tails, notes })
     }
 
-    /// Compares the import with the parent version, before anything is staged.
+    /// Compares the import with the parent and earlier versions, before anything is staged.
     async fn compare_with_parent(
         &self,
         parsed: &mut ParsedImport,
@@ -276,7 +273,14 @@ impl Imports {
             parsed.lost_tails =
                 truncation::lost_tails(&self.cluster, (registry.id, version), &before.by_area, blocks).await?;
         }
-        self.update_additions(parsed, request, registry, parent, is_sync).await
+        self.update_additions(parsed, request, registry, parent, is_sync).await?;
+        // Stored versions include the manual additions, so the numbers are compared after those are merged.
+        if may_be_old(request, registry.kind, &parsed.lists) {
+            let (lists, today) = (&parsed.lists, request.declaration.today);
+            let note = parsed.scope.keep_dates_of_unchanged_numbers(&self.cluster, registry, lists, today).boxed();
+            parsed.notes.extend(note.await);
+        }
+        Ok(())
     }
 
     /// Carries over the parent version's manual additions, and applies the import to them. Recording new additions
@@ -401,6 +405,7 @@ impl ParsedImport {
         }
         changes.iter_mut().for_each(|change| change.flag_if_tail_lost(&self.lost_tails));
         let (parent_coverage, imported) = (before.map(|content| &content.coverage), self.scope.coverage(&by_area));
+        let truncations = self.truncations(registry.kind, before.map_or(&empty, |content| &content.by_area));
         let check = SafetyCheck {
             kind: registry.kind,
             jurisdiction: jurisdiction::official_jurisdiction(registry.kind, &registry.settings),
@@ -410,6 +415,7 @@ impl ParsedImport {
             before,
             after: &by_area,
             changes: &changes,
+            truncations: &truncations,
         };
         let (objections, empty_areas) = (check.objections(), check.empty_areas());
         let unconfirmed = check.unconfirmed_areas(&empty_areas, &objections, forced);
@@ -427,6 +433,21 @@ impl ParsedImport {
             report: ImportReport::default(),
         };
         Ok(Assessment { content, changes, objections, empty_areas })
+    }
+
+    /// Returns the signs that a file was cut off. An addition does not claim to be complete, and a partner or wireless
+    /// list may be for any part of an area code.
+    fn truncations(&self, kind: RegistryKind, before: &areas::AreaCounts) -> Vec<Objection> {
+        if self.add {
+            return Vec::new();
+        }
+        let mut found: Vec<Objection> = truncation::at_row_limit(&self.lists).collect();
+        if let Entries::Full(blocks) = &self.lists.entries
+            && (kind.is_official() || kind.is_line_type() || kind == RegistryKind::Litigation)
+        {
+            found.extend(truncation::first_lists_ending_early(blocks, before));
+        }
+        found
     }
 
     /// Returns the warnings and notes for the client.
@@ -447,6 +468,14 @@ impl ParsedImport {
         });
         self.notes.iter().cloned().chain(skipped_note).chain(empty_note).collect()
     }
+}
+
+/// Whether a list that was loaded before must keep its earlier date.
+fn may_be_old(request: &ImportSpec, kind: RegistryKind, lists: &ParsedLists) -> bool {
+    let is_dated_by_default =
+        request.declaration.list_date.is_none() && scope::is_undated(lists, request.declaration.today);
+    let is_vendor_list = kind == RegistryKind::Litigation && !request.add && !request.remove;
+    !request.confirm_unchanged && (kind.is_official() || kind.is_line_type() || (is_vendor_list && is_dated_by_default))
 }
 
 fn elapsed_ms(since: Instant) -> u64 {

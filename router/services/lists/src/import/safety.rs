@@ -39,6 +39,8 @@ pub struct SafetyCheck<'a> {
     pub after: &'a AreaCounts,
     /// The size change of each area, with any violation of the shrink and growth limits.
     pub changes: &'a [AreaChange],
+    /// The signs that a file was cut off.
+    pub truncations: &'a [Objection],
 }
 
 // === impl SafetyCheck ===
@@ -51,7 +53,8 @@ impl SafetyCheck<'_> {
             VersionDelta::Replace(_) => self.check_list_dates(),
             VersionDelta::Edit(_) => self.timeline.gaps(before),
         };
-        let changes: Vec<Objection> = self.changes.iter().filter_map(AreaChange::objection).collect();
+        let changes = self.changes.iter().filter_map(AreaChange::objection);
+        let changes: Vec<Objection> = self.truncations.iter().cloned().chain(changes).collect();
         let empty_areas = self.empty_areas();
         // Forcing an import also confirms its empty areas, so an operator who has to force it must be shown them.
         let needs_force = !objections.is_empty() || !changes.is_empty();
@@ -205,6 +208,7 @@ mod tests {
             before,
             after: &after,
             changes: &[],
+            truncations: &[],
         };
         check.objections().iter().map(Objection::as_str).collect()
     }
@@ -262,6 +266,7 @@ mod tests {
                 before: None,
                 after: &after,
                 changes: &[],
+                truncations: &[],
             };
             let empty_areas = check.empty_areas();
             let objections = check.objections();
@@ -300,6 +305,7 @@ mod tests {
                 before: Some(&before),
                 after: &after.collect(),
                 changes: &[],
+                truncations: &[],
             };
             check.unconfirmed_areas(&check.empty_areas(), &check.objections(), false).into_iter().collect::<Vec<_>>()
         };

@@ -1,5 +1,5 @@
 //! Resolves an import's scope: the areas (area codes or countries) that it covers and their list dates, as declared by
-//! the files and the operator. No I/O.
+//! the files and the operator. Only `unchanged` does I/O.
 //!
 //! The scope is never inferred from the numbers. A list with no numbers in an area still covers it, and a truncated
 //! list must not pass for a complete list of fewer areas. `compatibility` checks a scope against the parent version.
@@ -7,6 +7,7 @@
 mod compatibility;
 mod dates;
 mod declaration;
+mod unchanged;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;

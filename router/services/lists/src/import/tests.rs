@@ -3,6 +3,7 @@
 //! An import stages (writes) a list version, seals it as complete and activates it. A barrier then makes all shards
 //! require the new catalog revision. File names such as `FILE` declare the list's date and area code.
 
+mod cut_and_old;
 mod freshness;
 mod lifecycle;
 mod model;

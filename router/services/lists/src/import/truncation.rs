@@ -1,16 +1,19 @@
-//! Detects sorted full lists that were truncated at a line ending.
+//! Detects lists that were truncated at a line ending, by a spreadsheet or an interrupted download.
 //!
 //! In a North American number, the exchange is the 3 digits after the area code and the line is the last 4. A block
 //! holds the numbers of one exchange.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use dnc_cluster::SharedCluster;
 use dnc_core::area::Area;
 use dnc_core::block::{Block, BlockId};
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::query::ShardQuery;
+use dnc_core::registry::Objection;
+use dnc_core::release::LEVEL_6;
 use dnc_diagnostic::{Diagnostic, reason};
 
 use super::additions::read_page;
@@ -29,6 +32,52 @@ const MIN_COMPARED_SIZE: u64 = 1_000;
 const MAX_LOST_TAIL: u64 = 20;
 /// How many area codes are compared with the previous version. One hit holds the whole import for review.
 const MAX_COMPARED_AREAS: usize = 8;
+
+/// The rows of a sheet in Excel 2003 and in later versions.
+const ROW_LIMITS: [u64; 2] = [65_536, 1_048_576];
+/// How many title and header rows may have been deleted after a file was cut.
+const MAX_DELETED_ROWS: u64 = 10;
+
+/// Exchanges are assigned from this range.
+const EXCHANGES: Range<u64> = 200..1_000;
+/// A complete list may end anywhere from this exchange on, because many of the last ones are reserved.
+const FINAL_EXCHANGE: u64 = 950;
+/// A list ends early if exchanges that were picked at random would end as early with less than this probability.
+const MAX_CHANCE: f64 = 1e-9;
+
+/// Returns an objection for each file or sheet that ends at a spreadsheet's row limit.
+pub fn at_row_limit(lists: &ParsedLists) -> impl Iterator<Item = Objection> {
+    lists.files.iter().flat_map(|file| &file.lists).filter_map(|list| {
+        // The count of numbers finds a file that got a header, blank lines or another format after it was cut.
+        let is_reached = |limit: &u64| {
+            [list.lines, list.numbers].iter().any(|rows| (limit - MAX_DELETED_ROWS..=*limit).contains(rows))
+        };
+        Some(Objection::RowLimit { limit: ROW_LIMITS.into_iter().find(is_reached)?, file: list.name.clone() })
+    })
+}
+
+/// Returns an objection if an area code's first list stops far short of the last exchange. A list that more than
+/// doubles counts as a first one, because the previous list may have been a sample.
+pub fn first_lists_ending_early(blocks: &[(BlockId, Block)], before: &AreaCounts) -> Option<Objection> {
+    let ends: Vec<AreaEnd> = area_ends(blocks).collect();
+    let (total, last_area) = (ends.iter().map(|end| end.numbers).sum::<u64>(), ends.last()?.area);
+    // A file of several area codes may have been cut just after the start of one.
+    let is_large =
+        |end: &&AreaEnd| end.numbers >= MIN_COMPARED_SIZE || (end.area == last_area && total >= LARGE_AREA_SIZE);
+    let is_first = |end: &&AreaEnd| before.get(&end.area).is_none_or(|count| count * 2 < end.numbers);
+    let areas: Vec<Area> =
+        ends.iter().filter(is_large).filter(is_first).filter(|end| end.is_far_short()).map(|end| end.area).collect();
+    (!areas.is_empty()).then_some(Objection::EndsEarly { areas })
+}
+
+/// Below feature level 6, replaces the objections that older releases cannot read with one that still holds the version.
+pub async fn make_storable(cluster: &SharedCluster, objections: &mut Vec<Objection>) {
+    let is_new = |objection: &Objection| matches!(objection, Objection::RowLimit { .. } | Objection::EndsEarly { .. });
+    if objections.iter().any(is_new) && !cluster.wait_for_level(LEVEL_6).await {
+        objections.retain(|objection| !is_new(objection));
+        objections.push(Objection::Unchecked);
+    }
+}
 
 /// The area codes that lose the end of their list, each with the count of its previous numbers after the last new one.
 pub async fn lost_tails(
@@ -98,6 +147,8 @@ struct AreaEnd {
     area: Area,
     /// The count of the list's numbers there.
     numbers: u64,
+    /// The count of exchanges that have a number.
+    exchanges: usize,
     block: BlockId,
     line: u16,
     /// The block of exchange 999.
@@ -110,11 +161,25 @@ fn area_ends(blocks: &[(BlockId, Block)]) -> impl Iterator<Item = AreaEnd> {
         let area = block.area()?;
         let numbers = blocks.iter().map(|(_, lines)| lines.len() as u64).sum();
         let last_possible = BlockId(*area.blocks()?.end());
-        Some(AreaEnd { area, numbers, block: *block, line: lines.iter().last()?, last_possible })
+        Some(AreaEnd {
+            area,
+            numbers,
+            exchanges: blocks.len(),
+            block: *block,
+            line: lines.iter().last()?,
+            last_possible,
+        })
     })
 }
 
 impl AreaEnd {
+    /// Whether the list has too many exchanges to end this early by chance.
+    fn is_far_short(&self) -> bool {
+        let last = self.block.0 % 1_000;
+        let share = (last + 1).saturating_sub(EXCHANGES.start) as f64 / (EXCHANGES.end - EXCHANGES.start) as f64;
+        last < FINAL_EXCHANGE && share.powf(self.exchanges as f64) < MAX_CHANCE
+    }
+
     /// Counts the numbers in `blocks` that follow this one within its area code.
     fn count_after(&self, blocks: &[(BlockId, Block)]) -> u64 {
         let later = blocks.iter().filter(|(id, _)| (self.block..=self.last_possible).contains(id));
@@ -128,9 +193,35 @@ impl AreaEnd {
 #[cfg(test)]
 mod tests {
     use dnc_core::block::BlockSetBuilder;
+    use dnc_core::generate::NationalList;
     use dnc_core::number::PhoneNumber;
 
     use super::*;
+    use crate::import::scope::tests::single_list;
+
+    #[test]
+    fn row_limit_is_found_with_kept_deleted_or_added_header_rows() {
+        for limit in ROW_LIMITS {
+            let is_found = |lines, numbers| {
+                let mut lists = single_list(&["201"], None);
+                let list = &mut lists.files[0].lists[0];
+                (list.lines, list.numbers) = (lines, numbers);
+                at_row_limit(&lists).count() == 1
+            };
+            assert!(is_found(limit, limit) && is_found(limit, limit - 30));
+            assert!(is_found(limit - 3, limit - 3) && is_found(limit + 2, limit));
+            assert!(!is_found(limit + 1, limit + 1) && !is_found(limit - 11, limit - 11));
+        }
+    }
+
+    #[test]
+    fn generated_lists_do_not_end_early() {
+        for (seed, size) in [(1, 1_000), (7, 10_000), (1, 20_000), (7, 60_000), (2, 400_000)] {
+            let mut blocks = BlockSetBuilder::new();
+            NationalList::new(seed, size).unwrap().ascending().for_each(|number| blocks.insert(number).unwrap());
+            assert_eq!(first_lists_ending_early(&blocks.into_sorted(), &AreaCounts::new()), None, "{size}");
+        }
+    }
 
     #[test]
     fn only_a_large_area_code_without_high_exchanges_ends_early() {

@@ -32,7 +32,7 @@ fn actions_for(registry: &Registry, now_ms: u64) -> Vec<DueAction> {
         if now_ms < claim.expires_ms {
             return actions;
         }
-        actions.push(DueAction::RecordAbandoned(registry.id, abandoned_record(claim, now_ms)));
+        actions.push(DueAction::RecordAbandoned(registry.id, abandoned_record(registry, claim, now_ms)));
     }
     let can_sync = registry.settings.enabled && !registry.kind.is_internal() && registry.settings.fetch.is_some();
     if can_sync {
@@ -60,8 +60,13 @@ pub fn next_after_sync(registry: &Registry, outcome: SyncOutcome, retry_ms: u64,
     Some(if outcome == SyncOutcome::Failed { next.min(now_ms + retry_ms) } else { next })
 }
 
+/// Says which list a registry has after a sync was aborted.
+pub fn state_after_abort(registry: &Registry) -> &'static str {
+    if registry.active.is_some() { "the previous list remains active" } else { "the registry has no active list yet" }
+}
+
 /// Builds the history record of a sync whose claim expired.
-fn abandoned_record(claim: &Claim, now_ms: u64) -> SyncRecord {
+fn abandoned_record(registry: &Registry, claim: &Claim, now_ms: u64) -> SyncRecord {
     SyncRecord {
         sync: claim.sync,
         // The actual trigger was lost with the router. A scheduled sync is still due, and will run again.
@@ -74,8 +79,9 @@ fn abandoned_record(claim: &Claim, now_ms: u64) -> SyncRecord {
         removed: 0,
         unchanged: 0,
         message: format!(
-            "router {} stopped or was disconnected before the sync finished; the previous list remains active",
-            claim.router
+            "router {} stopped or was disconnected before the sync finished; {}",
+            claim.router,
+            state_after_abort(registry)
         ),
     }
 }

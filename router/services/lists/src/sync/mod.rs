@@ -311,13 +311,13 @@ impl Syncs {
         let reason = tokio::select! {
             result = &mut running => {
                 let reason = "this router is shutting down";
-                return if self.stop.is_cancelled() { result.with_abort_reason(reason) } else { result };
+                return if self.stop.is_cancelled() { result.with_abort_reason(reason, registry) } else { result };
             }
             reason = claim.keep_alive() => reason,
             () = sleep(Duration::from_secs(self.options.sync.limit_s)) => "the sync timed out".into(),
         };
         stop.cancel();
-        running.await.with_abort_reason(&reason)
+        running.await.with_abort_reason(&reason, registry)
     }
 
     /// Records a sync's result and when the next one is due.
@@ -384,9 +384,13 @@ fn same_jurisdiction(actual: &str, wanted: &str) -> bool {
 
 impl SyncResult {
     /// If the sync failed, replaces its message with the reason that it was aborted.
-    fn with_abort_reason(self, reason: &str) -> Self {
+    fn with_abort_reason(self, reason: &str, registry: &Registry) -> Self {
+        let state = match self.version {
+            Some(version) => format!("version {version} was activated before that"),
+            None => due::state_after_abort(registry).to_owned(),
+        };
         match self.outcome {
-            SyncOutcome::Failed => Self { message: format!("{reason}; the previous list remains active"), ..self },
+            SyncOutcome::Failed => Self { message: format!("{reason}; {state}"), ..self },
             _ => self,
         }
     }

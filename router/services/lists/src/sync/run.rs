@@ -238,6 +238,9 @@ impl SyncRun<'_> {
                     summary.message.push_str(", ");
                 }
                 summary.message.push_str(&file_names);
+                if result.diagnostics.iter().any(|note| note.code == "list_unchanged") {
+                    summary.message.push_str(" (the numbers are unchanged, so the list keeps its earlier date)");
+                }
                 Ok(())
             }
             Err(error) => {

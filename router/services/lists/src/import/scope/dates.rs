@@ -1,12 +1,11 @@
 //! Determines the dates of imported lists. A list must never look fresher than it is.
 
 use dnc_core::list_name::{date_in_name, period_in_name};
-use dnc_core::registry::{Coverage, Registry, SourceFile};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{FileSummary, ListKind};
 use jiff::civil::Date;
 
-use super::{AreaSource, Declaration, ImportScope};
+use super::Declaration;
 use crate::import::error::Error;
 use crate::import::read::{ParsedFile, ParsedLists};
 
@@ -62,48 +61,4 @@ pub fn is_undated(lists: &ParsedLists, today: Date) -> bool {
         has_date(&file.name) || file.lists.iter().any(|list| list.declared.list_date.is_some() || has_date(&list.name))
     };
     !lists.files.iter().any(is_dated)
-}
-
-impl ImportScope {
-    /// Resets previously imported files to their earlier date, unless they declare their own. Returns a note if any
-    /// date was reset.
-    pub fn keep_dates_of_unchanged_files(&mut self, registry: &Registry, lists: &ParsedLists) -> Option<Diagnostic> {
-        let declares_date = |file: &&ParsedFile| file.lists.iter().all(|list| list.declared.list_date.is_some());
-        let dated_hashes: Vec<[u8; 32]> = lists.files.iter().filter(declares_date).map(|file| file.sha256).collect();
-        let activated = registry.versions.values().filter(|version| version.activated_ms > 0);
-        let coverages: Vec<&Coverage> = activated.filter_map(|version| Some(&version.content()?.coverage)).collect();
-        let parts: Vec<(Vec<&SourceFile>, &mut AreaSource)> = match self {
-            _ if lists.kind() != ListKind::Full => return None,
-            ImportScope::Everywhere(area_source) => {
-                let sources = coverages.iter().filter_map(|coverage| {
-                    if let Coverage::Everywhere(source) = coverage { Some(source) } else { None }
-                });
-                vec![(sources.collect(), area_source)]
-            }
-            ImportScope::Areas(areas) => areas
-                .iter_mut()
-                .map(|(area, area_source)| {
-                    (coverages.iter().filter_map(|coverage| coverage.source(*area)).collect(), area_source)
-                })
-                .collect(),
-        };
-        let mut kept_date = None;
-        for (sources, area_source) in parts
-            .into_iter()
-            .filter(|(_, area_source)| !area_source.files.iter().all(|(_, hash)| dated_hashes.contains(hash)))
-        {
-            let sha256 = area_source.to_source_file(0).sha256;
-            let previous_date =
-                sources.iter().filter(|source| source.sha256 == sha256).map(|source| source.list_date).max();
-            if let Some(date) = previous_date.filter(|date| *date < area_source.list_date) {
-                (area_source.list_date, kept_date) = (date, Some(date));
-            }
-        }
-        kept_date.map(|date| {
-            reason!("list_unchanged", date = date.to_string()).message(format!(
-                "WARNING: this file is identical to the list dated {date}, so it keeps that date. Download the \
-                 current list or, if the publisher's list really is unchanged, import it again and confirm that"
-            ))
-        })
-    }
 }

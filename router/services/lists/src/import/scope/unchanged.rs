@@ -1,0 +1,189 @@
+//! Recognizes a list that was loaded before, by its bytes or its numbers, so that loading it again does not make it fresh.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dnc_cluster::SharedCluster;
+use dnc_core::area::Area;
+use dnc_core::block::{Block, BlockId};
+use dnc_core::ids::{RegistryId, ShardId, VersionId};
+use dnc_core::list_name::date_in_name;
+use dnc_core::query::ShardQuery;
+use dnc_core::registry::{ContentSummary, Coverage, Registry, SourceFile};
+use dnc_diagnostic::{Diagnostic, reason};
+use dnc_files::{FileSummary, ListKind};
+use jiff::civil::Date;
+use tracing::warn;
+
+use super::{AreaSource, ImportScope};
+use crate::import::additions::read_page;
+use crate::import::areas::{AreaCounts, count_by_area};
+use crate::import::error::Error;
+use crate::import::read::{Entries, ParsedFile, ParsedLists};
+
+/// The wrapping sum of the block checksums in each area that has numbers.
+type AreaChecksums = BTreeMap<Area, u64>;
+
+impl ImportScope {
+    /// Resets previously imported files to their earlier date, unless they declare their own. Returns a note if any
+    /// date was reset.
+    pub fn keep_dates_of_unchanged_files(&mut self, registry: &Registry, lists: &ParsedLists) -> Option<Diagnostic> {
+        let declares_date = |file: &&ParsedFile| file.lists.iter().all(|list| list.declared.list_date.is_some());
+        let dated_hashes: Vec<[u8; 32]> = lists.files.iter().filter(declares_date).map(|file| file.sha256).collect();
+        let coverages: Vec<&Coverage> = activated_versions(registry).map(|(_, content)| &content.coverage).collect();
+        let parts: Vec<(Vec<&SourceFile>, &mut AreaSource)> = match self {
+            _ if lists.kind() != ListKind::Full => return None,
+            ImportScope::Everywhere(area_source) => {
+                let sources = coverages.iter().filter_map(|coverage| {
+                    if let Coverage::Everywhere(source) = coverage { Some(source) } else { None }
+                });
+                vec![(sources.collect(), area_source)]
+            }
+            ImportScope::Areas(areas) => areas
+                .iter_mut()
+                .map(|(area, area_source)| {
+                    (coverages.iter().filter_map(|coverage| coverage.source(*area)).collect(), area_source)
+                })
+                .collect(),
+        };
+        let mut kept_date = None;
+        for (sources, area_source) in parts
+            .into_iter()
+            .filter(|(_, area_source)| !area_source.files.iter().all(|(_, hash)| dated_hashes.contains(hash)))
+        {
+            let sha256 = area_source.to_source_file(0).sha256;
+            let previous_date =
+                sources.iter().filter(|source| source.sha256 == sha256).map(|source| source.list_date).max();
+            kept_date = previous_date.and_then(|date| area_source.backdate(date)).or(kept_date);
+        }
+        kept_date.map(unchanged_note)
+    }
+
+    /// Resets lists that have the same numbers as an earlier version to its date, unless their names have a date.
+    /// Returns a note if any date was reset.
+    pub async fn keep_dates_of_unchanged_numbers(
+        &mut self,
+        cluster: &SharedCluster,
+        registry: &Registry,
+        lists: &ParsedLists,
+        today: Date,
+    ) -> Option<Diagnostic> {
+        let Entries::Full(blocks) = &lists.entries else { return None };
+        let undated: BTreeSet<[u8; 32]> =
+            lists.files.iter().filter(|file| !has_date(file, today)).map(|file| file.sha256).collect();
+        if undated.is_empty() || activated_versions(registry).next().is_none() {
+            return None;
+        }
+        let mut area_lists = self.areas_by_list();
+        let kept_date = match self {
+            ImportScope::Everywhere(source) => {
+                let checksum = total_checksum(blocks);
+                let same = activated_versions(registry).filter(|(_, content)| content.checksum == checksum);
+                source.backdate(same.filter_map(|(_, content)| content.coverage.oldest_list_date()).max()?)
+            }
+            ImportScope::Areas(sources) => {
+                let is_undated = |area: &Area| sources[area].files.iter().any(|(_, hash)| undated.contains(hash));
+                area_lists.retain(|areas| areas.iter().any(is_undated));
+                let dates = earlier_dates(cluster, registry, &area_lists, blocks).await;
+                sources.iter_mut().filter_map(|(area, source)| source.backdate(*dates.get(area)?)).min()
+            }
+        };
+        kept_date.map(unchanged_note)
+    }
+}
+
+impl AreaSource {
+    /// Sets and returns `date` if it is earlier than the list's.
+    fn backdate(&mut self, date: Date) -> Option<Date> {
+        (date < self.list_date).then(|| {
+            self.list_date = date;
+            date
+        })
+    }
+}
+
+fn has_date(file: &ParsedFile, today: Date) -> bool {
+    let is_dated = |list: &FileSummary| list.declared.list_date.or_else(|| date_in_name(&list.name, today)).is_some();
+    date_in_name(&file.name, today).is_some() || file.lists.iter().all(is_dated)
+}
+
+/// The kept versions that were ever active, newest first.
+fn activated_versions(registry: &Registry) -> impl Iterator<Item = (VersionId, &ContentSummary)> {
+    let activated = registry.versions.values().rev().filter(|version| version.activated_ms > 0);
+    activated.filter_map(|version| Some((version.id, version.content()?)))
+}
+
+/// Returns the latest date that each area of an unchanged list has had. `lists` has the areas of each list. A list is
+/// compared as a whole, because a small area often stays the same in a new list.
+async fn earlier_dates(
+    cluster: &SharedCluster,
+    registry: &Registry,
+    lists: &[Vec<Area>],
+    blocks: &[(BlockId, Block)],
+) -> BTreeMap<Area, Date> {
+    let (counts, total, mut checksums) = (count_by_area(blocks), total_checksum(blocks), AreaChecksums::new());
+    add_checksums(&mut checksums, blocks);
+    let count = |counts: &AreaCounts, area: &Area| counts.get(area).copied().unwrap_or(0);
+    let (versions, mut dates) = (Vec::from_iter(activated_versions(registry)), BTreeMap::new());
+    for (version, content) in versions {
+        let date = |area: &Area| content.coverage.source(*area).map(|source| source.list_date);
+        let mut same: Vec<&Vec<Area>> = lists.iter().collect();
+        same.retain(|areas| areas.iter().all(|area| count(&counts, area) == count(&content.by_area, area)));
+        same.retain(|areas| areas.iter().any(|area| date(area) > dates.get(area).copied()));
+        if content.checksum != total {
+            let areas: Vec<Area> = same.iter().copied().flatten().copied().collect();
+            match read_checksums(cluster, (registry.id, version), &areas).await {
+                Ok(stored) => same.retain(|areas| areas.iter().all(|area| stored.get(area) == checksums.get(area))),
+                // A recovered shard may lack the version, which must neither block imports nor make a list fresh.
+                Err(error) => warn!(%version, %error, "failed to read version; lists of its size keep their dates"),
+            }
+        }
+        for area in same.into_iter().flatten() {
+            let latest = date(area).max(dates.get(area).copied());
+            dates.extend(latest.map(|date| (*area, date)));
+        }
+    }
+    dates
+}
+
+/// Reads a version's checksums from the shards. Only those of `areas` are complete.
+async fn read_checksums(
+    cluster: &SharedCluster,
+    (registry, version): (RegistryId, VersionId),
+    areas: &[Area],
+) -> Result<AreaChecksums, Error> {
+    let ranges: Vec<_> = areas.iter().flat_map(|area| area.block_ranges()).collect();
+    let first_wanted = |from: BlockId| {
+        ranges.iter().filter(|range| *range.end() >= from.0).map(|range| BlockId(from.0.max(*range.start()))).min()
+    };
+    let (shards, mut checksums) = (cluster.snapshot().catalog.shard_map.shards(), AreaChecksums::new());
+    for shard in 0..shards {
+        let mut next = Some(BlockId(0));
+        while let Some(from) = next.and_then(first_wanted) {
+            let blocks;
+            (blocks, next) = read_page(cluster, ShardId(shard), ShardQuery::Blocks { registry, version, from }).await?;
+            add_checksums(&mut checksums, &blocks);
+        }
+    }
+    Ok(checksums)
+}
+
+fn add_checksums(checksums: &mut AreaChecksums, blocks: &[(BlockId, Block)]) {
+    for (id, block) in blocks {
+        if let Some(area) = id.area().filter(|_| !block.is_empty()) {
+            let sum = checksums.entry(area).or_default();
+            *sum = sum.wrapping_add(block.checksum(*id));
+        }
+    }
+}
+
+/// The checksum that every release stores for a version with exactly these blocks.
+fn total_checksum(blocks: &[(BlockId, Block)]) -> u64 {
+    blocks.iter().fold(0, |sum, (id, block)| sum.wrapping_add(block.checksum(*id)))
+}
+
+fn unchanged_note(date: Date) -> Diagnostic {
+    reason!("list_unchanged", date = date.to_string()).message(format!(
+        "WARNING: this file's numbers are identical to the list dated {date}, so it keeps that date. Download the \
+         current list or, if the publisher's list really is unchanged, import it again and confirm that"
+    ))
+}

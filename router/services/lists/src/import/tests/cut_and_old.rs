@@ -1,0 +1,140 @@
+//! Tests of lists that were cut at a line ending, and of old lists that are loaded again in another form.
+
+use std::ops::Range;
+
+use dnc_core::registry::Objection;
+use jiff::ToSpan;
+
+use super::*;
+
+/// A sorted list with `each` numbers in each exchange.
+fn list(area: u16, exchanges: Range<u16>, each: u16) -> String {
+    exchanges.flat_map(|exchange| (0..each).map(move |line| format!("{area}{exchange}{line:04}\n"))).collect()
+}
+
+/// The same numbers in reverse order, with a header and other line endings.
+fn resaved(list: &str) -> String {
+    ["phone"].into_iter().chain(list.lines().rev()).map(|line| format!("{line}\r\n")).collect()
+}
+
+fn days_ago(days: i64) -> String {
+    today().saturating_sub(days.days()).to_string()
+}
+
+fn covering(areas: &[u16], age_days: i64) -> v1::ImportHeader {
+    v1::ImportHeader { covers: areas.iter().map(u16::to_string).collect(), list_date: days_ago(age_days), ..header() }
+}
+
+async fn load(fake: &FakeCluster, header: v1::ImportHeader, text: &str) -> Result<v1::ImportResult, Error> {
+    let imports = Imports::new(fake.shared(), Arc::new(Options::default()), CancellationToken::new());
+    let mut parts = parts(header, &[("list.csv", "")]);
+    parts.push(Ok(v1::ImportRequest { part: Some(Part::Chunk(text.as_bytes().to_vec().into())) }));
+    run_parts(&imports, parts).await.0
+}
+
+async fn loaded_date(fake: &FakeCluster, header: v1::ImportHeader, text: &str) -> String {
+    load(fake, header, text).await.expect("imported").files.remove(0).list_date
+}
+
+fn held<T: std::fmt::Debug>(result: Result<T, Error>) -> (VersionId, Vec<Objection>) {
+    match result {
+        Err(Error::Held { version, objections, .. }) => (version, objections),
+        other => panic!("expected a held version: {other:?}"),
+    }
+}
+
+fn ends_early(area: u16) -> [Objection; 1] {
+    [Objection::EndsEarly { areas: vec![area.to_string().parse().expect("valid area code")] }]
+}
+
+#[tokio::test]
+async fn list_that_ends_at_the_row_limit_is_held_until_it_is_confirmed() {
+    for top in ["", "phone\n", "Do Not Call List\n\nphone\n"] {
+        let fake = FakeCluster::at_latest_level();
+        let cut: String = (top.to_owned() + &list(201, 200..1_000, 83)).split_inclusive('\n').take(65_536).collect();
+        let (version, objections) = held(load(&fake, covering(&[201], 1), &cut).await);
+        assert_eq!(objections, [Objection::RowLimit { file: "list.csv".into(), limit: 65_536 }]);
+        assert_eq!(held(imports(&fake).activate("federal", version, false).await).1, objections);
+        imports(&fake).activate("federal", version, true).await.expect("confirmed");
+    }
+}
+
+#[tokio::test]
+async fn first_list_of_an_area_code_that_ends_early_is_held_but_its_successor_is_not() {
+    let fake = FakeCluster::at_latest_level();
+    load(&fake, covering(&[818], 2), &list(818, 200..990, 2)).await.expect("complete");
+    let cut = list(201, 200..930, 2);
+    let preview = load(&fake, v1::ImportHeader { dry_run: true, ..covering(&[201], 2) }, &cut).await.expect("read");
+    assert!(preview.objections[0].message.contains("looks cut off"));
+    assert_eq!(held(load(&fake, covering(&[201], 2), &cut).await).1, ends_early(201));
+    assert!(load(&fake, v1::ImportHeader { force: true, ..covering(&[201], 2) }, &cut).await.expect("forced").forced);
+    load(&fake, covering(&[201], 1), &list(201, 200..931, 2)).await.expect("the end was confirmed");
+}
+
+#[tokio::test]
+async fn multi_area_file_that_is_cut_early_in_an_area_code_is_held() {
+    let fake = FakeCluster::at_latest_level();
+    fake.create_registry("ported", RegistryKind::LineType(dnc_core::policy::LineFile::PortedToWireless));
+    let cut = list(201, 200..1_000, 13) + &list(202, 200..210, 13);
+    for header in [covering(&[201, 202], 1), v1::ImportHeader { registry: "ported".into(), ..header() }] {
+        assert_eq!(held(load(&fake, header, &cut).await).1, ends_early(202));
+    }
+}
+
+#[tokio::test]
+async fn sample_lists_are_not_held() {
+    for sample in [list(201, 200..299, 10), list(201, 555..557, 10_000), list(201, 200..201, 5_000)] {
+        load(&FakeCluster::at_latest_level(), covering(&[201], 1), &sample).await.expect("imported");
+    }
+}
+
+#[tokio::test]
+async fn cut_list_is_held_during_an_upgrade_in_a_form_that_older_releases_read() {
+    let fake = FakeCluster::bootstrapped();
+    let (version, objections) = held(load(&fake, covering(&[201], 1), &list(201, 200..700, 2)).await);
+    assert_eq!(objections, ends_early(201));
+    assert_eq!(held(imports(&fake).activate("federal", version, false).await).1, [Objection::Unchecked]);
+}
+
+#[tokio::test]
+async fn resaved_list_keeps_its_date_unless_it_is_confirmed_or_its_name_is_dated() {
+    let (fake, old) = (FakeCluster::bootstrapped(), list(212, 200..1_000, 1));
+    let all = list(201, 200..1_000, 1) + &old + &list(818, 200..1_000, 1);
+    load(&fake, covering(&[201, 212, 818], 20), &all).await.expect("imported");
+    assert_eq!(loaded_date(&fake, covering(&[201, 212, 818], 9), &resaved(&all)).await, days_ago(20));
+    assert_eq!(loaded_date(&fake, covering(&[212], 9), &resaved(&old)).await, days_ago(20));
+    let confirmed = v1::ImportHeader { confirm_unchanged: true, ..covering(&[212], 9) };
+    assert_eq!(loaded_date(&fake, confirmed, &resaved(&old)).await, days_ago(9));
+    assert_eq!(loaded_date(&fake, covering(&[212], 5), &old).await, days_ago(9));
+    let (name, text) = (format!("list-{}.csv", days_ago(1)), old.replace('\n', "\r\n"));
+    let dated = run(&fake, covering(&[212], 1), &[(&name, &text)]).await.expect("imported");
+    assert_eq!(dated.files[0].list_date, days_ago(1));
+}
+
+#[tokio::test]
+async fn one_changed_number_renews_a_whole_file_and_its_resaved_predecessor_is_held() {
+    let (fake, old) = (FakeCluster::bootstrapped(), list(201, 555..556, 50) + &list(818, 555..556, 50));
+    load(&fake, covering(&[201, 818], 20), &old).await.expect("imported");
+    let new = old.replace("8185550007", "8185550070");
+    assert_eq!(loaded_date(&fake, covering(&[201, 818], 9), &new).await, days_ago(9));
+    let (_, objections) = held(load(&fake, covering(&[201, 818], 1), &resaved(&old)).await);
+    assert!(matches!(objections[..], [Objection::Older { .. }]), "{objections:?}");
+}
+
+#[tokio::test]
+async fn list_keeps_its_date_if_an_unreadable_version_has_as_many_numbers() {
+    let (fake, old) = (FakeCluster::bootstrapped(), list(201, 555..556, 50));
+    load(&fake, covering(&[201, 818], 20), &(list(818, 555..556, 5) + &old)).await.expect("imported");
+    fake.fail_queries();
+    assert_eq!(loaded_date(&fake, covering(&[201], 1), &old).await, days_ago(20));
+}
+
+#[tokio::test]
+async fn resaved_litigation_list_keeps_its_date_despite_manual_additions() {
+    let (fake, old) = (FakeCluster::at_latest_level(), list(201, 555..556, 50));
+    fake.create_registry("people", RegistryKind::Litigation);
+    let undated = || v1::ImportHeader { registry: "people".into(), ..v1::ImportHeader::default() };
+    load(&fake, v1::ImportHeader { list_date: days_ago(20), ..undated() }, &old).await.expect("imported");
+    load(&fake, v1::ImportHeader { add: true, ..undated() }, "8185550100\n").await.expect("added");
+    assert_eq!(loaded_date(&fake, undated(), &resaved(&old)).await, days_ago(20));
+}
