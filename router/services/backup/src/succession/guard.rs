@@ -15,6 +15,7 @@ use dnc_core::release::LEVEL_6;
 use dnc_proto::v1;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::continuity::Continuity;
@@ -29,6 +30,8 @@ const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a starting router tries to read the location. After a power cut, the storage may be starting too.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 const START_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The time limit for reading the backups once the router has started without them.
+const LATE_READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a command waits for this router to apply it.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 /// A mark counts as older than the service if this router saw it within this time of starting to serve, whatever its
@@ -94,12 +97,30 @@ fn remember(marks: &mut SeenMarks, found: impl IntoIterator<Item = (u128, Mark)>
     }
 }
 
+/// Calls `read` after each poll interval until it succeeds.
+async fn retry_until_read<T, E, F: Future<Output = Result<T, E>>>(mut read: impl FnMut() -> F) -> T {
+    loop {
+        sleep(POLL_INTERVAL).await;
+        if let Ok(Ok(found)) = timeout(LATE_READ_TIMEOUT, read()).await {
+            return found;
+        }
+    }
+}
+
 impl Backups {
     /// Keeps this router's fence up to date. It must be [`Fence::Starting`] at first. Never returns.
     pub fn guard<'a>(&'a self, sources: GuardSources<'a>) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             self.wait_until(can_serve).await;
             let (continuity, contested_ms) = (Continuity::default(), Mutex::new(None));
+            let (backups_unread, late_marks) = (Notify::new(), Mutex::new(Vec::new()));
+            // This runs beside the polls, so that a slow location does not delay them.
+            let read_backups_late = async {
+                backups_unread.notified().await;
+                let found = retry_until_read(|| self.marks_in_backups()).await;
+                *late_marks.lock() = found;
+                self.needs_fence_update.notify_one();
+            };
             let watch = async {
                 let (mut marks, start_deadline) = (SeenMarks::new(), Instant::now() + START_TIMEOUT);
                 let mut is_first = true;
@@ -120,7 +141,9 @@ impl Backups {
                         tracing::warn!(
                             "cannot read the backup location to check whether this cluster was replaced; serving anyway"
                         );
+                        backups_unread.notify_one();
                     }
+                    remember(&mut marks, std::mem::take(&mut *late_marks.lock()), now_ms());
                     let catalog = &self.cluster.snapshot().catalog;
                     let response = respond(catalog, &marks, |mark_ms| continuity.predates(mark_ms, now_ms()));
                     *contested_ms.lock() = response.contested_ms;
@@ -135,7 +158,7 @@ impl Backups {
                     let _ = timeout(POLL_INTERVAL, self.needs_fence_update.notified()).await;
                 }
             };
-            tokio::join!(watch, continuity.run(&self.cluster, || *contested_ms.lock()));
+            tokio::join!(watch, read_backups_late, continuity.run(&self.cluster, || *contested_ms.lock()));
         })
     }
 
@@ -273,6 +296,19 @@ mod tests {
     #[test]
     fn mark_that_is_found_at_start_stops_a_cluster_whose_clock_is_behind() {
         assert!(outcome(&Catalog::default(), &marks(true, false, 50_000), Some(49_000)).0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn read_that_fails_or_hangs_is_retried_until_it_succeeds() {
+        let mut attempts = [(0, Err(())), (3_600, Ok(1)), (0, Ok(2))].into_iter();
+        let read = || {
+            let (seconds, result) = attempts.next().expect("no attempt after a success");
+            async move {
+                sleep(Duration::from_secs(seconds)).await;
+                result
+            }
+        };
+        assert_eq!(retry_until_read(read).await, 2);
     }
 
     #[test]
