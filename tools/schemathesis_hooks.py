@@ -299,10 +299,13 @@ def body(path, fields):
         return without(fields, "keep_expiry")
     if path.endswith("/rules"):
         return {**fields, "pattern": RULES[fields["type"]]}
+    if path.endswith("/undo"):
+        # Only a dry run may omit the reason.
+        return {**fields, "reason": "a mistake"}
     if path.endswith("/suppression/bulk"):
         return {**fields, "items": [item(fields) for fields in fields["items"]]}
     if path.endswith(("/exemptions/bulk", "/exemptions/bulk-revoke")):
-        return {**fields, "items": [exemption(fields) for fields in fields["items"]]}
+        return {**without(fields, "import_id"), "items": [exemption(fields) for fields in fields["items"]]}
     if path.endswith("/dnc/calls"):
         return {**fields, "calls": [{**with_real_address(call), "called_at": datetime.now(timezone.utc).isoformat()} for call in fields["calls"]]}
     if path.endswith(("/check", "/check/bulk")):

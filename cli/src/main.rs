@@ -91,6 +91,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Check(args) => commands::check::run(args).await,
         Command::Scrub(args) => commands::scrub::run(args).await,
         Command::Import(args) => commands::import::run(args).await,
+        Command::Imports(args) => commands::imports::run(args).await,
         Command::Registry(args) => commands::registry::run(args).await,
         Command::Suppress(args) => commands::suppress::run(args).await,
         Command::Audit(AuditCommand::Witness(args)) => args.run().await.map(|()| ExitCode::SUCCESS),

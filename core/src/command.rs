@@ -19,9 +19,11 @@ use crate::counts::Counts;
 use crate::exemption::Exemption;
 use crate::feed::FeedEntry;
 use crate::ids::{Position, RegistryId, RequestId, TenantId, VersionId};
+use crate::job::Job;
 use crate::number::PhoneNumber;
 use crate::record::Record;
 use crate::suppression::{Removal, Suppression};
+use crate::undo::Undo;
 
 /// The maximum size of the blocks in one [`BlockRun`]. It keeps a log entry under 1 MB.
 pub const MAX_RUN_BYTES: usize = 256 << 10;
@@ -238,6 +240,17 @@ pub enum ShardCommand {
     /// exemption that its source has withdrawn is not restored. This is a variant and not a flag, so that an older
     /// replica stops instead of diverging.
     Level5(Box<ShardCommand>),
+    /// Like `Level5`, and an undo can restore the exemptions that the command's opt-outs end. This variant and those
+    /// below need feature level 6.
+    Level6(Box<ShardCommand>),
+    /// Takes back an import or an opt-out.
+    Undo(Undo),
+    /// Stores the record of an import or scrub, unless the stored one has at least the same version.
+    PutJob {
+        job: Box<Job>,
+        /// Also deletes a few of the tenant's records of this kind that started before this time.
+        expire_before_ms: u64,
+    },
 }
 
 /// The author of a command, and whether the command is audited.
@@ -287,12 +300,12 @@ impl ShardCommand {
     pub fn into_parts(self) -> (Option<Attribution>, ShardCommand) {
         match self {
             ShardCommand::Attributed { attribution, command } => (Some(attribution), command.into_parts().1),
-            ShardCommand::Level5(command) => command.into_parts(),
+            ShardCommand::Level5(command) | ShardCommand::Level6(command) => command.into_parts(),
             command => (None, command),
         }
     }
 
-    /// Whether the command can change an opt-out or an exemption, and so produces events and audit records.
+    /// Whether the command can change an opt-out, an exemption or a job, and so writes to the feeds or the journal.
     pub fn changes_entries(&self) -> bool {
         match self {
             ShardCommand::Suppress(_)
@@ -305,6 +318,8 @@ impl ShardCommand {
             | ShardCommand::RevokeMany { .. }
             | ShardCommand::Sweep { .. }
             | ShardCommand::Restore { .. }
+            | ShardCommand::Undo(_)
+            | ShardCommand::PutJob { .. }
             | ShardCommand::Erase { .. } => true,
             ShardCommand::AddCounts { .. }
             | ShardCommand::Stage { .. }
@@ -317,6 +332,7 @@ impl ShardCommand {
             | ShardCommand::UnclaimRequest { .. }
             | ShardCommand::Attributed { .. }
             | ShardCommand::Level5(_)
+            | ShardCommand::Level6(_)
             | ShardCommand::AppendAudit { .. }
             | ShardCommand::TrimJournal { .. }
             | ShardCommand::SetCell(..)

@@ -54,6 +54,9 @@ pub struct Exemption {
     /// unmodified.
     #[serde(with = "serde_bytes")]
     pub details: Vec<u8>,
+    /// The import that added the entry. Stored from feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub import: Option<RequestId>,
 }
 
 /// How many months a business relationship lasts, for one registry.
@@ -215,6 +218,7 @@ mod tests {
             expires_ms: None,
             granted_ms: 0,
             details: Vec::new(),
+            import: None,
         }
     }
 

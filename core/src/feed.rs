@@ -50,6 +50,8 @@ pub enum FeedItem {
     Dropped(TenantId, u64),
     /// These opt-outs or exemptions have changed in the same way.
     Changes(ChangeGroup, Vec<(PhoneNumber, RequestId)>),
+    /// The record of this import or scrub has changed. Needs feature level 6.
+    Job(TenantId, RequestId),
 }
 
 /// A change to an opt-out. It has no personal details, so it never needs to be erased.
@@ -138,7 +140,7 @@ impl FeedEntry {
     pub fn event_count(&self) -> u64 {
         let count = |item: &FeedItem| match item {
             FeedItem::OptOuts(_, entries) | FeedItem::Changes(_, entries) => entries.len() as u64,
-            FeedItem::Violation(_) | FeedItem::Dropped(..) => 1,
+            FeedItem::Violation(_) | FeedItem::Dropped(..) | FeedItem::Job(..) => 1,
         };
         self.items.iter().map(count).sum()
     }

@@ -5,16 +5,20 @@
 //!
 //! A *feature level* identifies the features that every member of the cluster supports.
 
+use std::collections::BTreeSet;
+
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::block::{Block, BlockId};
 use crate::cell::{CellName, CoordinationCell};
 use crate::changes::ChangePage;
+use crate::command::{ShardCommand, ShardReply};
 use crate::counts::Counts;
 use crate::exemption::{Basis, Exemption};
 use crate::feed::{FeedPage, Topic};
-use crate::ids::{RegistryId, TenantId, VersionId};
+use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
+use crate::job::{Job, JobSearch};
 use crate::journal::JournalPage;
 use crate::number::PhoneNumber;
 use crate::number_history::{HistoryPage, HistoryQuery};
@@ -96,6 +100,14 @@ pub enum ShardQuery {
         /// The change feed position to resume after.
         after: u64,
     },
+    /// The record of one import or scrub. This variant and those below need feature level 6.
+    Job { tenant: TenantId, id: RequestId },
+    /// A tenant's imports and scrubs.
+    Jobs(JobSearch),
+    /// A page of the numbers in `table` for which an import has something left to undo.
+    ImportedNumbers { tenant: TenantId, import: RequestId, table: Table, from: Option<PhoneNumber> },
+    /// The reply that a `SuppressMany`, `GrantMany` or `Undo` command would get.
+    Preview(Box<ShardCommand>),
 }
 
 /// The filters and pagination of an exemption search.
@@ -238,6 +250,13 @@ pub enum QueryResponse {
     NumberHistory(HistoryPage),
     /// Changes of opt-outs and exemptions.
     Changes(ChangePage),
+    Jobs(Vec<Job>),
+    ImportedNumbers {
+        numbers: BTreeSet<PhoneNumber>,
+        /// The start of the next page, or `None` on the last page.
+        next: Option<PhoneNumber>,
+    },
+    Preview(ShardReply),
 }
 
 /// One result of a suppression search.

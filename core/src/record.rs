@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::counts::Counts;
 use crate::exemption::Exemption;
 use crate::ids::{RegistryId, RequestId, TenantId};
+use crate::job::Job;
 use crate::number::PhoneNumber;
 use crate::suppression::{ENTRY_OVERHEAD_BYTES, Removal, Suppression};
 
@@ -21,6 +22,8 @@ pub enum Table {
     Exemptions,
     /// Daily counters.
     Counts,
+    /// Records of imports and scrubs. Needs feature level 6.
+    Jobs,
 }
 
 /// One complete row of a [`Table`].
@@ -48,6 +51,7 @@ pub enum Record {
         day: Date,
         counts: Box<Counts>,
     },
+    Job(Box<Job>),
 }
 
 // === impl Table ===
@@ -55,7 +59,7 @@ pub enum Record {
 impl Table {
     /// All tables, in the order in which they must be scanned during concurrent writes. A removal moves a suppression
     /// from the first table to the second, so the scan sees it at least once.
-    pub const ALL: [Table; 4] = [Table::Active, Table::Removed, Table::Exemptions, Table::Counts];
+    pub const ALL: [Table; 5] = [Table::Active, Table::Removed, Table::Exemptions, Table::Counts, Table::Jobs];
 }
 
 // === impl Record ===
@@ -67,6 +71,7 @@ impl Record {
             Record::Suppression { suppression, .. } => suppression.tenant,
             Record::Exemption { exemption, .. } => exemption.tenant,
             Record::Counts { tenant, .. } => *tenant,
+            Record::Job(job) => job.tenant,
         }
     }
 
@@ -81,14 +86,15 @@ impl Record {
                 ENTRY_OVERHEAD_BYTES + exemption.details.len() + removal_size(removal)
             }
             Record::Counts { .. } => ENTRY_OVERHEAD_BYTES,
+            Record::Job(job) => ENTRY_OVERHEAD_BYTES + crate::codec::encode(job).len(),
         }
     }
 
-    /// Returns the `removal` field, or `None` for counters.
+    /// Returns the `removal` field, or `None` for counters and jobs.
     pub fn removal_mut(&mut self) -> Option<&mut Option<Removal>> {
         match self {
             Record::Suppression { removal, .. } | Record::Exemption { removal, .. } => Some(removal),
-            Record::Counts { .. } => None,
+            Record::Counts { .. } | Record::Job(_) => None,
         }
     }
 
@@ -97,6 +103,7 @@ impl Record {
         match self {
             Record::Suppression { suppression, .. } => Some(suppression.id),
             Record::Exemption { exemption, .. } => Some(exemption.id),
+            Record::Job(job) => Some(job.id),
             Record::Counts { .. } => None,
         }
     }

@@ -43,8 +43,8 @@ pub const MAX_FEATURE_LEVEL: u32 = 6;
 pub const LEVEL_5: u32 = 5;
 
 /// The level that enables the catalog's records of successors and restore kinds, archive takeover by command, backup
-/// key tracking, replaying the change log after a shard recovery, generic inbound webhooks, and suspending a tenant
-/// without a resource version.
+/// key tracking, replaying the change log after a shard recovery, generic inbound webhooks, suspending a tenant
+/// without a resource version, records of imports and scrubs ([`crate::job`]), previews, and [`crate::undo`].
 pub const LEVEL_6: u32 = 6;
 
 /// The release that a process runs. A process that reports none runs release 0.1.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{RequestId, TenantId};
 use crate::scope_name;
 use crate::tenant::TenantOptions;
+use crate::undo::UndoState;
 
 /// The maximum length of a brand name, a campaign name or a removal's text.
 pub const MAX_TEXT_BYTES: usize = 1_024;
@@ -48,6 +49,9 @@ pub struct Suppression {
     /// releases stay identical even if they know different fields.
     #[serde(with = "serde_bytes")]
     pub details: Vec<u8>,
+    /// The import that added the entry. Stored from feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub import: Option<RequestId>,
 }
 
 /// Which of a tenant's calls a suppression applies to.
@@ -81,6 +85,9 @@ pub struct Removal {
     pub removed_by: String,
     /// The removal time, in Unix milliseconds.
     pub removed_ms: u64,
+    /// Whether an undo has taken back the entry or may restore it. Stored from feature level 6.
+    #[serde(default, skip_serializing_if = "UndoState::is_final")]
+    pub undo: UndoState,
 }
 
 // === impl Suppression ===
@@ -98,6 +105,7 @@ impl Suppression {
             expires_ms: None,
             verified_ms: added_ms,
             details: Vec::new(),
+            import: None,
         }
     }
 
@@ -123,8 +131,18 @@ impl Suppression {
 
     /// Returns whether all fields except `id` are equal.
     pub fn eq_ignoring_id(&self, other: &Suppression) -> bool {
-        let Suppression { id: _, tenant, scope, origin, added_ms, requested_ms, expires_ms, verified_ms, details } =
-            self;
+        let Suppression {
+            id: _,
+            tenant,
+            scope,
+            origin,
+            added_ms,
+            requested_ms,
+            expires_ms,
+            verified_ms,
+            details,
+            import,
+        } = self;
         *tenant == other.tenant
             && *scope == other.scope
             && *origin == other.origin
@@ -133,6 +151,7 @@ impl Suppression {
             && *expires_ms == other.expires_ms
             && *verified_ms == other.verified_ms
             && *details == other.details
+            && *import == other.import
     }
 }
 
@@ -146,6 +165,15 @@ pub fn latest_day(ms: u64) -> Date {
 // === impl Removal ===
 
 impl Removal {
+    pub fn is_undone(&self) -> bool {
+        self.undo == UndoState::Undone
+    }
+
+    /// Returns the same removal in another undo state.
+    pub fn with_undo(&self, undo: UndoState) -> Removal {
+        Removal { undo, ..self.clone() }
+    }
+
     /// Returns the [`latest_day`] of a manual removal, or `None` if the entry expired or was removed along with the
     /// file that it was imported from.
     pub fn manual_removal_day(&self) -> Option<Date> {

@@ -132,6 +132,7 @@ impl WorkloadClient {
             reason: String::new(),
             removed_by: self.name.clone(),
             removed_ms: now_ms(),
+            undo: Default::default(),
         };
         let tenant = DEFAULT_TENANT_ID;
         let command = ShardCommand::Unsuppress {

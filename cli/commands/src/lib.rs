@@ -21,6 +21,7 @@ pub mod exempt;
 pub mod health;
 pub mod hours;
 pub mod import;
+pub mod imports;
 pub mod key;
 pub mod mistyped;
 pub mod output;
@@ -38,6 +39,7 @@ pub mod shutdown;
 pub mod suppress;
 pub mod sync;
 pub mod tenant;
+mod undo;
 pub mod versions;
 pub mod webhook;
 

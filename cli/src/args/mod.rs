@@ -60,6 +60,8 @@ pub enum Command {
     Policy(dnc_commands::policy::PolicyArgs),
     /// Import list files into a registry as a new version.
     Import(dnc_commands::import::ListImportArgs),
+    /// List past imports and scrubs, or undo an import.
+    Imports(dnc_commands::imports::ImportsArgs),
     /// Manage registries, such as the National DNC Registry, state lists and litigator lists.
     Registry(dnc_commands::registry::RegistryArgs),
     /// Manage opt-outs: your internal DNC list.

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::block::BlockId;
 use crate::erasure::ErasureCounts;
 use crate::ids::{RequestId, VersionId};
+use crate::undo::UndoCounts;
 
 /// The result of applying a shard command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +89,8 @@ pub enum ShardReply {
     },
     /// Counts of the erased and the remaining data.
     Erased(ErasureCounts),
+    /// The effect of an undo.
+    Undone(UndoCounts),
 }
 
 /// Counts of the phone numbers that differ between a version and its parent.
@@ -188,6 +191,8 @@ pub enum ShardRejection {
         "not applied: a newer file withdrew this exemption, dated {0}. To restore it, use a later date, or force it"
     )]
     Withdrawn(Date),
+    #[error("the tenant's history of imports and scrubs is full")]
+    HistoryFull,
 }
 
 // === impl DiffCounts ===
@@ -221,6 +226,7 @@ impl Diagnose for ShardRejection {
             Self::OptedOut(date) => reason!("exemption_before_opt_out", date = date.to_string()),
             Self::Revoked(date) => reason!("exemption_before_revocation", date = date.to_string()),
             Self::NewerExemption(date) => reason!("exemption_superseded", date = date.to_string()),
+            Self::HistoryFull => reason!("history_full"),
             Self::JournalFull => reason!("archive_behind"),
             Self::ConcurrentChange => reason!("concurrent_change"),
             Self::Withdrawn(date) => reason!("exemption_withdrawn", date = date.to_string()),

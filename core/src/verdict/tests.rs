@@ -75,6 +75,7 @@ fn consent() -> Exemption {
         expires_ms: Some(1_000),
         details: Vec::new(),
         granted_ms: 0,
+        import: None,
     }
 }
 

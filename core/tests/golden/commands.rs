@@ -16,7 +16,13 @@ use crate::entries::{exemption, suppression};
 use crate::values::{REGISTRY, TENANT, actor, feed_entry, number};
 
 pub fn removal() -> Removal {
-    Removal { request: Some(RequestId(1 << 99)), reason: "asked".into(), removed_by: "agent".into(), removed_ms: 6 }
+    Removal {
+        request: Some(RequestId(1 << 99)),
+        reason: "asked".into(),
+        removed_by: "agent".into(),
+        removed_ms: 6,
+        undo: Default::default(),
+    }
 }
 
 pub fn counts() -> Counts {

@@ -59,6 +59,7 @@ pub fn suppression() -> Suppression {
         requested_ms: None,
         verified_ms: 1_800_000_000_001,
         details: details.encode_to_vec(),
+        import: None,
     }
 }
 
@@ -77,5 +78,6 @@ pub fn exemption() -> Exemption {
         expires_ms: Some(1_900_000_000_000),
         granted_ms: 1_800_000_000_000,
         details: details.encode_to_vec(),
+        import: None,
     }
 }

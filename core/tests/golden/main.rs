@@ -8,6 +8,7 @@
 mod commands;
 mod entries;
 mod succession;
+mod undo;
 mod values;
 
 use std::collections::BTreeMap;
@@ -58,6 +59,9 @@ fn all_cases() -> BTreeMap<String, Golden> {
             .into_iter()
             .zip(1..)
             .map(|(command, index)| (format!("command-{index:02}"), golden(command))),
+    );
+    cases.extend(
+        undo::commands().into_iter().zip(1..).map(|(command, index)| (format!("undo-{index:02}"), golden(command))),
     );
     cases
 }

@@ -104,6 +104,7 @@ async fn writes_appear_in_checks_searches_and_counts() {
         expires_ms,
         granted_ms: 0,
         details: ExemptionDetails { proof: "form".into(), ..ExemptionDetails::default() }.encode_to_vec(),
+        import: None,
     };
     for granted in [exemption(2, None), exemption(3, Some(1_000))] {
         node.write(0, &ShardCommand::Grant { number, exemption: granted, force: false }).await.expect("written");
@@ -216,6 +217,7 @@ async fn rejected_write_is_not_applied() {
         reason: String::new(),
         removed_by: String::new(),
         removed_ms: 0,
+        undo: Default::default(),
     };
     let (registry, tenant) = (RegistryId(2), TenantId(1));
     let large = ShardCommand::Unsuppress { request, number, registry, tenant, entries, removal };

@@ -1,18 +1,25 @@
-//! Reads the recent changes of opt-outs and exemptions ([`dnc_core::changes`]). The shard's change feed, a numbered
+//! Reads the recent changes of entries and job records ([`dnc_core::changes`]). The shard's change feed, a numbered
 //! event log, stores only their keys, so their content comes from the current records.
 
 use dnc_consensus::{Keyspace, ReadView};
 use dnc_core::changes::{ChangeGroup, ChangeKind, ChangePage, EntryChange};
 use dnc_core::feed::{FeedItem, Topic};
-use dnc_core::ids::RequestId;
+use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::job::{Job, JobKind};
 use dnc_core::number::PhoneNumber;
 use dnc_core::record::{Record, Table};
 
 use super::keys::{self, ExemptionKey, SuppressionKey};
-use super::{ShardError, feed, tables};
+use super::{ShardError, feed, jobs, tables};
 
 /// A page ends once its entries reach this size.
 const MAX_PAGE_BYTES: usize = 1 << 20;
+
+/// Identifies a record that has changed.
+enum Changed<'a> {
+    Entry(&'a ChangeGroup, PhoneNumber, RequestId),
+    Job(TenantId, RequestId),
+}
 
 /// Returns a page of the changes after feed position `after`.
 pub fn page(state: &Keyspace, after: u64) -> Result<ChangePage, ShardError> {
@@ -22,18 +29,28 @@ pub fn page(state: &Keyspace, after: u64) -> Result<ChangePage, ShardError> {
     let view = state.read_view();
     let mut bytes = 0;
     'feed: for (end, entry) in &feed.entries {
-        let changes = entry.items.iter().flat_map(|item| {
-            let entries = if let FeedItem::Changes(group, entries) = item { Some((group, entries)) } else { None };
-            entries.into_iter().flat_map(|(group, entries)| entries.iter().map(move |entry_key| (group, entry_key)))
+        let changes = entry.items.iter().flat_map(|item| match item {
+            FeedItem::Changes(group, entries) => {
+                entries.iter().map(|(number, id)| Changed::Entry(group, *number, *id)).collect()
+            }
+            FeedItem::Job(tenant, id) => vec![Changed::Job(*tenant, *id)],
+            _ => Vec::new(),
         });
         let already_read = page.from.saturating_sub(end - entry.event_count());
-        for (group, &(number, id)) in changes.skip(usize::try_from(already_read).unwrap_or(usize::MAX)) {
+        for changed in changes.skip(usize::try_from(already_read).unwrap_or(usize::MAX)) {
             if bytes >= MAX_PAGE_BYTES {
                 break 'feed;
             }
-            let record = current_record(&view, group, number, id)?;
+            let (kind, record) = match changed {
+                Changed::Entry(group, number, id) => (group.kind, current_record(&view, group, number, id)?),
+                Changed::Job(tenant, id) => {
+                    // An expired record keeps its position in the feed with version 0, which a restore ignores.
+                    let job = jobs::read(state, tenant, id)?.unwrap_or(Job::new(id, tenant, JobKind::Untracked, 0));
+                    (ChangeKind::Active, Record::Job(Box::new(job)))
+                }
+            };
             bytes += record.size();
-            page.changes.push(EntryChange { at_ms: entry.at_ms, kind: group.kind, record });
+            page.changes.push(EntryChange { at_ms: entry.at_ms, kind, record });
         }
     }
     page.more = page.from + (page.changes.len() as u64) < feed.end;

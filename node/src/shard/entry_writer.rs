@@ -13,8 +13,9 @@ use dnc_core::changes::{ChangeGroup, ChangeKind};
 use dnc_core::codec;
 use dnc_core::command::Attribution;
 use dnc_core::exemption::Exemption;
-use dnc_core::feed::{FeedEntry, OptOutChange, OptOutState, Topic};
+use dnc_core::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Topic};
 use dnc_core::ids::{RegistryId, RequestId, TenantId};
+use dnc_core::job::Job;
 use dnc_core::journal::JournalEvent;
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Origin, REVIEW_REASON, Removal, Suppression};
@@ -177,6 +178,13 @@ impl<'d, 't> EntryWriter<'d, 't> {
             EntryKey::Exemption(entry_key) => (entry_key.tenant, None, entry_key.number, entry_key.id),
         };
         change_feed.add_change(ChangeGroup { kind, tenant, registry }, number, id);
+    }
+
+    /// Adds the record of an import or scrub to the feed of changes.
+    pub fn log_job(&mut self, job: &Job) {
+        if let Some((change_feed, _)) = &mut self.change_feed {
+            change_feed.items.push(FeedItem::Job(job.tenant, job.id));
+        }
     }
 
     /// Adds an active suppression.

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use dnc_core::command::ShardRejection;
 use dnc_core::counts::Counts;
 use dnc_core::exemption::Exemption;
+use dnc_core::job::{Job, MAX_JOB_BYTES};
 use dnc_core::suppression::{MAX_DETAILS_BYTES, MAX_TEXT_BYTES, Removal, Scope, Suppression};
+use dnc_core::undo::{MAX_LISTINGS, UndoState};
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use prost::Message;
 
@@ -53,8 +55,16 @@ fn check_details<M: Message + Default>(bytes: &[u8]) -> Result<(), ShardRejectio
 
 /// Checks the length of a removal's text fields.
 pub fn check_removal(removal: &Removal) -> Result<(), ShardRejection> {
-    let Removal { request: _, reason, removed_by, removed_ms: _ } = removal;
+    let Removal { request: _, reason, removed_by, removed_ms: _, undo } = removal;
+    if matches!(undo, UndoState::Restorable { listed_by, .. } if listed_by.len() > MAX_LISTINGS) {
+        return Err(ShardRejection::TooLarge);
+    }
     check_texts(&[reason, removed_by])
+}
+
+/// Checks the size of the record of an import or scrub.
+pub fn check_job(job: &Job) -> Result<(), ShardRejection> {
+    if dnc_core::codec::encode(job).len() <= MAX_JOB_BYTES { Ok(()) } else { Err(ShardRejection::TooLarge) }
 }
 
 /// Checks that adding `increments` to a day's `totals` neither overflows nor creates too many labels.
@@ -160,6 +170,7 @@ mod tests {
             reason: longest_text(),
             removed_by: longest_text(),
             removed_ms: u64::MAX,
+            undo: UndoState::Final,
         }
     }
 
@@ -177,6 +188,7 @@ mod tests {
             expires_ms: Some(u64::MAX),
             granted_ms: u64::MAX,
             details: details(MAX_DETAILS_BYTES),
+            import: None,
         };
         assert_eq!(check_exemption(&exemption), Ok(()));
         assert!(codec::encode(&(&exemption, Some(&removal))).len() < PAIR_BYTES_MAX / 64);

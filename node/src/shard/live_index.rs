@@ -150,7 +150,7 @@ impl Effect {
     }
 
     pub fn from_exemption(exemption: &Exemption) -> Effect {
-        let Exemption { tenant, basis, since, expires_ms, id: _, granted_ms: _, details: _ } = *exemption;
+        let Exemption { tenant, basis, since, expires_ms, id: _, granted_ms: _, details: _, import: _ } = *exemption;
         Effect::Exemption { tenant, basis, since, expires_ms, details: exemption.details_for_checks().into() }
     }
 

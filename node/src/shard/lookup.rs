@@ -229,7 +229,8 @@ fn read_active(
             }
             Effect::Exemption { tenant, basis, since, expires_ms, ref details } => {
                 let details = details.to_vec();
-                let exemption = Exemption { id, tenant, basis, since, expires_ms, granted_ms: 0, details };
+                let exemption =
+                    Exemption { id, tenant, basis, since, expires_ms, granted_ms: 0, details, import: None };
                 if !tail.revoked.contains(&(index, tenant)) && !exemption.has_expired(now_ms) {
                     result.exemptions.push(ExemptionHit { index, exemption });
                 }

@@ -16,6 +16,7 @@ use dnc_core::codec;
 use dnc_core::command::{Addition, ShardCommand};
 use dnc_core::number::PhoneNumber;
 use dnc_core::record::Record;
+use dnc_core::undo::{Undo, UndoTarget};
 use dnc_core::verdict::OptOutFinding;
 use dnc_planted::Bug;
 
@@ -48,6 +49,9 @@ impl StateMachine for Shard {
             Ok(ShardCommand::Revoke { number, tenant, .. }) => vec![(number, PendingEffect::Revoked(tenant))],
             Ok(ShardCommand::RevokeMany { tenant, exemptions, .. }) => {
                 exemptions.into_iter().map(|(number, _)| (number, PendingEffect::Revoked(tenant))).collect()
+            }
+            Ok(ShardCommand::Undo(Undo { tenant, numbers, target: UndoTarget::ExemptionImport(_), .. })) => {
+                numbers.into_iter().map(|number| (number, PendingEffect::Revoked(tenant))).collect()
             }
             Ok(ShardCommand::Barrier { revision }) => {
                 self.barrier_revision.fetch_max(revision, Ordering::AcqRel);

@@ -13,6 +13,8 @@ mod changes;
 mod entry_writer;
 mod feed;
 mod history;
+mod imported;
+mod jobs;
 mod journal;
 mod keys;
 mod limits;

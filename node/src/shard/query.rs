@@ -20,7 +20,9 @@ use dnc_core::suppression::Removal;
 use jiff::civil::Date;
 
 use super::records::{StoredExemption, read_or_default};
-use super::{Shard, ShardError, changes, feed, journal, keys, scan, scan_from, search, search_exemptions, tables};
+use super::{
+    Shard, ShardError, changes, feed, imported, jobs, journal, keys, scan, scan_from, search, search_exemptions, tables,
+};
 
 /// A response ends once its records reach this size.
 pub(super) const MAX_RESPONSE_BYTES: usize = 4 << 20;
@@ -51,6 +53,12 @@ impl Shard {
             ShardQuery::NumberEvents { tenant, number, through } => {
                 feed::events_for_number(&loaded, *tenant, *number, *through).map(QueryResponse::Feed)
             }
+            ShardQuery::Job { tenant, id } => Ok(QueryResponse::Jobs(Vec::from_iter(jobs::read(state, *tenant, *id)?))),
+            ShardQuery::Jobs(search) => jobs::search(state, search).map(QueryResponse::Jobs),
+            ShardQuery::ImportedNumbers { tenant, import, table, from } => {
+                imported::page(&loaded, (*tenant, *import), *table, *from)
+            }
+            ShardQuery::Preview(command) => self.preview(command).map(QueryResponse::Preview),
             ShardQuery::ActiveCounts => active_counts(state),
             ShardQuery::Counts { tenant, first, last } => daily_counts(state, *tenant, *first, *last),
             ShardQuery::Table { table, after } => tables::page(state, *table, after.as_deref()),

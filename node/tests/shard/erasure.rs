@@ -129,8 +129,13 @@ async fn ended_entries_stay_ended_after_erasure() {
     replica.write(detailed_opt_out(1, TENANT, JUNE_MS)).await;
     replica.write(remove_suppressions(1, 2, &[1])).await;
     replica.write(grant(1, dated(3, date(2026, 6, 2)))).await;
-    let manual =
-        Removal { request: Some(RequestId(4)), reason: "asked".into(), removed_by: "Ann".into(), removed_ms: JULY_MS };
+    let manual = Removal {
+        request: Some(RequestId(4)),
+        reason: "asked".into(),
+        removed_by: "Ann".into(),
+        removed_ms: JULY_MS,
+        undo: Default::default(),
+    };
     let ShardCommand::Revoke { request, number, tenant, exemptions: ids, .. } = revoke(1, 4, &[3]) else { panic!() };
     replica.write(ShardCommand::Revoke { request, number, tenant, exemptions: ids, removal: manual }).await;
     replica.write(erase(false)).await;
@@ -163,7 +168,13 @@ async fn revoking_erased_exemption_ends_its_replacement() {
         (number(1), Exemption { basis: Basis::Purchase, since, details: details.encode_to_vec(), ..exemption(id) })
     };
     replica.write(ShardCommand::GrantMany { grants: vec![purchase(1, 5)], restore_withdrawn: false }).await;
-    let omitted = Removal { request: None, reason: "left out".into(), removed_by: "Ann".into(), removed_ms: 9 };
+    let omitted = Removal {
+        request: None,
+        reason: "left out".into(),
+        removed_by: "Ann".into(),
+        removed_ms: 9,
+        undo: Default::default(),
+    };
     let targets = vec![(number(1), RequestId(1))];
     replica.write(ShardCommand::RevokeMany { tenant: TENANT, exemptions: targets, removal: omitted }).await;
     let erased = ErasureCounts { ended_exemptions: 1, inactive_entries: 1, ..ErasureCounts::default() };

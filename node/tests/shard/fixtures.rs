@@ -74,7 +74,13 @@ pub fn remove_suppressions(i: u64, request: u128, entries: &[u128]) -> ShardComm
 }
 
 pub fn removal(request: u128, removed_ms: u64) -> Removal {
-    Removal { request: Some(RequestId(request)), reason: "asked".into(), removed_by: "agent".into(), removed_ms }
+    Removal {
+        request: Some(RequestId(request)),
+        reason: "asked".into(),
+        removed_by: "agent".into(),
+        removed_ms,
+        undo: Default::default(),
+    }
 }
 
 pub fn exemption(id: u128) -> Exemption {
@@ -86,6 +92,7 @@ pub fn exemption(id: u128) -> Exemption {
         expires_ms: None,
         granted_ms: 3,
         details: ExemptionDetails { proof: "form 7".into(), ..ExemptionDetails::default() }.encode_to_vec(),
+        import: None,
     }
 }
 

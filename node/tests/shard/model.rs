@@ -172,6 +172,7 @@ impl Model {
                         expires_ms: None,
                         granted_ms: removal.removed_ms,
                         details: ExemptionDetails { notes, ..ExemptionDetails::default() }.encode_to_vec(),
+                        import: None,
                     };
                     self.exemptions.insert((*number, *tenant, *request), (placeholder, Some(removal.clone())));
                 }
@@ -222,6 +223,9 @@ impl Model {
             | ShardCommand::Restore { .. }
             | ShardCommand::Attributed { .. }
             | ShardCommand::Level5(_)
+            | ShardCommand::Level6(_)
+            | ShardCommand::Undo(_)
+            | ShardCommand::PutJob { .. }
             | ShardCommand::AppendAudit { .. }
             | ShardCommand::TrimJournal { .. }
             | ShardCommand::SetCell(..)
@@ -267,6 +271,7 @@ impl Model {
                         reason: "the person asked not to be called".into(),
                         removed_by: details.added_by.clone(),
                         removed_ms: suppression.added_ms.max(exemption.granted_ms),
+                        undo: Default::default(),
                     });
                 }
             }
@@ -325,8 +330,13 @@ impl Model {
         due.sort();
         let more = due.len() > limit;
         due.truncate(limit);
-        let removal =
-            Removal { request: None, reason: "expired".into(), removed_by: String::new(), removed_ms: now_ms };
+        let removal = Removal {
+            request: None,
+            reason: "expired".into(),
+            removed_by: String::new(),
+            removed_ms: now_ms,
+            undo: Default::default(),
+        };
         for (_, number, kind, registry, tenant, id) in &due {
             if *kind == 0 {
                 self.remove((*number, RegistryId(*registry), *tenant, *id), &removal);

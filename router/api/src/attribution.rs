@@ -46,6 +46,9 @@ attributed!(
     BulkRevokeExemptionsRequest.revoked_by,
     UploadExemptionsHeader.granted_by,
     AddRuleRequest.author,
+    StartImportRecordRequest.author,
+    UndoImportRequest.undone_by,
+    UndoSuppressionRequest.undone_by,
     ResolveReviewsRequest.reviewed_by,
 );
 

@@ -13,6 +13,7 @@ use dnc_core::feed;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::release::{LEVEL_5, LEVEL_6};
 use dnc_core::verdict::CallScope;
 use dnc_meta_client::{CatalogCache, CatalogSnapshot, CatalogTimeoutError, ProposeError, VoterChange};
 use dnc_proto::internal::VotersResponse;
@@ -162,10 +163,13 @@ impl Cluster for ClusterClient {
                 || (audit.awaited_archive.is_some() && !matches!(command, ShardCommand::Restore { .. }));
             let attribution = Attribution { actor: actor::current(), is_audited };
             let attributed = ShardCommand::Attributed { attribution, command: Box::new(command.clone()) };
-            // The wrapper selects the rules of feature level 5, such as per-tenant request IDs. Older replicas cannot
+            // The wrapper selects the rules of a feature level, such as per-tenant request IDs. Older replicas cannot
             // decode it.
-            let uses_level_5_rules = snapshot.catalog.level >= dnc_core::release::LEVEL_5;
-            let command = if uses_level_5_rules { ShardCommand::Level5(Box::new(attributed)) } else { attributed };
+            let command = match snapshot.catalog.level {
+                LEVEL_6.. => ShardCommand::Level6(Box::new(attributed)),
+                LEVEL_5 => ShardCommand::Level5(Box::new(attributed)),
+                _ => attributed,
+            };
             return ClusterClient::write(self, shard, &command, deadline).await;
         }
         ClusterClient::write(self, shard, command, deadline).await

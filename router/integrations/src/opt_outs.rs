@@ -11,7 +11,7 @@ use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{CallScope, Evaluation, Reason, Verdict};
 use dnc_optouts::suppress::bulk::MAX_BULK_ITEMS;
-use dnc_optouts::suppress::repeated::{SEARCH_TIMEOUT, is_redundant};
+use dnc_optouts::suppress::repeated::{Equivalents, SEARCH_TIMEOUT, is_redundant};
 use dnc_optouts::suppress::{Addition, Bulk, BulkItemOutcome, Error};
 use dnc_pipeline::{Rejection, Ticket};
 use futures::{FutureExt, StreamExt, stream};
@@ -99,16 +99,17 @@ impl Integrations {
         let (new, others): (Vec<_>, Vec<_>) =
             numbers.iter().copied().enumerate().partition(|(index, _)| is_new(*index));
         let search = |(_, number)| {
-            let earlier = self.services().suppressions.equivalent_times_ms(tenant, number, &details.scope);
+            let earlier = self.services().suppressions.equivalents(tenant, number, &details.scope);
             earlier.map(move |earlier| (number, earlier))
         };
         let searches = stream::iter(others).map(search).buffer_unordered(CONCURRENCY);
         let mut existing: Vec<_> = searches.take_until(tokio::time::sleep(REQUEST_TIMEOUT / 4)).collect().await;
-        existing.extend(new.into_iter().map(|(_, number)| (number, Vec::new())));
+        existing.extend(new.into_iter().map(|(_, number)| (number, Equivalents::default())));
         let now_ms = dnc_clock::now_ms();
         let (redundant, needed): (Vec<_>, Vec<_>) =
-            existing.iter().partition(|(_, earlier)| is_redundant(earlier, now_ms));
-        let mut stored: HashMap<_, _> = redundant.iter().map(|(number, _)| (*number, false)).collect();
+            existing.iter().partition(|(_, earlier)| is_redundant(&earlier.added_ms, now_ms));
+        let protected = redundant.iter().filter(|(_, earlier)| earlier.is_protected);
+        let mut stored: HashMap<_, _> = protected.map(|(number, _)| (*number, false)).collect();
         let items = needed.iter().map(|(number, _)| Addition { phone_number: number.to_string(), ..details.clone() });
         let bulk = Bulk { items: items.collect(), ..Bulk::default() };
         if !needed.is_empty()
@@ -116,7 +117,7 @@ impl Integrations {
         {
             let written =
                 needed.iter().zip(response.items).filter(|(_, item)| item.outcome == BulkItemOutcome::Acknowledged);
-            stored.extend(written.map(|((number, earlier), _)| (*number, earlier.is_empty())));
+            stored.extend(written.map(|((number, earlier), _)| (*number, earlier.added_ms.is_empty())));
         }
         stored
     }

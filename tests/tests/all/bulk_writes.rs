@@ -82,7 +82,14 @@ async fn bulk_add_started_by_first_release_resumes_without_duplicates() -> Resul
     for batch in 0..2 {
         let items = numbers(4_500).skip(batch * 2_000).take(2_000).map(suppression_request).collect();
         let request_id = Uuid::from_u128(id.as_u128() ^ batch as u128).to_string();
-        client.bulk_add_suppressions(BulkAddSuppressionsRequest { items, partial: false, request_id }).await?;
+        client
+            .bulk_add_suppressions(BulkAddSuppressionsRequest {
+                items,
+                partial: false,
+                request_id,
+                import_id: String::new(),
+            })
+            .await?;
     }
     cli.assert_entry_count("suppress", 4_000).await?;
     cli.run(&format!("{BULK_ADD} --request-id {id}")).await?;
@@ -128,7 +135,12 @@ async fn shards_without_quorum_fail_only_their_own_items_until_they_recover() ->
     ensure!(has_quorum.contains(&true) && has_quorum.contains(&false), "the test needs shards of both kinds");
 
     let items = phone_numbers.iter().cloned().map(suppression_request).collect();
-    let bulk = BulkAddSuppressionsRequest { items, partial: false, request_id: Uuid::now_v7().to_string() };
+    let bulk = BulkAddSuppressionsRequest {
+        items,
+        partial: false,
+        request_id: Uuid::now_v7().to_string(),
+        import_id: String::new(),
+    };
     // Send exactly 1 request, without the retries of `Client`.
     let send_bulk = async || -> Result<Vec<bool>> {
         let response = SuppressionServiceClient::new(router.channel()).bulk_add_suppressions(bulk.clone()).await?;

@@ -20,6 +20,7 @@ mod crates;
 mod erase;
 mod events;
 mod every_api;
+mod history;
 mod import_guards;
 mod joining;
 mod kill;

@@ -185,7 +185,13 @@ impl ExemptImportArgs {
         let responses = batches.map(|batch| {
             let items = batch.iter().map(|row| row.to_request(defaults)).collect();
             let (source, restore_withdrawn) = (self.source.clone(), self.restore_withdrawn);
-            let request = BulkGrantExemptionsRequest { items, source, request_id: String::new(), restore_withdrawn };
+            let request = BulkGrantExemptionsRequest {
+                items,
+                source,
+                request_id: String::new(),
+                restore_withdrawn,
+                import_id: String::new(),
+            };
             let (client, stop) = (&client, &stop);
             async move { (batch, with_drain_timeout(stop, client.bulk_grant_exemptions(request)).await) }
         });

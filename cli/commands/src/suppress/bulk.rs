@@ -65,7 +65,7 @@ impl BulkAddArgs {
         let warned = std::sync::Mutex::new(std::collections::BTreeSet::new());
         let send = async |client: &Client, fields: Option<&FieldMapper>, lines: &[NumberRow], request_id: String| {
             let items = fields.iter().flat_map(|fields| lines.iter().map(|line| fields.to_request(line))).collect();
-            let request = BulkAddSuppressionsRequest { items, partial, request_id };
+            let request = BulkAddSuppressionsRequest { items, partial, request_id, import_id: String::new() };
             let response = client.bulk_add_suppressions(request).await?;
             let mut warned = warned.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
             crate::advice::notes(&response.diagnostics, &response.notes)

@@ -31,6 +31,8 @@ enum SuppressCommand {
     Add(entry::AddArgs),
     /// Remove a number's active opt-outs. `search --removed` still finds them.
     Remove(entry::RemoveArgs),
+    /// Undo an opt-out that was entered by mistake, and restore the exemptions that it alone ended.
+    Undo(crate::undo::UndoOptOutArgs),
     /// Record that a number's opt-outs were confirmed as still valid.
     Verify(entry::SuppressVerifyArgs),
     /// Add the numbers in a file to the internal DNC list.
@@ -52,7 +54,7 @@ enum SuppressCommand {
 /// The party that requested an opt-out.
 #[derive(Clone, Copy, ValueEnum)]
 enum Origin {
-    /// The consumer asked not to be called. Permanently ends all exemptions for the number.
+    /// The consumer asked not to be called. Ends all exemptions for the number.
     Consumer,
     /// Your company decided not to call. Ends no exemptions.
     Company,
@@ -66,6 +68,7 @@ pub fn run(args: SuppressArgs) -> crate::CommandFuture {
         match args.command {
             SuppressCommand::Add(add) => add.run().await,
             SuppressCommand::Remove(remove) => remove.run().await,
+            SuppressCommand::Undo(undo) => undo.run().await,
             SuppressCommand::Verify(verify) => verify.run().await,
             SuppressCommand::BulkAdd(bulk) => bulk.run().await,
             SuppressCommand::BulkRemove(bulk) => bulk.run().await,

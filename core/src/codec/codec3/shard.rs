@@ -244,6 +244,7 @@ impl From<Suppression> for crate::suppression::Suppression {
     fn from(legacy: Suppression) -> Self {
         let Suppression { reason, source, added_by, consumer_name, notes, metadata, .. } = legacy;
         Self {
+            import: None,
             id: legacy.id,
             tenant: legacy.tenant,
             scope: legacy.scope,
@@ -261,6 +262,7 @@ impl From<Exemption> for crate::exemption::Exemption {
     fn from(legacy: Exemption) -> Self {
         let Exemption { proof, proof_sha256, notes, granted_by, .. } = legacy;
         Self {
+            import: None,
             id: legacy.id,
             tenant: legacy.tenant,
             basis: legacy.ground,

@@ -14,6 +14,7 @@ use dnc_core::ids::TenantId;
 use dnc_core::journal::JournalEvent;
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Origin, Removal, Suppression};
+use dnc_core::undo::UndoState;
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use prost::Message;
 
@@ -107,11 +108,13 @@ fn redact_exemption_details(exemption: &Exemption) -> Result<Vec<u8>, ShardError
 /// replacement.
 fn redact_removal(removal: &Removal) -> Removal {
     let reason = if is_superseded(removal) { removal.reason.clone() } else { ERASED_REASON.to_owned() };
-    Removal { reason, removed_by: String::new(), ..removal.clone() }
+    // An exemption cannot be restored without its proof and brand.
+    let undo = removal.undo.merge(&UndoState::Final);
+    Removal { reason, removed_by: String::new(), undo, ..removal.clone() }
 }
 
 /// A tenant's active suppressions for a number, in all registries.
-fn active_suppressions(
+pub(super) fn active_suppressions(
     state: &Keyspace,
     number: PhoneNumber,
     tenant: TenantId,
@@ -125,7 +128,7 @@ fn active_suppressions(
 }
 
 /// A tenant's removed suppressions for a number, in all registries.
-fn removed_suppressions(
+pub(super) fn removed_suppressions(
     state: &Keyspace,
     number: PhoneNumber,
     tenant: TenantId,

@@ -15,6 +15,7 @@ use dnc_core::exemption::Exemption;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Removal;
+use dnc_core::undo::{UndoState, restored_id};
 
 use super::exemptions_many::{is_superseded, reject_withdrawn};
 use super::opt_outs::{mark_reconciled_if_empty, record_revocation_placeholder, reject_if_predates_revocation};
@@ -116,12 +117,18 @@ pub(super) fn end_exemptions(
 ) -> Result<u64, ApplyError> {
     let existing = all_exemptions(loaded, target)?;
     let revoke_all = ids.is_empty() && rules >= ApplyRules::Level4;
+    let ids = with_restored_copies(ids, &existing);
     // A manual revocation covers the source file's current exemption for the number, even if the specified one was
     // withdrawn or expired and has since been granted again.
     let is_manual = rules >= ApplyRules::Level4 && removal.request.is_some();
     let mut superseded = BTreeSet::new();
     for (exemption, earlier_removal) in &existing {
         let Some(earlier_removal) = earlier_removal.as_ref().filter(|_| ids.contains(&exemption.id)) else { continue };
+        // No undo may restore what a second act has also ended.
+        if earlier_removal.undo.restorable_by().is_some_and(|act| removal.undo.restorable_by() != Some(act)) {
+            let entry_key = ExemptionKey { number: target.0, tenant: target.1, id: exemption.id };
+            writer.put_ended_exemption(entry_key, exemption.clone(), earlier_removal.with_undo(UndoState::Final));
+        }
         let source = exemption_source(exemption)?;
         if is_superseded(earlier_removal) || (is_manual && earlier_removal.request.is_none() && !source.is_empty()) {
             superseded.insert((exemption.basis, source));
@@ -142,6 +149,13 @@ pub(super) fn end_exemptions(
         record_revocation_placeholder(loaded, target, &existing, removal, writer)?;
     }
     Ok(ended)
+}
+
+/// Adds the IDs under which undos have restored these exemptions.
+fn with_restored_copies(ids: &BTreeSet<RequestId>, existing: &[StoredExemption]) -> BTreeSet<RequestId> {
+    let copy_of =
+        |id: &RequestId| Some(restored_id(*id)).filter(|copy| existing.iter().any(|(entry, _)| entry.id == *copy));
+    ids.iter().flat_map(|id| std::iter::successors(Some(*id), copy_of)).collect()
 }
 
 /// All exemptions of a tenant for a number, ended ones included.
@@ -165,7 +179,7 @@ pub(super) fn all_exemptions(
 }
 
 /// A tenant's active exemptions for a number: at most [`MAX_TENANT_ENTRIES`].
-pub(super) fn active_exemptions(
+fn active_exemptions(
     loaded: &LoadedState,
     (number, tenant): NumberAndTenant,
 ) -> Result<Vec<(ExemptionKey, Exemption)>, ShardError> {

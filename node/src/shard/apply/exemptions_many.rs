@@ -13,14 +13,14 @@ use dnc_core::exemption::{Exemption, SUPERSEDED_REASON};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Removal;
+use dnc_core::undo::{MAX_LISTINGS, UndoState};
 
+use super::edits::{self, Edit};
 use super::exemptions::{all_exemptions, end_exemptions};
 use super::opt_outs::{mark_reconciled_if_empty, reject_if_predates_revocation};
 use super::suppressions::EntryQuota;
 use super::{ApplyError, ApplyResult, ApplyRules};
 use crate::shard::Shard;
-use crate::shard::entry_writer::EntryWriter;
-use crate::shard::keys::ExemptionKey;
 use crate::shard::limits::{self, MAX_TENANT_ENTRIES};
 use crate::shard::loaded::LoadedState;
 use crate::shard::records::{StoredExemption, exemption_details, exemption_source};
@@ -35,7 +35,10 @@ pub(super) fn is_superseded(removal: &Removal) -> bool {
 pub(super) fn reject_withdrawn(new: &Exemption, existing: &[StoredExemption]) -> Result<(), ShardRejection> {
     let is_withdrawn = |(old, removal): &&StoredExemption| {
         removal.as_ref().is_some_and(|removal| {
-            removal.request.is_none() && !is_superseded(removal) && !old.has_expired(removal.removed_ms)
+            removal.request.is_none()
+                && !is_superseded(removal)
+                && !old.has_expired(removal.removed_ms)
+                && !removal.is_undone()
         })
     };
     let is_equivalent = |old: &&Exemption| {
@@ -66,24 +69,37 @@ impl Shard {
         tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
         check_batch_size(grants.len())?;
+        let (reply, edits) = self.plan_grants(grants, honor_withdrawals)?;
+        let mut writer = self.writer(tx);
+        mark_reconciled_if_empty(&mut writer)?;
+        edits::write_all(edits, &mut writer)?;
+        self.commit(writer)?;
+        Ok(reply)
+    }
+
+    pub(super) fn plan_grants(
+        &self,
+        grants: Vec<(PhoneNumber, Exemption)>,
+        honor_withdrawals: bool,
+    ) -> Result<(ShardReply, Vec<Edit>), ApplyError> {
         for (number, exemption) in &grants {
             self.require_owned(*number)?;
             limits::check_exemption(exemption)?;
         }
         let loaded = self.loaded_state()?;
         let (mut batch, mut quota) = (BatchState::default(), EntryQuota::default());
-        let mut writer = self.writer(tx);
-        mark_reconciled_if_empty(&mut writer)?;
+        let mut edits = Vec::new();
         let mut results = Vec::with_capacity(grants.len());
         for (number, exemption) in grants {
-            results.push(match batch.grant(number, exemption, honor_withdrawals, &loaded, &mut quota, &mut writer) {
+            let result = batch.grant(number, &exemption, honor_withdrawals, &loaded, &mut quota, &mut edits);
+            batch.update_restorable(number, &exemption, matches!(result, Ok(id) if id == exemption.id), &mut edits);
+            results.push(match result {
                 Ok(id) => Ok(id),
                 Err(ApplyError::Rejected(rejection)) => Err(rejection),
                 Err(fatal) => return Err(fatal),
             });
         }
-        self.commit(writer)?;
-        Ok(ShardReply::GrantedMany(results))
+        Ok((ShardReply::GrantedMany(results), edits))
     }
 
     pub(super) fn revoke_many(
@@ -113,7 +129,7 @@ impl Shard {
     }
 }
 
-fn check_batch_size(count: usize) -> Result<(), ShardRejection> {
+pub(super) fn check_batch_size(count: usize) -> Result<(), ShardRejection> {
     if (1..=MAX_BATCH).contains(&count) {
         return Ok(());
     }
@@ -127,24 +143,24 @@ impl BatchState {
     fn grant(
         &mut self,
         number: PhoneNumber,
-        exemption: Exemption,
+        exemption: &Exemption,
         honor_withdrawals: bool,
         loaded: &LoadedState,
         quota: &mut EntryQuota,
-        writer: &mut EntryWriter<'_, '_>,
+        edits: &mut Vec<Edit>,
     ) -> Result<RequestId, ApplyError> {
         let (id, tenant) = (exemption.id, exemption.tenant);
         let existing = match self.0.entry((number, tenant)) {
             Entry::Occupied(existing) => existing.into_mut(),
             Entry::Vacant(vacant) => vacant.insert(all_exemptions(loaded, (number, tenant))?),
         };
-        let superseded = match classify(existing, &exemption)? {
+        let superseded = match classify(existing, exemption)? {
             GrantKind::Duplicate(id) => return Ok(id),
             GrantKind::New(superseded) => superseded,
         };
-        reject_if_predates_revocation(loaded, number, &exemption, existing)?;
+        reject_if_predates_revocation(loaded, number, exemption, existing)?;
         if honor_withdrawals {
-            reject_withdrawn(&exemption, existing)?;
+            reject_withdrawn(exemption, existing)?;
         }
         if superseded.is_empty() {
             if existing.iter().filter(|(_, removal)| removal.is_none()).count() >= MAX_TENANT_ENTRIES {
@@ -158,15 +174,36 @@ impl BatchState {
             let removal = Removal {
                 request: None,
                 reason: SUPERSEDED_REASON.to_owned(),
-                removed_by: exemption_details(&exemption)?.granted_by,
+                removed_by: exemption_details(exemption)?.granted_by,
                 removed_ms: exemption.granted_ms,
+                undo: UndoState::after(exemption.import),
             };
-            writer.end_exemption(ExemptionKey { number, tenant, id: old.id }, old.clone(), removal.clone());
+            edits.push(Edit::End(number, old.clone(), removal.clone()));
             *old_removal = Some(removal);
         }
-        writer.grant(ExemptionKey { number, tenant, id }, exemption.clone());
-        existing.push((exemption, None));
+        edits.push(Edit::Grant(number, exemption.clone()));
+        existing.push((exemption.clone(), None));
         Ok(id)
+    }
+
+    /// Notes a file's row, granted or not, on the ended exemptions that it would have repeated or replaced. An undo may
+    /// still restore one only if the row permits at least as much, and was not granted in its place.
+    fn update_restorable(&mut self, number: PhoneNumber, row: &Exemption, is_granted: bool, edits: &mut Vec<Edit>) {
+        let subject = |exemption: &Exemption| (exemption.basis, exemption.details_for_checks());
+        let expiry = |exemption: &Exemption| exemption.expires_ms.unwrap_or(u64::MAX);
+        for (old, removal) in self.0.get_mut(&(number, row.tenant)).into_iter().flatten() {
+            let Some(removal) = removal else { continue };
+            let UndoState::Restorable { ended_by, listed_by } = &mut removal.undo else { continue };
+            if row.import == Some(*ended_by) || subject(old) != subject(row) {
+                continue;
+            }
+            if is_granted || row.since < old.since || expiry(row) < expiry(old) {
+                removal.undo = UndoState::Final;
+            } else if listed_by.len() >= MAX_LISTINGS || !row.import.is_some_and(|import| listed_by.insert(import)) {
+                continue;
+            }
+            edits.push(Edit::PutEnded(number, old.clone(), removal.clone()));
+        }
     }
 }
 

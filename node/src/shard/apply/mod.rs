@@ -6,16 +6,20 @@
 
 mod claims;
 mod counters;
+mod edits;
 mod erase;
 mod exemptions;
 mod exemptions_many;
+mod jobs;
 mod lists;
 mod opt_outs;
+mod preview;
 mod prune;
 mod restore;
 mod routers;
 mod suppressions;
 mod sweep;
+mod undo;
 
 use std::sync::atomic::Ordering;
 
@@ -46,8 +50,10 @@ pub enum ApplyRules {
     Level0,
     /// Release 0.2: request IDs are shared by all tenants.
     Level4,
-    /// The current behavior, for commands wrapped in [`ShardCommand::Level5`]. Request IDs are scoped to their tenant.
+    /// For commands wrapped in [`ShardCommand::Level5`]. Request IDs are scoped to their tenant.
     Level5,
+    /// The current behavior, for commands wrapped in [`ShardCommand::Level6`]. An undo can restore exemptions.
+    Level6,
 }
 
 /// Why a command was not applied.
@@ -66,7 +72,11 @@ impl Shard {
         rules: ApplyRules,
         tx: &mut ApplyTransaction<'_>,
     ) -> Result<ShardReply, MachineError> {
-        let rules = if matches!(command, ShardCommand::Level5(_)) { ApplyRules::Level5 } else { rules };
+        let rules = match command {
+            ShardCommand::Level5(_) => ApplyRules::Level5,
+            ShardCommand::Level6(_) => ApplyRules::Level6,
+            _ => rules,
+        };
         let (attribution, command) = command.into_parts();
         self.feeds_may_grow
             .fetch_or(attribution.is_some() || matches!(command, ShardCommand::Publish(_)), Ordering::Relaxed);
@@ -123,7 +133,9 @@ impl Shard {
             ShardCommand::UnclaimRequest { request } => self.unclaim(request, tx),
             ShardCommand::Restore { records } => run_blocking(|| self.restore(records, rules, tx)),
             ShardCommand::Erase { number, tenant, dry_run } => self.erase(number, tenant, dry_run, tx),
-            ShardCommand::Attributed { .. } | ShardCommand::Level5(_) => {
+            ShardCommand::Undo(undo) => run_low_priority(|| self.undo(&undo, tx)),
+            ShardCommand::PutJob { job, expire_before_ms } => self.put_job(&job, expire_before_ms, tx),
+            ShardCommand::Attributed { .. } | ShardCommand::Level5(_) | ShardCommand::Level6(_) => {
                 unreachable!("`into_parts` removed all wrappers")
             }
             ShardCommand::AppendAudit { batch, capacity: max_bytes } => {

@@ -4,7 +4,8 @@
 //!
 //! An opt-out ends the tenant's existing exemptions for the number, for all brands. They stay ended if the opt-out
 //! expires or is removed. A grant is rejected if its purchase, inquiry or consent is dated on or before the day of an
-//! opt-out or a revocation, unless the grant is forced or was written by release 0.1.
+//! opt-out or a revocation, unless the grant is forced or was written by release 0.1. Only an undo takes back
+//! these effects.
 //!
 //! These rules run when a log entry is applied, in that entry's transaction, so no API or import can bypass them, and
 //! log order decides which came first.
@@ -19,12 +20,14 @@ use dnc_core::exemption::{Basis, Exemption};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::undo::UndoState;
 use dnc_proto::internal::ExemptionDetails;
 use jiff::civil::Date;
 use prost::Message;
 
-use super::ApplyError;
-use super::exemptions::active_exemptions;
+use super::edits::Edit;
+use super::exemptions::all_exemptions;
+use super::{ApplyError, ApplyRules};
 use crate::shard::entry_writer::EntryWriter;
 use crate::shard::keys::{self, ExemptionKey, SuppressionKey};
 use crate::shard::loaded::LoadedState;
@@ -45,34 +48,77 @@ pub(super) struct EndedExemptions {
     pub counts: Vec<(RequestId, u64)>,
 }
 
+/// All opt-outs of a number, whether active or removed.
+#[derive(Default)]
+pub(super) struct ConsumerOptOuts {
+    valid: Vec<Suppression>,
+    /// The IDs of those that were undone, which affect no exemption.
+    pub undone: BTreeSet<RequestId>,
+}
+
+// === impl ConsumerOptOuts ===
+
+impl ConsumerOptOuts {
+    pub fn add(&mut self, entry: Suppression, is_undone: bool) {
+        if is_undone {
+            self.undone.insert(entry.id);
+        } else if entry.origin.revokes_exemptions() {
+            self.valid.push(entry);
+        }
+    }
+
+    /// See [`reject_if_predates_revocation`].
+    pub fn reject_earlier(&self, exemption: &Exemption, existing: &[StoredExemption]) -> Result<(), ShardRejection> {
+        if let Some(day) = self.valid.iter().map(Suppression::day).max().filter(|day| exemption.since <= *day) {
+            return Err(ShardRejection::OptedOut(day));
+        }
+        match last_revocation_date(existing, self).filter(|day| exemption.since <= *day) {
+            Some(day) => Err(ShardRejection::Revoked(day)),
+            None => Ok(()),
+        }
+    }
+
+    fn contains(&self, id: RequestId) -> bool {
+        self.undone.contains(&id) || self.valid.iter().any(|opt_out| opt_out.id == id)
+    }
+}
+
 // === impl EndedExemptions ===
 
 impl EndedExemptions {
     /// Ends the active exemptions for a new suppression's number, if the consumer requested the suppression. If it has
     /// a `requested_ms`, exemptions dated after that day stay active.
-    pub fn apply_opt_out(
+    pub fn add_opt_out(
         &mut self,
         loaded: &LoadedState,
         entry_key: SuppressionKey,
         suppression: &Suppression,
-        writer: &mut EntryWriter<'_, '_>,
-    ) -> Result<(), ShardError> {
+        rules: ApplyRules,
+    ) -> Result<Vec<Edit>, ShardError> {
+        let (SuppressionKey { number, tenant, id, .. }, mut edits, mut ended) = (entry_key, Vec::new(), 0);
         if !suppression.origin.revokes_exemptions() {
-            return Ok(());
+            return Ok(edits);
         }
-        let mut active = active_exemptions(loaded, (entry_key.number, entry_key.tenant))?;
-        active.retain(|(_, exemption)| {
-            suppression.revokes_exemption_dated(exemption.since)
-                && self.seen.insert((entry_key.number, entry_key.tenant, exemption.id))
-        });
-        if !active.is_empty() {
-            self.counts.push((entry_key.id, active.len() as u64));
+        for (exemption, removal) in all_exemptions(loaded, (number, tenant))? {
+            match removal {
+                _ if !suppression.revokes_exemption_dated(exemption.since) => {}
+                None if self.seen.insert((number, tenant, exemption.id)) => {
+                    let undo = UndoState::after((rules >= ApplyRules::Level6).then_some(id));
+                    let removal = Removal { undo, ..opt_out_removal(suppression, &exemption)? };
+                    edits.push(Edit::End(number, exemption, removal));
+                    ended += 1;
+                }
+                // An opt-out from an export keeps its old time, so an undo could not tell that it arrived later.
+                Some(removal) if removal.undo.restorable_by().is_some() && suppression.day() < exemption.since => {
+                    edits.push(Edit::PutEnded(number, exemption, removal.with_undo(UndoState::Final)));
+                }
+                _ => {}
+            }
         }
-        for (exemption_key, exemption) in active {
-            let removal = opt_out_removal(suppression, &exemption)?;
-            writer.end_exemption(exemption_key, exemption, removal);
+        if ended > 0 {
+            self.counts.push((id, ended));
         }
-        Ok(())
+        Ok(edits)
     }
 }
 
@@ -98,20 +144,13 @@ pub(super) fn reject_if_predates_revocation(
     exemption: &Exemption,
     existing: &[StoredExemption],
 ) -> Result<(), ApplyError> {
-    let opt_outs = consumer_opt_outs(loaded, number, exemption.tenant)?;
-    if let Some(day) = opt_outs.iter().map(Suppression::day).max().filter(|day| exemption.since <= *day) {
-        return Err(ShardRejection::OptedOut(day).into());
-    }
-    match last_revocation_date(existing, &opt_outs).filter(|day| exemption.since <= *day) {
-        Some(day) => Err(ShardRejection::Revoked(day).into()),
-        None => Ok(()),
-    }
+    Ok(consumer_opt_outs(loaded, number, exemption.tenant)?.reject_earlier(exemption, existing)?)
 }
 
 /// The date of the latest manual revocation. Removals caused by opt-outs are ignored, because an imported opt-out is
 /// older than the removal that it caused.
-fn last_revocation_date(existing: &[StoredExemption], opt_outs: &[Suppression]) -> Option<Date> {
-    let is_manual = |removal: &&Removal| opt_outs.iter().all(|opt_out| removal.request != Some(opt_out.id));
+fn last_revocation_date(existing: &[StoredExemption], opt_outs: &ConsumerOptOuts) -> Option<Date> {
+    let is_manual = |removal: &&Removal| !removal.request.is_some_and(|id| opt_outs.contains(id));
     existing.iter().filter_map(|(_, removal)| removal.as_ref().filter(is_manual)?.manual_removal_day()).max()
 }
 
@@ -147,6 +186,7 @@ pub(super) fn record_revocation_placeholder(
         expires_ms: None,
         granted_ms: removal.removed_ms,
         details: details.encode_to_vec(),
+        import: None,
     };
     writer.put_ended_exemption(ExemptionKey { number, tenant, id }, placeholder, removal.clone());
     Ok(())
@@ -159,28 +199,23 @@ fn opt_out_removal(opt_out: &Suppression, exemption: &Exemption) -> Result<Remov
         removed_by: suppression_details(opt_out)?.added_by,
         // An imported opt-out keeps its original time, which may precede the grant.
         removed_ms: opt_out.added_ms.max(exemption.granted_ms),
+        undo: UndoState::Final,
     })
 }
 
-/// All opt-outs of a number, whether active or removed.
 fn consumer_opt_outs(
     loaded: &LoadedState,
     number: PhoneNumber,
     tenant: TenantId,
-) -> Result<Vec<Suppression>, ShardError> {
-    let mut opt_outs = Vec::new();
-    let mut collect = |entry: Suppression| {
-        if entry.origin.revokes_exemptions() {
-            opt_outs.push(entry);
-        }
-    };
+) -> Result<ConsumerOptOuts, ShardError> {
+    let mut opt_outs = ConsumerOptOuts::default();
     for entry_key in loaded.suppression_keys(number, tenant, None) {
-        collect(read_suppression(&loaded.state, entry_key)?.ok_or(ShardError::Inconsistent)?);
+        opt_outs.add(read_suppression(&loaded.state, entry_key)?.ok_or(ShardError::Inconsistent)?, false);
     }
     if loaded.may_have_ended_entries(number) {
         scan(&loaded.state, &keys::suppressions(keys::REMOVED, tenant, number), |_, value| {
-            let (removed, _): RemovedSuppression = codec::decode_stored(value)?;
-            collect(removed);
+            let (removed, removal): RemovedSuppression = codec::decode_stored(value)?;
+            opt_outs.add(removed, removal.is_undone());
             Ok(())
         })?;
     }
@@ -244,7 +279,7 @@ impl Shard {
         let mut ended = 0;
         for (entry_key, exemption) in page {
             let opt_outs = consumer_opt_outs(&loaded, entry_key.number, entry_key.tenant)?;
-            let applicable = opt_outs.into_iter().filter(|entry| entry.revokes_exemption_dated(exemption.since));
+            let applicable = opt_outs.valid.into_iter().filter(|entry| entry.revokes_exemption_dated(exemption.since));
             let last = applicable.max_by_key(|entry| (entry.added_ms, entry.id));
             if let Some(opt_out) = last.filter(|opt_out| exemption.granted_ms <= opt_out.added_ms) {
                 let removal = opt_out_removal(&opt_out, &exemption)?;

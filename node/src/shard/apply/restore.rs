@@ -14,11 +14,14 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::record::Record;
 use dnc_core::suppression::{Removal, Suppression};
 
+use super::jobs::JobWriter;
 use super::{ApplyError, ApplyResult, ApplyRules};
 use crate::shard::entry_writer::EntryWriter;
 use crate::shard::keys::{self, ExemptionKey, SuppressionKey};
 use crate::shard::loaded::LoadedState;
-use crate::shard::records::{EntryState, StoredExemption, exemption_state, read, read_suppression, suppression_state};
+use crate::shard::records::{
+    EntryState, RemovedSuppression, StoredExemption, exemption_state, read, read_suppression, suppression_state,
+};
 use crate::shard::{Shard, ShardError, limits};
 
 impl Shard {
@@ -30,13 +33,13 @@ impl Shard {
     ) -> ApplyResult {
         self.validate_records(&records)?;
         let mut writer = self.writer(tx).with_bundling(rules >= ApplyRules::Level4);
-        if records.iter().any(|record| !matches!(record, Record::Counts { .. })) {
+        if records.iter().any(|record| !matches!(record, Record::Counts { .. } | Record::Job(_))) {
             // Restart the reconciliation of exemptions with opt-outs. Records arrive in any order, and may come from a
             // release in which opt-outs did not end exemptions.
             writer.tx().delete(&[keys::RECONCILE_CURSOR]);
         }
         let loaded = self.loaded_state()?;
-        let mut new = 0;
+        let (mut new, mut jobs) = (0, JobWriter::default());
         for record in records {
             new += u64::from(match record {
                 Record::Suppression { number, registry, suppression, removal } => {
@@ -46,6 +49,7 @@ impl Shard {
                 Record::Exemption { number, exemption, removal } => {
                     restore_exemption(&loaded, &mut writer, number, exemption, removal)?
                 }
+                Record::Job(job) => jobs.put(&job, &mut writer).map(|()| false)?,
                 Record::Counts { tenant, day, counts } => {
                     let key = keys::counts(day, tenant);
                     let stored: Option<Counts> = read(writer.state(), &key)?;
@@ -68,6 +72,7 @@ impl Shard {
             return Err(ShardRejection::InvalidBatchSize(u32::try_from(MAX_BATCH).expect("a small constant")));
         }
         let (mut suppressions, mut exemptions, mut days) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut jobs = BTreeSet::new();
         for record in records {
             let is_unique = match record {
                 Record::Suppression { number, registry, suppression, removal } => {
@@ -83,6 +88,10 @@ impl Shard {
                     limits::check_exemption(exemption)?;
                     removal.iter().try_for_each(limits::check_removal)?;
                     exemptions.insert((*number, exemption.tenant, exemption.id))
+                }
+                Record::Job(job) => {
+                    limits::check_job(job)?;
+                    jobs.insert((job.tenant, job.id))
                 }
                 Record::Counts { tenant, day, counts } => {
                     limits::check_totals(counts)?;
@@ -121,6 +130,14 @@ fn restore_suppression(
             }
             return Ok(false);
         }
+        (EntryState::Removed, Some(removal)) if removal.is_undone() => {
+            let (stored, earlier): RemovedSuppression =
+                read(writer.state(), &entry_key.record_key(keys::REMOVED))?.ok_or(ShardError::Inconsistent)?;
+            if !earlier.is_undone() {
+                writer.put_removed(entry_key, stored, earlier.with_undo(removal.undo));
+            }
+            return Ok(false);
+        }
         (EntryState::Active, None) | (EntryState::Removed, _) => return Ok(false),
     }
     Ok(true)
@@ -143,7 +160,17 @@ fn restore_exemption(
             writer.end_exemption(entry_key, stored, removal);
             return Ok(false);
         }
-        (EntryState::Active, None) | (EntryState::Removed, _) => return Ok(false),
+        (EntryState::Removed, Some(removal)) => {
+            let (stored, earlier): StoredExemption =
+                read(writer.state(), &entry_key.record_key())?.ok_or(ShardError::Inconsistent)?;
+            let earlier = earlier.ok_or(ShardError::Inconsistent)?;
+            let undo = earlier.undo.merge(&removal.undo);
+            if undo != earlier.undo {
+                writer.put_ended_exemption(entry_key, stored, Removal { undo, ..earlier });
+            }
+            return Ok(false);
+        }
+        (EntryState::Active | EntryState::Removed, None) => return Ok(false),
     }
     Ok(true)
 }

@@ -11,7 +11,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Removal, Suppression};
 
 use super::opt_outs::{EndedExemptions, count_ended_by};
-use super::{ApplyError, ApplyResult, ApplyRules};
+use super::{ApplyError, ApplyResult, ApplyRules, edits};
 use crate::shard::keys::SuppressionKey;
 use crate::shard::limits::{self, MAX_ENTRIES_PER_NUMBER, MAX_TENANT_ENTRIES};
 use crate::shard::loaded::LoadedState;
@@ -162,7 +162,7 @@ impl Shard {
     }
 
     /// Validates an addition without reading the state, and returns its key.
-    fn validate_addition(&self, addition: &Addition) -> Result<SuppressionKey, ShardRejection> {
+    pub(super) fn validate_addition(&self, addition: &Addition) -> Result<SuppressionKey, ShardRejection> {
         let Addition { number, registry, suppression } = addition;
         self.require_owned(*number)?;
         limits::check_suppression(suppression)?;
@@ -185,7 +185,7 @@ impl Shard {
             // Below feature level 5, other replicas may run a release that drops this field.
             suppression.requested_ms = suppression.requested_ms.filter(|_| rules >= ApplyRules::Level5);
             if rules >= ApplyRules::Level4 {
-                ended.apply_opt_out(&loaded, entry_key, &suppression, &mut writer)?;
+                edits::write_all(ended.add_opt_out(&loaded, entry_key, &suppression, rules)?, &mut writer)?;
             }
             writer.add_suppression(entry_key, suppression);
         }

@@ -43,8 +43,13 @@ impl Shard {
             expired.push((expires_ms, entry));
             Ok(ControlFlow::Continue(()))
         })?;
-        let removal =
-            Removal { request: None, reason: EXPIRED_REASON.to_owned(), removed_by: String::new(), removed_ms: now_ms };
+        let removal = Removal {
+            request: None,
+            reason: EXPIRED_REASON.to_owned(),
+            removed_by: String::new(),
+            removed_ms: now_ms,
+            undo: Default::default(),
+        };
         let mut ended = 0;
         let mut writer = self.writer(tx);
         for (expires_ms, entry) in expired {

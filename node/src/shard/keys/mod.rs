@@ -20,6 +20,9 @@
 //! | `u` expires-ms number `x` tenant id | (expiry index of `g`) |
 //! | `k` registry tenant | the count of active suppressions |
 //! | `c` day tenant | daily counters |
+//! | `i` tenant id | the record of a job (an import or scrub) |
+//! | `I` tenant kind started-ms id | (index of `i`, newest first) |
+//! | `K` tenant kind | the size of the records in `i` |
 //! | `b` registry block version | a list block that differs from the parent version |
 //! | `v` registry version | a list version's ancestry and status |
 //! | `o` registry | the version below which dropped versions have no `v` key |
@@ -41,6 +44,7 @@
 //! and is unique because it ends with the number, registry and ID.
 
 mod bytes;
+mod jobs;
 mod lists;
 
 use dnc_core::cell::CellName;
@@ -51,6 +55,7 @@ use dnc_core::record::Table;
 use serde::{Deserialize, Serialize};
 
 use self::bytes::{KeyBuilder, KeyReader};
+pub use self::jobs::{job, job_bytes, job_index, job_position, parse_job_position};
 pub use self::lists::{
     block, block_versions, blocks, counts, parse_block, parse_counts, parse_request, parse_version, request, version,
     version_floor, versions,
@@ -101,6 +106,9 @@ pub const RECONCILE_CURSOR: u8 = b'y';
 pub const JOURNAL: u8 = b'j';
 /// The journal's start and size.
 pub const JOURNAL_EXTENT: u8 = b'J';
+const JOB: u8 = b'i';
+const JOB_BY_TIME: u8 = b'I';
+const JOB_BYTES: u8 = b'K';
 const CELL: u8 = b'L';
 const FEED: u8 = b'p';
 const FEED_EXTENT: u8 = b'P';
@@ -294,6 +302,7 @@ pub fn table(table: Table) -> [u8; 1] {
         Table::Removed => REMOVED,
         Table::Exemptions => EXEMPTION,
         Table::Counts => COUNTS,
+        Table::Jobs => JOB,
     }]
 }
 

@@ -235,6 +235,7 @@ impl OptOutStore {
                     reason: "an opt-out".into(),
                     removed_by: String::new(),
                     removed_ms: suppression.added_ms,
+                    undo: Default::default(),
                 };
                 let to_revoke = self.exemptions.entry(*number).or_default().iter_mut();
                 let to_revoke =

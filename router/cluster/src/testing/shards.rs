@@ -13,6 +13,7 @@ use dnc_core::command::{BlockEdit, BlockRun, DiffCounts, SealSummary, ShardComma
 use dnc_core::counts::Counts;
 use dnc_core::feed::{FeedEntry, FeedPage, Topic};
 use dnc_core::ids::{Position, RequestId, ShardId, TenantId, VersionId};
+use dnc_core::job::Job;
 use dnc_core::journal::{JournalEntry, JournalPage};
 use dnc_core::number::PhoneNumber;
 use dnc_core::number_history::{HistoryPage, HistoryQuery, NumberHistory};
@@ -38,6 +39,7 @@ pub struct Shards {
     journals: HashMap<ShardId, Vec<(Position, JournalEntry)>>,
     total_audit_batches: u64,
     cells: HashMap<CellName, CoordinationCell>,
+    jobs: HashMap<(TenantId, RequestId), Job>,
     /// Each feed is stored as a single page.
     feeds: Vec<((ShardId, Topic), FeedPage)>,
 }
@@ -96,6 +98,10 @@ impl Shards {
                 ShardReply::Done
             }
             ShardCommand::SetCell(..) => ShardReply::Rejected(ShardRejection::ConcurrentChange),
+            ShardCommand::PutJob { job, .. } => {
+                self.jobs.insert((job.tenant, job.id), (**job).clone());
+                ShardReply::Done
+            }
             ShardCommand::Publish(entry) => {
                 self.publish(shard, Topic::Violations, entry.clone());
                 ShardReply::Done
@@ -120,6 +126,9 @@ impl Shards {
                 let mut rest = self.versions.get(&(shard, *version))?.range(*from..);
                 let blocks = rest.by_ref().take(100).map(|(id, block)| (*id, block.clone())).collect();
                 Some(QueryResponse::Blocks { blocks, next: rest.next().map(|(id, _)| *id) })
+            }
+            ShardQuery::Job { tenant, id } => {
+                Some(QueryResponse::Jobs(Vec::from_iter(self.jobs.get(&(*tenant, *id)).cloned())))
             }
             ShardQuery::Journal => {
                 let entries = self.journals.get(&shard).cloned().unwrap_or_default();

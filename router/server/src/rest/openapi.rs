@@ -28,7 +28,7 @@ pub const DOCUMENT_PATH: &str = "/api/v1/openapi.json";
 pub const PAGE_PATH: &str = "/api/v1/docs";
 
 /// The tags that group operations, with their descriptions.
-pub const TAGS: [(&str, &str); 15] = [
+pub const TAGS: [(&str, &str); 16] = [
     ("check", "Check phone numbers against the Do Not Call (DNC) lists."),
     ("gate", "Allow or deny each call, and roll out the enforcement of registries gradually."),
     ("policy", "Calling hours and consent."),
@@ -40,6 +40,7 @@ pub const TAGS: [(&str, &str); 15] = [
     ),
     ("registry", "Sources of listed numbers, with their settings and list versions."),
     ("import", "Import list files, or sync lists from their sources."),
+    ("history", "Past imports and scrubs, previews of bulk writes, and undo."),
     ("tenant", "Companies that check numbers, with their list subscriptions and required coverage."),
     ("key", "API keys and their permissions."),
     ("report", "Compliance reports and statistics."),

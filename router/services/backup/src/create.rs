@@ -21,7 +21,7 @@ use dnc_core::ids::{RequestId, ShardId, VersionId};
 use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::registry::{ContentSummary, Registry};
-use dnc_core::release::LEVEL_5;
+use dnc_core::release::{LEVEL_5, LEVEL_6};
 use dnc_meta_client::CatalogSnapshot;
 use jiff::Timestamp;
 use tokio::time::Instant;
@@ -82,7 +82,7 @@ pub async fn run(
     let mut writer = BackupWriter { cluster, store, progress, name: name.to_owned(), shards, files: Vec::new() };
     writer.write_catalog(catalog).await?;
     let names = NameMap::from_catalog(catalog);
-    for table in Table::ALL {
+    for table in Table::ALL.into_iter().filter(|table| *table != Table::Jobs || catalog.level >= LEVEL_6) {
         writer.write_table(table, &names).await?;
     }
     for registry in catalog.registries.values() {

@@ -1,5 +1,5 @@
-//! Encodes opt-outs, exemptions and counters as JSON Lines. Each line has the tenant's name and the entry in its REST
-//! form, so that a backup is readable without dnc.
+//! Encodes opt-outs, exemptions, counters and jobs as JSON Lines. Each line has the tenant's name and the entry in its
+//! REST form, so that a backup is readable without dnc.
 //!
 //! In that form, an opt-out is a `Suppression`, and `ground` is an exemption's legal basis.
 
@@ -8,11 +8,13 @@ use std::collections::BTreeMap;
 use dnc_core::catalog::Catalog;
 use dnc_core::counts::Counts;
 use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{RegistryId, TenantId};
+use dnc_core::ids::{RegistryId, RequestId, TenantId};
+use dnc_core::job::Job;
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::SuppressionEntry;
 use dnc_core::record::{Record, Table};
 use dnc_core::suppression::Removal;
+use dnc_core::undo::UndoState;
 use dnc_proto::v1;
 use jiff::civil::Date;
 use prost::Message;
@@ -37,6 +39,12 @@ pub struct NameMap {
 struct Line<T> {
     tenant: String,
     entry: T,
+    /// The import that added the entry, from feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    import: Option<RequestId>,
+    /// The undo state of the entry's removal, from feature level 6.
+    #[serde(default, skip_serializing_if = "UndoState::is_final")]
+    undo: UndoState,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -79,26 +87,35 @@ impl NameMap {
             }
             Record::Exemption { exemption, .. } => exemption.tenant = tenant,
             Record::Counts { tenant: owner, .. } => *owner = tenant,
+            Record::Job(job) => job.tenant = tenant,
         }
         Some(record)
     }
 
     /// Encodes a record as a newline-terminated line. Returns `None` if its tenant or registry is unknown, which means
     /// that the record is newer than the catalog that the names came from.
-    pub fn encode_line(&self, record: Record) -> Option<Vec<u8>> {
+    pub fn encode_line(&self, mut record: Record) -> Option<Vec<u8>> {
         let tenant = self.tenants.get(&record.tenant())?.clone();
+        let undo = record.removal_mut().and_then(|removal| Some(removal.as_ref()?.undo.clone())).unwrap_or_default();
         Some(match record {
             Record::Suppression { number, registry, suppression, removal } => {
-                let name = self.registries.get(&registry)?;
+                let (name, import) = (self.registries.get(&registry)?, suppression.import);
                 let entry = SuppressionEntry { sort_key: Vec::new(), number, registry, suppression, removal };
-                to_json_line(&Line { tenant, entry: entry_to_proto(entry, name) })
+                to_json_line(&Line { tenant, entry: entry_to_proto(entry, name), import, undo })
             }
             Record::Exemption { number, exemption, removal } => {
-                to_json_line(&Line { tenant, entry: exempt::exemption_to_proto(number, exemption, removal) })
+                let import = exemption.import;
+                to_json_line(&Line {
+                    tenant,
+                    import,
+                    undo,
+                    entry: exempt::exemption_to_proto(number, exemption, removal),
+                })
             }
             Record::Counts { tenant: _, day, counts } => {
-                to_json_line(&Line { tenant, entry: DailyCounts { day, counts: *counts } })
+                to_json_line(&Line { tenant, entry: DailyCounts { day, counts: *counts }, import: None, undo })
             }
+            Record::Job(job) => to_json_line(&Line { tenant, entry: job, import: None, undo }),
         })
     }
 
@@ -106,21 +123,28 @@ impl NameMap {
     pub fn decode_line(&self, table: Table, line: &[u8]) -> Result<Record, String> {
         let record = match table {
             Table::Active | Table::Removed => {
-                let Line { tenant, mut entry }: Line<v1::Suppression> = parse(line)?;
+                let Line { tenant, mut entry, import, undo }: Line<v1::Suppression> = parse(line)?;
                 let removal = entry.removal.take().map(parse_removal).transpose().map_err(error_message)?;
                 let registry =
                     *self.registry_ids.get(&entry.registry).ok_or("the entry's registry is not in the catalog")?;
-                let (number, suppression) = read_entry(entry, self.tenant_id(&tenant)?).map_err(error_message)?;
+                let (number, mut suppression) = read_entry(entry, self.tenant_id(&tenant)?).map_err(error_message)?;
+                suppression.import = import;
+                let removal = removal.map(|removal| Removal { undo, ..removal });
                 Record::Suppression { number, registry, suppression, removal }
             }
             Table::Exemptions => {
-                let Line { tenant, entry }: Line<v1::Exemption> = parse(line)?;
+                let Line { tenant, entry, import, undo }: Line<v1::Exemption> = parse(line)?;
                 let (number, exemption, removal) =
                     parse_exemption(entry, self.tenant_id(&tenant)?).map_err(error_message)?;
-                Record::Exemption { number, exemption, removal }
+                let removal = removal.map(|removal| Removal { undo, ..removal });
+                Record::Exemption { number, exemption: Exemption { import, ..exemption }, removal }
+            }
+            Table::Jobs => {
+                let Line { tenant, entry, .. }: Line<Job> = parse(line)?;
+                Record::Job(Box::new(Job { tenant: self.tenant_id(&tenant)?, ..entry }))
             }
             Table::Counts => {
-                let Line { tenant, entry: DailyCounts { day, counts } }: Line<DailyCounts> = parse(line)?;
+                let Line { tenant, entry: DailyCounts { day, counts }, .. }: Line<DailyCounts> = parse(line)?;
                 Record::Counts { tenant: self.tenant_id(&tenant)?, day, counts: Box::new(counts) }
             }
         };
@@ -152,6 +176,7 @@ fn parse_exemption(
         expires_ms: expires.map(|text| parse_time("expires_at", text)).transpose()?,
         granted_ms: parse_time("granted_at", &proto.granted_at)?,
         details: proto.take_details().encode_to_vec(),
+        import: None,
     };
     Ok((parse_number(&proto.phone_number)?, exemption, proto.removal.map(parse_removal).transpose()?))
 }
@@ -163,6 +188,7 @@ fn parse_removal(proto: v1::Removal) -> Result<Removal, InvalidField> {
         reason: proto.reason,
         removed_by: proto.removed_by,
         removed_ms: parse_time("removed_at", &proto.removed_at)?,
+        undo: UndoState::Final,
     })
 }
 
@@ -182,7 +208,6 @@ fn error_message(error: InvalidField) -> String {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::ids::RequestId;
     use dnc_core::suppression::{Origin, Scope, Suppression};
     use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
     use jiff::civil::date;
@@ -205,6 +230,7 @@ mod tests {
         (proptest::option::of(any::<u128>()), "\\PC{0,20}", "\\PC{0,20}", 0..MAX_TIME_MS).prop_map(
             |(request, reason, removed_by, removed_ms)| Removal {
                 request: request.map(RequestId),
+                undo: if removed_ms % 3 == 0 { UndoState::Undone } else { UndoState::after(request.map(RequestId)) },
                 reason,
                 removed_by,
                 removed_ms,
@@ -240,6 +266,7 @@ mod tests {
                         scope,
                         expires_ms: expires,
                         verified_ms: verified,
+                        import: company.then_some(RequestId(!id)),
                         details: details.encode_to_vec(),
                         ..Suppression::new(RequestId(id), TenantId(7), origin, added)
                     };
@@ -261,6 +288,7 @@ mod tests {
                     since: date(2026, 2, 28),
                     expires_ms,
                     granted_ms,
+                    import: expires_ms.map(|_| RequestId(!id)),
                     details: details.encode_to_vec(),
                 };
                 Record::Exemption { number, exemption, removal }

@@ -258,6 +258,7 @@ pub fn table_file(table: Table) -> &'static str {
         Table::Removed => "removed.jsonl",
         Table::Exemptions => "exemptions.jsonl",
         Table::Counts => "counts.jsonl",
+        Table::Jobs => "imports.jsonl",
     }
 }
 

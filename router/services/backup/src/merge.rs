@@ -33,7 +33,8 @@ pub async fn run(
         let translated = names.translate(record, own_names);
         homeless.fetch_add(u64::from(is_restrictive && translated.is_none()), Ordering::Relaxed);
         // Once numbers can be CLEAR, people may have opted out or withdrawn consent here, after the source's change.
-        translated.filter(|_| is_restrictive || (is_source && earlier.unconfirmed))
+        translated
+            .filter(|record| is_restrictive || matches!(record, Record::Job(_)) || (is_source && earlier.unconfirmed))
     };
     let loader =
         ShardLoader { cluster, store, manifest, replay, names, select: &select, progress, new_entries: 0.into() };

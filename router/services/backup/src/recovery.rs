@@ -45,8 +45,15 @@ impl Backups {
         let replay = &Replay::scan(log, manifest, RestoreTarget::Latest, progress).await?;
         let catalog = &cluster.snapshot().catalog;
         let select = |record: Record| {
-            let (Record::Suppression { number, .. } | Record::Exemption { number, .. }) = &record else { return None };
-            recovery.shards.contains(&ShardId(number.block().shard(catalog.shard_map.shards()))).then_some(record)
+            let shards = catalog.shard_map.shards();
+            let shard = match &record {
+                Record::Suppression { number, .. } | Record::Exemption { number, .. } => {
+                    ShardId(number.block().shard(shards))
+                }
+                Record::Job(job) => dnc_core::job::shard_of(job.tenant, shards),
+                Record::Counts { .. } => return None,
+            };
+            recovery.shards.contains(&shard).then_some(record)
         };
         let names = &NameMap::from_catalog(catalog);
         let loader =

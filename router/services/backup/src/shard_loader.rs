@@ -10,6 +10,7 @@ use dnc_cluster::counting::shard_of;
 use dnc_core::block::{Block, BlockId};
 use dnc_core::command::{BlockEdit, MAX_BATCH, MAX_RUN_BYTES, SealSummary, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
+use dnc_core::job;
 use dnc_core::record::{Record, Table};
 use dnc_core::registry::{ContentSummary, Registry};
 use dnc_lists::import::ImportOptions;
@@ -34,8 +35,8 @@ const MAX_CONCURRENT_WRITES: usize = 16;
 /// An upper bound on the space that an entry or block takes in the Raft log in addition to its content.
 const ITEM_OVERHEAD_BYTES: usize = 256;
 
-/// The tables of opt-outs and exemptions.
-pub const ENTRY_TABLES: [Table; 3] = [Table::Active, Table::Removed, Table::Exemptions];
+/// The tables of opt-outs and exemptions, and of the imports that an undo must know.
+pub const ENTRY_TABLES: [Table; 4] = [Table::Active, Table::Removed, Table::Exemptions, Table::Jobs];
 
 /// Fills the shards of a cluster from a backup.
 pub struct ShardLoader<'a> {
@@ -58,7 +59,9 @@ pub struct ShardLoader<'a> {
 impl ShardLoader<'_> {
     /// Restores `tables` from the full backup, and then the change log. Returns the number of changes in the log.
     pub async fn load_entries(&self, tables: &[Table]) -> Result<u64, Error> {
-        for table in tables {
+        // A backup from below feature level 6 has no jobs.
+        let has_jobs = self.manifest.files.iter().any(|file| file.kind == BackupFileKind::Table(Table::Jobs));
+        for table in tables.iter().filter(|table| has_jobs || **table != Table::Jobs) {
             self.load_table(*table, self.manifest.file(BackupFileKind::Table(*table))?).await?;
         }
         self.replay_changes().await
@@ -103,28 +106,42 @@ impl ShardLoader<'_> {
         let (mut segments, mut count) = (std::pin::pin!(self.replay.records()), 0);
         // Deduplicate: an entry may change in several segments, but must appear only once in a command.
         let mut pending: BTreeMap<_, Record> = BTreeMap::new();
+        let mut jobs = BTreeMap::new();
         while let Some(records) = segments.try_next().await? {
             // An entry with an unknown tenant or registry is newer than the restored catalog, so it is past the
             // recovery point.
             for mut record in records.into_iter().filter(|record| self.names.can_resolve(record)) {
+                if let Record::Job(job) = &record {
+                    let newest = jobs.entry((job.tenant, job.id)).or_insert_with(|| job.clone());
+                    if job.version > newest.version {
+                        newest.clone_from(job);
+                    }
+                    continue;
+                }
                 count += 1;
                 let is_removed = record.removal_mut().is_some_and(|removal| removal.is_some());
                 let existing = pending.entry(entry_key(&record)).or_insert_with(|| record.clone());
+                if let (Some(Some(earlier)), Some(Some(later))) = (existing.removal_mut(), record.removal_mut()) {
+                    later.undo = later.undo.merge(&earlier.undo);
+                }
                 if is_removed || existing.removal_mut().is_some_and(|removal| removal.is_none()) {
                     *existing = record;
                 }
             }
+            if jobs.len() >= MAX_BATCH {
+                self.write_changes(std::mem::take(&mut jobs).into_values().map(Record::Job).collect()).await?;
+            }
             if pending.len() >= MAX_BUFFERED_ENTRIES {
-                self.write_changes(std::mem::take(&mut pending).into_values()).await?;
+                self.write_changes(std::mem::take(&mut pending).into_values().collect()).await?;
             }
         }
-        self.write_changes(pending.into_values()).await?;
+        self.write_changes(pending.into_values().chain(jobs.into_values().map(Record::Job)).collect()).await?;
         Ok(count)
     }
 
-    async fn write_changes(&self, records: impl Iterator<Item = Record> + Send) -> Result<(), Error> {
-        self.write_records(records.map(|record| (record.size(), record)).map(|(size, record)| (record, size)).collect())
-            .await
+    async fn write_changes(&self, records: Vec<Record>) -> Result<(), Error> {
+        let sized = records.into_iter().map(|record| (record.size(), record));
+        self.write_records(sized.map(|(size, record)| (record, size)).collect()).await
     }
 
     /// Restores a list version, verifies it against `content`, and waits until the replicas can serve it.
@@ -194,6 +211,7 @@ impl ShardLoader<'_> {
                 ShardId(number.block().shard(shards))
             }
             Record::Counts { day, .. } => shard_of(*day, shards),
+            Record::Job(record) => job::shard_of(record.tenant, shards),
         };
         let count = records.len() as u64;
         let sized = records.into_iter().map(|(record, bytes)| (shard_of(&record), bytes + ITEM_OVERHEAD_BYTES, record));

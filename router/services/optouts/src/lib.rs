@@ -1,9 +1,10 @@
 //! The records that clients manage individually: opt-outs ([`suppress`]), exemptions ([`exempt`]) and blocking rules
-//! ([`rules`]). [`sweep`] removes expired records.
+//! ([`rules`]). [`sweep`] removes expired records, and [`history`] records and undoes imports.
 
 mod api;
 pub mod exempt;
 pub mod file;
+pub mod history;
 pub mod rules;
 pub mod suppress;
 pub mod sweep;

@@ -105,6 +105,7 @@ impl EntryClient {
                     source: ENTRY_TEXT.into(),
                     request_id,
                     restore_withdrawn: false,
+                    import_id: String::new(),
                 };
                 self.client
                     .bulk_grant_exemptions(request)

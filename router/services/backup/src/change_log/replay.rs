@@ -96,7 +96,7 @@ pub fn entry_key(record: &Record) -> Option<EntryKey> {
             Some((*number, entry.tenant, Some(*registry), entry.id))
         }
         Record::Exemption { number, exemption: entry, .. } => Some((*number, entry.tenant, None, entry.id)),
-        Record::Counts { .. } => None,
+        Record::Counts { .. } | Record::Job(_) => None,
     }
 }
 
@@ -144,8 +144,8 @@ impl Erasures {
             }
             _ => return,
         };
-        if removal.is_some() && erased.is_some() {
-            removal.clone_from(erased);
+        if let (Some(removal), Some(erased)) = (removal, erased) {
+            *removal = erased.with_undo(erased.undo.merge(&removal.undo));
         }
     }
 }

@@ -95,6 +95,7 @@ impl Location {
             expires_ms: None,
             verified_ms: self.now_ms,
             details: Vec::new(),
+            import: None,
         };
         let registry = self.catalog().registry_named("internal").expect("a registry").id;
         Record::Suppression { number: number(), registry, suppression, removal: None }

@@ -193,7 +193,13 @@ impl Simulation {
     }
 
     fn removal(&self) -> Removal {
-        Removal { request: None, reason: String::new(), removed_by: String::new(), removed_ms: self.now }
+        Removal {
+            request: None,
+            reason: String::new(),
+            removed_by: String::new(),
+            removed_ms: self.now,
+            undo: Default::default(),
+        }
     }
 
     async fn opt_out(&mut self, person: u64) {
@@ -209,6 +215,7 @@ impl Simulation {
             expires_ms,
             verified_ms: now,
             details: Vec::new(),
+            import: None,
         };
         let addition = Addition { number: phone(person), registry: self.registry("internal"), suppression };
         self.write(ShardCommand::Suppress(addition)).await;
@@ -241,6 +248,7 @@ impl Simulation {
             expires_ms: Some(span.until).filter(|until| *until < u64::MAX),
             granted_ms: self.now,
             details: Vec::new(),
+            import: None,
         };
         self.write(ShardCommand::Grant { number: phone(person), exemption, force: true }).await;
         self.model.consents.push(span);

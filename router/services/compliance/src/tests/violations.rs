@@ -217,6 +217,7 @@ async fn a_call_is_not_clear_if_its_number_opted_out_while_the_clock_was_ahead()
         expires_ms: None,
         verified_ms: added_ms,
         details: Vec::new(),
+        import: None,
     };
     let registry = catalog.registry_named("internal").expect("created").id;
     let shard = ShardId(number(ANN).block().shard(catalog.shard_map.shards()));

@@ -1,6 +1,7 @@
 //! The gRPC and REST API of opt-outs, exemptions and rules.
 
 mod grpc;
+mod history;
 mod operations;
 mod rest;
 mod rules;

@@ -11,6 +11,7 @@ use dnc_core::ids::{ParseRequestIdError, RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{ENTRY_OVERHEAD_BYTES, MAX_TEXT_BYTES, Removal};
 use dnc_core::tenant::SettingsPatch;
+use dnc_core::undo::UndoState;
 use dnc_diagnostic::Diagnose;
 use dnc_proto::v1::{BulkGrantExemptionsRequest, BulkRevokeExemptionsRequest, NamedExemption};
 use tokio::time::Instant;
@@ -20,7 +21,7 @@ use crate::suppress::bulk::{check_count, check_items};
 use crate::suppress::{
     BulkItemOutcome, BulkItemResult, BulkWriteResult, Error, commands, ids, parse_number, request_id_or_new,
 };
-use crate::telemetry;
+use crate::{history, telemetry};
 
 /// A validated request item: the number, the exemption ID, and the exemption to grant (`()` for a revocation).
 /// Exemption IDs share the type of request IDs.
@@ -49,21 +50,14 @@ impl Exemptions {
         InvalidField::require("source", &request.source, MAX_TEXT_BYTES)?;
         check_count("items", request.items.len())?;
         self.check_feature_level(&request.items).await?;
-        let parse = |(position, mut grant): (usize, Grant)| {
-            if !grant.request_id.is_empty() {
-                return Err(InvalidField::new("request_id", "must not be set on an item; set it on the bulk request"));
-            }
-            if grant.force {
-                return Err(InvalidField::new(
-                    "force",
-                    "is not allowed in a bulk request, which could override later opt-outs; force one number at a time",
-                ));
-            }
-            if grant.source.is_empty() {
-                grant.source.clone_from(&request.source);
-            }
-            let (number, exemption) = parse_grant(grant, ids::for_item(tenant, request_id, position), tenant)?;
-            Ok((number, exemption.id, exemption))
+        let history = self.history();
+        let import =
+            history.exemption_import(tenant, &request.import_id, |job| job.details.source == request.source).await?;
+        let namespace = history::entry_namespace(request_id, import);
+        let parse = |(position, grant): (usize, Grant)| {
+            let (number, exemption) =
+                parse_item(grant, &request.source, ids::for_item(tenant, namespace, position), tenant)?;
+            Ok((number, exemption.id, Exemption { import, ..exemption }))
         };
         let items = request.items.into_iter().enumerate().map(parse).collect();
         let size = |exemption: &Exemption| ENTRY_OVERHEAD_BYTES + exemption.details.len();
@@ -73,6 +67,9 @@ impl Exemptions {
         };
         let result = self.write_many(tenant, request_id, items, size, command, deadline).await?;
         record_outcomes("grant", &result);
+        if import.is_none() {
+            history.record_untracked(tenant, &request.source, &result).await?;
+        }
         let recorded = self.record_import_date(tenant, &request.source).await;
         recorded.map_err(|error| Error::ImportStopped {
             reason: format!("failed to record the import date: {error}"),
@@ -95,11 +92,15 @@ impl Exemptions {
         let request_id = request_id_or_new(&request.request_id)?;
         check_count("items", request.items.len())?;
         let items = request.items.iter().map(parse_revocation).collect();
+        // Only a withdrawal belongs to an import. A revocation is never undone.
+        let (history, import_id) = (self.history(), if request.left_out { request.import_id.as_str() } else { "" });
+        let import = history.exemption_import(tenant, import_id, |job| job.details.replace).await?;
         let removal = Removal {
             request: (!request.left_out).then_some(request_id),
             reason: if request.left_out && request.corrected { SUPERSEDED_REASON.into() } else { request.reason },
             removed_by: request.revoked_by,
             removed_ms: clock::now_ms(),
+            undo: UndoState::after(import),
         };
         let command = |batch: &[PendingItem<()>]| ShardCommand::RevokeMany {
             tenant,
@@ -108,6 +109,9 @@ impl Exemptions {
         };
         let result = self.write_many(tenant, request_id, items, |_| ENTRY_OVERHEAD_BYTES, command, deadline).await?;
         record_outcomes("revoke", &result);
+        if request.left_out && import.is_none() {
+            history.record_untracked(tenant, "", &result).await?;
+        }
         Ok(result)
     }
 
@@ -193,6 +197,28 @@ impl Exemptions {
     }
 }
 
+/// Validates one item of a bulk grant. `source` is the default for its source.
+pub(super) fn parse_item(
+    mut grant: Grant,
+    source: &str,
+    id: RequestId,
+    tenant: TenantId,
+) -> Result<(PhoneNumber, Exemption), InvalidField> {
+    if !grant.request_id.is_empty() {
+        return Err(InvalidField::new("request_id", "must not be set on an item; set it on the bulk request"));
+    }
+    if grant.force {
+        return Err(InvalidField::new(
+            "force",
+            "is not allowed in a bulk request, which could override later opt-outs; force one number at a time",
+        ));
+    }
+    if grant.source.is_empty() {
+        grant.source = source.into();
+    }
+    parse_grant(grant, id, tenant)
+}
+
 fn parse_revocation(item: &NamedExemption) -> ParsedItem<()> {
     let id = item.exemption_id.parse();
     let id = id.map_err(|error: ParseRequestIdError| InvalidField::new("exemption_id", error.to_string()))?;
@@ -200,7 +226,7 @@ fn parse_revocation(item: &NamedExemption) -> ParsedItem<()> {
 }
 
 /// Returns `true` if a grant was rejected because of an event later than its purchase, inquiry or consent.
-fn is_outdated(rejection: &ShardRejection) -> bool {
+pub(super) fn is_outdated(rejection: &ShardRejection) -> bool {
     use ShardRejection::{EntryRemoved, NewerExemption, OptedOut, Revoked, Withdrawn};
     matches!(rejection, OptedOut(_) | Revoked(_) | NewerExemption(_) | EntryRemoved | Withdrawn { .. })
 }

@@ -10,6 +10,7 @@
 //! The *feature level* is the set of features that all cluster members support.
 
 mod bulk;
+mod preview;
 mod search;
 
 use std::time::Duration;
@@ -33,6 +34,7 @@ pub use dnc_proto::v1::{GrantExemptionRequest as Grant, RevokeExemptionRequest a
 use jiff::civil::Date;
 use tokio::time::Instant;
 
+use crate::history::History;
 use crate::suppress::{
     BulkLimiter, Suppressions, details, format_time, parse_expiry, parse_number, removal_to_proto, request_id_or_new,
 };
@@ -117,7 +119,7 @@ impl Failure for Error {
 
 /// Fails while a restore is pending: a grant would miss the backup's revocations, and a revocation would miss its
 /// grants.
-fn check_restored(catalog: &Catalog) -> Result<(), Error> {
+pub(crate) fn check_restored(catalog: &Catalog) -> Result<(), Error> {
     if catalog.is_kept_empty() || catalog.restoring.is_some() { Err(Error::NotRestored) } else { Ok(()) }
 }
 
@@ -161,6 +163,7 @@ fn parse_grant(mut grant: Grant, id: RequestId, tenant: TenantId) -> Result<(Pho
         expires_ms: parse_expiry(&grant.expires_at, None, now_ms)?,
         granted_ms: now_ms,
         details: details::encode_exemption(&grant.take_details())?,
+        import: None,
     };
     Ok((number, exemption))
 }
@@ -207,6 +210,11 @@ impl Exemptions {
     /// Shares the bulk limiter of `suppressions`, because both services write to the same shards.
     pub fn sharing_limiter_with(self, suppressions: &Suppressions) -> Self {
         Self { limiter: suppressions.limiter().clone(), ..self }
+    }
+
+    /// The records of imports, on the same cluster.
+    pub fn history(&self) -> History {
+        History::new(self.cluster.clone(), self.timeout)
     }
 
     pub async fn grant(&self, tenant: TenantId, grant: Grant) -> Result<v1::Exemption, Error> {
@@ -298,6 +306,7 @@ impl Exemptions {
             reason: revocation.reason,
             removed_by: revocation.revoked_by,
             removed_ms: clock::now_ms(),
+            undo: Default::default(),
         };
         // Write the revocation even if no exemption is active, so that an earlier purchase, inquiry or consent cannot
         // be granted later.

@@ -192,6 +192,7 @@ impl Withdrawals {
                 left_out: true,
                 corrected,
                 request_id: String::new(),
+                import_id: String::new(),
             };
             let unconfirmed = store.revoke(request).await;
             let unconfirmed =

@@ -11,14 +11,15 @@ use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic};
+use dnc_meta_client::CatalogSnapshot;
 use futures::StreamExt;
 use tokio::time::Instant;
 
 use super::batch::PendingEntry;
 use super::remove::{EntrySelector, RemovalReason, removal_cutoff};
 use super::target::{RequestTarget, internal_registry, name_or_default, shard_for, writable_registry};
-use super::{Bulk, BulkItemOutcome, BulkRemoval, Error, ItemError, Suppressions, entry, ids, scopes};
-use crate::telemetry;
+use super::{Addition, Bulk, BulkItemOutcome, BulkRemoval, Error, ItemError, Suppressions, entry, ids, scopes};
+use crate::{history, telemetry};
 
 /// The maximum number of items in one request.
 pub const MAX_BULK_ITEMS: usize = 10_000;
@@ -73,6 +74,8 @@ impl Suppressions {
         let deadline = Instant::now() + self.timeout;
         let request_id = entry::request_id_or_new(&request.request_id)?;
         check_count("items", request.items.len())?;
+        let import = self.history().opt_out_import(&request.import_id).await?;
+        let namespace = history::entry_namespace(request_id, import);
         let names: BTreeSet<String> =
             request.items.iter().map(|item| name_or_default(&item.registry).to_owned()).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -86,21 +89,9 @@ impl Suppressions {
         let mut results = Vec::with_capacity(request.items.len());
         let (mut items, mut errors) = (Vec::with_capacity(request.items.len()), Vec::new());
         for (position, addition) in request.items.into_iter().enumerate() {
-            let parse = || -> Result<command::Addition, InvalidField> {
-                if !addition.request_id.is_empty() {
-                    return Err(InvalidField::new(
-                        "request_id",
-                        "must not be set on an item; set it on the bulk request",
-                    ));
-                }
-                let registry = writable_registry(&snapshot, tenant, name_or_default(&addition.registry));
-                let registry = registry.map_err(|error| InvalidField::new("registry", error.to_string()))?.id;
-                let (number, suppression) =
-                    entry::parse_addition(addition, ids::for_item(tenant, request_id, position), tenant, now)?;
-                Ok(command::Addition { number, registry, suppression })
-            };
-            match parse() {
+            match parse_item(&snapshot, tenant, addition, ids::for_item(tenant, namespace, position), now) {
                 Ok(mut addition) => {
+                    addition.suppression.import = import;
                     notes.extend(scopes::normalize(&snapshot.catalog, &mut addition.suppression));
                     let (id, number) = (addition.suppression.id, addition.number);
                     results.push(BulkItemResult::new(BulkItemOutcome::Unknown, Some(id), Some(number)));
@@ -234,6 +225,23 @@ impl BulkWriteResult {
         }
         tracing::info!(op, write = %self.request_id, items = self.items.len(), not_done = unacknowledged, "bulk opt-out request finished");
     }
+}
+
+/// Validates one item of a bulk addition.
+pub(super) fn parse_item(
+    snapshot: &CatalogSnapshot,
+    tenant: TenantId,
+    addition: Addition,
+    id: RequestId,
+    now: u64,
+) -> Result<command::Addition, InvalidField> {
+    if !addition.request_id.is_empty() {
+        return Err(InvalidField::new("request_id", "must not be set on an item; set it on the bulk request"));
+    }
+    let registry = writable_registry(snapshot, tenant, name_or_default(&addition.registry));
+    let registry = registry.map_err(|error| InvalidField::new("registry", error.to_string()))?.id;
+    let (number, suppression) = entry::parse_addition(addition, id, tenant, now)?;
+    Ok(command::Addition { number, registry, suppression })
 }
 
 /// Fails if any item is malformed, unless `partial` is set.

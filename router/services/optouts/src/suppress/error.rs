@@ -103,6 +103,19 @@ pub enum Error {
     /// An export stopped partway, so the data sent is incomplete.
     #[error("the export ended early: {0}")]
     ExportIncomplete(String),
+    #[error("no import or scrub has this ID")]
+    UnknownImport,
+    #[error("this import has finished or was undone, or its record has another kind, source or mode; start a new one")]
+    ImportNotRunning,
+    #[error("only imports of opt-outs and exemptions can be undone, but this record's kind is {0}")]
+    NotUndoable(&'static str),
+    #[error("the number has no such opt-out")]
+    UnknownOptOut,
+    /// An undo must name its opt-out. These are some of the IDs that can be undone.
+    #[error("the number has had several opt-outs, so name the one to undo by its ID: [{}]", .0.join(", "))]
+    SeveralOptOuts(Vec<String>),
+    #[error("the undo stopped partway ({0}); repeat it to resume")]
+    UndoStopped(String),
     #[error("the shard returned an unexpected response")]
     Unexpected,
 }
@@ -123,10 +136,13 @@ impl Failure for Error {
         match self {
             Error::InvalidFile(error) => dnc_files::failure_kind(&error.code),
             Error::Invalid(_) | Error::InvalidItems(_) | Error::InvalidLine { .. } => FailureKind::Invalid,
-            Error::UnknownRegistry => FailureKind::NotFound,
+            Error::UnknownRegistry | Error::UnknownImport | Error::UnknownOptOut => FailureKind::NotFound,
             Error::ImportedRegistry(_)
             | Error::RegistryInactive(_)
             | Error::SeveralScopes(_)
+            | Error::ImportNotRunning
+            | Error::NotUndoable(_)
+            | Error::SeveralOptOuts(_)
             | Error::LevelTooLow(_) => FailureKind::Precondition,
             Error::Rejected(
                 ShardRejection::WrongShard | ShardRejection::InvalidBatchSize(_) | ShardRejection::InvalidBlocks,
@@ -142,6 +158,7 @@ impl Failure for Error {
             | Error::NotRestored
             | Error::Restoring
             | Error::Query(_)
+            | Error::UndoStopped(_)
             | Error::ImportStopped { .. }
             | Error::ExportIncomplete(_) => FailureKind::Unavailable,
         }
@@ -175,6 +192,12 @@ impl Diagnose for Error {
             Self::SeveralScopes(scopes) => reason!("several_scopes", scopes),
             Self::Unconfirmed => reason!("outcome_unknown"),
             Self::LevelTooLow(error) => error.reason(),
+            Self::UnknownImport => reason!("import_not_found"),
+            Self::ImportNotRunning => reason!("import_not_running"),
+            Self::NotUndoable(..) => reason!("import_not_undoable"),
+            Self::UnknownOptOut => reason!("opt_out_not_found"),
+            Self::SeveralOptOuts(ids) => reason!("several_opt_outs", ids),
+            Self::UndoStopped(..) => reason!("undo_stopped"),
             Self::LegalHold => reason!("legal_hold"),
             Self::HoldCheckFailed(..) => reason!("meta_unavailable"),
             Self::Restoring => reason!("restore_in_progress"),

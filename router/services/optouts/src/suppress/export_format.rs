@@ -216,6 +216,7 @@ pub fn parse_entry(
             text => time("last_verified_at", text)?,
         },
         details: details::encode_suppression(&message.take_details())?,
+        import: None,
     };
     Ok((entry::parse_number(&message.phone_number)?, entry))
 }

@@ -27,6 +27,7 @@ mod import;
 mod merge;
 pub mod page;
 pub mod prefix;
+mod preview;
 mod records;
 mod remove;
 pub mod repeated;
@@ -43,6 +44,8 @@ use dnc_core::ids::{RequestId, TenantId};
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::CheckCounters;
 use dnc_cluster::shares::{Account, FairSemaphore, Permit};
+
+use crate::history::History;
 
 pub use self::batch::BulkItemOutcome;
 pub use self::bulk::{BulkItemResult, BulkWriteResult};
@@ -105,12 +108,17 @@ impl Suppressions {
         Self { counters, ..self }
     }
 
+    /// The records of imports, on the same cluster.
+    pub fn history(&self) -> History {
+        History::new(self.cluster.clone(), self.timeout)
+    }
+
     pub(crate) fn limiter(&self) -> &BulkLimiter {
         &self.limiter
     }
 
     /// Acquires a concurrency slot for an export or import, without waiting.
-    fn stream_slot(&self, tenant: TenantId) -> Result<Permit, Error> {
+    pub(crate) fn stream_slot(&self, tenant: TenantId) -> Result<Permit, Error> {
         self.streams
             .try_acquire(Account::Tenant(tenant), 1, &self.cluster.snapshot().catalog)
             .map_err(|_| Error::Busy(MAX_STREAMS))

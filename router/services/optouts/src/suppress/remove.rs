@@ -90,6 +90,14 @@ impl ScopeFilter {
         }
     }
 
+    /// Returns the IDs of the `active` entries to remove, and how many stay because they are newer than the cutoff.
+    pub fn select(&self, active: Vec<Suppression>, cutoff_ms: Option<u64>) -> Result<(Vec<RequestId>, u64), Error> {
+        let is_newer = |entry: &Suppression| cutoff_ms.is_some_and(|cutoff_ms| entry.added_ms > cutoff_ms);
+        let (newer, mut older): (Vec<_>, Vec<_>) = active.into_iter().partition(is_newer);
+        self.retain_matching(&mut older)?;
+        Ok((older.into_iter().map(|entry| entry.id).collect(), newer.len() as u64))
+    }
+
     /// Retains the entries that match. Fails if the scope is unspecified and ambiguous.
     fn retain_matching(&self, entries: &mut Vec<Suppression>) -> Result<(), Error> {
         match self {
@@ -215,10 +223,7 @@ impl Suppressions {
                     let (kept, registry) = (active.len() as u64, target.registry_name.clone());
                     return Ok(RemoveResult { removed, kept, number: target.number, registry });
                 }
-                let is_newer = |entry: &Suppression| cutoff_ms.is_some_and(|cutoff_ms| entry.added_ms > cutoff_ms);
-                let (newer, mut older): (Vec<_>, Vec<_>) = active.into_iter().partition(is_newer);
-                filter.retain_matching(&mut older)?;
-                (older.into_iter().map(|entry| entry.id).collect(), newer.len() as u64)
+                filter.select(active, cutoff_ms)?
             }
         };
         // With nothing to remove, skip the write unless this may be a retry. In that case the shard either returns the
@@ -238,6 +243,7 @@ impl Suppressions {
                     reason: details.reason.clone(),
                     removed_by: details.removed_by.clone(),
                     removed_ms: now_ms(),
+                    undo: Default::default(),
                 },
             };
             match self.write(target, &command).await? {

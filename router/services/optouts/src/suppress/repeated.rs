@@ -2,22 +2,33 @@
 //!
 //! Those often resend opt-outs, and some push their whole list every night. A shard keeps only 64 entries per number,
 //! so a duplicate is stored only a few times, as evidence. Further duplicates are acknowledged without a write, because
-//! an equivalent entry is already durable.
+//! an equivalent entry is already durable. That entry is first marked as verified, which keeps an undo from taking it
+//! back.
 
 use std::time::Duration;
 
-use dnc_core::command::ShardRejection;
+use dnc_core::command::{ShardCommand, ShardRejection};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::release::LEVEL_6;
 use dnc_proto::v1;
 
-use super::{Addition, DEFAULT_REGISTRY, Error, SearchRequest, Suppressions, parse_time};
+use super::{Addition, DEFAULT_REGISTRY, Error, SearchRequest, Suppressions, new_request_id, parse_time};
 
 /// Maximum equivalent entries stored for a number. They are at least `DUPLICATE_INTERVAL_MS` apart.
 const MAX_DUPLICATES: usize = 4;
 const DUPLICATE_INTERVAL_MS: u64 = 24 * 3_600 * 1_000;
 /// Timeout for looking up a number's existing entries.
 pub const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A number's active opt-outs that have the same scope and duration as a new one.
+#[derive(Default)]
+pub struct Equivalents {
+    /// When each was added, in Unix milliseconds.
+    pub added_ms: Vec<u64>,
+    /// Whether one of them would survive an undo.
+    pub is_protected: bool,
+}
 
 impl Suppressions {
     /// Adds an opt-out with these details unless it is redundant. Returns whether the number had no equivalent one.
@@ -27,16 +38,28 @@ impl Suppressions {
         number: PhoneNumber,
         details: &Addition,
     ) -> Result<bool, Error> {
-        let equivalents = || self.equivalent_times_ms(tenant, number, &details.scope);
-        let earlier = equivalents().await;
-        if is_redundant(&earlier, dnc_clock::now_ms()) {
+        let earlier = self.equivalents(tenant, number, &details.scope).await;
+        let protect = || self.protect_equivalent(tenant, number, &details.scope);
+        if is_redundant(&earlier.added_ms, dnc_clock::now_ms()) && (earlier.is_protected || protect().await?) {
             return Ok(false);
         }
         match self.add(tenant, Addition { phone_number: number.to_string(), ..details.clone() }).await {
-            Ok(_) => Ok(earlier.is_empty()),
-            Err(Error::Rejected(ShardRejection::TooManyEntries(_))) if !equivalents().await.is_empty() => Ok(false),
+            Ok(_) => Ok(earlier.added_ms.is_empty()),
+            Err(Error::Rejected(ShardRejection::TooManyEntries(_))) if protect().await? => Ok(false),
             Err(error) => Err(error),
         }
+    }
+
+    /// Verifies the number's opt-outs if necessary. Returns whether an equivalent one would now survive an undo.
+    async fn protect_equivalent(&self, tenant: TenantId, number: PhoneNumber, scope: &str) -> Result<bool, Error> {
+        let Equivalents { added_ms, is_protected } = self.equivalents(tenant, number, scope).await;
+        let Some(first_ms) = added_ms.into_iter().min().filter(|_| !is_protected) else { return Ok(is_protected) };
+        let (request, verified_ms) = (new_request_id(), dnc_clock::now_ms().max(first_ms + 1));
+        let target = self.resolve_target(tenant, number, DEFAULT_REGISTRY, request).await?;
+        let command = ShardCommand::Verify { request, number, registry: target.registry, tenant, verified_ms };
+        self.write(&target, &command).await?;
+        // An undo may have come first.
+        Ok(self.equivalents(tenant, number, scope).await.is_protected)
     }
 
     /// The tenant's active opt-outs for a number.
@@ -45,10 +68,15 @@ impl Suppressions {
         Ok(self.with_timeout(SEARCH_TIMEOUT).search(tenant, &query).await?.suppressions)
     }
 
-    /// Returns when the number's equivalent opt-outs were added. On a read error it returns none, so that the new
-    /// opt-out is stored.
-    pub async fn equivalent_times_ms(&self, tenant: TenantId, number: PhoneNumber, scope: &str) -> Vec<u64> {
-        added_times(&self.active_opt_outs(tenant, number).await.unwrap_or_default(), scope)
+    /// Returns the number's equivalent opt-outs. On a read error it returns none, so that the new opt-out is stored.
+    pub async fn equivalents(&self, tenant: TenantId, number: PhoneNumber, scope: &str) -> Equivalents {
+        let mut entries = self.active_opt_outs(tenant, number).await.unwrap_or_default();
+        let added_ms = added_times(&entries, scope);
+        if self.cluster.snapshot().catalog.level >= LEVEL_6 {
+            let ms = |time: &str| parse_time("time", time).ok();
+            entries.retain(|entry| ms(&entry.last_verified_at) > ms(&entry.added_at));
+        }
+        Equivalents { added_ms, is_protected: !added_times(&entries, scope).is_empty() }
     }
 }
 

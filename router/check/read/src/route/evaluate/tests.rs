@@ -92,6 +92,7 @@ fn consent(tenant: TenantId) -> Exemption {
         expires_ms: None,
         granted_ms: 0,
         details: Vec::new(),
+        import: None,
     }
 }
 

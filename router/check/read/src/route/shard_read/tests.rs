@@ -91,6 +91,7 @@ fn exemption_response(last: u64, applied: u64, has_exemption: bool) -> wire::Sha
         expires_ms: None,
         granted_ms: 0,
         details: Vec::new(),
+        import: None,
     };
     let hit = wire::ExemptHit { at: 0, exemption: codec::encode(&exemption) };
     message.exempt_hits = Vec::from_iter(has_exemption.then_some(hit));

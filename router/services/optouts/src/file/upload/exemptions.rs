@@ -153,6 +153,7 @@ impl Exemptions {
             source: header.source.clone(),
             request_id: String::new(),
             restore_withdrawn: header.restore_withdrawn,
+            import_id: String::new(),
         };
         let result = send_with_retries(report.result.applied, || self.grant_bulk(tenant, request())).await?;
         for (row, item) in rows.iter().zip(result.items) {

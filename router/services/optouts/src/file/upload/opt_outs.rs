@@ -55,7 +55,7 @@ impl Suppressions {
             UploadOptions { request_id: request_id_or_new(&header.request_id)?, csv_column, partial, dry_run };
         let send = |fields: Option<&FieldMapper>, lines: &[NumberRow], request_id| {
             let items = fields.iter().flat_map(|fields| lines.iter().map(|line| fields.to_request(line))).collect();
-            self.add_bulk(tenant, Bulk { items, partial: true, request_id })
+            self.add_bulk(tenant, Bulk { items, partial: true, request_id, import_id: String::new() })
         };
         apply(file, options, Some(fields), send).await
     }

@@ -1,0 +1,85 @@
+//! `dnc imports undo` and `dnc suppress undo`: take back an import or one opt-out.
+
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use dnc_core::digits::thousands;
+use dnc_proto::v1::{UndoImportRequest, UndoResult, UndoSuppressionRequest};
+
+use crate::args::{ClientArgs, OutputFormat};
+use crate::{connect, output, user_error};
+
+#[derive(clap::Args)]
+pub struct UndoImportArgs {
+    /// ID from `dnc imports list`.
+    id: String,
+    #[command(flatten)]
+    flags: UndoFlags,
+}
+
+#[derive(clap::Args)]
+pub struct UndoOptOutArgs {
+    /// Phone number.
+    number: String,
+    /// Entry ID of the opt-out. Required if the number has had several.
+    #[arg(long, value_name = "ID")]
+    entry: Option<String>,
+    #[command(flatten)]
+    flags: UndoFlags,
+}
+
+#[derive(clap::Args)]
+struct UndoFlags {
+    /// Reason for the undo, for the audit log.
+    #[arg(long, required_unless_present = "dry_run")]
+    reason: Option<String>,
+    /// Person or system that undoes the mistake.
+    #[arg(long, value_name = "NAME", default_value = "")]
+    undone_by: String,
+    /// Show the effect without changing anything.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client_args: ClientArgs,
+}
+
+impl UndoImportArgs {
+    pub async fn run(self) -> Result<ExitCode> {
+        let UndoFlags { reason, undone_by, dry_run, client_args } = self.flags;
+        let request = UndoImportRequest { import_id: self.id, reason: reason.unwrap_or_default(), undone_by, dry_run };
+        let result = connect(&client_args)?.undo_import(request).await;
+        print(&result.map_err(user_error).context("failed to undo the import")?, client_args.output)
+    }
+}
+
+impl UndoOptOutArgs {
+    pub async fn run(self) -> Result<ExitCode> {
+        let UndoFlags { reason, undone_by, dry_run, client_args } = self.flags;
+        let (suppression_id, reason) = (self.entry.unwrap_or_default(), reason.unwrap_or_default());
+        let request = UndoSuppressionRequest { phone_number: self.number, suppression_id, reason, undone_by, dry_run };
+        let result = connect(&client_args)?.undo_suppression(request).await;
+        print(&result.map_err(user_error).context("failed to undo the opt-out")?, client_args.output)
+    }
+}
+
+fn print(result: &UndoResult, format: OutputFormat) -> Result<ExitCode> {
+    if !matches!(format, OutputFormat::Text) {
+        return output::json(result).map(|()| ExitCode::SUCCESS);
+    }
+    let is_empty = result.opt_outs_undone + result.exemptions_undone + result.exemptions_restored == 0;
+    output::line(match (is_empty, result.dry_run) {
+        (true, _) => "there is nothing that can be undone",
+        (false, true) => "dry run: nothing was changed. The undo would have this effect:",
+        (false, false) => "undone:",
+    })?;
+    let counts = [
+        ("opt-outs taken back", result.opt_outs_undone),
+        ("numbers still opted out", result.still_opted_out),
+        ("exemptions taken back", result.exemptions_undone),
+        ("exemptions restored", result.exemptions_restored),
+        ("exemptions that stay ended", result.exemptions_not_restored + result.exemptions_uncertain),
+    ];
+    output::fields(counts.into_iter().filter(|(_, count)| *count > 0).map(|(name, count)| (name, thousands(count))))?;
+    result.diagnostics.iter().for_each(output::note);
+    Ok(ExitCode::SUCCESS)
+}

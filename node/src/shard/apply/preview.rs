@@ -1,0 +1,40 @@
+//! Computes a command's reply without writing anything, with the code that decides its changes when it is applied.
+
+use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
+
+use super::opt_outs::EndedExemptions;
+use super::{ApplyError, ApplyResult, ApplyRules};
+use crate::shard::{Shard, ShardError};
+
+impl Shard {
+    /// Previews `SuppressMany`, `GrantMany` or `Undo`. Every opt-out is taken to be new.
+    pub(in crate::shard) fn preview(&self, command: &ShardCommand) -> Result<ShardReply, ShardError> {
+        // Unlike a command, a preview can run during a write, and briefly see the index disagree with the store.
+        match self.try_preview(command).or_else(|_| self.try_preview(command)) {
+            Ok(reply) => Ok(reply),
+            Err(ApplyError::Rejected(rejection)) => Ok(ShardReply::Rejected(rejection)),
+            Err(ApplyError::Fatal(error)) => {
+                tracing::warn!(shard = self.id.0, %error, "failed to preview a write");
+                Err(ShardError::Inconsistent)
+            }
+        }
+    }
+
+    fn try_preview(&self, command: &ShardCommand) -> ApplyResult {
+        match command {
+            ShardCommand::SuppressMany { additions, .. } => {
+                let (loaded, mut ended) = (self.loaded_state()?, EndedExemptions::default());
+                for addition in additions {
+                    let key = self.validate_addition(addition)?;
+                    ended.add_opt_out(&loaded, key, &addition.suppression, ApplyRules::Level6)?;
+                }
+                Ok(ShardReply::SuppressedMany { added: additions.len() as u64, exemptions_ended: ended.counts })
+            }
+            ShardCommand::GrantMany { grants, restore_withdrawn } => {
+                Ok(self.plan_grants(grants.clone(), !restore_withdrawn)?.0)
+            }
+            ShardCommand::Undo(undo) => Ok(self.plan_undo(undo)?.0),
+            _ => Err(ShardRejection::InvalidDetails.into()),
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Undoes an import or a single opt-out (`docs/adr/0041`). No record is deleted.
+//!
+//! An exemption is restored only if it is still `Restorable`, could be granted now, and was in every later replacement
+//! of its source. An act that these checks could not see makes the exemption's end final when it arrives.
+
+use std::collections::BTreeSet;
+
+use dnc_consensus::ApplyTransaction;
+use dnc_core::command::ShardReply;
+use dnc_core::exemption::Exemption;
+use dnc_core::ids::RequestId;
+use dnc_core::number::PhoneNumber;
+use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::undo::{Listing, Undo, UndoCounts, UndoState, UndoTarget, restored_id};
+
+use super::edits::{self, Edit};
+use super::erase::{active_suppressions, removed_suppressions};
+use super::exemptions::all_exemptions;
+use super::exemptions_many::{check_batch_size, reject_withdrawn};
+use super::opt_outs::ConsumerOptOuts;
+use super::suppressions::{EntryQuota, try_increment};
+use super::{ApplyError, ApplyResult};
+use crate::shard::limits::{self, MAX_TENANT_ENTRIES};
+use crate::shard::loaded::LoadedState;
+use crate::shard::records::StoredExemption;
+use crate::shard::{Shard, ShardError};
+
+// These strings are stored and must be identical on all replicas. Never change them.
+const REASON_PREFIX: &str = "undone: ";
+const OMITTED_REASON: &str = "not restored: a later file of its source omitted it";
+
+/// Decides the changes of one undo command.
+struct Planner<'a> {
+    undo: &'a Undo,
+    loaded: &'a LoadedState,
+    /// The removal of an entry that is taken back. It has no request ID, which would make it a revocation.
+    removal: Removal,
+    edits: Vec<Edit>,
+    counts: UndoCounts,
+}
+
+impl Shard {
+    pub(super) fn undo(&self, undo: &Undo, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
+        let (reply, edits) = self.plan_undo(undo)?;
+        let mut writer = self.writer(tx);
+        edits::write_all(edits, &mut writer)?;
+        self.commit(writer)?;
+        Ok(reply)
+    }
+
+    pub(super) fn plan_undo(&self, undo: &Undo) -> Result<(ShardReply, Vec<Edit>), ApplyError> {
+        let removal = Removal {
+            request: None,
+            reason: format!("{REASON_PREFIX}{}", undo.reason),
+            removed_by: undo.author.clone(),
+            removed_ms: undo.at_ms,
+            undo: UndoState::Undone,
+        };
+        limits::check_removal(&removal)?;
+        check_batch_size(undo.numbers.len())?;
+        let loaded = &*self.loaded_state()?;
+        let mut planner = Planner { undo, loaded, removal, edits: Vec::new(), counts: UndoCounts::default() };
+        for &number in &undo.numbers {
+            self.require_owned(number)?;
+            let mut existing = all_exemptions(loaded, (number, undo.tenant))?;
+            let opt_outs = planner.take_back_opt_outs(number, &existing)?;
+            let acts = if let UndoTarget::ExemptionImport(import) = undo.target {
+                planner.take_back_grants(number, import, &mut existing);
+                &BTreeSet::from([import])
+            } else {
+                // This includes earlier undos, whose exemptions stayed ended because of the opt-out that is undone now.
+                &opt_outs.undone
+            };
+            planner.restore_exemptions(number, acts, &opt_outs, existing);
+        }
+        Ok((ShardReply::Undone(planner.counts), planner.edits))
+    }
+}
+
+impl Planner<'_> {
+    fn is_target(&self, opt_out: &Suppression) -> bool {
+        match self.undo.target {
+            UndoTarget::OptOut(id) => opt_out.id == id,
+            UndoTarget::OptOutImport(import) => opt_out.import == Some(import),
+            UndoTarget::ExemptionImport(_) => false,
+        }
+    }
+
+    /// Takes back the target's opt-outs of a number, and returns the number's opt-outs as they are afterward.
+    fn take_back_opt_outs(
+        &mut self,
+        number: PhoneNumber,
+        exemptions: &[StoredExemption],
+    ) -> Result<ConsumerOptOuts, ShardError> {
+        let (state, tenant) = (&self.loaded.state, self.undo.tenant);
+        let active = active_suppressions(state, number, tenant)?.into_iter().map(|(key, entry)| (key, entry, None));
+        let removed = removed_suppressions(state, number, tenant)?.into_iter();
+        let (mut after, mut is_opted_out) = (ConsumerOptOuts::default(), false);
+        for (key, opt_out, earlier) in active.chain(removed.map(|(key, (entry, removal))| (key, entry, Some(removal))))
+        {
+            let is_undone = earlier.as_ref().is_some_and(Removal::is_undone);
+            let is_target = !is_undone && self.is_target(&opt_out);
+            // A verification can stand for a repeated request, which has no entry of its own.
+            if !is_target || opt_out.verified_ms > opt_out.added_ms {
+                self.counts.opt_outs_kept += u64::from(is_target);
+                is_opted_out |= earlier.is_none();
+                after.add(opt_out, is_undone);
+                continue;
+            }
+            let ends = exemptions.iter().filter_map(|(_, removal)| removal.as_ref());
+            let final_ends = ends.filter(|end| end.request == Some(key.id) && end.undo.is_final());
+            self.counts.exemptions_not_restored += final_ends.count() as u64;
+            self.counts.opt_outs_undone += 1;
+            after.undone.insert(key.id);
+            let removal = Removal { request: Some(self.undo.target.id()), ..self.removal.clone() };
+            self.edits.push(Edit::UndoOptOut { key, opt_out: Box::new(opt_out), earlier, removal });
+        }
+        self.counts.still_opted_out += u64::from(is_opted_out);
+        Ok(after)
+    }
+
+    /// Ends the exemptions that `import` granted, and keeps any other undo from restoring them.
+    fn take_back_grants(&mut self, number: PhoneNumber, import: RequestId, existing: &mut [StoredExemption]) {
+        for (exemption, removal) in existing.iter_mut().filter(|(exemption, _)| exemption.import == Some(import)) {
+            match removal {
+                None => {
+                    self.counts.exemptions_undone += 1;
+                    self.edits.push(Edit::End(number, exemption.clone(), removal.insert(self.removal.clone()).clone()));
+                }
+                Some(removal) if removal.undo.restorable_by().is_some() => {
+                    removal.undo = UndoState::Final;
+                    self.edits.push(Edit::PutEnded(number, exemption.clone(), removal.clone()));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
+    /// Restores the exemptions that only the undone `acts` have ended.
+    fn restore_exemptions(
+        &mut self,
+        number: PhoneNumber,
+        acts: &BTreeSet<RequestId>,
+        opt_outs: &ConsumerOptOuts,
+        existing: Vec<StoredExemption>,
+    ) {
+        let ids: BTreeSet<RequestId> = existing.iter().map(|(exemption, _)| exemption.id).collect();
+        let (candidates, others): (Vec<_>, Vec<_>) = existing.into_iter().partition(|(exemption, removal)| {
+            removal.as_ref().and_then(|removal| removal.undo.restorable_by()).is_some_and(|act| acts.contains(&act))
+                && !ids.contains(&restored_id(exemption.id))
+        });
+        let (mut active, mut quota) = (others.iter().filter(|(_, end)| end.is_none()).count(), EntryQuota::default());
+        for (exemption, removal) in candidates {
+            let Some(removal @ Removal { undo: UndoState::Restorable { listed_by, .. }, .. }) = &removal else {
+                continue;
+            };
+            let is_grantable = !exemption.has_expired(self.undo.at_ms)
+                && opt_outs.reject_earlier(&exemption, &others).is_ok()
+                && reject_withdrawn(&exemption, &others).is_ok();
+            let mut reserve = || {
+                try_increment(&mut active, MAX_TENANT_ENTRIES).is_ok()
+                    && quota.reserve_entry(self.loaded, number).is_ok()
+            };
+            let copy = Exemption { id: restored_id(exemption.id), granted_ms: self.undo.at_ms, ..exemption.clone() };
+            match self.undo.replacements.listing(&exemption, removal.removed_ms, listed_by) {
+                Listing::Listed if is_grantable && reserve() => {
+                    self.counts.exemptions_restored += 1;
+                    self.edits.push(Edit::Grant(number, copy));
+                    self.edits.push(Edit::PutEnded(number, exemption, removal.with_undo(UndoState::Undone)));
+                }
+                // Record the withdrawal that the replacement would have made, so that an older file cannot grant it.
+                Listing::Omitted => {
+                    self.counts.exemptions_not_restored += 1;
+                    let withdrawal =
+                        Removal { reason: OMITTED_REASON.into(), ..self.removal.with_undo(UndoState::Final) };
+                    self.edits.push(Edit::PutEnded(number, copy, withdrawal));
+                    self.edits.push(Edit::PutEnded(number, exemption, removal.with_undo(UndoState::Final)));
+                }
+                Listing::Unknown if is_grantable => self.counts.exemptions_uncertain += 1,
+                Listing::Listed | Listing::Unknown => self.counts.exemptions_not_restored += 1,
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Finds the numbers for which an import has something left to undo.
+//!
+//! An undo is rare, so it scans the tenant's entries instead of making every import write an index.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use dnc_core::codec;
+use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::number::PhoneNumber;
+use dnc_core::query::QueryResponse;
+use dnc_core::record::Table;
+
+use super::loaded::LoadedState;
+use super::query::MAX_SCANNED;
+use super::records::{RemovedSuppression, StoredExemption, decode_suppression, read_suppression};
+use super::{ShardError, Visitor, keys, try_scan};
+
+/// Maximum numbers in a page, and so in one undo command.
+const MAX_NUMBERS: usize = 200;
+
+/// Scans a page of `table`, starting at the number `from`. A number is never split between pages.
+pub fn page(
+    loaded: &LoadedState,
+    (tenant, import): (TenantId, RequestId),
+    table: Table,
+    from: Option<PhoneNumber>,
+) -> Result<QueryResponse, ShardError> {
+    let ([letter], import, view) = (keys::table(table), Some(import), loaded.state.read_view());
+    let has_active_opt_out = |number| {
+        loaded.suppression_keys(number, tenant, None).into_iter().try_fold(false, |found, key| {
+            read_suppression(&loaded.state, key).map(|entry| found || entry.is_some_and(|entry| entry.import == import))
+        })
+    };
+    let prefix = keys::index(letter, tenant, None);
+    // The keys of all three tables start with the tenant and the number.
+    let start = from.map_or_else(|| prefix.clone(), |from| keys::suppressions(letter, tenant, from));
+    let (mut numbers, mut scanned, mut last, mut next) = (BTreeSet::new(), 0, None, None);
+    let read = |visit: Visitor<'_>| view.scan_from(&prefix, &start, visit);
+    try_scan(read, |key, value| {
+        let number = keys::parse_exemption(key)?;
+        if last.replace(number) != Some(number) && (numbers.len() >= MAX_NUMBERS || scanned >= MAX_SCANNED) {
+            next = Some(number);
+            return Ok(ControlFlow::Break(()));
+        }
+        scanned += 1;
+        let is_affected = match table {
+            Table::Active => decode_suppression(key, value, |key| view.get(key))?.1.import == import,
+            Table::Removed => {
+                let (opt_out, removal): RemovedSuppression = codec::decode_stored(value)?;
+                // Skip the numbers that the scan of active opt-outs returns, so that none is counted twice.
+                opt_out.import == import && !removal.is_undone() && !has_active_opt_out(number)?
+            }
+            Table::Exemptions => match codec::decode_stored::<StoredExemption>(value)? {
+                (exemption, None) => exemption.import == import,
+                (exemption, Some(removal)) => {
+                    removal.undo.restorable_by().is_some_and(|act| Some(act) == import || exemption.import == import)
+                }
+            },
+            Table::Counts | Table::Jobs => return Err(ShardError::InvalidPosition),
+        };
+        numbers.extend(is_affected.then_some(number));
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(QueryResponse::ImportedNumbers { numbers, next })
+}

@@ -1,0 +1,146 @@
+//! Starts, finishes and lists the records of jobs, and ties bulk writes to them.
+//!
+//! A job's ID is derived from its upload's request ID, so running a command again resumes its record. The last byte
+//! is the *generation*: how often the same upload was undone before.
+
+use dnc_clock::now_ms;
+use dnc_cluster::actor;
+use dnc_core::command::ShardRejection;
+use dnc_core::failure::InvalidField;
+use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::job::{Job, JobKind, JobSearch};
+use dnc_core::query::{MAX_PAGE_SIZE, ShardQuery};
+use dnc_core::release::LEVEL_6;
+use dnc_diagnostic::reason;
+use dnc_proto::v1;
+
+use super::History;
+use super::messages::{check_result, parse_details, parse_id, parse_kind, record_to_proto};
+use crate::suppress::{Error, request_id_or_new};
+
+const GENERATION_MASK: u128 = 0xff;
+const DEFAULT_PAGE_SIZE: u32 = 100;
+
+/// The ID from which a bulk request's entry IDs are derived. It is the request ID, unless the upload was undone before:
+/// the entries with those IDs can never be active again.
+pub fn entry_namespace(request_id: RequestId, import: Option<RequestId>) -> RequestId {
+    let repeated = import.filter(|import| import.0 & GENERATION_MASK != 0);
+    repeated.map_or(request_id, |import| request_id.namespaced(&import.0.to_be_bytes()))
+}
+
+impl History {
+    /// Starts or resumes a job's record. The ID is empty if the cluster cannot keep one, which must not stop the job.
+    pub async fn start(
+        &self,
+        tenant: TenantId,
+        request: v1::StartImportRecordRequest,
+    ) -> Result<v1::StartImportRecordResponse, Error> {
+        let unrecorded = |cause: &str| {
+            let message = format!("this job gets no record and cannot be undone, because {cause}");
+            (String::new(), vec![reason!("import_not_recorded").message(message)])
+        };
+        let (import_id, diagnostics) = match self.try_start(tenant, request).await {
+            Ok(id) => (id.to_string(), Vec::new()),
+            Err(Error::LevelTooLow(_)) => Default::default(),
+            Err(Error::Restoring) => unrecorded("the cluster is not restored yet"),
+            Err(Error::Rejected(ShardRejection::HistoryFull)) => unrecorded("the tenant's history is full"),
+            Err(error) => return Err(error),
+        };
+        Ok(v1::StartImportRecordResponse { import_id, diagnostics })
+    }
+
+    async fn try_start(&self, tenant: TenantId, request: v1::StartImportRecordRequest) -> Result<RequestId, Error> {
+        let (kind, request_id) = (parse_kind(&request.kind)?, request_id_or_new(&request.request_id)?);
+        let details = parse_details(request, actor::current().key)?;
+        self.require_ready().await?;
+        let (sha256, source, mode) = (&details.sha256, &details.source, (details.replace, details.withdrawals_only));
+        let identity = format!("{} {sha256} {} {} {source}", kind.as_str(), mode.0, mode.1);
+        let first = request_id.namespaced(identity.as_bytes()).0 & !GENERATION_MASK;
+        for id in (first..=first | GENERATION_MASK).map(RequestId) {
+            let new = Job { details: details.clone(), ..Job::new(id, tenant, kind, now_ms()) };
+            // Each run of an exemption import can withdraw exemptions, so an undo needs the times of the latest one.
+            let resume = |job: &mut Job| {
+                if kind == JobKind::Exemptions && job.undo.is_none() {
+                    (job.started_ms, job.finished_ms) = (new.started_ms, None);
+                }
+            };
+            if self.update(&new, resume).await?.undo.is_none() {
+                return Ok(id);
+            }
+        }
+        Err(Error::Rejected(ShardRejection::RequestReused))
+    }
+
+    /// Stores a job's result, unless it already has one.
+    pub async fn finish(
+        &self,
+        tenant: TenantId,
+        request: v1::FinishImportRecordRequest,
+    ) -> Result<v1::FinishImportRecordResponse, Error> {
+        check_result(&request)?;
+        let finish = |job: &mut Job| {
+            if job.finished_ms.is_none() {
+                job.finished_ms = Some(now_ms());
+                job.details.counts = request.counts.iter().map(|count| (count.name.clone(), count.count)).collect();
+                job.details.receipt.clone_from(&request.receipt);
+                // The job was still running when it was undone, and may have written more since.
+                job.undo.iter_mut().for_each(|undo| undo.is_complete = false);
+            }
+        };
+        let job = self.update(&self.get(tenant, &request.import_id).await?, finish).await?;
+        Ok(v1::FinishImportRecordResponse { state: record_to_proto(job).state })
+    }
+
+    pub async fn get(&self, tenant: TenantId, import_id: &str) -> Result<Job, Error> {
+        let id = parse_id("import_id", import_id)?;
+        self.require_ready().await?;
+        self.read(tenant, id).await?.filter(|job| job.kind != JobKind::Untracked).ok_or(Error::UnknownImport)
+    }
+
+    pub async fn list(
+        &self,
+        tenant: TenantId,
+        request: &v1::ListImportRecordsRequest,
+    ) -> Result<v1::ListImportRecordsResponse, Error> {
+        let kinds = if request.kind.is_empty() { JobKind::PUBLIC.into() } else { vec![parse_kind(&request.kind)?] };
+        let limit = match request.limit {
+            0 => DEFAULT_PAGE_SIZE,
+            limit @ 1..=MAX_PAGE_SIZE => limit,
+            _ => return Err(InvalidField::new("limit", format!("must be 1 to {MAX_PAGE_SIZE}")).into()),
+        };
+        let before = request.cursor.split_once('.').and_then(|(ms, id)| ms.parse().ok().zip(id.parse().ok()));
+        if before.is_none() && !request.cursor.is_empty() {
+            return Err(InvalidField::new("cursor", "is not the cursor of a previous page").into());
+        }
+        self.require_ready().await?;
+        let search = JobSearch { tenant, kinds, since_ms: 0, before, limit };
+        let jobs = self.query_jobs(tenant, ShardQuery::Jobs(search)).await?;
+        let cursor = jobs.get(limit as usize - 1).map(|last| format!("{}.{}", last.started_ms, last.id));
+        let records = jobs.into_iter().map(record_to_proto).collect();
+        Ok(v1::ListImportRecordsResponse { records, cursor: cursor.unwrap_or_default() })
+    }
+
+    /// Parses the `import_id` of a bulk addition. The record is not read, so that opt-outs do not depend on its shard.
+    pub(crate) async fn opt_out_import(&self, import_id: &str) -> Result<Option<RequestId>, Error> {
+        if import_id.is_empty() {
+            return Ok(None);
+        }
+        let id = parse_id("import_id", import_id)?;
+        Ok(self.cluster.wait_for_level(LEVEL_6).await.then_some(id))
+    }
+
+    /// Validates the `import_id` of a bulk write of exemptions: the import must be running, and `fits` must accept it.
+    pub(crate) async fn exemption_import(
+        &self,
+        tenant: TenantId,
+        import_id: &str,
+        fits: impl FnOnce(&Job) -> bool,
+    ) -> Result<Option<RequestId>, Error> {
+        if import_id.is_empty() {
+            return Ok(None);
+        }
+        let job = self.get(tenant, import_id).await?;
+        let is_running = job.kind == JobKind::Exemptions && job.finished_ms.is_none() && job.undo.is_none();
+        if is_running && fits(&job) { Ok(Some(job.id)) } else { Err(Error::ImportNotRunning) }
+    }
+}

@@ -1,0 +1,52 @@
+use dnc_cluster::testing::FakeCluster;
+use dnc_proto::v1;
+
+use super::*;
+use crate::suppress::Suppressions;
+
+const TENANT: TenantId = TenantId(1);
+
+fn history(cluster: FakeCluster) -> History {
+    History::new(cluster.into(), Duration::from_secs(1))
+}
+
+fn start(kind: &str) -> v1::StartImportRecordRequest {
+    v1::StartImportRecordRequest { kind: kind.into(), request_id: RequestId(7).to_string(), ..Default::default() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn below_level_6_a_job_runs_without_a_record_and_tags_nothing() {
+    let history = history(FakeCluster::bootstrapped());
+    assert_eq!(history.start(TENANT, start("opt_outs")).await.unwrap(), Default::default());
+    assert_eq!(history.opt_out_import(&RequestId(7).to_string()).await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn a_receipt_cannot_be_overwritten_or_read_by_another_tenant() {
+    let history = history(FakeCluster::at_latest_level());
+    for receipt in ["first", "second"] {
+        let id = history.start(TENANT, start("scrub")).await.unwrap().import_id;
+        let result = v1::FinishImportRecordRequest { import_id: id.clone(), receipt: receipt.into(), counts: vec![] };
+        history.finish(TENANT, result).await.unwrap();
+        assert_eq!(history.get(TENANT, &id).await.unwrap().details.receipt, "first");
+        assert!(matches!(history.get(TenantId(2), &id).await, Err(Error::UnknownImport)));
+    }
+}
+
+#[test]
+fn entry_ids_differ_from_the_released_ones_only_after_an_undo() {
+    assert_eq!(entry_namespace(RequestId(7), Some(RequestId(0x100))), RequestId(7));
+    assert_ne!(entry_namespace(RequestId(7), Some(RequestId(0x101))), RequestId(7));
+}
+
+#[tokio::test]
+async fn a_repeated_opt_out_that_is_not_stored_protects_the_stored_one_from_an_undo() {
+    let service = Suppressions::new(FakeCluster::at_latest_level().into(), Duration::from_secs(1));
+    let details = v1::AddSuppressionRequest { reason: "STOP".into(), added_by: "sms".into(), ..Default::default() };
+    let number = "2015550100".parse().unwrap();
+    for is_repeat in [false, true] {
+        assert_eq!(service.add_unless_repeated(TENANT, number, &details).await.unwrap(), !is_repeat);
+        let stored = service.equivalents(TENANT, number, "").await;
+        assert_eq!((stored.added_ms.len(), stored.is_protected), (1, is_repeat));
+    }
+}

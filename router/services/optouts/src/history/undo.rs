@@ -1,0 +1,160 @@
+//! Undoes an import or a single opt-out. The shards decide what changes, one batch of numbers at a time.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use dnc_clock::now_ms;
+use dnc_cluster::actor;
+use dnc_core::command::{ShardCommand, ShardReply};
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::ids::{RequestId, ShardId, TenantId};
+use dnc_core::job::{Job, JobKind, JobUndo};
+use dnc_core::number::PhoneNumber;
+use dnc_core::number_history::{HistoryQuery, NumberHistory};
+use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::record::Table;
+use dnc_core::suppression::Removal;
+use dnc_core::undo::{Undo, UndoCounts, UndoTarget};
+use dnc_proto::v1;
+use futures::{StreamExt, stream};
+use tokio::time::{Instant, timeout_at};
+
+use super::History;
+use super::messages::{parse_id, undo_result};
+use super::preview::MAX_CONCURRENT_SHARDS;
+use crate::suppress::{Error, parse_number};
+
+/// Leaves space for the prefix that the stored reason gets.
+const MAX_REASON_BYTES: usize = 900;
+/// Less than the client's time limit for one attempt.
+const UNDO_TIMEOUT: Duration = Duration::from_secs(200);
+
+struct UndoRequest {
+    tenant: TenantId,
+    target: UndoTarget,
+    reason: String,
+    author: String,
+    dry_run: bool,
+}
+
+impl History {
+    /// Undoes an import. Repeating the request finds only what is left.
+    pub async fn undo_import(&self, tenant: TenantId, request: v1::UndoImportRequest) -> Result<v1::UndoResult, Error> {
+        let v1::UndoImportRequest { import_id, reason, undone_by: author, dry_run } = request;
+        check_reason(&reason, &author, dry_run)?;
+        let (job, deadline) = (self.get(tenant, &import_id).await?, Instant::now() + UNDO_TIMEOUT);
+        let (target, tables): (_, &[Table]) = match job.kind {
+            JobKind::OptOuts => (UndoTarget::OptOutImport(job.id), &[Table::Active, Table::Removed]),
+            JobKind::Exemptions => (UndoTarget::ExemptionImport(job.id), &[Table::Exemptions]),
+            kind => return Err(Error::NotUndoable(kind.as_str())),
+        };
+        let request = &UndoRequest { tenant, target, reason, author, dry_run };
+        // Mark the record first, so that running the import again starts a new one, which this undo does not touch.
+        let job = self.mark(job, request, /* is_complete */ false).await?;
+        let mut shards = stream::iter(0..self.shards())
+            .map(|shard| timeout_at(deadline, self.undo_shard(ShardId(shard), tables, request)))
+            .buffer_unordered(MAX_CONCURRENT_SHARDS);
+        // One unavailable shard does not stop the others.
+        let (mut counts, mut failure) = (UndoCounts::default(), None);
+        while let Some(result) = shards.next().await {
+            match result {
+                Ok(Ok(more)) => counts += more,
+                Ok(Err(error)) => failure = Some(error.to_string()),
+                Err(_) => failure = Some("it reached its time limit".into()),
+            }
+        }
+        if let Some(cause) = failure {
+            return Err(Error::UndoStopped(cause));
+        }
+        self.mark(job, request, /* is_complete */ true).await?;
+        tracing::info!(write = %target.id(), dry_run, ?counts, "undo of an import finished");
+        Ok(undo_result(counts, dry_run))
+    }
+
+    /// Undoes one opt-out, whether it is active or removed.
+    pub async fn undo_opt_out(
+        &self,
+        tenant: TenantId,
+        request: v1::UndoSuppressionRequest,
+    ) -> Result<v1::UndoResult, Error> {
+        let v1::UndoSuppressionRequest { phone_number, suppression_id, reason, undone_by: author, dry_run } = request;
+        check_reason(&reason, &author, dry_run)?;
+        let number = parse_number(&phone_number)?;
+        let id = (!suppression_id.is_empty()).then(|| parse_id("suppression_id", &suppression_id)).transpose()?;
+        self.require_ready().await?;
+        let shard = ShardId(number.block().shard(self.shards()));
+        let query = ShardQuery::NumberHistory(HistoryQuery { tenant, numbers: vec![number], versions: Vec::new() });
+        let QueryResponse::NumberHistory(page) = self.query(shard, query).await? else { return Err(Error::Unexpected) };
+        let target = UndoTarget::OptOut(select_opt_out(page.numbers.first().ok_or(Error::Unexpected)?, id)?);
+        let request = UndoRequest { tenant, target, reason, author, dry_run };
+        Ok(undo_result(self.undo_numbers(shard, [number].into(), &request).await?, dry_run))
+    }
+
+    /// Notes the undo in the job's record. It is not complete if the job has finished since `seen` was read.
+    async fn mark(&self, seen: Job, request: &UndoRequest, is_complete: bool) -> Result<Job, Error> {
+        if request.dry_run {
+            return Ok(seen);
+        }
+        let (reason, author) = (request.reason.clone(), request.author.clone());
+        let first = JobUndo { reason, author, key: actor::current().key, started_ms: now_ms(), is_complete };
+        let mark = |job: &mut Job| {
+            job.undo.get_or_insert_with(|| first.clone()).is_complete =
+                is_complete && job.finished_ms == seen.finished_ms;
+        };
+        self.update(&seen, mark).await
+    }
+
+    async fn undo_shard(&self, shard: ShardId, tables: &[Table], request: &UndoRequest) -> Result<UndoCounts, Error> {
+        let (mut counts, tenant, import) = (UndoCounts::default(), request.tenant, request.target.id());
+        for &table in tables {
+            let mut from = None;
+            loop {
+                let page = self.query(shard, ShardQuery::ImportedNumbers { tenant, import, table, from }).await?;
+                let QueryResponse::ImportedNumbers { numbers, next } = page else { return Err(Error::Unexpected) };
+                if !numbers.is_empty() {
+                    counts += self.undo_numbers(shard, numbers, request).await?;
+                }
+                from = next;
+                if from.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(counts)
+    }
+
+    async fn undo_numbers(
+        &self,
+        shard: ShardId,
+        numbers: BTreeSet<PhoneNumber>,
+        request: &UndoRequest,
+    ) -> Result<UndoCounts, Error> {
+        let UndoRequest { tenant, target, dry_run, .. } = *request;
+        // Read them for each batch, because a replacement may run during a long undo.
+        let replacements = self.replacements(tenant, target).await?;
+        let (reason, author) = (request.reason.clone(), request.author.clone());
+        let command =
+            ShardCommand::Undo(Undo { tenant, target, numbers, reason, author, at_ms: now_ms(), replacements });
+        let reply =
+            if dry_run { self.preview(shard, command).await } else { self.write(shard, target.id(), command).await };
+        if let ShardReply::Undone(counts) = reply? { Ok(counts) } else { Err(Error::Unexpected) }
+    }
+}
+
+fn check_reason(reason: &str, author: &str, dry_run: bool) -> Result<(), InvalidField> {
+    if !dry_run || !reason.is_empty() {
+        InvalidField::require("reason", reason, MAX_REASON_BYTES)?;
+    }
+    InvalidField::check_len("undone_by", author, MAX_ID_BYTES)
+}
+
+/// Without an ID, the number must only ever have had one opt-out. A retry then cannot undo a newer one.
+fn select_opt_out(history: &NumberHistory, id: Option<RequestId>) -> Result<RequestId, Error> {
+    let ids = history.opt_outs.iter().map(|(_, opt_out, _)| opt_out.id);
+    let ids: BTreeSet<RequestId> = ids.filter(|found| id.is_none_or(|wanted| wanted == *found)).collect();
+    if ids.len() > 1 {
+        let open = history.opt_outs.iter().filter(|(_, _, removal)| !removal.as_ref().is_some_and(Removal::is_undone));
+        return Err(Error::SeveralOptOuts(open.take(8).map(|(_, opt_out, _)| opt_out.id.to_string()).collect()));
+    }
+    ids.first().copied().ok_or(Error::UnknownOptOut)
+}
