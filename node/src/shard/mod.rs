@@ -207,6 +207,16 @@ fn scan_from(
     try_scan(|visit| state.scan_from(prefix, start, visit), visit)
 }
 
+/// Like [`scan_from`], but bypasses the store's cache. Checks read lists from memory, so their blocks would only fill it.
+fn scan_from_uncached(
+    state: &Keyspace,
+    prefix: &[u8],
+    start: &[u8],
+    visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, ShardError>,
+) -> Result<(), ShardError> {
+    try_scan(|visit| state.read_view().scan_from(prefix, start, visit), visit)
+}
+
 /// The callback of a store scan, which receives each key and value.
 type Visitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 

@@ -16,7 +16,7 @@ use super::ApplyResult;
 use super::lists::{delete_block, put_meta, version_floor};
 use crate::shard::prune::PrunePlan;
 use crate::shard::versions::{self, VersionMeta, VersionPhase};
-use crate::shard::{Shard, keys, limits, scan_from};
+use crate::shard::{Shard, keys, limits, scan_from_uncached};
 
 impl Shard {
     pub(super) fn prune(
@@ -35,7 +35,7 @@ impl Shard {
         let mut stored: Vec<(BlockId, Vec<VersionId>)> = Vec::new();
         let mut next = None;
         let (prefix, start) = (keys::blocks(registry), keys::block_versions(registry, from));
-        scan_from(tx.state(), &prefix, &start, |key, _| {
+        scan_from_uncached(tx.state(), &prefix, &start, |key, _| {
             let (block, version) = keys::parse_block(key)?;
             if let Some((last, versions)) = stored.last_mut()
                 && *last == block

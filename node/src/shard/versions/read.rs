@@ -14,7 +14,7 @@ use super::{VersionKey, VersionMeta, VersionPhase, read_meta};
 use crate::shard::prune::lineage;
 use crate::shard::resident::ResidentVersion;
 use crate::shard::stage::Blocks;
-use crate::shard::{ShardError, keys, scan, scan_from};
+use crate::shard::{ShardError, keys, scan_from_uncached, scan_uncached};
 
 /// The loaded content of a version.
 pub enum LoadedVersion {
@@ -73,7 +73,7 @@ fn read_into(state: &Keyspace, registry: RegistryId, loaders: &mut [VersionLoade
         return Ok(());
     }
     // Keys are ordered by block and then by version, so a later copy replaces an earlier one.
-    scan(state, &keys::blocks(registry), |block_key, value| {
+    scan_uncached(state, &keys::blocks(registry), |block_key, value| {
         let (id, version) = keys::parse_block(block_key)?;
         let mut decoded = None;
         for loader in loaders.iter_mut().filter(|loader| loader.lineage.contains(&version)) {
@@ -139,7 +139,7 @@ fn has_stored_blocks(
         return Ok(found);
     }
     let prefix = keys::blocks(registry);
-    scan_from(state, &prefix, &prefix, |block_key, _| {
+    scan_from_uncached(state, &prefix, &prefix, |block_key, _| {
         found = versions.contains(&keys::parse_block(block_key)?.1);
         Ok(if found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     })?;
