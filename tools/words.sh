@@ -9,8 +9,7 @@ files=(README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md chaos/
     helm/dnc/templates/NOTES.txt helm/dnc/observability/rules/alerts.yml docs/*.md tests/fuzz/README.md docs/*/*.md
     docs/reference/openapi.json proto/proto/dnc/v1/*.proto)
 
-# common/files is not rewritten yet.
-mapfile -t sources < <(find . \( -name target -o -name node_modules -o -path ./common/files -o -path ./tests/released \) -prune \
+mapfile -t sources < <(find . \( -name target -o -name node_modules -o -path ./tests/released \) -prune \
     -o \( -name '*.rs' -o -name '*.proto' -o -name Cargo.toml \) -print)
 # In source code, a term can be part of a snake_case or CamelCase name.
 source_terms="${terms// /[ _]}|askers?|whoever|somebody|told|judge?ments?"

@@ -102,6 +102,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Hours(args) => commands::hours::run(args).await,
         Command::Policy(args) => commands::policy::run(args).await,
         Command::Rollout(args) => commands::rollout::run(args).await,
+        Command::Layout(args) => commands::layout::run(args).await,
         Command::Calls(args) => commands::calls::run(args).await,
         Command::Report(args) => commands::report::report(args).await,
         Command::Stats(args) => commands::report::stats(args).await,

@@ -48,6 +48,9 @@ pub struct Tenant {
     /// All other settings.
     #[serde(default, skip_serializing_if = "TenantOptions::is_default")]
     pub options: TenantOptions,
+    /// The saved file layouts by name, as JSON. Needs feature level 6.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub layouts: BTreeMap<String, String>,
 }
 
 /// A tenant's list subscriptions and coverage requirements.
@@ -92,8 +95,8 @@ pub struct RequiredCoverage {
 impl Tenant {
     /// Creates a tenant at edition 1 with default settings.
     pub fn new(id: TenantId, name: &str, terms: ListTerms) -> Tenant {
-        let (audit, rollout, webhooks, options) = Default::default();
-        Tenant { id, name: name.into(), terms, edition: 1, audit, rollout, webhooks, options }
+        let (audit, rollout, webhooks, options, layouts) = Default::default();
+        Tenant { id, name: name.into(), terms, edition: 1, audit, rollout, webhooks, options, layouts }
     }
 
     /// Returns whether the tenant owns a registry or subscribes to any part of it.

@@ -21,7 +21,8 @@ const HAND_WRITTEN: [&str; 8] =
 const QUERY: &str = "#[derive(utoipa::IntoParams)] #[into_params(parameter_in = Query)]";
 
 /// Attributes that connect messages and fields to hand-written code.
-const ADAPTERS: [(&str, &str); 13] = [
+const ADAPTERS: [(&str, &str); 14] = [
+    ("InspectFileHeader", QUERY),
     ("ExportViolationsRequest", QUERY),
     ("UploadCallsHeader", QUERY),
     ("UploadSuppressionsHeader", QUERY),

@@ -6,20 +6,18 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use dnc_compliance::CallLog;
-use dnc_files::{ColumnMapping, Options};
+use dnc_files::FileKind;
 use dnc_proto::v1::{ExportViolationsRequest, ListViolationsRequest, Violation};
 
 use super::audit::omissions::OmissionWarnings;
-use super::encryption::{EncryptionArgs, reject_encrypted};
+use super::encryption::EncryptionArgs;
 use super::report::PeriodArgs;
-use super::suppress::upload::BATCH_RETRY_TIMEOUT;
-use super::suppress::{EXIT_PARTIAL, lines};
+use super::suppress::EXIT_PARTIAL;
+use super::upload::BATCH_RETRY_TIMEOUT;
 use super::{connect, rejects, sanitize, user_error};
 use crate::args::{ClientArgs, OutputFormat};
+use crate::layout::LayoutFlags;
 use crate::output::{self, thousands};
-
-/// Limits the size of the `--rejects` file, which is built in memory.
-const MAX_REJECT_BYTES: usize = 256 << 20;
 
 /// Arguments of `dnc calls`.
 #[derive(clap::Args)]
@@ -44,18 +42,12 @@ enum Command {
 struct ImportArgs {
     /// Call log (CSV, .xlsx, JSON, or one of these compressed) with the called number and the time of each call.
     file: PathBuf,
-    /// Time zone for timestamps without one, such as America/Chicago. Required if the file has such times.
-    #[arg(long, value_name = "ZONE")]
-    time_zone: Option<String>,
-    /// Read a column, by name or position, as a field, such as phone_number=Dialed or called_at=3. Repeatable.
-    #[arg(long, value_name = "FIELD=COLUMN")]
-    column: Vec<ColumnMapping>,
+    #[command(flatten)]
+    layout_flags: LayoutFlags,
     /// A value for the rows that have none, such as telemarketer=Acme or prerecorded=no. Repeatable.
     #[arg(long, value_name = "FIELD=VALUE")]
     set: Vec<String>,
-    /// Calling code for numbers that have none, such as 44.
-    #[arg(long, value_name = "CODE", default_value_t = 1)]
-    default_country: u16,
+
     /// Write the invalid rows to this file, with the reason in the last column.
     #[arg(long, value_name = "FILE")]
     rejects: Option<PathBuf>,
@@ -105,21 +97,16 @@ pub fn run(args: CallsArgs) -> crate::CommandFuture {
 
 impl ImportArgs {
     async fn run(self) -> Result<ExitCode> {
-        reject_encrypted(&self.file)?;
         if let Some(path) = &self.rejects {
             rejects::prepare(path, std::slice::from_ref(&self.file))?;
         }
-        let (client, (name, content)) =
-            (connect(&self.client_args)?.with_patience(BATCH_RETRY_TIMEOUT), lines::open(&self.file)?);
+        let (file, _) = self.layout_flags.open(&self.file, FileKind::Calls, &self.client_args, self.dry_run).await?;
+        let client = connect(&self.client_args)?.with_patience(BATCH_RETRY_TIMEOUT);
         let log = CallLog {
-            name,
-            content,
-            read_options: Options { default_country: self.default_country, ..Options::default() },
-            time_zone: self.time_zone.unwrap_or_default(),
-            mappings: self.column,
+            file,
             defaults: self.set,
             dry_run: self.dry_run,
-            max_reject_bytes: if self.rejects.is_some() { MAX_REJECT_BYTES } else { 0 },
+            max_reject_bytes: rejects::max_bytes(self.rejects.as_deref()),
         };
         let send = |calls| async {
             let sent = client.report_calls(calls).await.map_err(user_error);
@@ -139,7 +126,10 @@ impl ImportArgs {
             result.columns.iter().map(|item| format!("{} = {}", item.name, item.meaning)).collect();
         output::note(format_args!("read as: {}", sanitize(&columns.join("; "))));
         crate::advice::notes(&result.diagnostics, &result.notes).iter().for_each(output::note);
-        result.lines.iter().try_for_each(|item| output::line(format_args!("line {}: {}", item.line, item.error)))?;
+        for item in &result.lines {
+            let error = item.diagnostic.as_ref().map_or(item.error.clone(), crate::advice::render);
+            output::line(format_args!("line {}: {error}", item.line))?;
+        }
         let (count, action) =
             if self.dry_run { (result.valid, "that would be recorded") } else { (result.applied, "recorded") };
         output::line(format_args!(

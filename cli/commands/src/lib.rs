@@ -23,6 +23,7 @@ pub mod hours;
 pub mod import;
 pub mod imports;
 pub mod key;
+pub mod layout;
 pub mod mistyped;
 pub mod output;
 pub mod pages;
@@ -40,6 +41,7 @@ pub mod suppress;
 pub mod sync;
 pub mod tenant;
 mod undo;
+mod upload;
 pub mod versions;
 pub mod webhook;
 

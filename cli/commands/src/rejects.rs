@@ -2,12 +2,12 @@
 //! created readable only by its owner.
 
 use std::fs::{File, OpenOptions};
-use std::io::{BufWriter, Write};
+use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use dnc_optouts::file::RejectTable;
+use dnc_files::RejectTable;
 
 use crate::output;
 
@@ -43,40 +43,19 @@ pub fn create(path: &Path) -> Result<File> {
         .with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// The file of `--rejects`. It is created with the first rejected row.
-pub struct RejectFile {
-    path: Option<PathBuf>,
-    file: Option<BufWriter<File>>,
-    table: RejectTable,
+/// The size limit for the rejected rows, which are collected in memory.
+pub fn max_bytes(path: Option<&Path>) -> usize {
+    path.map_or(0, |_| 256 << 20)
 }
 
-impl RejectFile {
-    /// Without a path, rows are discarded.
-    pub fn new(path: Option<PathBuf>) -> Self {
-        Self { table: RejectTable::new(if path.is_some() { usize::MAX } else { 0 }), path, file: None }
-    }
-
-    /// Writes the rows that `fill` adds, and returns its result.
-    pub fn add<T>(&mut self, fill: impl FnOnce(&mut RejectTable) -> T) -> Result<T> {
-        let result = fill(&mut self.table);
-        let text = self.table.take();
-        if let Some(path) = self.path.as_ref().filter(|_| !text.is_empty()) {
-            let file = match &mut self.file {
-                Some(file) => file,
-                none => none.insert(BufWriter::new(create(path)?)),
-            };
-            file.write_all(&text).with_context(|| format!("cannot write {}", path.display()))?;
-        }
-        Ok(result)
-    }
-
-    /// Flushes the file, if there is one, and prints where it is.
-    pub fn finish(self) -> Result<()> {
-        let Some((path, mut file)) = self.path.zip(self.file) else { return Ok(()) };
-        file.flush().with_context(|| format!("cannot write {}", path.display()))?;
-        output::note(format_args!("wrote {} rejected lines to {}", self.table.rows, path.display()));
-        Ok(())
-    }
+/// Writes the file, if there is a path and a rejected row.
+pub fn write(path: Option<&Path>, table: &mut RejectTable) -> Result<()> {
+    let text = table.take();
+    let Some(path) = path.filter(|_| !text.is_empty()) else { return Ok(()) };
+    create(path)?.write_all(&text).with_context(|| format!("cannot write {}", path.display()))?;
+    let part = if table.is_truncated { "the first 256 MiB of " } else { "" };
+    output::note(format_args!("wrote {part}{} rejected lines to {}", table.rows, path.display()));
+    Ok(())
 }
 
 #[cfg(test)]

@@ -80,6 +80,8 @@ pub enum Command {
     Review(dnc_commands::review::ReviewArgs),
     /// Start enforcing a registry gradually on live calls, and see which calls it would have blocked.
     Rollout(dnc_commands::rollout::RolloutArgs),
+    /// Save what the columns of a file mean, for later files of the same kind.
+    Layout(dnc_commands::layout::LayoutArgs),
     /// Import a dialer's call log, and list the calls that were violations.
     Calls(dnc_commands::calls::CallsArgs),
     /// Show the compliance report for a period: checks, violations, safe harbor requirements and list ages.

@@ -1,85 +1,86 @@
-//! What a caller may decide about a reading.
+//! The options and limits for reading a file.
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use super::{Format, ListFileError, Mapping, NamePattern};
+use crate::{Format, ListFileError, Mapping, NamePattern};
 
-/// How a list file is read, and the limits on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// The format, where it is not to be detected.
+    /// Overrides format detection.
     pub format: Option<Format>,
-    /// The layout of files that are read by a mapping, and by nothing else.
+    /// The registry's mapping, which replaces all detection.
     pub mapping: Option<Mapping>,
-    /// How the files are called, where that tells their areas and dates.
+    /// The pattern of file names that contain area codes and dates.
     pub names: Option<NamePattern>,
-    /// The list's own date, where the files do not declare it: the time of changes that come without one.
+    /// The time of changes that have none, if the file's name has no date either.
     pub list_date: Option<Date>,
-    /// The country of numbers that come without one.
+    /// The calling code of numbers that have none.
     pub default_country: u16,
-    /// How many digits a national number of `default_country` has. Known for countries 1, 44, 65 and 91; elsewhere,
-    /// without this, numbers need a plus sign and their country code.
+    /// The length of national numbers in `default_country`. It is built in for 1, 44, 61, 65 and 91. Without it, other
+    /// countries' numbers need a plus sign.
     pub national_digits: Option<u8>,
-    /// The column that holds the number, by its name in the header, where the usual names do not settle it; or several,
-    /// with commas between them; or by its number, where there is no header. All rows of the table are taken then, whatever
-    /// other columns say.
+    /// The only phone columns, as comma-separated names or positions. Flag and status columns are then ignored.
     pub csv_column: Option<String>,
-    /// What the numbers are read for.
-    pub purpose: Purpose,
-    /// The most bytes to read, unpacked, all files of an archive together.
+    /// The kind of file, which determines the fields that its columns can have.
+    pub kind: FileKind,
+    /// The only sheet or archive member to read.
+    pub sheet: Option<String>,
+    /// The process that unpacks a file does not need these.
+    #[serde(skip)]
+    pub layout: crate::LayoutChoices,
+    /// The limit on the unpacked size, including all members of an archive.
     pub max_bytes: u64,
     /// The most bytes of a workbook that are kept in memory: all but its sheets.
     pub max_workbook_bytes: u64,
     /// The longest line, or tag, in bytes.
     pub max_line_bytes: usize,
-    /// How many times its own size an archive may unpack to. Lists of numbers pack about ten to one.
+    /// The limit on the compression ratio. Lists compress about 10 to 1.
     pub max_ratio: u64,
     /// The most files in an archive.
     pub max_files: usize,
-    /// How many bad lines are tolerated; they are reported, and their numbers are missing from the list.
+    /// The number of invalid lines that are reported and skipped before the file is rejected.
     pub max_bad_lines: u64,
     /// Whether a truncated last line fails the file, however many bad lines are tolerated.
     pub rejects_truncated: bool,
-    /// How many bad lines are reported one by one.
+    /// The number of invalid lines that are reported individually.
     pub max_reported: usize,
-    /// How many bytes of [`super::Rejects`] are kept; none, unless the caller wants the rejected lines back.
+    /// The size limit of [`crate::Rejects`]; 0 collects none.
     pub max_reject_bytes: usize,
-    /// Whether a file without numbers is a list (of nobody) rather than an error. An empty file counts as a full list
-    /// unless `format` or `mapping` makes it a change list.
+    /// Accepts a file without numbers. It is a full list, unless `format` or `mapping` makes it a change list.
     pub allow_empty: bool,
 }
 
-/// What a file is read for. A wrong guess that is harmless for a list can permit a call elsewhere.
+/// The use of a file. A wrong guess that only blocks a call in one kind can allow a call in another.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Purpose {
-    /// A list or opt-outs. Flag columns select the rows.
+pub enum FileKind {
     #[default]
     List,
-    /// Numbers to take off a list. Rows are selected as for a list, but no column is chosen by content alone.
+    /// Numbers to remove from a list.
     ListRemoval,
-    /// Opt-outs to remove. No column is chosen by content alone, and a row that is flagged as do-not-call is invalid.
-    OptOutRemoval,
-    /// Exemptions. [`super::table`] sets it.
+    OptOuts,
+    /// Opt-outs to remove.
+    Removals,
     Exemptions,
-    /// The wireless block file. Each row stands for 1,000 numbers.
+    Calls,
+    /// The wireless block file, which has a row for each 1,000 numbers.
     WirelessBlocks,
-    /// Leads to scrub. [`super::leads`] sets it.
     Leads,
 }
 
-// === impl Purpose ===
+impl FileKind {
+    /// Whether a file must be a single table, because a list of bare numbers is not enough.
+    pub(crate) fn needs_table(self) -> bool {
+        matches!(self, Self::Exemptions | Self::Calls)
+    }
 
-impl Purpose {
     /// Whether the file's numbers can become callable.
-    pub(super) fn is_removal(self) -> bool {
-        matches!(self, Self::ListRemoval | Self::OptOutRemoval | Self::Exemptions)
+    pub(crate) fn allows_calls(self) -> bool {
+        matches!(self, Self::ListRemoval | Self::Removals | Self::Exemptions)
     }
 }
-
-// === impl Options ===
 
 impl Default for Options {
     fn default() -> Self {
@@ -91,7 +92,9 @@ impl Default for Options {
             default_country: 1,
             national_digits: None,
             csv_column: None,
-            purpose: Purpose::List,
+            kind: FileKind::List,
+            sheet: None,
+            layout: Default::default(),
             max_bytes: 16 << 30,
             max_workbook_bytes: 256 << 20,
             max_line_bytes: 16 << 10,
@@ -107,8 +110,8 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The mapping to read by, if it is to be read by one.
-    pub(super) fn mapping(&self) -> Result<Option<&Mapping>, ListFileError> {
+    /// Returns the validated mapping, if there is one.
+    pub(crate) fn mapping(&self) -> Result<Option<&Mapping>, ListFileError> {
         match (&self.mapping, self.format) {
             (Some(mapping), None | Some(Format::Mapped)) => {
                 mapping.check()?;

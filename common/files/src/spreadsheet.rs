@@ -1,16 +1,14 @@
-//! Text that stays text in a spreadsheet.
-//!
-//! A spreadsheet takes a cell of CSV that begins with an equals sign, a plus, a minus or an at sign for a formula, and
-//! runs it. An apostrophe in front makes it text. What was written so is read as it was.
+//! Prevents CSV injection. A spreadsheet runs a cell that starts with `=`, `+`, `-` or `@` as a formula, unless it has
+//! a leading apostrophe.
 
 use std::borrow::Cow;
 
-/// The text as a cell of CSV that no spreadsheet runs.
+/// Escapes a cell that a spreadsheet would run.
 pub fn harmless(text: &str) -> Cow<'_, str> {
     if is_run(text) { Cow::Owned(format!("'{text}")) } else { Cow::Borrowed(text) }
 }
 
-/// The text that [`harmless`] has made this cell of.
+/// Reverses [`harmless`].
 pub fn original(cell: &str) -> &str {
     match cell.strip_prefix('\'') {
         Some(text) if is_run(text) => text,
@@ -18,7 +16,7 @@ pub fn original(cell: &str) -> &str {
     }
 }
 
-/// Whether a text begins as formulas do, behind apostrophes of its own: those are text too, and must be told apart.
+/// Whether a text needs escaping. Leading apostrophes are skipped, so that escaping is reversible.
 fn is_run(text: &str) -> bool {
     starts_formula(text.trim_start_matches('\'').as_bytes())
 }

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::checker::{BatchOutcomes, CheckError, Checker, RetryingChecker};
-use crate::decision::{PhoneFinding, ScrubOutcome, ScrubVerdict};
+use crate::decision::{PhoneFinding, ScrubOutcome};
 use crate::format::cells;
 use crate::receipt::Tally;
 use crate::sorter::{CheckedRow, Sorter};
@@ -90,8 +90,8 @@ impl<'a> RowBatcher<'a> {
     }
 
     fn write(&mut self, batch: &Batch, outcomes: &BatchOutcomes) -> Result<(), Error> {
-        let invalid = |error: LineError| ScrubOutcome::without_check(ScrubVerdict::Invalid, error.to_string());
-        let invalid_cells = Vec::from_iter(batch.phones.iter().filter_map(|phone| phone.number.err().map(invalid)));
+        let invalid_cells =
+            Vec::from_iter(batch.phones.iter().filter_map(|phone| phone.number.err().map(ScrubOutcome::from_error)));
         let (mut invalid_cells, mut index) = (invalid_cells.iter(), outcomes.index.iter());
         let mut hours_index = outcomes.hours_index.iter();
         let finding = |phone: &LeadPhone| {

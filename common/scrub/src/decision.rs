@@ -2,6 +2,7 @@
 //! A *finding* is the outcome for one phone number in a row.
 
 use dnc_core::number::PhoneNumber;
+use dnc_files::LineError;
 use dnc_proto::v1::{self, PackedVerdict};
 
 use crate::ScrubMode;
@@ -11,6 +12,8 @@ use crate::ScrubMode;
 pub enum ScrubVerdict {
     NoNumber,
     Clear,
+    /// The file's own do-not-call column or the row filter blocks it, so it is not checked.
+    Excluded,
     Invalid,
     Unknown,
     Listed,
@@ -80,6 +83,7 @@ impl ScrubVerdict {
         match self {
             Self::NoNumber => "NO_NUMBER",
             Self::Clear => "CLEAR",
+            Self::Excluded => "EXCLUDED",
             Self::Invalid => "INVALID",
             Self::Unknown => "UNKNOWN",
             Self::Listed => "LISTED",
@@ -107,6 +111,14 @@ impl ScrubOutcome {
 
     pub fn without_check(verdict: ScrubVerdict, reason: String) -> Self {
         Self { verdict, reason, result: v1::PackedAnswer::default() }
+    }
+
+    pub fn from_error(error: LineError) -> Self {
+        match error {
+            LineError::MarkedDoNotCall => Self::without_check(ScrubVerdict::Excluded, "marked_do_not_call".into()),
+            LineError::Filtered => Self::without_check(ScrubVerdict::Excluded, "row_filtered".into()),
+            error => Self::without_check(ScrubVerdict::Invalid, error.to_string()),
+        }
     }
 
     pub fn is_unavailable(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::io::{Read, Seek};
 
-use dnc_files::{LeadRow, LeadSink, LeadTable, SinkError, text_of};
+use dnc_files::{LeadRow, LeadSink, LeadTable, LineError, SinkError, text_of};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -44,6 +44,9 @@ pub struct TablePreview {
     pub numbers: u64,
     /// The count of rows that are malformed or have an invalid number.
     pub invalid_rows: u64,
+    /// The count of rows that the file's own do-not-call column or the row filter blocks.
+    #[schema(required = false)]
+    pub excluded_rows: u64,
 }
 
 #[derive(Default)]
@@ -58,8 +61,8 @@ pub fn preview(scrub: &Scrub, input: impl Read + Seek) -> Result<Preview, Error>
     let mut collector = Collector { max_tables: scrub.max_tables, ..Collector::default() };
     let notes =
         dnc_files::leads(&scrub.file_name, input, &scrub.effective_read_options(), &mut collector, &mut |_| {})?;
-    collector.preview.notes.extend(notes);
-    Ok(Preview { diagnostics: dnc_files::reading_notes(collector.preview.notes.clone()), ..collector.preview })
+    collector.preview.diagnostics.extend(dnc_files::reading_notes(notes));
+    Ok(Preview { notes: dnc_diagnostic::messages(&collector.preview.diagnostics), ..collector.preview })
 }
 
 impl LeadSink for Collector {
@@ -72,7 +75,7 @@ impl LeadSink for Collector {
             phone_columns: table.phone_columns,
             ..TablePreview::default()
         });
-        self.preview.notes.extend(table.notes);
+        self.preview.diagnostics.extend(table.notes);
         Ok(())
     }
 
@@ -90,7 +93,10 @@ impl LeadSink for Collector {
             |phone: &dnc_files::LeadPhone| phone.number.is_err() && is_dialable(&row, phone, self.delimiter);
         table.rows += 1;
         table.numbers += row.phones.iter().filter(|phone| row.bad.is_none() && phone.number.is_ok()).count() as u64;
-        table.invalid_rows += u64::from(row.bad.is_some() || row.phones.iter().any(is_invalid));
+        let is_excluded = row.bad == Some(LineError::Filtered)
+            || row.phones.iter().any(|phone| phone.number == Err(LineError::MarkedDoNotCall));
+        table.excluded_rows += u64::from(is_excluded);
+        table.invalid_rows += u64::from(!is_excluded && (row.bad.is_some() || row.phones.iter().any(is_invalid)));
         Ok(())
     }
 }

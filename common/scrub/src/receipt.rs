@@ -92,9 +92,11 @@ pub struct TableSummary {
     pub name: String,
     /// The columns whose numbers were checked.
     pub phone_columns: Vec<String>,
+    /// How the table was read.
+    pub layout: dnc_files::Layout,
 }
 
-/// Counts of rows. `total` is `clean` plus `blocked`, and `blocked` is the sum of the other four.
+/// Counts of rows. `total` is `clean` plus `blocked`, and `blocked` is the sum of the others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct RowCounts {
     pub total: u64,
@@ -104,6 +106,7 @@ pub struct RowCounts {
     pub unknown: u64,
     pub invalid: u64,
     pub no_number: u64,
+    pub excluded: u64,
 }
 
 /// A list version that numbers were checked against.
@@ -153,14 +156,14 @@ impl TableSummary {
     pub(crate) fn new(table: &LeadTable) -> Self {
         let name = |column: &usize| table.names.get(*column).cloned().unwrap_or_else(|| "column 1".into());
         let phone_columns = table.phone_columns.iter().map(name).collect();
-        Self { name: table.sheet.as_ref().unwrap_or(&table.file).clone(), phone_columns }
+        Self { name: table.sheet.as_ref().unwrap_or(&table.file).clone(), phone_columns, layout: table.layout.clone() }
     }
 }
 
 impl Tally {
     pub fn add_table(&mut self, table: &LeadTable) {
         self.tables.push(TableSummary::new(table));
-        self.notes.extend(dnc_files::reading_notes(table.notes.clone()));
+        self.notes.extend(table.notes.clone());
     }
 
     pub fn add_batch(&mut self, outcomes: &BatchOutcomes) {
@@ -219,6 +222,7 @@ impl Tally {
         let (count, reason) = match outcome.verdict {
             ScrubVerdict::Listed => (&mut self.rows.listed, first_reason),
             ScrubVerdict::Unknown => (&mut self.rows.unknown, first_reason),
+            ScrubVerdict::Excluded => (&mut self.rows.excluded, first_reason),
             ScrubVerdict::Invalid => (&mut self.rows.invalid, "invalid"),
             ScrubVerdict::NoNumber | ScrubVerdict::Clear => (&mut self.rows.no_number, "no_number"),
         };

@@ -142,7 +142,7 @@ impl<'a> Sorter<'a> {
         let (decision, cause) = (decide(findings, self.scrub.mode), worst(findings));
         let unchecked = match row.error {
             _ if cause.is_some() => None,
-            Some(error) => Some(ScrubOutcome::without_check(ScrubVerdict::Invalid, error.to_string())),
+            Some(error) => Some(ScrubOutcome::from_error(error)),
             None => Some(ScrubOutcome::without_check(ScrubVerdict::NoNumber, String::new())),
         };
         let outcome = cause

@@ -403,6 +403,12 @@ pub enum Change {
         cluster: u128,
         replacement: Replacement,
     },
+    /// Saves a file layout, which is JSON, or deletes it.
+    SetLayout {
+        tenant: TenantId,
+        name: String,
+        layout: Option<String>,
+    },
     /// Records the name of the backup key that the operator has saved; empty if backups are not encrypted.
     SetBackupKey {
         key: String,

@@ -48,5 +48,6 @@ pub fn changes() -> Vec<Change> {
         Change::SetBackupKey { key: "0a0b0c0d".into() },
         Change::RecordReplay { recovery: RequestId(9), complete_through_ms: 6 },
         Change::ConfirmRecovery { recovery: RequestId(9) },
+        Change::SetLayout { tenant: dnc_core::ids::TenantId(1), name: "crm".into(), layout: Some("{}".into()) },
     ]
 }

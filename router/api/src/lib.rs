@@ -11,6 +11,7 @@ mod context;
 mod error;
 pub mod generated;
 pub mod grpc;
+pub mod layouts;
 pub mod messages;
 mod origin;
 pub mod rest;

@@ -8,9 +8,9 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use dnc_cluster::shares::{Account, Permit};
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
-use dnc_files::{Cancelable, ColumnMapping};
+use dnc_files::Cancelable;
 use dnc_pipeline::TicketWatch;
 use dnc_proto::v1;
 use futures::{Stream, StreamExt, TryStreamExt};
@@ -18,6 +18,7 @@ use prost::bytes::Bytes;
 use tokio::io::{AsyncSeekExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout_at};
 
+use crate::layouts::{FileHeader, name_and_options};
 use crate::rest::{ADVICE, Problem, media_type};
 use crate::{Call, Result};
 
@@ -50,23 +51,6 @@ pub struct SpooledFile {
     pub slot: Permit,
 }
 
-/// Validates an upload's parameters. Returns the file name to use in messages, and the options for parsing the file.
-pub fn name_and_options(
-    file_name: String,
-    default_country: u32,
-    max_bytes: u64,
-) -> std::result::Result<(String, dnc_files::Options), InvalidField> {
-    InvalidField::check_len("file_name", &file_name, 255)?;
-    let default_country = u16::try_from(default_country.max(1)).ok().filter(|code| *code <= 999);
-    let read_options = dnc_files::Options {
-        default_country: default_country.ok_or_else(|| InvalidField::new("default_country", "must be at most 999"))?,
-        max_bytes,
-        max_workbook_bytes: MAX_WORKBOOK_BYTES,
-        ..dnc_files::Options::default()
-    };
-    Ok((if file_name.is_empty() { "upload".into() } else { file_name }, read_options))
-}
-
 /// Takes one of the tenant's upload slots, and writes the chunks to a temporary file.
 pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + Unpin) -> Result<SpooledFile> {
     let slot = call.upload_slots.try_acquire(Account::Tenant(call.tenant()?), 1, &call.cluster.snapshot().catalog);
@@ -94,11 +78,10 @@ pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + 
 /// Stores an opt-out file, an exemption file or a call log.
 pub async fn receive(
     call: &Call,
-    file_name: &str,
-    default_country: u32,
+    header: &impl FileHeader,
     chunks: impl Stream<Item = Result<Bytes>> + Unpin,
 ) -> Result<UploadedFile<SpooledFile>> {
-    let (name, read_options) = name_and_options(file_name.into(), default_country, call.settings.max_upload_bytes)?;
+    let (name, read_options) = name_and_options(call, header.reading()).await?;
     Ok(UploadedFile { name, content: spool(call, chunks).await?, read_options })
 }
 
@@ -144,14 +127,13 @@ pub struct UploadedFile<R> {
     pub read_options: dnc_files::Options,
 }
 
-/// The items of a comma-separated parameter.
-pub fn split_items(list: &str) -> impl Iterator<Item = &str> {
-    list.split(',').filter(|item| !item.trim().is_empty())
-}
-
-/// The column mappings in a parameter.
-pub fn column_mappings(list: &str) -> std::result::Result<Vec<ColumnMapping>, InvalidField> {
-    split_items(list).map(|item| item.parse().map_err(|error: &str| InvalidField::new("column", error))).collect()
+/// The items of a comma-separated parameter. `\,` is a comma within an item.
+pub fn split_items(list: &str) -> Vec<String> {
+    list.replace("\\,", "\0")
+        .split(',')
+        .filter(|item| !item.trim().is_empty())
+        .map(|item| item.replace('\0', ","))
+        .collect()
 }
 
 /// Streams the file in a request's body. Rejects multipart forms.
@@ -193,7 +175,7 @@ macro_rules! header_and_file {
             Some(Part::Chunk(chunk)) => Ok(chunk.into()),
             Some(Part::Header(_)) | None => Err(InvalidField::new("part", "must be a chunk after the header").into()),
         });
-        let file = receive($call, &header.file_name, header.default_country, chunks).await?;
+        let file = receive($call, &header, chunks).await?;
         (header, file)
     }};
 }

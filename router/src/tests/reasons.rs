@@ -59,7 +59,7 @@ async fn rejected_file_has_reason_and_typed_params_and_names_no_cli_flag() {
             "phone,x,dnc\n2015550144,a,yes\n2015550145,b,maybe\n2015550146,201-555-0147,yes\n",
             "invalid_opt_out_rows",
             json!({"count": 2, "causes": ["unclear_flag", "number_in_unread_column"]}),
-            "to select the phone columns: csv_column",
+            "to read that column too: column=phone_number",
         ),
         (
             "exemptions/upload?source=crm&granted_by=a",

@@ -2,7 +2,7 @@
 //! rejected before any content is read.
 
 use arbitrary::Arbitrary;
-use dnc_files::{ActionColumn, Columns, Layout, Mapping, NumberColumns, Position, TimeColumn, TimeFormat};
+use dnc_files::{ActionColumn, Columns, LineFormat, Mapping, NumberColumns, Position, TimeColumn, TimeFormat};
 
 use crate::content::Row;
 
@@ -32,13 +32,13 @@ impl ArbitraryMapping {
     pub fn build(&self) -> Mapping {
         let layout = match self.delimiter {
             Some((index, quoted)) => {
-                Layout::Delimited { delimiter: DELIMITERS[usize::from(index) % DELIMITERS.len()], quoted }
+                LineFormat::Delimited { delimiter: DELIMITERS[usize::from(index) % DELIMITERS.len()], quoted }
             }
-            None => Layout::FixedWidth,
+            None => LineFormat::FixedWidth,
         };
         let position = |index: usize| match (layout, self.positions[index]) {
-            (Layout::Delimited { .. }, (column, _)) => Position::Column(u16::from(column % 8)),
-            (Layout::FixedWidth, (start, length)) => {
+            (LineFormat::Delimited { .. }, (column, _)) => Position::Column(u16::from(column % 8)),
+            (LineFormat::FixedWidth, (start, length)) => {
                 Position::Span { start: u16::from(start % 32), length: u16::from(length % 16) }
             }
         };
@@ -102,9 +102,9 @@ pub fn write_rows(mapping: &Mapping, rows: &[Row]) -> Option<Vec<u8>> {
     Some(content)
 }
 
-fn format_line(layout: Layout, cells: &[(Position, String)]) -> Option<Vec<u8>> {
+fn format_line(layout: LineFormat, cells: &[(Position, String)]) -> Option<Vec<u8>> {
     match layout {
-        Layout::Delimited { delimiter, quoted } => {
+        LineFormat::Delimited { delimiter, quoted } => {
             let mut columns = vec![if quoted { "\"x\"".to_owned() } else { "x".to_owned() }; 9];
             for (position, text) in cells {
                 let Position::Column(position @ 1..) = position else { return None };
@@ -112,7 +112,7 @@ fn format_line(layout: Layout, cells: &[(Position, String)]) -> Option<Vec<u8>> 
             }
             Some(columns.join(&char::from(delimiter).to_string()).into_bytes())
         }
-        Layout::FixedWidth => {
+        LineFormat::FixedWidth => {
             let mut bytes = vec![b'x'; 64];
             for (position, text) in cells {
                 let Position::Span { start: start @ 1.., length } = position else { return None };

@@ -44,7 +44,7 @@ async fn opt_out_files_are_read_alike_by_the_command_line_and_rest() -> Result<(
         ),
         (r##"{"opt_outs":[{"phone":"#0101","opt_out_date":"3/25/2020"}]}"##, Ok(&["0101|2020-03-25T00:00:00Z||crm|"])),
         ("Phone,Do Not Call\n", Ok(&[])),
-        ("phone,opted_in,opt_out_date\n#0101,true,2020-01-01\n", Err("contradicts")),
+        ("phone,opted_in,opt_out_date\n#0101,true,2020-01-01\n", Ok(&["0101|2020-01-01T00:00:00Z||crm|"])),
         ("Phone,Origin\n#0101,\n#0102,Inbound call\n", Err("line 3: origin")),
         ("<html><body>Sign in, or call #0101</body></html>", Err("web page")),
     ];
@@ -68,7 +68,7 @@ async fn opt_out_files_are_read_alike_by_the_command_line_and_rest() -> Result<(
 }
 
 #[tokio::test]
-async fn upload_can_be_previewed_retried_and_undone() -> Result<()> {
+async fn upload_can_be_previewed_retried_and_removed() -> Result<()> {
     let cli = DevCli::start().await?;
     let numbers: String = (0..6_000).map(|line| format!("312620{line:04}\n")).collect();
     let file = format!("Phone\nnone\n{numbers}");
@@ -156,5 +156,31 @@ async fn purchase_after_opt_out_is_accepted_and_later_file_withdraws_omitted_exe
     cli.run("tenant create other")?;
     cli.run("suppress import all.csv --tenant other")?;
     ensure!(cli.run("suppress search --number 3125550100 --tenant other")?.contains(&days_ago(60).to_string()));
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn saved_layout_reads_the_customers_and_their_import_as_opt_outs_can_be_undone() -> Result<()> {
+    let cli = DevCli::start().await?;
+    let file = format!("Line,Closed,Owner\n3126200101,{0},kim\n3126200102,{0},kim\n", days_ago(9));
+    cli.write("file", &file)?;
+    cli.expect_error("exempt import file --source shop --granted-by crm", "--column phone_number=NAME")?;
+    cli.run("layout save crm file --kind exemptions --column phone=Line --column purchase_date=2 --ignore-column *")?;
+    let granted = upload(&cli, EXEMPT, &file, 200).await?;
+    ensure!(granted["applied"] == 2 && granted["layout_name"] == "crm", "{granted}");
+    let changed = upload(&cli, &format!("{EXEMPT}&layout=crm"), &file.replace("Owner", "Status"), 400).await?;
+    ensure!(changed["reason"] == "layout_mismatch", "{changed}");
+
+    let add = "suppress bulk-add file --reason asked --added-by crm";
+    let preview = "exempt import file --source shop --granted-by crm --layout crm --dry-run";
+    // The same command must add the opt-outs again after an undo.
+    for _ in 0..2 {
+        ensure!(cli.run(&format!("{add} --dry-run"))?.contains("would add 2 opt-outs and end 2 exemptions"));
+        let added: Value = serde_json::from_str(&cli.run(&format!("{add} -o json"))?)?;
+        ensure!(added["exemptions_ended"] == 2 && stored_opt_outs(&cli, 620)?.len() == 2, "{added}");
+        ensure!(cli.run(preview)?.contains("2 would not apply"));
+        cli.run(&format!("imports undo {} --reason mistake", added["import_id"].as_str().unwrap_or_default()))?;
+        ensure!(stored_opt_outs(&cli, 620)?.is_empty() && cli.run(preview)?.contains("2 already active"));
+    }
     cli.dev.stop().await
 }

@@ -5,31 +5,20 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail};
-use dnc_client::{Client, Error};
-use dnc_optouts::file::ColumnMapping;
-use dnc_optouts::file::exemptions::{self, ExemptionFile, ExemptionRow, ReadOptions};
-use dnc_optouts::file::replace::{self, Withdrawals};
-use dnc_proto::v1::{BulkExemptionsResponse, BulkGrantExemptionsRequest, GrantExemptionRequest, WriteOutcome};
-use futures::{StreamExt, stream};
-use jiff::Zoned;
+use anyhow::{Context, Result, ensure};
+use dnc_files::FileKind;
+use dnc_optouts::file::upload::{Upload, UploadTally};
+use dnc_proto::v1::UploadExemptionsHeader;
 use serde_json::json;
 
 use super::BasisArg;
-use super::search::RemoteExemptions;
+use crate::advice::render;
 use crate::args::{ClientArgs, OutputFormat};
-use crate::encryption::reject_encrypted;
-use crate::rejects::RejectFile;
-use crate::suppress::batch_size::BatchSize;
-use crate::suppress::upload::{BATCH_RETRY_TIMEOUT, send_batches, with_drain_timeout};
-use crate::suppress::{EXIT_PARTIAL, lines};
-use crate::{bar, connect, output, rejects, shutdown, user_error};
-
-/// The most failed rows that are reported individually.
-const MAX_REPORTED_ROWS: usize = 20;
-/// The size limit for the text in one request. A retry resends the whole batch, so a slow cluster must be able to write
-/// it within one deadline.
-const MAX_BATCH_BYTES: usize = 2 << 20;
+use crate::layout::LayoutFlags;
+use crate::output::{self, thousands};
+use crate::suppress::EXIT_PARTIAL;
+use crate::upload::{Routers, print_notes, print_undo_hint};
+use crate::{bar, rejects, shutdown};
 
 #[derive(clap::Args)]
 pub struct ExemptImportArgs {
@@ -44,15 +33,11 @@ pub struct ExemptImportArgs {
     /// Basis for the dates in the `since` column, for rows without a `ground` value.
     #[arg(long = "basis", visible_alias = "ground", value_name = "BASIS", value_enum)]
     basis: Option<BasisArg>,
-    /// Read a column of another name as a field, such as purchase_date=Closed. Repeatable.
-    #[arg(long, value_name = "FIELD=COLUMN")]
-    column: Vec<ColumnMapping>,
-    /// Ignore a column that has no bearing on who may be called. Repeatable.
-    #[arg(long, value_name = "NAME")]
-    ignore_column: Vec<String>,
-    /// Calling code for numbers that have none, such as 44.
-    #[arg(long, value_name = "CODE", default_value_t = 1)]
-    default_country: u16,
+    #[command(flatten)]
+    layout_flags: LayoutFlags,
+    /// Skip invalid rows instead of rejecting the whole file. With --replace, their exemptions are withdrawn.
+    #[arg(long)]
+    partial: bool,
     /// Write the invalid rows to this file, with the reason in the last column.
     #[arg(long, value_name = "FILE")]
     rejects: Option<PathBuf>,
@@ -77,238 +62,129 @@ pub struct ExemptImportArgs {
     client_args: ClientArgs,
 }
 
-/// Counts the rows by outcome.
-#[derive(Default)]
-struct ImportTally {
-    exempted: u64,
-    /// Rows that are older than an opt-out, a revocation or the active exemption.
-    superseded: u64,
-    rejected: u64,
-    /// Rows that were not applied or whose outcome is unknown. A retry can resolve them.
-    unconfirmed: u64,
-    /// Mismatches after `--replace`: `extra` exemptions are active but not in the file, and `missing` ones were
-    /// imported but are no longer active.
-    extra: u64,
-    missing: u64,
-    row_errors: Vec<(u64, String)>,
-}
-
-// === impl ExemptImportArgs ===
-
 impl ExemptImportArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        if self.source.trim().is_empty() {
-            bail!("--source must not be empty");
-        }
-        let client = connect(&self.client_args)?;
-        let basis = self.basis.map_or_else(String::new, |basis| basis.to_basis().as_str().into());
-        let defaults = GrantExemptionRequest {
-            granted_by: self.granted_by.clone(),
-            ground: basis,
-            ..GrantExemptionRequest::default()
+        let Self { source, granted_by, replace, force, withdrawals_only, restore_withdrawn, dry_run, partial, .. } =
+            self;
+        ensure!(!source.trim().is_empty(), "--source must not be empty");
+        let job = UploadExemptionsHeader {
+            source,
+            granted_by,
+            replace,
+            force,
+            withdrawals_only,
+            restore_withdrawn,
+            dry_run,
+            partial,
+            ..Default::default()
         };
-        reject_encrypted(&self.file)?;
-        if let Some(path) = &self.rejects {
-            rejects::prepare(path, std::slice::from_ref(&self.file))?;
-        }
-        let mut options = ReadOptions::new(defaults.clone(), self.replace.then(|| self.source.clone()), &Zoned::now());
-        (options.ignored, options.mappings) = (self.ignore_column.clone(), self.column.clone());
-        options.file_options.default_country = self.default_country;
-        let ExemptionFile { rows, error: file_error, unreadable, .. } = self.read(&options).inspect_err(|_| {
-            if self.replace {
+        let (format, reject_path) = (self.client_args.output, self.rejects.as_deref());
+        reject_path.map_or(Ok(()), |path| rejects::prepare(path, std::slice::from_ref(&self.file)))?;
+        let warn = |_: &anyhow::Error| {
+            if replace {
                 output::warning("no withdrawal was applied: all exemptions of this source are STILL IN FORCE");
             }
-        })?;
-        let store = RemoteExemptions(&client);
-        let (mut withdrawals, mut safety_warning) = (Withdrawals::default(), None);
-        if self.replace {
-            withdrawals = replace::find_withdrawals(&store, &self.source, &rows, &unreadable).await?;
-            safety_warning = if self.force || self.withdrawals_only {
-                None
-            } else {
-                withdrawals.safety_warning(&store, &self.source).await?
-            };
-        }
-        let exit_code = ExitCode::from(if file_error.is_some() { EXIT_PARTIAL } else { 0 });
-        match file_error {
-            Some(file_error) if self.withdrawals_only => output::warning(file_error),
-            Some(file_error) => bail!(withdrawals.rejection(&file_error)),
-            None => {}
-        }
-        let rows = if self.withdrawals_only { Vec::new() } else { rows };
-        if self.dry_run {
-            return self.print_dry_run(&rows, &withdrawals, safety_warning);
-        }
-        if let Some(safety_warning) = safety_warning {
-            bail!(withdrawals.rejection(&replace::safety_error(safety_warning)));
-        }
-        // Withdraw before granting, so that the exempt numbers are always a subset of the old file or of the new one.
-        let withdrawn = withdrawals.apply(&store, &self.source, &self.granted_by).await?;
-        if self.withdrawals_only {
-            match self.client_args.output {
-                OutputFormat::Text => {
-                    output::line(format_args!("{} exemptions withdrawn, none granted", output::thousands(withdrawn)))
-                }
-                format => ImportTally::default().print(format, 0, withdrawn),
-            }?;
-            return Ok(exit_code);
-        }
-        self.send(&client, &rows, &defaults, withdrawn).await
-    }
-
-    /// Reads the file, prints how its columns were interpreted, and writes its invalid rows to the rejects file.
-    fn read(&self, options: &ReadOptions) -> Result<ExemptionFile> {
-        let ((name, file), mut rejects) = (lines::open(&self.file)?, RejectFile::new(self.rejects.clone()));
-        let contents = rejects.add(|table| exemptions::read(&name, file, options, table))??;
-        let columns: Vec<String> =
-            contents.columns.iter().map(|(name, meaning)| format!("{name} = {meaning}")).collect();
-        output::note(format_args!("read as: {}", columns.join("; ")));
-        contents.notes.iter().map(crate::advice::render).for_each(output::note);
-        rejects.finish()?;
-        Ok(contents)
-    }
-
-    async fn send(
-        &self,
-        client: &Client,
-        rows: &[ExemptionRow],
-        defaults: &GrantExemptionRequest,
-        withdrawn: u64,
-    ) -> Result<ExitCode> {
+        };
+        let (mut file, client) = self
+            .layout_flags
+            .open(&self.file, FileKind::Exemptions, &self.client_args, dry_run && !replace)
+            .await
+            .inspect_err(warn)?;
+        file.read_options.layout.formats.basis = BasisArg::name(self.basis);
         let stop = shutdown::on_signals()?;
-        let stop_sending = stop.child_token();
-        let bar = bar::numbers(Some(rows.len() as u64));
-        let client = client.clone().with_patience(BATCH_RETRY_TIMEOUT);
-        let longest = rows.iter().map(|row| row.encoded_size(defaults)).fold(1, usize::max);
-        let batch_size = (MAX_BATCH_BYTES / longest).clamp(1, BatchSize::Large.items());
-        let batches = stream::iter(rows.chunks(batch_size)).take_until(stop_sending.clone().cancelled_owned());
-        let responses = batches.map(|batch| {
-            let items = batch.iter().map(|row| row.to_request(defaults)).collect();
-            let (source, restore_withdrawn) = (self.source.clone(), self.restore_withdrawn);
-            let request = BulkGrantExemptionsRequest {
-                items,
-                source,
-                request_id: String::new(),
-                restore_withdrawn,
-                import_id: String::new(),
-            };
-            let (client, stop) = (&client, &stop);
-            async move { (batch, with_drain_timeout(stop, client.bulk_grant_exemptions(request)).await) }
-        });
-        let mut tally = ImportTally::default();
-        let mut outcome = send_batches(responses, 1, &stop_sending, |(batch, response)| {
-            let counted = tally.record_batch(batch, response);
-            bar.set_position(tally.exempted);
-            counted.map_err(user_error)
-        })
-        .await;
+        let routers = Routers::new(client, stop.clone());
+        let mut upload = Upload::new(&routers, stop.clone(), rejects::max_bytes(reject_path));
+        let (contents, _) = upload.read_exemptions(file, &job, u64::MAX).await.inspect_err(warn)?;
+        let columns = contents.layout.meanings().into_iter().map(|(name, meaning)| format!("{name} = {meaning}"));
+        output::note(format_args!("read as: {}", Vec::from_iter(columns).join("; ")));
+        print_notes(&contents.notes);
+        rejects::write(reject_path, &mut upload.tally.rejects)?;
+        contents.error.iter().filter(|_| withdrawals_only).for_each(output::warning);
+
+        let rows = if withdrawals_only { 0 } else { contents.rows.len() as u64 };
+        let bar = routers.bar.get_or_init(|| bar::numbers(Some(rows)));
+        let result = upload.apply_exemptions(&contents, &job).await;
         bar.finish_and_clear();
-        if self.replace && outcome.is_ok() && !stop.is_cancelled() {
-            // Compare again, because another import of the same source may have run concurrently.
-            match replace::find_withdrawals(&RemoteExemptions(&client), &self.source, rows, &Default::default()).await {
-                Ok(recheck) => {
-                    (tally.extra, tally.missing) =
-                        (recheck.count(), tally.exempted.saturating_sub(recheck.retained_count()))
-                }
-                Err(error) => outcome = Err(error.context("cannot confirm that the source now matches the file")),
-            }
+        let tally = &upload.tally;
+        print_notes(&tally.notes);
+        if dry_run || (result.is_err() && tally.acknowledged + tally.unknown + tally.superseded == 0) {
+            result?;
+            print_dry_run(tally, rows, format)?;
+            return Ok(ExitCode::from(if partial && tally.rejected > 0 { EXIT_PARTIAL } else { 0 }));
         }
-        tally.print(self.client_args.output, rows.len() as u64, withdrawn)?;
-        outcome.context("the import did not finish; run the same command again (nothing is applied twice)")?;
+        if withdrawals_only && format == OutputFormat::Text {
+            output::line(format_args!("{} exemptions withdrawn, none granted", thousands(tally.removed)))?;
+        } else {
+            print(tally, rows, format)?;
+        }
+        print_undo_hint(tally);
+        result.context("the import did not finish; run the same command again (nothing is applied twice)")?;
         if stop.is_cancelled() {
             output::note("stopped; to resume, run the same command again (nothing is applied twice)");
         }
-        let is_complete = tally.rejected + tally.unconfirmed + tally.extra + tally.missing == 0 && !stop.is_cancelled();
-        Ok(ExitCode::from(if is_complete { 0 } else { EXIT_PARTIAL }))
-    }
-
-    /// Prints what the import would change. `safety_warning` is the reason why it would need `--force`.
-    fn print_dry_run(
-        &self,
-        rows: &[ExemptionRow],
-        withdrawals: &Withdrawals,
-        safety_warning: Option<String>,
-    ) -> Result<ExitCode> {
-        let (exemptions, to_withdraw) = (rows.len() as u64, withdrawals.count());
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => {
-                output::json(&json!({ "exemptions": exemptions, "would_end": to_withdraw, "doubt": safety_warning }))?
-            }
-            OutputFormat::Text => {
-                let thousands = output::thousands;
-                output::line(format_args!(
-                    "{} exemptions, {} would be withdrawn",
-                    thousands(exemptions),
-                    thousands(to_withdraw)
-                ))?;
-                safety_warning.map_or(Ok(()), |safety_warning| {
-                    output::line(format_args!("this import would need --force: {safety_warning}"))
-                })?;
-            }
-        }
-        Ok(ExitCode::SUCCESS)
+        let is_complete = tally.unacknowledged() + tally.extra + tally.missing == 0 && contents.error.is_none();
+        Ok(ExitCode::from(if is_complete && !stop.is_cancelled() { 0 } else { EXIT_PARTIAL }))
     }
 }
 
-// === impl ImportTally ===
+const SUPERSEDED: &str = "an opt-out, a revocation, a withdrawal or the active exemption is newer";
 
-impl ImportTally {
-    /// Counts the results of a batch. `response` is `None` if the request was abandoned at shutdown.
-    fn record_batch(
-        &mut self,
-        batch: &[ExemptionRow],
-        response: Option<Result<BulkExemptionsResponse, Error>>,
-    ) -> Result<(), Error> {
-        let results = match response {
-            Some(Ok(response)) => response.results,
-            Some(Err(error)) => {
-                self.unconfirmed += batch.len() as u64;
-                return Err(error);
-            }
-            None => Vec::new(),
-        };
-        self.unconfirmed += batch.len().saturating_sub(results.len()) as u64;
-        for (row, result) in batch.iter().zip(results) {
-            *match result.outcome() {
-                WriteOutcome::Acknowledged => {
-                    self.exempted += 1;
-                    continue;
-                }
-                WriteOutcome::Refused if result.kept > 0 => &mut self.superseded,
-                WriteOutcome::Refused => &mut self.rejected,
-                WriteOutcome::NotDone | WriteOutcome::Unknown | WriteOutcome::Unspecified => &mut self.unconfirmed,
-            } += 1;
-            if self.row_errors.len() < MAX_REPORTED_ROWS {
-                self.row_errors
-                    .push((row.line, result.diagnostic.as_ref().map_or(result.error, crate::advice::render)));
-            }
-        }
-        Ok(())
+fn print_dry_run(tally: &UploadTally, rows: u64, format: OutputFormat) -> Result<()> {
+    if format != OutputFormat::Text {
+        return output::json(&json!({
+            "exemptions": rows, "would_end": tally.removed, "doubt": tally.safety_warning, "effect": tally.effect,
+            "invalid": tally.rejected, "layout_name": tally.layout_name,
+        }));
     }
+    print_failures(tally)?;
+    output::line(format_args!("{} exemptions, {} would be withdrawn", thousands(rows), thousands(tally.removed)))?;
+    if let Some(effect) = tally.effect {
+        output::line(format_args!("{} would apply", thousands(effect.applied)))?;
+        print_counts(&[
+            (effect.unchanged, "already active"),
+            (effect.superseded, &format!("would not apply: {SUPERSEDED}")),
+            (effect.rejected + tally.rejected, "would be rejected"),
+        ])?;
+    }
+    tally
+        .safety_warning
+        .iter()
+        .try_for_each(|warning| output::line(format_args!("this import would need --force: {warning}")))
+}
 
-    fn print(&self, format: OutputFormat, rows: u64, withdrawn: u64) -> Result<()> {
-        if format != OutputFormat::Text {
-            let lines = self.row_errors.iter().map(|(line, error)| json!({ "line": line, "error": error }));
-            return output::json(&json!({
-                "exemptions": rows, "exempted": self.exempted, "older": self.superseded, "refused": self.rejected,
-                "open": self.unconfirmed, "ended": withdrawn, "left": self.extra, "gone": self.missing,
-                "lines": lines.collect::<Vec<_>>(),
-            }));
-        }
-        self.row_errors.iter().try_for_each(|(line, error)| output::line(format_args!("line {line}: {error}")))?;
-        let thousands = output::thousands;
-        for (count, label) in [
-            (withdrawn, "withdrawn, because the file omits them or has an earlier date"),
-            (self.superseded, "not applied: an opt-out, a revocation, a withdrawal or the active exemption is newer"),
-            (self.rejected, "rejected"),
-            (self.unconfirmed, "not confirmed"),
-            (self.extra, "active but not in the file: another import of this source overlapped; run this one again"),
-            (self.missing, "ended during the import by an opt-out, a revocation or another import of this source"),
-        ] {
-            if count > 0 {
-                output::line(format_args!("{} {label}", thousands(count)))?;
-            }
-        }
-        output::line(format_args!("{} of {} exemptions imported", thousands(self.exempted), thousands(rows)))
+fn print(tally: &UploadTally, rows: u64, format: OutputFormat) -> Result<()> {
+    let unconfirmed = tally.not_applied + tally.unknown;
+    if format != OutputFormat::Text {
+        let lines =
+            tally.failures.iter().map(|failure| json!({ "line": failure.line, "error": render(&failure.error) }));
+        return output::json(&json!({
+            "exemptions": rows, "exempted": tally.acknowledged, "older": tally.superseded, "refused": tally.rejected,
+            "open": unconfirmed, "ended": tally.removed, "left": tally.extra, "gone": tally.missing,
+            "lines": Vec::from_iter(lines), "import_id": tally.import_id, "layout_name": tally.layout_name,
+        }));
     }
+    print_failures(tally)?;
+    print_counts(&[
+        (tally.removed, "withdrawn, because the file omits them or has an earlier date"),
+        (tally.superseded, &format!("not applied: {SUPERSEDED}")),
+        (tally.rejected, "rejected"),
+        (unconfirmed, "not confirmed"),
+        (tally.extra, "active but not in the file: another import of this source overlapped; run this one again"),
+        (tally.missing, "ended during the import by an opt-out, a revocation or another import of this source"),
+    ])?;
+    output::line(format_args!("{} of {} exemptions imported", thousands(tally.acknowledged), thousands(rows)))
+}
+
+fn print_failures(tally: &UploadTally) -> Result<()> {
+    tally
+        .failures
+        .iter()
+        .try_for_each(|failure| output::line(format_args!("line {}: {}", failure.line, render(&failure.error))))
+}
+
+fn print_counts(counts: &[(u64, &str)]) -> Result<()> {
+    counts
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .try_for_each(|(count, label)| output::line(format_args!("{} {label}", thousands(*count))))
 }

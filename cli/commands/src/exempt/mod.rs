@@ -133,7 +133,7 @@ struct ListArgs {
 
 /// The legal basis of an exemption, which the API calls `ground`.
 #[derive(Clone, Copy, ValueEnum)]
-enum BasisArg {
+pub(crate) enum BasisArg {
     /// EBR from a purchase: 18 months on the National DNC Registry.
     Purchase,
     /// EBR from an inquiry: 3 months on the National DNC Registry.
@@ -148,6 +148,11 @@ enum BasisArg {
 // === impl BasisArg ===
 
 impl BasisArg {
+    /// The name in the API, or an empty string.
+    pub(crate) fn name(basis: Option<Self>) -> String {
+        basis.map_or_else(String::new, |basis| basis.to_basis().as_str().into())
+    }
+
     fn to_basis(self) -> exemption::Basis {
         match self {
             BasisArg::Purchase => exemption::Basis::Purchase,

@@ -6,19 +6,16 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use dnc_client::Client;
 use dnc_files::spreadsheet::harmless;
-use dnc_optouts::file::replace::{ExemptionStore, for_each_page};
-use dnc_proto::v1::{
-    BulkRevokeExemptionsRequest, Exemption, SearchExemptionsRequest, SearchExemptionsResponse, WriteOutcome,
-};
+use dnc_optouts::file::replace::for_each_page;
+use dnc_proto::v1::{Exemption, SearchExemptionsRequest};
 use serde_json::{Value, json};
 
 use super::{BasisArg, print_table};
 use crate::args::{ClientArgs, OutputFormat};
 use crate::encryption::EncryptionArgs;
 use crate::pages::{PAGE_SIZE, PagingArgs};
-use crate::{connect, output, user_error};
+use crate::{connect, output};
 
 #[derive(clap::Args)]
 pub struct ExemptSearchArgs {
@@ -68,20 +65,6 @@ impl FilterArgs {
     }
 }
 
-/// Accesses the exemptions of a client's tenant through the API.
-pub struct RemoteExemptions<'a>(pub &'a Client);
-
-impl ExemptionStore for RemoteExemptions<'_> {
-    async fn search(&self, request: SearchExemptionsRequest) -> Result<SearchExemptionsResponse> {
-        self.0.search_exemptions(request).await.map_err(user_error)
-    }
-
-    async fn revoke(&self, request: BulkRevokeExemptionsRequest) -> Result<usize> {
-        let results = self.0.bulk_revoke_exemptions(request).await.map_err(user_error)?.results;
-        Ok(results.iter().filter(|result| result.outcome() != WriteOutcome::Acknowledged).count())
-    }
-}
-
 // === impl ExemptSearchArgs ===
 
 impl ExemptSearchArgs {
@@ -115,9 +98,13 @@ impl ExemptExportArgs {
             out.write(&page_writer.into_inner().context("failed to write the exemptions")?)?;
             Ok(ControlFlow::Continue(()))
         };
-        for_each_page(&RemoteExemptions(&client), self.filter.into_request(), write_page)
-            .await
-            .context("the export is incomplete")?;
+        for_each_page(
+            &crate::upload::Routers::new(Some(client), Default::default()),
+            self.filter.into_request(),
+            write_page,
+        )
+        .await
+        .context("the export is incomplete")?;
         let Some(path) = out.finish()? else { return Ok(ExitCode::SUCCESS) };
         match self.client_args.output {
             OutputFormat::Json | OutputFormat::Jsonl => {

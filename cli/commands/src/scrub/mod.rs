@@ -17,7 +17,11 @@ use tokio_util::sync::CancellationToken;
 
 use self::checker::RouterChecker;
 use crate::args::ClientArgs;
+use crate::layout::{LayoutFlags, saved_layouts};
 use crate::shutdown;
+
+/// How long a scrub waits for a router before it starts.
+const PATIENCE: std::time::Duration = std::time::Duration::from_secs(120);
 
 /// Arguments of `dnc scrub`.
 #[derive(clap::Args)]
@@ -38,12 +42,11 @@ pub struct ScrubArgs {
     /// Do not escape cells that a spreadsheet would run as formulas.
     #[arg(long)]
     verbatim: bool,
-    /// The phone columns, as names or positions separated by commas. By default, they are detected.
-    #[arg(long = "phone-column", visible_alias = "csv-column", value_name = "COLUMNS")]
-    phone_column: Option<String>,
-    /// Country code of numbers that have none.
-    #[arg(long, value_name = "CODE", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=999))]
-    default_country: u16,
+    /// Also block the rows that the file's own do-not-call columns mark.
+    #[arg(long)]
+    apply_do_not_call: bool,
+    #[command(flatten)]
+    layout_flags: LayoutFlags,
     /// Brand that the calls are for. Opt-outs limited to another brand do not apply.
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     brand: String,
@@ -81,13 +84,15 @@ pub fn run(args: ScrubArgs) -> crate::CommandFuture {
         let Some(path) = &args.file else { return watch::run(&args).await };
         let input = open_input(path)?;
         if args.dry_run {
-            summary::print_preview(&dnc_scrub::preview(&args.settings(path), input)?, args.client_args.output)?;
+            let (_, saved) = args.layout_flags.connect(&args.client_args, true).await?;
+            summary::print_preview(&dnc_scrub::preview(&args.settings(path, saved), input)?, args.client_args.output)?;
             return Ok(ExitCode::SUCCESS);
         }
         let out = args.out.as_deref().context("--out is required")?;
         prepare_out_dir(out, &input, args.overwrite)?;
         let client = super::connect(&args.client_args)?;
-        let receipt = scrub(args.settings(path), input, out, &client, &shutdown::on_signals()?).await?;
+        let saved = saved_layouts(&client, PATIENCE).await?;
+        let receipt = scrub(args.settings(path, saved), input, out, &client, &shutdown::on_signals()?).await?;
         summary::print_receipt(&receipt, out, args.client_args.output)?;
         Ok(ExitCode::from(u8::from(receipt.numbers_unknown > 0)))
     })
@@ -146,16 +151,14 @@ async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &Ca
 }
 
 impl ScrubArgs {
-    fn settings(&self, path: &Path) -> Scrub {
+    fn settings(&self, path: &Path, saved: Vec<dnc_files::Layout>) -> Scrub {
+        let mut read_options = self.layout_flags.options(dnc_files::FileKind::Leads, saved);
+        read_options.layout.applies_flags = self.apply_do_not_call;
         let login = || std::env::var("USER").ok().filter(|name| !name.is_empty());
         Scrub {
             id: dnc_scrub::new_id(),
             file_name: path.file_name().unwrap_or_default().to_string_lossy().into(),
-            read_options: dnc_files::Options {
-                csv_column: self.phone_column.clone(),
-                default_country: self.default_country,
-                ..dnc_files::Options::default()
-            },
+            read_options,
             mode: match (self.annotate, self.blank_blocked) {
                 (true, _) => ScrubMode::Annotate,
                 (false, true) => ScrubMode::BlankBlocked,

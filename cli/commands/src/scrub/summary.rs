@@ -30,7 +30,7 @@ pub fn print_receipt(receipt: &Receipt, out: &Path, format: OutputFormat) -> Res
             ("results", Some(format!("{}: {}", out.display(), Vec::from_iter(files).join(", ")))),
         ];
         output::fields(fields.into_iter().filter_map(|(name, value)| Some((name, value?))))?;
-        print_notes(&receipt.notes);
+        print_notes(&receipt.diagnostics);
     } else {
         output::json(receipt)?;
     }
@@ -50,6 +50,12 @@ pub fn print_preview(preview: &Preview, format: OutputFormat) -> Result<()> {
     for table in &preview.tables {
         let [rows, numbers, invalid] = [table.rows, table.numbers, table.invalid_rows].map(thousands);
         output::line(format_args!("{}: {rows} rows, {numbers} numbers, {invalid} invalid rows", table.name))?;
+        if table.excluded_rows > 0 {
+            output::line(format_args!(
+                "{} rows are marked do-not-call or do not pass --where",
+                thousands(table.excluded_rows)
+            ))?;
+        }
         let row = |(index, name): (usize, &String)| {
             let example = table.sample.iter().filter_map(|row| row.get(index)).find(|cell| !cell.is_empty());
             let role = if table.phone_columns.contains(&index) { "checked" } else { "copied" };
@@ -57,10 +63,10 @@ pub fn print_preview(preview: &Preview, format: OutputFormat) -> Result<()> {
         };
         output::table(&["COLUMN", "USE", "EXAMPLE"], &Vec::from_iter(table.columns.iter().enumerate().map(row)))?;
     }
-    print_notes(&preview.notes);
+    print_notes(&preview.diagnostics);
     output::line("dry run: nothing was checked")
 }
 
-fn print_notes(notes: &[String]) {
-    notes.iter().for_each(|note| output::note(format_args!("note: {note}")));
+fn print_notes(notes: &[dnc_diagnostic::Diagnostic]) {
+    notes.iter().map(crate::advice::render).for_each(|note| output::note(format_args!("note: {note}")));
 }

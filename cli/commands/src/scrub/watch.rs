@@ -98,7 +98,9 @@ async fn process_file(
     client: &Client,
     stop: &CancellationToken,
 ) -> Result<()> {
-    let (settings, input) = (args.settings(path), File::open(path)?);
+    let saved =
+        stop.run_until_cancelled(crate::layout::saved_layouts(client, super::PATIENCE)).await.context("stopped")??;
+    let (settings, input) = (args.settings(path, saved), File::open(path)?);
     let (name, before) = (settings.file_name.clone(), input.metadata()?);
     let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ");
     let directory = out.join(format!("{time}-{}", &name[..name.floor_char_boundary(200)]));
@@ -112,7 +114,7 @@ async fn process_file(
             ) =>
         {
             output::note(format_args!("error: {error:#}; see {}", directory.display()));
-            fs::write(directory.join("error.txt"), format!("{error:#}\n"))?;
+            fs::write(directory.join("error.txt"), crate::advice::error(&error) + "\n")?;
         }
         Err(error) => {
             let _ = fs::remove_dir(&directory);

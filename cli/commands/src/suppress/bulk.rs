@@ -1,19 +1,24 @@
 //! `dnc suppress bulk-add` and `bulk-remove`: add or remove opt-outs for the numbers in a file.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::Result;
-use dnc_client::Client;
-use dnc_files::Purpose;
-use dnc_optouts::file::opt_outs::{NumberRow, ScanReport};
-use dnc_optouts::file::{ColumnMapping, FieldMapper};
-use dnc_proto::v1::{BulkAddSuppressionsRequest, BulkRemoveSuppressionsRequest};
+use anyhow::{Result, bail};
+use dnc_core::ids::RequestId;
+use dnc_files::FileKind;
+use dnc_optouts::file::FieldMapper;
+use dnc_optouts::file::upload::{BatchPlan, Operation, Upload};
+use dnc_proto::v1::{AddSuppressionRequest, BulkRemoveSuppressionsRequest};
+use tonic::Code;
+use uuid::Uuid;
 
+use super::batch_size::BatchSize;
 use super::entry::EntryFlags;
-use super::tally::BulkOperation;
-use super::upload::UploadArgs;
-use super::upload_id;
+use super::{EXIT_PARTIAL, summary, upload_id};
+use crate::args::ClientArgs;
+use crate::layout::LayoutFlags;
+use crate::upload::{Routers, print_notes, print_undo_hint};
+use crate::{RouterRejection, bar, output, rejects, shutdown};
 
 #[derive(clap::Args)]
 pub struct BulkAddArgs {
@@ -21,9 +26,7 @@ pub struct BulkAddArgs {
     /// In a table, the columns requested_at, reason, source, added_by, consumer_name, notes, expires_at, scope and
     /// origin override the flags for their row. Common names such as Opt-Out Date, Name and Agent work too.
     file: PathBuf,
-    /// Store a column of another name as one of those fields, such as requested_at=Date. Repeatable.
-    #[arg(long, value_name = "FIELD=COLUMN")]
-    column: Vec<ColumnMapping>,
+
     /// Reason for the opt-outs.
     #[arg(long)]
     reason: String,
@@ -56,53 +59,110 @@ pub struct BulkRemoveArgs {
     upload: UploadArgs,
 }
 
-// === impl BulkAddArgs ===
+#[derive(clap::Args)]
+struct UploadArgs {
+    /// Skip invalid lines instead of rejecting the whole file.
+    #[arg(long)]
+    partial: bool,
+    /// Write the failed lines to this file, with the reason in the last column, so that you can fix and resend them.
+    #[arg(long, value_name = "FILE")]
+    rejects: Option<PathBuf>,
+    /// Resume an earlier run on the same file, using the request ID that it printed at the start. Nothing is applied
+    /// twice.
+    #[arg(long, value_name = "UUID")]
+    request_id: Option<Uuid>,
+    /// Show what each column means and what the file would change, without changing anything.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    layout_flags: LayoutFlags,
+    #[command(flatten)]
+    client_args: ClientArgs,
+}
 
 impl BulkAddArgs {
     pub async fn run(self) -> Result<ExitCode> {
         let defaults = self.entry_flags.to_request(self.reason, self.added_by);
-        let partial = self.upload.partial;
-        let warned = std::sync::Mutex::new(std::collections::BTreeSet::new());
-        let send = async |client: &Client, fields: Option<&FieldMapper>, lines: &[NumberRow], request_id: String| {
-            let items = fields.iter().flat_map(|fields| lines.iter().map(|line| fields.to_request(line))).collect();
-            let request = BulkAddSuppressionsRequest { items, partial, request_id, import_id: String::new() };
-            let response = client.bulk_add_suppressions(request).await?;
-            let mut warned = warned.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-            crate::advice::notes(&response.diagnostics, &response.notes)
-                .iter()
-                .filter(|note| warned.insert((*note).clone()))
-                .for_each(crate::output::warning);
-            Ok(response.results)
-        };
-        let options = self.upload.options(Purpose::List);
-        let fields = FieldMapper::new(defaults.clone(), self.column.clone(), dnc_clock::now_ms())?;
-        let derive_id = |report: ScanReport| {
-            upload_id::for_file(&self.file, report.max_row_bytes, &defaults, &options, &self.column).map(Some)
-        };
-        self.upload.run(BulkOperation::Add, &self.file, &options, Some(fields), derive_id, send).await
+        let operation = Operation::Add(Box::new(FieldMapper::new(defaults.clone(), dnc_clock::now_ms())));
+        self.upload.run(&self.file, operation, Some(&defaults)).await
     }
 }
 
-// === impl BulkRemoveArgs ===
-
 impl BulkRemoveArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let partial = self.upload.partial;
-        let send = async |client: &Client, _: Option<&FieldMapper>, lines: &[NumberRow], request_id: String| {
-            let request = BulkRemoveSuppressionsRequest {
-                phone_numbers: lines.iter().map(NumberRow::phone_number).collect(),
-                registry: self.registry.clone(),
-                reason: self.reason.clone(),
-                removed_by: self.removed_by.clone(),
-                partial,
-                request_id,
-                scope: self.scope.clone(),
-            };
-            client.bulk_remove_suppressions(request).await.map(|response| response.results)
+        let Self { file, reason, removed_by, registry, scope, upload } = self;
+        let request = BulkRemoveSuppressionsRequest { reason, removed_by, registry, scope, ..Default::default() };
+        upload.run(&file, Operation::Remove(request), None).await
+    }
+}
+
+impl UploadArgs {
+    /// `defaults` are those of an addition, whose request ID is derived from the file. Sending a removal file again is a new
+    /// removal, which must also remove the opt-outs that were added since.
+    async fn run(
+        &self,
+        path: &Path,
+        operation: Operation,
+        defaults: Option<&AddSuppressionRequest>,
+    ) -> Result<ExitCode> {
+        let (is_removal, format, reject_path) = (defaults.is_none(), self.client_args.output, self.rejects.as_deref());
+        reject_path.map_or(Ok(()), |reject_path| rejects::prepare(reject_path, &[path.to_owned()]))?;
+        let kind = if is_removal { FileKind::Removals } else { FileKind::OptOuts };
+        let (file, client) = self.layout_flags.open(path, kind, &self.client_args, self.dry_run).await?;
+        let (options, stop) = (file.read_options.clone(), shutdown::on_signals()?);
+        let routers = Routers::new(client, stop.clone());
+        let mut upload = Upload::new(&routers, stop.clone(), rejects::max_bytes(reject_path));
+        let file = upload.scan_opt_outs(file, operation).await?;
+        let scan = file.scan.clone();
+        print_notes(&scan.notes);
+        if let Some(error) = scan.error.clone().filter(|_| !self.partial) {
+            rejects::write(reject_path, &mut upload.tally.rejects)?;
+            bail!(error);
+        }
+
+        let derive = |defaults| upload_id::for_file(path, scan.max_row_bytes, defaults, &options, &scan.tables);
+        let derived_id = defaults.filter(|_| self.request_id.is_none()).map(derive).transpose()?;
+        let id = self.request_id.or(derived_id).unwrap_or_else(Uuid::now_v7);
+        let resume_hint = match derived_id {
+            Some(_) => "run the same command again".to_owned(),
+            None => format!("run the command again with --request-id {id}"),
         };
-        let options = self.upload.options(Purpose::OptOutRemoval);
-        // Do not derive the request ID from the file. Sending the same file later is a new removal, which must also
-        // remove the opt-outs that were added since.
-        self.upload.run(BulkOperation::Remove, &self.file, &options, None, |_| Ok(None), send).await
+        if !self.dry_run {
+            output::note(format_args!("request id {id}; if interrupted, {resume_hint} (nothing is applied twice)"));
+        }
+        let (size, bar) = (BatchSize::from_upload_id(id), routers.bar.get_or_init(|| bar::numbers(Some(scan.numbers))));
+        let plan = BatchPlan {
+            request_id: RequestId(id.as_u128()),
+            max_rows: size.items(),
+            max_bytes: usize::MAX,
+            includes_invalid: true,
+            // With a derived ID, a batch has many rows or long ones. Concurrent batches could exceed the write deadline.
+            concurrency: if derived_id.is_some() { 1 } else { size.concurrency() },
+            partial: self.partial,
+            is_dry_run: self.dry_run,
+        };
+        let result = upload.apply_opt_outs(file, plan).await;
+        bar.finish_and_clear();
+        rejects::write(reject_path, &mut upload.tally.rejects)?;
+        print_notes(&upload.tally.notes);
+        if self.dry_run {
+            result?;
+            summary::print_dry_run(&scan, &upload.tally, is_removal, format)?;
+        } else {
+            summary::print(&upload.tally, scan.numbers, id, is_removal, format)?;
+            if !is_removal {
+                print_undo_hint(&upload.tally);
+            }
+            result.map_err(|error| match error.downcast_ref() {
+                Some(RouterRejection { code: Code::InvalidArgument, .. }) => {
+                    error.context("the upload was rejected; fix the file, or pass --partial to skip the invalid rows")
+                }
+                _ => error.context(format!("the upload did not finish; {resume_hint}")),
+            })?;
+        }
+        if stop.is_cancelled() {
+            output::note(format_args!("stopped; request id {id}; to resume, {resume_hint}"));
+        }
+        Ok(ExitCode::from(if upload.tally.unacknowledged() == 0 && !stop.is_cancelled() { 0 } else { EXIT_PARTIAL }))
     }
 }

@@ -1,19 +1,16 @@
 //! `dnc suppress`: manages suppressions, the entries of the internal DNC list. The command line calls all of them
 //! opt-outs, whether a consumer or the company requested them.
 //!
-//! `entry` handles a single number, and `bulk` a file of numbers. For a file, `lines` reads it, `batch_size` decides
-//! how it is split, `upload` sends the batches, and `tally` counts the results. `search` and `export_import` have the
+//! `entry` handles a single number, and `bulk` a file of numbers. For a file, `upload_id` derives the request ID,
+//! `batch_size` decides how it is split, and `summary` prints the result. `search` and `export_import` have the
 //! other subcommands.
 
-pub(super) mod batch_size;
+mod batch_size;
 mod bulk;
 mod entry;
 mod export_import;
-pub(super) mod lines;
-mod preview;
 mod search;
-mod tally;
-pub(super) mod upload;
+mod summary;
 mod upload_id;
 
 use clap::{Subcommand, ValueEnum};

@@ -10,8 +10,7 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result};
-use dnc_files::Options;
-use dnc_optouts::file::ColumnMapping;
+use dnc_files::{LayoutChoices, Options, ReadAs};
 use dnc_proto::v1::AddSuppressionRequest;
 use prost::Message;
 use sha2::{Digest, Sha256};
@@ -26,16 +25,27 @@ pub fn for_file(
     max_row_bytes: usize,
     defaults: &AddSuppressionRequest,
     options: &Options,
-    mappings: &[ColumnMapping],
+    tables: &[ReadAs],
 ) -> Result<Uuid> {
     let mut hasher = hash_fields(defaults);
-    mappings.iter().for_each(|mapping| hasher.update(format!("{}={}\n", mapping.field, mapping.column)));
+    options.layout.columns.iter().for_each(|mapping| hasher.update(format!("{}={}\n", mapping.field, mapping.column)));
     // Default read options are not hashed, so that an upload from an earlier release can be resumed.
     if options.csv_column.is_some() || options.default_country != 1 {
         let columns = options.csv_column.as_deref().unwrap_or_default();
         hasher.update(options.default_country.to_be_bytes());
         hasher.update((columns.len() as u64).to_be_bytes());
         hasher.update(columns);
+    }
+    let LayoutChoices { ignored, filters, formats, header_row, .. } = &options.layout;
+    let has_choices =
+        !ignored.is_empty() || !filters.is_empty() || *formats != Default::default() || header_row.is_some();
+    // A saved layout also contributes phone columns when it is not confirmed.
+    let has_saved = |table: &ReadAs| {
+        !table.layout.name.is_empty() || table.warnings.iter().any(|warning| warning.code == "layout_not_confirmed")
+    };
+    if has_choices || options.sheet.is_some() || tables.iter().any(has_saved) {
+        hasher
+            .update(serde_json::to_vec(&(&options.sheet, Vec::from_iter(tables.iter().map(|table| &*table.layout))))?);
     }
     // Include the modification time. A consumer may opt out again, such as after a purchase, in a new file that has the
     // same contents.

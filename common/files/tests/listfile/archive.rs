@@ -96,7 +96,7 @@ fn bad_lines_are_counted_over_all_files() {
 }
 
 #[test]
-fn one_empty_or_unknown_file_refuses_the_archive() {
+fn one_empty_or_unknown_file_rejects_the_archive() {
     let good = ("a.txt", "201,5550100\n");
     assert!(matches!(reading("lists.zip", zip_of(&[good, ("b.txt", "")])), Err(ListFileError::Empty { .. })));
     let unknown = reading("lists.zip", zip_of(&[good, ("readme", "see inside\n")]));
@@ -116,7 +116,7 @@ fn an_archive_within_an_archive_is_read_but_no_deeper_one() {
 }
 
 #[test]
-fn a_cut_off_archive_is_refused_wherever_it_ends() {
+fn a_cut_off_archive_is_rejected_wherever_it_ends() {
     // Stored, so that a reader that looks for any directory could find the one of the inner archive.
     let inner = zip_of(&[("a.txt", "201,5550100\n")]);
     let outer = zip_with(&[("inner", inner.as_slice()), ("b.txt", b"201,5550101\n")], CompressionMethod::Stored);
@@ -130,7 +130,7 @@ fn a_cut_off_archive_is_refused_wherever_it_ends() {
 }
 
 #[test]
-fn bytes_around_an_archive_are_refused() {
+fn bytes_around_an_archive_are_rejected() {
     let archive = zip_of(&[("a.txt", "201,5550100\n")]);
     assert!(is_broken(reading("lists.zip", [archive.as_slice(), b"more"].concat())));
     assert!(is_broken(reading("lists.zip", [b"PK\x03\x04 front".as_slice(), &archive].concat())));
@@ -138,7 +138,7 @@ fn bytes_around_an_archive_are_refused() {
 }
 
 #[test]
-fn two_files_of_one_name_are_refused() {
+fn two_files_of_one_name_are_rejected() {
     let mut archive = zip_of(&[("a.txt", "201,5550100\n"), ("b.txt", "201,5550101\n")]);
     patch(&mut archive, b"b.txt", b"a.txt");
     assert!(is_broken(reading("lists.zip", archive)));
@@ -152,7 +152,7 @@ fn damaged_content_is_found_by_its_checksum() {
 }
 
 #[test]
-fn an_encrypted_file_is_refused() {
+fn an_encrypted_file_is_rejected() {
     let mut archive = zip_of(&[("a.txt", "201,5550100\n")]);
     // The lowest of the general purpose bits, in the file's own header and in the directory.
     let directory = archive.windows(4).position(|bytes| bytes == b"PK\x01\x02").unwrap();
@@ -162,7 +162,7 @@ fn an_encrypted_file_is_refused() {
 }
 
 #[test]
-fn a_zip_bomb_is_refused_before_it_has_unpacked() {
+fn a_zip_bomb_is_rejected_before_it_has_unpacked() {
     // Lines of nothing but a line end are skipped, so only the limits stop this.
     let mut content = b"201,5550100\n".to_vec();
     content.resize(64 << 20, b'\n');
@@ -191,7 +191,7 @@ fn lists_pack_far_below_the_limit() {
 }
 
 #[test]
-fn too_many_files_are_refused() {
+fn too_many_files_are_rejected() {
     let files: Vec<(String, &str)> = (0..11).map(|n| (format!("{n}.txt"), "201,5550100\n")).collect();
     let options = |max_files| Options { max_files, ..Options::default() };
     assert_eq!(reading_with("lists.zip", zip_of(&files), &options(11)).unwrap().1.len(), 11);
@@ -199,7 +199,7 @@ fn too_many_files_are_refused() {
 }
 
 #[test]
-fn names_that_climb_out_of_their_folder_are_only_names() {
+fn names_that_climb_out_of_their_directory_are_only_names() {
     let archive = zip_of(&[("../../etc/2026-11-9_201_a.txt", "201,5550100\n")]);
     let (summary, numbers) = reading("lists.zip", archive).unwrap();
     assert_eq!(numbers, [A]);

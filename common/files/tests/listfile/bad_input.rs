@@ -1,8 +1,8 @@
 //! Everything that can be wrong with a file, in every format: one table, each cell an accepted list or one clear error.
 
 use dnc_files::{
-    ActionColumn, Columns, Entry, Format, Layout, LineError, ListFileError, Mapping, NumberColumns, Options, Position,
-    TimeColumn, TimeFormat,
+    ActionColumn, Columns, Entry, Format, LineError, LineFormat, ListFileError, Mapping, NumberColumns, Options,
+    Position, TimeColumn, TimeFormat,
 };
 
 use super::archive::zip_of;
@@ -20,10 +20,9 @@ enum Outcome {
     CutOff,
     Unknown,
     Broken,
-    Column,
 }
 
-use Outcome::{Accepted, Broken, Column, CutOff, Empty, Line, LineTooLong, Unknown};
+use Outcome::{Accepted, Broken, CutOff, Empty, Line, LineTooLong, Unknown};
 
 /// A format with a line of its own, and how it is read.
 struct Case {
@@ -39,7 +38,7 @@ fn cases() -> Vec<Case> {
     let column = Position::Column;
     let action = |at| ActionColumn { at, add: vec!["A".into()], delete: vec!["D".into()] };
     let pipe = Mapping {
-        layout: Layout::Delimited { delimiter: b'|', quoted: true },
+        layout: LineFormat::Delimited { delimiter: b'|', quoted: true },
         skip_lines: 0,
         columns: Columns {
             number: NumberColumns::Whole(column(2)),
@@ -49,7 +48,7 @@ fn cases() -> Vec<Case> {
         },
     };
     let fixed = Mapping {
-        layout: Layout::FixedWidth,
+        layout: LineFormat::FixedWidth,
         skip_lines: 0,
         columns: Columns {
             number: NumberColumns::Whole(Position::Span { start: 2, length: 10 }),
@@ -85,12 +84,11 @@ fn outcome(content: &[u8], options: &Options) -> Outcome {
         Err(ListFileError::CutOff { .. }) => CutOff,
         Err(ListFileError::UnknownFormat { .. }) => Unknown,
         Err(ListFileError::BrokenArchive { .. }) => Broken,
-        Err(ListFileError::Column { .. }) => Column,
         Err(other) => panic!("{other:?}"),
     }
 }
 
-/// The file with the header and the lines of a case, joined and ended as told.
+/// The file with the header and the lines of a case, joined and ended as specified.
 fn file(case: &Case, end: &str, lines: &[&str]) -> Vec<u8> {
     let header = (!case.header.is_empty()).then_some(case.header);
     header.iter().chain(lines).map(|line| format!("{line}{end}")).collect::<String>().into_bytes()
@@ -141,7 +139,7 @@ fn a_file_without_content_is_empty() {
 }
 
 #[test]
-fn a_line_of_a_megabyte_is_refused_by_its_number() {
+fn a_line_of_a_megabyte_is_rejected_by_its_number() {
     let long = "1".repeat(1 << 20);
     for case in cases() {
         let content = file(&case, "\n", &[case.lines[0], &long, case.lines[1]]);
@@ -243,7 +241,7 @@ fn tags_are_as_robust_as_lines() {
         assert!(matches!(outcome(good.as_bytes(), &options), Line(1, _)), "{format}");
     }
     let options = Options { format: Some(Format::Csv), ..Options::default() };
-    assert_eq!(outcome(good.as_bytes(), &options), Column);
+    assert_eq!(outcome(good.as_bytes(), &options), Unknown);
 }
 
 #[test]

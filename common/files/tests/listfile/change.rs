@@ -28,14 +28,14 @@ fn every_way_to_write_a_change_means_the_same() {
         assert_eq!(changes(content).unwrap(), [(A, EIGHT.into(), Action::Add)], "{content:?}");
     }
     for content in ["2015550100,2026-08-29,D\n", "201,5550100,20260829,d"] {
-        let told = Options { format: Some(Format::Change), ..Options::default() };
-        let changes = changes_with("list.txt", content, &told).unwrap();
+        let declared = Options { format: Some(Format::Change), ..Options::default() };
+        let changes = changes_with("list.txt", content, &declared).unwrap();
         assert_eq!(changes, [(A, "2026-08-29T00:00:00".into(), Action::Delete)], "{content:?}");
     }
 }
 
 #[test]
-fn a_change_list_that_a_spreadsheet_saved_anew_is_read() {
+fn a_change_list_that_a_spreadsheet_saved_again_is_read() {
     let expected = [(A, EIGHT.to_owned(), Action::Add), (A + 1, "2026-08-09T20:30:00".into(), Action::Delete)];
     for lines in [
         "2015550100;29.08.2026 08:00;A\r\n2015550101;09.08.2026 20:30;D",
@@ -57,7 +57,7 @@ fn a_change_list_that_a_spreadsheet_saved_anew_is_read() {
 }
 
 #[test]
-fn changes_that_did_not_load_come_back_and_load_once_they_are_mended() {
+fn changes_that_are_invalid_are_returned_and_load_once_they_are_corrected() {
     let options = Options { max_bad_lines: 9, max_reject_bytes: 1_000, ..Options::default() };
     let content =
         "2015550100,2026-08-29T08:00:00,A\n201,555010,2026-08-29T08:00:00,A\n2015550101,soon,D\nx2015550101\n";
@@ -65,14 +65,14 @@ fn changes_that_did_not_load_come_back_and_load_once_they_are_mended() {
     let expected = "phone_number,changed_at,action,rejected_because\n201555010,2026-08-29T08:00:00,A,too few digits\n\
                     2015550101,soon,D,invalid date or time\nx2015550101,,,wrong number of columns\n";
     assert_eq!((summary.rejects.text.as_str(), summary.rejects.left_out), (expected, 0));
-    let mended = expected.replace("201555010,", "2015550100,").replace("soon", "2026-08-29 08:00");
-    let mended = mended.split_once("x2").unwrap().0;
+    let corrected = expected.replace("201555010,", "2015550100,").replace("soon", "2026-08-29 08:00");
+    let corrected = corrected.split_once("x2").unwrap().0;
     let expected = [(A, EIGHT.into(), Action::Add), (A + 1, EIGHT.into(), Action::Delete)];
-    assert_eq!(changes(mended).unwrap(), expected);
+    assert_eq!(changes(corrected).unwrap(), expected);
 }
 
 #[test]
-fn changes_come_as_they_stand_and_their_times_are_summed_up() {
+fn changes_come_in_file_order_and_their_times_are_summed_up() {
     let content =
         "2015550100,2026-08-29T08:00:00,A\n2015550100,2026-08-27T08:00:00,D\n2015550100,2026-08-28T08:00:00,A\n";
     let (summary, entries) = entries("list.txt", content, &Options::default()).unwrap();
@@ -85,7 +85,7 @@ fn changes_come_as_they_stand_and_their_times_are_summed_up() {
 }
 
 #[test]
-fn an_unknown_action_refuses_the_file_whatever_is_tolerated() {
+fn an_unknown_action_rejects_the_file_whatever_is_tolerated() {
     let good = "2015550100,2026-08-29T08:00:00,A\n";
     for bad in [
         "2015550101,2026-08-29T08:00:00,X\n",
@@ -159,7 +159,7 @@ fn no_error_repeats_the_content() {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(
+    fn written_entries_round_trip(
         rows in vec((0_u64..10_000_000_000, 0_i64..4_000_000_000, any::<bool>(), any::<bool>()), 1..100), crlf: bool,
     ) {
         let end = if crlf { "\r\n" } else { "\n" };
@@ -173,18 +173,18 @@ proptest! {
             expected.push((10_000_000_000 + value, at.to_string(), action));
         }
         // All of them may be deletions.
-        let told = Options { format: Some(Format::Change), ..Options::default() };
-        prop_assert_eq!(changes_with("list.txt", &content, &told).unwrap(), expected);
+        let declared = Options { format: Some(Format::Change), ..Options::default() };
+        prop_assert_eq!(changes_with("list.txt", &content, &declared).unwrap(), expected);
     }
 }
 
 #[test]
-fn deletions_alone_are_a_change_list_only_if_somebody_says_so() {
+fn deletions_alone_are_a_change_list_only_if_declared() {
     let content = "2015550100,2026-12-18,D\n2015550101,2026-12-18,D\n";
     let error = entries("scrubbed.csv", content, &Options::default()).unwrap_err();
     assert!(matches!(error, ListFileError::OnlyDeletions { .. }), "{error}");
-    let told = Options { format: Some(Format::Change), ..Options::default() };
-    assert_eq!(changes_with("scrubbed.csv", content, &told).unwrap().len(), 2);
+    let declared = Options { format: Some(Format::Change), ..Options::default() };
+    assert_eq!(changes_with("scrubbed.csv", content, &declared).unwrap().len(), 2);
     assert_eq!(changes_with("2026-12-18_201_a.txt", content, &Options::default()).unwrap().len(), 2, "by its name");
     assert_eq!(
         changes_with("a.csv", format!("{content}2015550102,2026-12-18,A\n"), &Options::default()).unwrap().len(),

@@ -1,9 +1,8 @@
 //! Gzip, JSON, exports of several files, and what failed downloads leave.
 
-use std::convert::Infallible;
-use std::io::{Cursor, Write};
+use std::io::Write;
 
-use dnc_files::{ListFileError, Options, rows};
+use dnc_files::{ListFileError, Options};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
@@ -59,7 +58,7 @@ fn a_failed_download_is_named_for_what_it_is() {
 
 #[test]
 fn opt_outs_may_be_a_header_alone_but_not_an_empty_file() {
-    let read = |content| rows("list", Cursor::new(content), &Options::default(), &mut |_| Ok::<_, Infallible>(()));
+    let read = |content| super::layouts::all_records(content, &Options::default());
     assert!(read("name,phone\n").is_ok());
     assert!(matches!(read(""), Err(ListFileError::Empty { .. })));
 }

@@ -1,6 +1,6 @@
 //! Columns and rows that are understood by their content as well as by their names.
 
-use dnc_files::{Dates, LineError, ListFileError, Options, Purpose, is_placeholder_date};
+use dnc_files::{FileKind, LineError, ListFileError, Options, TimeParser, is_placeholder_date};
 
 use super::{bad_lines, numbers, reading, reading_with};
 
@@ -39,9 +39,11 @@ fn a_column_that_is_not_read_is_named() {
 
 #[test]
 fn a_removal_guesses_no_column_and_keeps_rows_that_are_marked_do_not_call() {
-    let removal = Options { purpose: Purpose::OptOutRemoval, ..Options::default() };
+    let removal = Options { kind: FileKind::Removals, ..Options::default() };
     let read = |content| reading_with("list.csv", content, &removal);
-    assert!(matches!(read("phone,other\n2015550100,2015550101\n"), Err(ListFileError::Column { .. })));
+    assert!(
+        matches!(read("phone,other\n2015550100,2015550101\n"), Err(ListFileError::Layout(error)) if error.code == "phone_column_unclear")
+    );
     assert_eq!(bad_lines(read("phone,dnc\n2015550100,no\n2015550101,yes\n")), [(3, LineError::MarkedDoNotCall)]);
     for content in [
         "phone,status\n2015550100,active\n2015550101,do not call\n",
@@ -55,7 +57,7 @@ fn a_removal_guesses_no_column_and_keeps_rows_that_are_marked_do_not_call() {
 
 #[test]
 fn a_removal_keeps_rows_that_another_column_does_not_approve() {
-    let removal = Options { purpose: Purpose::OptOutRemoval, ..Options::default() };
+    let removal = Options { kind: FileKind::Removals, ..Options::default() };
     let read = |name, first, second| {
         reading_with("list.csv", format!("phone,{name}\n2015550100,{first}\n2015550101,{second}\n"), &removal)
     };
@@ -75,10 +77,7 @@ fn a_removal_keeps_rows_that_another_column_does_not_approve() {
         assert_eq!(bad_lines(read(name, yes, no)), [(3, LineError::NotApproved)], "{name}");
     }
     assert_eq!(bad_lines(read("Approved", "", "")), [(2, LineError::NotApproved), (3, LineError::NotApproved)]);
-    assert_eq!(bad_lines(read("VIP", "yes", "no")), [(2, LineError::NotApproved), (3, LineError::NotApproved)]);
-    for (name, first, second) in
-        [("VIP", "no", "no"), ("Email Opt Out", "yes", "no"), ("City", "Newark", ""), ("Status", "new", "sold")]
-    {
+    for (name, first, second) in [("Email Opt Out", "yes", "no"), ("City", "Newark", ""), ("Status", "new", "sold")] {
         assert_eq!(read(name, first, second).unwrap().1, [A, B], "{name}");
     }
 }
@@ -91,12 +90,7 @@ fn a_flag_applies_to_its_own_phone_column() {
 }
 
 #[test]
-fn contradictions_and_mixed_statuses_are_named() {
-    assert!(
-        error("phone,opted_in,opt_out_date\n2015550100,true,2026-01-01\n").contains("\"opt_out_date\" contradicts")
-    );
-    assert!(error("phone,dnc,Litigator\n2015550100,no,yes\n").contains("\"Litigator\" contradicts"));
-    assert!(error("phone,opt_in,Last Reply\n2015550100,yes,STOP\n").contains("\"Last Reply\" contradicts"));
+fn mixed_statuses_are_named() {
     assert_eq!(numbers("list.csv", "phone,Body\n2015550100,STOP\n2015550101,leave me alone\n"), [A, B]);
     for other in ["subscribed", "SALE"] {
         assert!(error(&format!("phone,Status\n2015550100,DNC\n2015550101,{other}\n")).contains("column \"Status\""));
@@ -137,7 +131,7 @@ fn national_numbers_may_have_their_trunk_prefix() {
 
 #[test]
 fn a_timestamp_has_its_earlier_day_and_a_placeholder_has_none() {
-    let dates = Dates::of([].into_iter());
+    let dates = TimeParser::default();
     for text in ["2026-05-01T23:00:00-05:00", "2026-05-02T01:00:00+02:00", "2026-05-01 10:00:00 UTC"] {
         assert_eq!(dates.day(text).unwrap().to_string(), "2026-05-01");
     }

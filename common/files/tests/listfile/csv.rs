@@ -66,11 +66,13 @@ fn the_numbers_of_all_phone_columns_are_taken_unless_one_is_named() {
     assert_eq!(reading_with("list.csv", content, &named("backup phone number")).unwrap().1, [B]);
     assert_eq!(reading_with("list.csv", content, &named("phone,backup phone number")).unwrap().1, [A, B, A]);
     let explicit = Options { format: Some(Format::Csv), ..named("fax") };
-    assert!(matches!(reading_with("list.csv", content, &explicit), Err(ListFileError::Column { .. })));
+    assert!(
+        matches!(reading_with("list.csv", content, &explicit), Err(ListFileError::Layout(error)) if error.code == "phone_column_not_found")
+    );
 }
 
 #[test]
-fn columns_of_callers_and_called_are_refused_until_one_is_named() {
+fn columns_of_callers_and_called_are_rejected_until_one_is_named() {
     let content = "from_phone,to_phone\n2015550199,2015550100\n";
     let error = reading("list.csv", content).unwrap_err();
     assert!(error.to_string().contains("(candidates: from_phone, to_phone)"), "{error}");
@@ -142,14 +144,14 @@ fn an_address_book_gives_the_numbers_of_its_people_and_not_those_of_its_notes() 
 }
 
 #[test]
-fn a_stray_quote_does_not_swallow_the_lines_behind_it() {
+fn a_stray_quote_does_not_swallow_the_lines_after_it() {
     let content = "phone,name\n2015550100,\"a\n2015550101,b\n2015550102,\"c\n";
     assert_eq!(bad_lines(reading("list.csv", content)), [(2, LineError::OpenQuote), (4, LineError::OpenQuote)]);
 }
 
 #[test]
 fn bad_rows_are_named_with_their_line() {
-    let content = "name,phone\na\nb,\n\nc,2.01555E+09\nd,201555010\ne,2015550100\nf,1201555010";
+    let content = "name,phone\na 2015550101\nb,\n\nc,2.01555E+09\nd,201555010\ne,2015550100\nf,1201555010";
     let expected = [(2, LineError::Columns), (5, LineError::Shortened), (6, LineError::TooFewDigits)];
     assert_eq!(bad_lines(reading("list.csv", content)), expected);
     let content = "name,phone\na,12015550100\nb,1201555010";
@@ -163,7 +165,7 @@ fn a_table_without_rows_is_empty() {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(rows in vec((0_u64..10_000_000_000, "[a-z,\" ;é]{0,12}"), 1..100)) {
+    fn written_entries_round_trip(rows in vec((0_u64..10_000_000_000, "[a-z,\" ;é]{0,12}"), 1..100)) {
         let mut content = String::from("name,phone,note\n");
         for (value, text) in &rows {
             let quoted = text.replace('"', "\"\"");

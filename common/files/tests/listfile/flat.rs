@@ -34,7 +34,7 @@ fn a_title_above_plain_numbers_is_no_number_and_words_between_them_are_bad_lines
     assert_eq!((numbers, summary.files[0].read_as.blank), (vec![12_015_550_100], 1));
     assert_eq!(bad_lines(reading("list.txt", "2015550100\nunknown\n")), [(2, LineError::NotDigits)]);
     let parties = "Called Number,Caller ID\n2015550100,8005550100\n";
-    assert!(matches!(reading("list.txt", parties), Err(ListFileError::Column { .. })), "whose numbers?");
+    assert!(matches!(reading("list.txt", parties), Err(ListFileError::Layout(_))), "whose numbers?");
     let wide = "\u{ff12}\u{ff10}\u{ff11}5550100\n2015550101\n";
     assert_eq!(super::numbers("list.txt", wide), [12_015_550_100, 12_015_550_101]);
 }
@@ -176,7 +176,7 @@ fn a_full_list_holds_no_changes() {
 }
 
 #[test]
-fn what_is_no_list_is_unknown() {
+fn other_text_is_unknown() {
     for content in
         [b"hello\n".as_slice(), b"<html><body>503</body></html>", b"\xff\xfe2\x000\x001\x00", b"2026-11-10 08:00\n"]
     {
@@ -221,7 +221,7 @@ fn flat_line(value: u64) -> String {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(
+    fn written_entries_round_trip(
         values in btree_set(0_u64..10_000_000_000, 1..300),
         crlf: bool, mark: bool, last_end: bool, flat: bool,
     ) {

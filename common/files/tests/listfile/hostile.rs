@@ -92,7 +92,7 @@ fn a_failing_sink_fails_the_reading() {
 }
 
 #[test]
-fn limits_of_zero_refuse_rather_than_panic() {
+fn limits_of_zero_reject_rather_than_panic() {
     let options =
         Options { max_bytes: 0, max_line_bytes: 0, max_ratio: 0, max_files: 0, max_reported: 0, ..Options::default() };
     assert!(reading_with("list.txt", "201,5550100\n", &options).is_err());

@@ -1,6 +1,6 @@
 //! Numbers of all countries, in every format.
 
-use dnc_files::{Columns, Layout, LineError, ListFileError, Mapping, NumberColumns, Options, Position};
+use dnc_files::{Columns, LineError, LineFormat, ListFileError, Mapping, NumberColumns, Options, Position};
 
 use super::{bad_lines, changes_with, entries, numbers, reading_with};
 
@@ -13,7 +13,7 @@ fn of_country(default_country: u16, national_digits: Option<u8>) -> Options {
 
 fn one_column(country: Option<u16>) -> Mapping {
     Mapping {
-        layout: Layout::Delimited { delimiter: b';', quoted: false },
+        layout: LineFormat::Delimited { delimiter: b';', quoted: false },
         skip_lines: 0,
         columns: Columns {
             number: NumberColumns::Whole(Position::Column(1)),
@@ -57,7 +57,7 @@ fn national_digits_are_read_in_every_format_where_the_country_is_given() {
 }
 
 #[test]
-fn the_length_of_national_numbers_is_given_or_known_or_refused() {
+fn the_length_of_national_numbers_is_given_or_known_or_rejected() {
     let content = "155501001\n";
     assert_eq!(bad_lines(reading_with("list", content, &of_country(353, None))), [(1, LineError::CountryMissing)]);
     assert_eq!(reading_with("list", content, &of_country(353, Some(9))).unwrap().1, [353_155_501_001]);

@@ -14,12 +14,12 @@ const B: u64 = 12_015_550_101;
 type Phones = Vec<(usize, Result<u64, LineError>)>;
 
 #[derive(Debug, Default)]
-struct Leads {
+pub struct Leads {
     tables: Vec<LeadTable>,
     lines: Vec<u64>,
     texts: Vec<String>,
-    bad: Vec<Option<LineError>>,
-    phones: Vec<Phones>,
+    pub bad: Vec<Option<LineError>>,
+    pub phones: Vec<Phones>,
     notes: Vec<String>,
 }
 
@@ -39,9 +39,12 @@ impl LeadSink for Leads {
 }
 
 fn read_with(content: impl AsRef<[u8]>, columns: Option<&str>) -> Result<Leads, ListFileError> {
-    let options = Options { csv_column: columns.map(Into::into), ..Options::default() };
+    read_leads(content, &Options { csv_column: columns.map(Into::into), ..Options::default() })
+}
+
+pub fn read_leads(content: impl AsRef<[u8]>, options: &Options) -> Result<Leads, ListFileError> {
     let mut sink = Leads::default();
-    sink.notes = leads("leads", Cursor::new(content.as_ref()), &options, &mut sink, &mut |_| {})?;
+    sink.notes = leads("leads", Cursor::new(content.as_ref()), options, &mut sink, &mut |_| {})?;
     Ok(sink)
 }
 
@@ -57,7 +60,7 @@ fn every_row_comes_with_its_bytes_and_the_numbers_of_each_column() {
     assert_eq!((table.has_bom, table.declares_delimiter, table.line_end), (true, true, "\r\n"));
     assert_eq!((table.delimiter, table.header.as_deref()), (Some(b';'), Some(&b"Name;Phone;SMS;DNC"[..])));
     assert_eq!(table.phone_columns, [1, 2]);
-    assert!(table.notes.iter().any(|note| note.ends_with("not applied: DNC")), "{:?}", table.notes);
+    assert!(table.notes.iter().any(|note| note.message.ends_with("not applied: DNC")), "{:?}", table.notes);
     assert_eq!((leads.texts, leads.lines), (rows.map(String::from).to_vec(), vec![4, 7, 8, 9, 10]));
     assert_eq!(leads.phones[..4], [vec![(1, Ok(A)), (2, Ok(B))], vec![], vec![(1, Err(LineError::NotDigits))], vec![]]);
     assert_eq!(leads.bad, [None, None, None, None, Some(LineError::Columns)]);
@@ -70,7 +73,9 @@ fn columns_are_selected_by_name_or_position() {
         assert_eq!(leads.phones, [[(0, Ok(A)), (2, Ok(B))]], "{columns}");
         assert_eq!(leads.tables[0].names, ["a", "phone", "c"]);
     }
-    assert!(matches!(read_with("phone\n2015550100\n", Some("mobile")), Err(ListFileError::NoSuchColumn { .. })));
+    assert!(
+        matches!(read_with("phone\n2015550100\n", Some("mobile")), Err(ListFileError::Layout(error)) if error.code == "phone_column_not_found")
+    );
 }
 
 #[test]
@@ -107,7 +112,7 @@ fn an_area_code_belongs_to_its_own_phone_column() {
 fn columns_count_by_what_they_hold_whatever_their_names_suggest() {
     let leads = read("Phone,Last Phone Call,Phone Attempts,Order Contact\n2015550100,2026-11-01,3,201-555-0101\n");
     assert_eq!(leads.phones, [[(0, Ok(A)), (3, Ok(B))]]);
-    for remark in ["201-555-0101 (wife)", "cell: 201-555-0101", "(201) 555-0101 after 5pm"] {
+    for remark in ["201-555-0101 (wife)", "spouse: 201-555-0101", "(201) 555-0101 after 5pm"] {
         let leads = read(format!("Phone,Alt Contact\n2015550100,{remark}\n"));
         assert_eq!(leads.phones, [[(0, Ok(A)), (1, Err(LineError::NotDigits))]], "{remark}");
     }
@@ -172,6 +177,6 @@ proptest! {
 #[test]
 fn columns_that_mark_people_not_to_call_are_named() {
     let found = read("Phone,Litigator,Status,Stage\n2015550100,yes,NEW,a\n2015550101,no,DNC,b\n");
-    let notes = found.tables[0].notes.join("; ");
+    let notes = dnc_diagnostic::messages(&found.tables[0].notes).join("; ");
     assert!(notes.ends_with("were not applied: Litigator, Status"), "{notes}");
 }

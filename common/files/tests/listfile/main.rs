@@ -11,6 +11,7 @@ mod csv;
 mod flat;
 mod hostile;
 mod international;
+mod layouts;
 mod leads;
 mod mapped;
 mod mapping;

@@ -1,8 +1,8 @@
 //! Lists whose layout a mapping explains.
 
 use dnc_files::{
-    Action, ActionColumn, Columns, Entry, Format, Layout, LineError, ListFileError, Mapping, NumberColumns, Options,
-    Position, TimeColumn, TimeFormat,
+    Action, ActionColumn, Columns, Entry, Format, LineError, LineFormat, ListFileError, Mapping, NumberColumns,
+    Options, Position, TimeColumn, TimeFormat,
 };
 use jiff::civil::date;
 use proptest::collection::vec;
@@ -17,12 +17,12 @@ fn span(start: u16, length: u16) -> Position {
     Position::Span { start, length }
 }
 
-fn full(layout: Layout, number: NumberColumns) -> Mapping {
+fn full(layout: LineFormat, number: NumberColumns) -> Mapping {
     Mapping { layout, skip_lines: 0, columns: Columns { number, country: None, time: None, action: None } }
 }
 
 fn pipe(number: u16) -> Mapping {
-    full(Layout::Delimited { delimiter: b'|', quoted: false }, NumberColumns::Whole(Position::Column(number)))
+    full(LineFormat::Delimited { delimiter: b'|', quoted: false }, NumberColumns::Whole(Position::Column(number)))
 }
 
 /// `action|number|time`.
@@ -40,14 +40,14 @@ fn by(mapping: Mapping) -> Options {
 
 #[test]
 fn fixed_widths_are_counted_in_bytes() {
-    let whole = full(Layout::FixedWidth, NumberColumns::Whole(span(4, 12)));
+    let whole = full(LineFormat::FixedWidth, NumberColumns::Whole(span(4, 12)));
     let content = "001201-555-0100NJ\n002  2015550101NJ\r\n\n003(201)555010\n00\n004201555\u{e9}0100  NJ\n";
     let expected = [(4, LineError::Columns), (5, LineError::Columns), (6, LineError::NotAscii)];
     assert_eq!(bad_lines(reading_with("list.txt", content, &by(whole.clone()))), expected);
     // Behind the mapped columns there may be anything.
     let content = "001201-555-0100J\u{f6}rg\n002  2015550101";
     assert_eq!(reading_with("list.txt", content, &by(whole)).unwrap().1, [A, B]);
-    let parts = full(Layout::FixedWidth, NumberColumns::Parts { area_code: span(11, 3), local: span(1, 7) });
+    let parts = full(LineFormat::FixedWidth, NumberColumns::Parts { area_code: span(11, 3), local: span(1, 7) });
     assert_eq!(reading_with("list.txt", "5550100---201\n5550101   201\n", &by(parts)).unwrap().1, [A, B]);
 }
 
@@ -63,7 +63,7 @@ fn all_lines_have_as_many_columns_as_the_first() {
 #[test]
 fn quotes_mean_something_only_where_the_mapping_says_so() {
     let content = "\"a|b\"|\"2015550100\"\n\"2015550101\"|2015550101\n";
-    let quoted = full(Layout::Delimited { delimiter: b'|', quoted: true }, pipe(2).columns.number);
+    let quoted = full(LineFormat::Delimited { delimiter: b'|', quoted: true }, pipe(2).columns.number);
     assert_eq!(reading_with("list.txt", content, &by(quoted.clone())).unwrap().1, [A, B]);
     let expected = [(1, LineError::NotDigits), (2, LineError::Columns)];
     assert_eq!(bad_lines(reading_with("list.txt", content, &by(pipe(2)))), expected);
@@ -100,7 +100,7 @@ fn changes_are_read_with_their_words_and_times() {
 }
 
 #[test]
-fn an_unknown_action_refuses_the_file_whatever_is_tolerated() {
+fn an_unknown_action_rejects_the_file_whatever_is_tolerated() {
     let options = Options { max_bad_lines: 1_000, ..by(changes(TimeFormat::Iso)) };
     for bad in ["X|2015550100|2026-11-09", "|2015550100|2026-11-09", "adds|2015550100|2026-11-09", "x|y|z|0"] {
         let content = format!("A|2015550100|2026-11-09\n{bad}\n");
@@ -127,7 +127,7 @@ fn changes_without_times_have_the_date_of_their_list() {
 }
 
 #[test]
-fn a_list_that_a_spreadsheet_saved_anew_is_read_by_its_mapping() {
+fn a_list_that_a_spreadsheet_saved_again_is_read_by_its_mapping() {
     let mapping = Mapping { skip_lines: 1, ..changes(TimeFormat::Pattern("%m/%d/%Y".into())) };
     let expected = [(A, "2026-11-29T00:00:00".into(), Action::Add), (B, "2026-11-10T00:00:00".into(), Action::Delete)];
     for content in [
@@ -144,7 +144,7 @@ fn a_list_that_a_spreadsheet_saved_anew_is_read_by_its_mapping() {
 }
 
 #[test]
-fn lines_that_did_not_load_come_back_and_the_mapping_reads_them_once_they_are_mended() {
+fn lines_that_are_invalid_are_returned_and_the_mapping_reads_them_once_they_are_corrected() {
     let rejects = |content: &str, mapping: &Mapping| {
         let options = Options { max_bad_lines: 9, max_reject_bytes: 1_000, ..by(mapping.clone()) };
         let rejects = reading_with("list.txt", content, &options).unwrap().0.rejects;
@@ -155,11 +155,11 @@ fn lines_that_did_not_load_come_back_and_the_mapping_reads_them_once_they_are_me
     let given = rejects("who|phone\nAda|2015550100\nBo, B.|201555010\nCy\n", &piped);
     let expected = "who,phone,rejected_because\n\"Bo, B.\",201555010,too few digits\n,Cy,wrong number of columns\n";
     assert_eq!(given, expected);
-    let mended = given.replace("201555010,", "2015550101,");
-    let again = rejects(&mended, &piped);
+    let corrected = given.replace("201555010,", "2015550101,");
+    let again = rejects(&corrected, &piped);
     assert_eq!(again, "who,phone,rejected_because\n,Cy,not a number\n", "one reason is enough");
     assert_eq!(reading_with("a.csv", again.replace("Cy", "2015550100"), &by(piped)).unwrap().1, [A]);
-    let fixed = full(Layout::FixedWidth, NumberColumns::Whole(span(2, 10)));
+    let fixed = full(LineFormat::FixedWidth, NumberColumns::Whole(span(2, 10)));
     let given = rejects("x2015550100\ny20155501\n", &fixed);
     assert_eq!(given, "y20155501   wrong number of columns\n");
     assert_eq!(reading_with("a.txt", given.replace("01   ", "0101 "), &by(fixed)).unwrap().1, [B]);
@@ -195,7 +195,7 @@ fn a_mapping_reads_by_itself_or_not_at_all() {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(
+    fn written_entries_round_trip(
         rows in vec((0_u64..10_000_000_000, "[a-z,\"\\| ;é]{0,12}"), 1..100), number in 1_u16..4, tab: bool, crlf: bool,
     ) {
         let delimiter = if tab { '\t' } else { ',' };
@@ -208,7 +208,7 @@ proptest! {
             content.push_str(&columns.join(&delimiter.to_string()));
             content.push_str(if crlf { "\r\n" } else { "\n" });
         }
-        let layout = Layout::Delimited { delimiter: delimiter as u8, quoted: true };
+        let layout = LineFormat::Delimited { delimiter: delimiter as u8, quoted: true };
         let options = by(full(layout, NumberColumns::Whole(Position::Column(number))));
         let expected: Vec<u64> = rows.iter().map(|(value, _)| 10_000_000_000 + value).collect();
         prop_assert_eq!(reading_with("list.txt", content, &options).unwrap().1, expected);

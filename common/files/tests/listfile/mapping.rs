@@ -2,7 +2,7 @@
 
 use dnc_core::codec;
 use dnc_files::{
-    ActionColumn, BadMapping, Columns, Layout, ListFileError, ListKind, Mapping, NumberColumns, Options, Position,
+    ActionColumn, BadMapping, Columns, LineFormat, ListFileError, ListKind, Mapping, NumberColumns, Options, Position,
     TimeColumn, TimeFormat,
 };
 use proptest::prelude::*;
@@ -12,7 +12,7 @@ use super::reading_with;
 const COLUMN: Position = Position::Column(1);
 
 fn delimited(columns: Columns) -> Mapping {
-    Mapping { layout: Layout::Delimited { delimiter: b'|', quoted: true }, skip_lines: 0, columns }
+    Mapping { layout: LineFormat::Delimited { delimiter: b'|', quoted: true }, skip_lines: 0, columns }
 }
 
 fn number_in(position: Position) -> Columns {
@@ -24,7 +24,7 @@ fn span(start: u16, length: u16) -> Position {
 }
 
 fn fixed(columns: Columns) -> Mapping {
-    Mapping { layout: Layout::FixedWidth, ..delimited(columns) }
+    Mapping { layout: LineFormat::FixedWidth, ..delimited(columns) }
 }
 
 fn with_pattern(pattern: &str) -> Mapping {
@@ -40,8 +40,10 @@ fn with_words(add: &[&str], delete: &[&str]) -> Mapping {
 
 #[test]
 fn only_delimiters_that_are_no_part_of_a_column_are_taken() {
-    let with =
-        |delimiter| Mapping { layout: Layout::Delimited { delimiter, quoted: false }, ..delimited(number_in(COLUMN)) };
+    let with = |delimiter| Mapping {
+        layout: LineFormat::Delimited { delimiter, quoted: false },
+        ..delimited(number_in(COLUMN))
+    };
     for delimiter in b",;|\t ^~-\x1f" {
         assert_eq!(with(*delimiter).check(), Ok(()), "{delimiter}");
     }
@@ -56,8 +58,8 @@ fn places_are_of_their_layout_and_do_not_overlap() {
         (delimited(number_in(Position::Column(1_024))), Ok(())),
         (delimited(number_in(Position::Column(1_025))), Err(BadMapping::Position)),
         (delimited(number_in(Position::Column(0))), Err(BadMapping::Position)),
-        (delimited(number_in(span(1, 10))), Err(BadMapping::Layout)),
-        (fixed(number_in(Position::Column(1))), Err(BadMapping::Layout)),
+        (delimited(number_in(span(1, 10))), Err(BadMapping::LineFormat)),
+        (fixed(number_in(Position::Column(1))), Err(BadMapping::LineFormat)),
         (fixed(number_in(span(1, 10))), Ok(())),
         (fixed(number_in(span(u16::MAX, u16::MAX))), Ok(())),
         (fixed(number_in(span(0, 10))), Err(BadMapping::Position)),
@@ -73,7 +75,7 @@ fn places_are_of_their_layout_and_do_not_overlap() {
 #[test]
 fn words_must_tell_additions_from_deletions() {
     assert_eq!(with_words(&["A", "ADD"], &["D"]).check(), Ok(()));
-    // A feed of additions alone: any other word refuses its file.
+    // A feed of additions alone: any other word rejects its file.
     assert_eq!(with_words(&["A"], &[]).check(), Ok(()));
     let many: Vec<String> = (0..33).map(|n| n.to_string()).collect();
     let many: Vec<&str> = many.iter().map(String::as_str).collect();
@@ -106,7 +108,7 @@ fn an_action_makes_a_change_list() {
 }
 
 #[test]
-fn a_bad_mapping_is_refused_before_anything_is_read() {
+fn a_bad_mapping_is_rejected_before_anything_is_read() {
     let options = Options { mapping: Some(with_pattern("%Y")), ..Options::default() };
     assert!(matches!(reading_with("list.txt", "x", &options), Err(ListFileError::Mapping(BadMapping::TimePattern(_)))));
 }
@@ -124,7 +126,7 @@ fn a_mapping_in_json_reads_as_it_is_documented() {
     }"#;
     let mapping: Mapping = serde_json::from_str(text).unwrap();
     assert_eq!(mapping.check(), Ok(()));
-    assert_eq!(mapping.layout, Layout::Delimited { delimiter: b'|', quoted: false });
+    assert_eq!(mapping.layout, LineFormat::Delimited { delimiter: b'|', quoted: false });
     for (from, to) in [
         ("\"skip_lines\"", "\"skip\""),
         ("\"|\"", "\"||\""),
@@ -154,7 +156,7 @@ prop_compose! {
     ) -> Mapping {
         let format = |iso| if iso { TimeFormat::Iso } else { TimeFormat::Pattern(words.concat()) };
         Mapping {
-            layout: delimiter.map_or(Layout::FixedWidth, |(delimiter, quoted)| Layout::Delimited { delimiter, quoted }),
+            layout: delimiter.map_or(LineFormat::FixedWidth, |(delimiter, quoted)| LineFormat::Delimited { delimiter, quoted }),
             skip_lines,
             columns: Columns {
                 number: match parts {

@@ -3,7 +3,7 @@
 use std::io::{self, Cursor, Read, Seek, SeekFrom};
 
 use dnc_files::{
-    Columns, Entry, Format, Layout, LineError, ListFileError, ListKind, Mapping, NumberColumns, Options, Position,
+    Columns, Entry, Format, LineError, LineFormat, ListFileError, ListKind, Mapping, NumberColumns, Options, Position,
     Preview, preview,
 };
 use jiff::civil::date;
@@ -23,7 +23,7 @@ fn numbers(entries: &[Entry]) -> Vec<u64> {
 }
 
 #[test]
-fn the_beginning_of_a_list_is_shown_with_what_it_declares() {
+fn the_start_of_a_list_is_shown_with_what_it_declares() {
     let preview = shown("2026-11-9_201_a.txt", "201,5550100\n201,5550101\n201,5550102\n", 2).unwrap();
     let file = &preview.files[0];
     assert_eq!((file.name.as_str(), file.format, file.kind), ("2026-11-9_201_a.txt", Format::FtcFlat, ListKind::Full));
@@ -43,14 +43,14 @@ fn changes_are_shown_with_their_times() {
 }
 
 #[test]
-fn the_header_is_shown_as_it_stands() {
+fn the_header_is_shown_unchanged() {
     let table = shown("list.csv", "\u{feff}name,Phone Number\nAda,2015550100\n", 9).unwrap();
     assert_eq!(table.files[0].header.as_deref(), Some("name,Phone Number"));
     let long = format!("phone,{}\u{1b}\n2015550100,x\n", "x".repeat(5_000));
     let header = shown("list.csv", long, 9).unwrap().files[0].header.clone().unwrap();
     assert_eq!(header.len(), 1_000);
     let mapping = Mapping {
-        layout: Layout::Delimited { delimiter: b'|', quoted: false },
+        layout: LineFormat::Delimited { delimiter: b'|', quoted: false },
         skip_lines: 2,
         columns: Columns { number: NumberColumns::Whole(Position::Column(1)), country: None, time: None, action: None },
     };
@@ -62,7 +62,7 @@ fn the_header_is_shown_as_it_stands() {
 }
 
 #[test]
-fn bad_lines_are_shown_rather_than_refused() {
+fn bad_lines_are_shown_rather_than_rejected() {
     let preview = shown("list.txt", "201,5550100\nx\n201,5550101\n201,55501\n", 9).unwrap();
     assert_eq!(numbers(&preview.files[0].entries), [A, B]);
     let bad: Vec<_> = preview.bad_lines.iter().map(|bad| (bad.line, bad.why)).collect();
@@ -77,7 +77,9 @@ fn what_no_reading_would_accept_is_an_error() {
     assert!(matches!(shown("list.txt", "", 9), Err(ListFileError::Empty { .. })));
     assert!(matches!(shown("list.txt", "2015550100,2026-11-10,X\n", 9), Err(ListFileError::FatalLine(_))));
     let unclear = "from_phone,to_phone\n1,2\n";
-    assert!(matches!(shown("list.csv", unclear, 9), Err(ListFileError::Column { found, .. }) if found.len() == 2));
+    assert!(
+        matches!(shown("list.csv", unclear, 9), Err(ListFileError::Layout(error)) if error.code == "phone_column_unclear")
+    );
     assert!(matches!(shown("list.zip", "PK\x03\x04", 9), Err(ListFileError::BrokenArchive { .. })));
     let options = Options { allow_empty: true, ..Options::default() };
     assert!(preview("list.txt", Cursor::new(""), &options, 9).is_ok());
@@ -134,7 +136,7 @@ impl Seek for Endless {
 }
 
 #[test]
-fn only_the_beginning_of_a_long_file_is_read() {
+fn only_the_start_of_a_long_file_is_read() {
     for (line, expected) in [("201,5550100\n", 1_000), ("201,555010x\n", 0), ("<list><ac val='201'>\n", 0)] {
         let endless = Endless { line: line.as_bytes(), at: 0, read: 0 };
         let options = Options { format: line.starts_with("201").then_some(Format::FtcFlat), ..Options::default() };

@@ -1,6 +1,6 @@
 //! Excel workbooks.
 
-use dnc_files::{Format, LineError, ListFileError, Options, table};
+use dnc_files::{FileKind, Format, LineError, ListFileError, Options};
 
 use super::archive::zip_of;
 use super::{bad_lines, reading, reading_with};
@@ -50,7 +50,7 @@ pub fn text(place: &str, text: &str) -> String {
 }
 
 #[test]
-fn numbers_are_read_as_numbers_and_as_text_and_notes_beside_them_are_passed_over() {
+fn numbers_are_read_as_numbers_and_as_text_and_notes_beside_them_are_skipped() {
     let rows = [
         format!("<row r=\"1\">{}</row>", text("A1", "Opt-outs of December")),
         format!("<row r=\"3\">{}{}</row>", text("A3", "Name"), text("B3", "Phone")),
@@ -106,7 +106,7 @@ fn binary_workbooks_are_read_too() {
 }
 
 #[test]
-fn a_sheet_that_may_hold_numbers_is_not_passed_over() {
+fn a_sheet_that_may_hold_numbers_is_not_skipped() {
     let list =
         format!("<row r=\"1\">{}</row><row r=\"2\"><c r=\"A2\"><v>2015550100</v></c></row>", text("A1", "Phone"));
     let other = format!("<row r=\"1\">{}<c r=\"B1\"><v>2015550101</v></c></row>", text("A1", "Bo"))
@@ -123,7 +123,7 @@ fn hidden_sheets_are_read_except_for_removals() {
     let sheet = |number| format!("<row r=\"1\">{}</row><row r=\"2\">{}</row>", text("A1", "Phone"), text("A2", number));
     let book = workbook(&[("New", &sheet("2015550100")), ("Old\" state=\"hidden", &sheet("2015550101"))]);
     assert_eq!(reading("book.xlsx", &book).unwrap().1, [A, B]);
-    let removal = Options { purpose: dnc_files::Purpose::ListRemoval, ..Options::default() };
+    let removal = Options { kind: FileKind::ListRemoval, ..Options::default() };
     let (summary, numbers) = reading_with("book.xlsx", &book, &removal).unwrap();
     assert_eq!((numbers, &summary.files[0].read_as.notes[..]), (vec![A], &["skipped: book.xlsx/Old".to_owned()][..]));
     assert_eq!(reading("books.zip", zip_of(&[("book.xlsx", book)])).unwrap().1, [A, B]);
@@ -146,14 +146,12 @@ fn a_merged_cell_counts_for_each_of_its_rows() {
         format!("<row r=\"3\">{}<c r=\"B3\"/></row><row r=\"4\">{}</row>", text("A3", "b"), text("A4", "c")),
         "</sheetData><mergeCells><mergeCell ref=\"B2:B3\"/></mergeCells><sheetData>".to_owned(),
     ];
-    let mut lines = Vec::new();
-    let book = std::io::Cursor::new(workbook(&[("One", &rows.concat())]));
-    table("book", book, &Options::default(), &mut |_, cells| lines.push(cells.unwrap().join(" "))).unwrap();
-    assert_eq!(lines, ["phone ends", "a soon", "b soon", "c "]);
+    let records = super::layouts::all_records(workbook(&[("One", &rows.concat())]), &Options::default()).unwrap();
+    assert_eq!(Vec::from_iter(records.iter().map(|record| record.cells.join(" "))), ["a soon", "b soon", "c "]);
 }
 
 #[test]
-fn other_spreadsheets_are_refused_with_the_way_out() {
+fn other_spreadsheets_are_rejected_with_advice() {
     let open = zip_of(&[("mimetype", "application/vnd.oasis"), ("content.xml", "<x/>")]);
     for content in [open, b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1 and more".to_vec()] {
         let error = reading("book", content).unwrap_err();
@@ -162,7 +160,7 @@ fn other_spreadsheets_are_refused_with_the_way_out() {
 }
 
 #[test]
-fn rows_that_did_not_load_come_back_and_load_once_they_are_mended() {
+fn rows_that_are_invalid_are_returned_and_load_once_they_are_corrected() {
     let options = Options { max_bad_lines: 9, max_reject_bytes: 1_000, ..Options::default() };
     let content = "Name;Phone\nAda;2015550100\n\"Bo; B.\";201555010\nCy;2.01556E+09\n";
     let (summary, numbers) = reading_with("list.csv", content, &options).unwrap();
@@ -173,33 +171,31 @@ fn rows_that_did_not_load_come_back_and_load_once_they_are_mended() {
         "{}",
         rejects.text
     );
-    let mended = rejects.text.replace("201555010,", "2015550101,").replace("2.01556E+09", "2015550100");
-    assert_eq!(reading("rejects.csv", mended).unwrap().1, [B, A]);
+    let corrected = rejects.text.replace("201555010,", "2015550101,").replace("2.01556E+09", "2015550100");
+    assert_eq!(reading("rejects.csv", corrected).unwrap().1, [B, A]);
     let (summary, _) = reading_with("list.txt", "2015550100\n+2015550101\n", &options).unwrap();
-    let mended = summary.rejects.text.replace("'+2", "'+12");
-    assert_eq!(reading("rejects.csv", mended).unwrap().1, [B]);
+    let corrected = summary.rejects.text.replace("'+2", "'+12");
+    assert_eq!(reading("rejects.csv", corrected).unwrap().1, [B]);
 }
 
 #[test]
-fn a_table_in_which_nothing_is_guessed_stands_alone_and_hides_no_row() {
-    let row = |at: u32, hidden: &str| {
-        let date = format!("<c r=\"B{at}\"><v>2</v></c>");
-        format!("<row r=\"{at}\"{hidden}>{}{date}</row>", text(&format!("A{at}"), "hidden"))
+fn exemptions_come_from_one_table_without_hidden_rows() {
+    let row = |at: u8, attributes: &str, [a, b]: [&str; 2]| {
+        format!("<row r=\"{at}\"{attributes}>{}{}</row>", text(&format!("A{at}"), a), text(&format!("B{at}"), b))
     };
-    let lines = |content: Vec<u8>| {
-        let mut lines = Vec::new();
-        let mut each = |line, cells: Result<Vec<String>, LineError>| lines.push((line, cells.unwrap().join(" ")));
-        table("book", std::io::Cursor::new(content), &Options::default(), &mut each).map(|_| lines)
+    let lines = |content: Vec<u8>, sheet: Option<&str>| {
+        let options = Options { kind: FileKind::Exemptions, sheet: sheet.map(Into::into), ..Options::default() };
+        super::layouts::all_records(content, &options)
+            .map(|records| Vec::from_iter(records.iter().map(|record| record.line)))
     };
-    let shown = row(1, "") + &row(3, " hidden=\"0\"");
-    assert_eq!(
-        lines(workbook(&[("One", &shown), ("Two", "")])).unwrap(),
-        [(1, "hidden 2".into()), (3, "hidden 2".into())]
-    );
-    let hidden = shown.clone() + &row(4, " spans=\"1:2\" hidden=\"1\"");
-    assert!(matches!(lines(workbook(&[("One", &hidden)])), Err(ListFileError::HiddenRows { .. })));
-    assert!(matches!(lines(workbook(&[("One", &shown), ("Two", &shown)])), Err(ListFileError::SeveralTables { .. })));
-    let files = ["a.csv", "b.csv"].map(|name| (name.to_owned(), "phone\n".to_owned()));
-    assert!(matches!(lines(zip_of(&files)), Err(ListFileError::SeveralTables { .. })));
-    assert_eq!(lines(zip_of(&files[..1])).unwrap(), [(1, "phone".into())]);
+    let shown = row(1, "", ["phone", "purchase_date"]) + &row(3, " hidden=\"0\"", ["2015550100", "hidden"]);
+    assert_eq!(lines(workbook(&[("One", &shown), ("Two", "")]), None).unwrap(), [3]);
+    let hidden = shown.clone() + &row(4, " spans=\"1:2\" hidden=\"1\"", ["2015550101", ""]);
+    assert!(matches!(lines(workbook(&[("One", &hidden)]), None), Err(ListFileError::HiddenRows { .. })));
+    let both = || workbook(&[("One", &shown), ("Two", &shown)]);
+    assert!(matches!(lines(both(), None), Err(ListFileError::SeveralTables { .. })));
+    assert!(matches!(lines(both(), Some("Three")), Err(ListFileError::NoSuchSheet { .. })));
+    assert_eq!(lines(both(), Some("two")).unwrap(), [3]);
+    let files = ["a.csv", "b.csv"].map(|name| (name, "phone,purchase_date\n"));
+    assert!(matches!(lines(zip_of(&files), None), Err(ListFileError::SeveralTables { .. })));
 }

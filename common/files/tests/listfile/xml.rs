@@ -36,7 +36,7 @@ fn several_areas_in_one_file_are_all_declared() {
 }
 
 #[test]
-fn a_file_that_ends_before_its_list_does_is_refused() {
+fn a_file_that_ends_before_its_list_does_is_rejected() {
     let whole = "<list><ac val='416'><ph val='5550100' /><!-- x --><ph val='5550101' /></ac></list>";
     for end in 6..whole.len() {
         assert!(matches!(reading("list.xml", &whole[..end]), Err(ListFileError::CutOff { .. })), "{end}");
@@ -80,7 +80,7 @@ fn what_could_hide_a_number_is_a_bad_line() {
 }
 
 #[test]
-fn declarations_that_disagree_are_refused() {
+fn declarations_that_disagree_are_rejected() {
     let content = "<list level='ac' val='416'><ac val='647'><ph val='5550100'/></ac></list>";
     assert!(matches!(reading("list.xml", content), Err(ListFileError::Conflict { .. })));
     let content = "<list><ac val='416'><ph val='5550100'/></ac></list>";
@@ -89,7 +89,7 @@ fn declarations_that_disagree_are_refused() {
 }
 
 #[test]
-fn a_change_list_is_refused() {
+fn a_change_list_is_rejected() {
     let content = "<list type='change'><ac val='416'><ph val='5550100'/></ac></list>";
     assert!(matches!(reading("list.xml", content), Err(ListFileError::ChangeList { .. })));
 }
@@ -104,19 +104,19 @@ fn a_list_without_numbers_is_empty() {
 }
 
 #[test]
-fn tags_that_did_not_load_come_back_as_a_table_that_loads_once_it_is_mended() {
+fn tags_that_are_invalid_are_returned_as_a_table_that_loads_once_it_is_corrected() {
     let options = Options { max_bad_lines: 9, max_reject_bytes: 1_000, ..Options::default() };
     let content = "<list><ac val='416'><ph val='5550100'/><ph val='555010'/><px/></ac></list>";
     let (summary, _) = reading_with("list.xml", content, &options).unwrap();
     let expected = "area_code,phone_number,rejected_because\n416,555010,too few digits\n416,<px/>,unknown XML tag\n";
     assert_eq!((summary.rejects.text.as_str(), summary.rejects.left_out), (expected, 0));
-    let mended = expected.replace("555010,", "5550101,").replace("<px/>", "");
-    assert_eq!(numbers("rejects.csv", mended), [14_165_550_101]);
+    let corrected = expected.replace("555010,", "5550101,").replace("<px/>", "");
+    assert_eq!(numbers("rejects.csv", corrected), [14_165_550_101]);
 }
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(locals in vec(0_u64..10_000_000, 1..20_000), lines: bool, double: bool) {
+    fn written_entries_round_trip(locals in vec(0_u64..10_000_000, 1..20_000), lines: bool, double: bool) {
         let mut content = String::from("<list type='full' level='ac' val='416'><ac val='416'>");
         for local in &locals {
             let end = if lines { "\r\n" } else { "" };

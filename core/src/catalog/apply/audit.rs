@@ -47,6 +47,7 @@ impl Catalog {
             Change::UpdateTenant { tenant, .. }
             | Change::SetAuditPolicy { tenant, .. }
             | Change::SetRollout { tenant, .. }
+            | Change::SetLayout { tenant, .. }
             | Change::SetWebhook { tenant, .. }
             | Change::RemoveWebhook { tenant, .. } => Some(*tenant),
             Change::PatchTenant(patch) => Some(patch.tenant),

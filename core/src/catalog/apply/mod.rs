@@ -13,6 +13,7 @@ mod cluster;
 mod events;
 mod feature_level;
 mod keys;
+mod layouts;
 mod moves;
 mod recoveries;
 mod registries;
@@ -168,6 +169,7 @@ impl Catalog {
             }
             Change::PatchTenant(patch) => self.patch_tenant(LEVEL_5, *patch),
             Change::ObserveClock { now_ms, confirm } => self.observe_clock(now_ms, confirm),
+            Change::SetLayout { tenant, name, layout } => self.set_layout(tenant, name, layout),
             Change::SetWebhook { tenant, name, webhook } => self.set_webhook(tenant, name, *webhook),
             Change::RemoveWebhook { tenant, name } => self.remove_webhook(tenant, &name),
         };

@@ -271,6 +271,7 @@ impl Change {
                 | Change::PatchTenant(_)
                 | Change::SetAuditPolicy { .. }
                 | Change::SetRollout { .. }
+                | Change::SetLayout { .. }
                 | Change::SetWebhook { .. }
                 | Change::AddRule(_)
         )

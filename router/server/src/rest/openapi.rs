@@ -28,11 +28,12 @@ pub const DOCUMENT_PATH: &str = "/api/v1/openapi.json";
 pub const PAGE_PATH: &str = "/api/v1/docs";
 
 /// The tags that group operations, with their descriptions.
-pub const TAGS: [(&str, &str); 16] = [
+pub const TAGS: [(&str, &str); 17] = [
     ("check", "Check phone numbers against the Do Not Call (DNC) lists."),
     ("gate", "Allow or deny each call, and roll out the enforcement of registries gradually."),
     ("policy", "Calling hours and consent."),
     ("suppression", "Opt-outs: the internal DNC list."),
+    ("layout", "What the columns of a file mean, and which rows count."),
     ("rule", "Patterns that block every matching number."),
     (
         "exemption",

@@ -189,6 +189,9 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
         Change::SetRollout { registry, stage, .. } => registry_outcome("rollout_set", registry)
             .with("stage", stage.map_or(RolloutStage::ENFORCE.into(), |stage| stage.to_string())),
         Change::PatchTenant(patch) => patch_outcome(patch, catalog),
+        Change::SetLayout { name, layout, .. } => {
+            outcome(if layout.is_some() { "layout_saved" } else { "layout_deleted" }).with("layout", name)
+        }
         Change::SetWebhook { name, webhook, .. } => with_webhook(outcome("webhook_set").with("webhook", name), webhook),
         Change::RemoveWebhook { name, .. } => outcome("webhook_removed").with("webhook", name),
         Change::ObserveClock { now_ms, .. } => outcome("clock_confirmed").with("time", format_rfc3339(*now_ms)),

@@ -74,6 +74,30 @@ pub struct ScrubParams {
     /// Checks nothing, and returns how the file would be read.
     #[param(required = false)]
     dry_run: bool,
+    /// The saved layout to use; the file must have its header. `none` turns saved layouts off. By default, one that fits is used.
+    #[param(required = false)]
+    layout: String,
+    /// Columns to read as fields, by name or position and separated by commas, such as `phone_number=Cell,ignore=#3`.
+    #[param(required = false)]
+    column: String,
+    /// Columns to ignore, separated by commas.
+    #[param(required = false)]
+    ignore_column: String,
+    /// The rows that count, as filters separated by commas, such as `Status=DNC|DNCL,Type!=Test`. `\,` is a comma in a value.
+    #[param(required = false)]
+    r#where: String,
+    /// The line of the header, or 0 if there is none. By default, it is detected.
+    #[param(required = false)]
+    header_row: Option<u32>,
+    /// The only sheet or archive member to read.
+    #[param(required = false)]
+    sheet: String,
+    /// Digits to remove from the start of numbers, such as 9 for an outside line.
+    #[param(required = false)]
+    dial_prefix: String,
+    /// Blocks the rows that the file's own do-not-call columns mark.
+    #[param(required = false)]
+    apply_do_not_call: bool,
 }
 
 /// Scrubs a lead file.
@@ -114,6 +138,14 @@ pub async fn scrub(
         campaign,
         options: Some(v1::CallOptions { channel, purpose, technology, ..v1::CallOptions::default() }),
         with_hours,
+        layout: params.layout,
+        column: params.column,
+        ignore_column: params.ignore_column,
+        r#where: params.r#where,
+        header_row: params.header_row,
+        sheet: params.sheet,
+        dial_prefix: params.dial_prefix,
+        apply_do_not_call: params.apply_do_not_call,
     };
     let chunks = dnc_api::upload::chunks(&headers, body)?;
     let upload = Upload::receive(&call, header, chunks).await.map_err(parameter_problem)?;

@@ -6,6 +6,7 @@
 use std::io;
 use std::sync::Arc;
 
+use dnc_api::layouts::{FileHeader, name_and_options};
 use dnc_api::upload::{self, SpooledFile};
 use dnc_api::{Call, Result};
 use dnc_cluster::shares::Permit;
@@ -45,7 +46,8 @@ impl Upload {
         header: v1::ScrubHeader,
         chunks: impl Stream<Item = Result<Bytes>> + Unpin,
     ) -> Result<Self> {
-        let mut scrub = parse_header(header, call.settings.max_upload_bytes)?;
+        let (file_name, read_options) = name_and_options(call, header.reading()).await?;
+        let mut scrub = parse_header(header, file_name, read_options)?;
         let Scrub { id, checked_by, brand, campaign, call: options, with_hours, .. } = scrub.clone();
         let details = CallDetails {
             call_id: id,
@@ -107,9 +109,12 @@ async fn run_blocking<T: Send + 'static>(
         .map_err(|error| dnc_api::Error::new(&error))
 }
 
-fn parse_header(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<Scrub, InvalidField> {
-    let v1::ScrubHeader { file_name, csv_column, checked_by, brand, campaign, verbatim, options, with_hours, .. } =
-        header;
+fn parse_header(
+    header: v1::ScrubHeader,
+    file_name: String,
+    read_options: dnc_files::Options,
+) -> std::result::Result<Scrub, InvalidField> {
+    let v1::ScrubHeader { csv_column, checked_by, brand, campaign, verbatim, options, with_hours, .. } = header;
     InvalidField::check_len("csv_column", &csv_column, 256)?;
     let mode = match (header.blank_blocked, header.annotate) {
         (true, true) => {
@@ -121,9 +126,7 @@ fn parse_header(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<
         (false, true) => ScrubMode::Annotate,
         (false, false) => ScrubMode::Split,
     };
-    let (file_name, read_options) = upload::name_and_options(file_name, header.default_country, max_bytes)?;
-    let read_options =
-        dnc_files::Options { csv_column: Some(csv_column).filter(|columns| !columns.is_empty()), ..read_options };
+
     Ok(Scrub {
         id: dnc_scrub::new_id(),
         file_name,

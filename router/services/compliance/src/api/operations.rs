@@ -2,7 +2,7 @@
 //! context, not a phone call.
 
 use dnc_api::grpc::{Requests, Responses};
-use dnc_api::upload::{SpooledFile, UploadedFile, column_mappings, split_items};
+use dnc_api::upload::{SpooledFile, UploadedFile, split_items};
 use dnc_api::{Call, Result, header_and_file};
 use dnc_audit::Export;
 use dnc_core::ids::TenantId;
@@ -105,16 +105,7 @@ pub async fn record_calls(
     header: v1::UploadCallsHeader,
     file: UploadedFile<SpooledFile>,
 ) -> Result<v1::UploadResult> {
-    let log = CallLog {
-        name: file.name,
-        content: file.content,
-        read_options: file.read_options,
-        time_zone: header.time_zone,
-        mappings: column_mappings(&header.column)?,
-        defaults: split_items(&header.set).map(String::from).collect(),
-        dry_run: header.dry_run,
-        max_reject_bytes: 1 << 20,
-    };
+    let log = CallLog { file, defaults: split_items(&header.set), dry_run: header.dry_run, max_reject_bytes: 1 << 20 };
     Ok(log
         .import(|calls| compliance.report_calls(tenant, calls, call.settings.write_timeout).err_into::<crate::Error>())
         .await?)

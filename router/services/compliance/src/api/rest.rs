@@ -137,7 +137,7 @@ pub async fn upload_calls(
     headers: HeaderMap,
     body: Body,
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
-    let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
+    let file = receive(&call, &header, chunks(&headers, body)?).await;
     let result =
         super::operations::record_calls(&api.compliance, &call, tenant, header, file.map_err(parameter_problem)?).await;
     Ok(response(result.map_err(parameter_problem)?))

@@ -4,19 +4,17 @@
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
-use dnc_audit::filter;
+use dnc_api::upload::UploadedFile;
+use dnc_core::failure::MAX_ID_BYTES;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
-use dnc_files::{
-    Cells, ColumnMapping, Dates, ListFileError, Options, RejectTable, phone_number, table_with_local_times,
-};
+use dnc_files::{Field, LineError, ListFileError, ReadAs, Record, RejectTable, TimeParser};
 use dnc_proto::v1::{MadeCall, ReportCallsRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
+
 use tokio::sync::mpsc;
 
 use super::ReportedCall;
-use super::columns::{self, Columns};
-use super::times::{CallTimeError, TimeParser};
+use super::fields;
 use super::verdict::UndeterminedCause;
 use crate::Error;
 
@@ -24,21 +22,10 @@ use crate::Error;
 const BATCH_SIZE: usize = 1_800;
 /// Limits the invalid lines that the result lists individually.
 const MAX_LISTED_ERRORS: usize = 20;
-/// Limits the distinct dates that are sampled to infer the order of day and month.
-const MAX_DATE_SAMPLES: usize = 1_000;
 
 /// A call log, and how to read it.
 pub struct CallLog<R> {
-    /// The file name, for messages.
-    pub name: String,
-    /// The file's contents, which are read twice.
-    pub content: R,
-    /// The default country and the parser's limits.
-    pub read_options: Options,
-    /// The time zone of local times; may be empty.
-    pub time_zone: String,
-    /// Explicit assignments of columns to fields.
-    pub mappings: Vec<ColumnMapping>,
+    pub file: UploadedFile<R>,
     /// `FIELD=VALUE` for rows that have no value of their own.
     pub defaults: Vec<String>,
     /// Whether to read the file without recording it.
@@ -48,10 +35,10 @@ pub struct CallLog<R> {
 }
 
 /// Turns rows into calls.
+#[derive(Default)]
 struct RowReader {
-    columns: Columns,
     times: TimeParser,
-    read_options: Options,
+
     defaults: MadeCall,
     now_ms: u64,
     /// The times of the earliest and the latest valid call.
@@ -59,7 +46,7 @@ struct RowReader {
     inbound: u64,
     ambiguous_times: u64,
     /// By field, the number of cells that were truncated or dropped.
-    truncated: BTreeMap<&'static str, u64>,
+    truncated: BTreeMap<Field, u64>,
 }
 
 impl<R: Read + Seek + Send + 'static> CallLog<R> {
@@ -97,25 +84,26 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
     }
 
     fn read(mut self, batches: &mpsc::Sender<Vec<MadeCall>>) -> Result<UploadResult, Error> {
-        let (mut reader, notes) = self.detect_layout()?;
-        let mut result = UploadResult { diagnostics: notes, ..UploadResult::default() };
-        let (mut rejects, mut batch, mut is_header) =
-            (RejectTable::new(self.max_reject_bytes), Vec::new(), reader.columns.has_header);
+        let (mut reader, table) = self.scan()?;
+        // The result lists all columns, so the summary need not name the called number's.
+        let diagnostics = ReadAs { columns: Vec::new(), ..table.clone() }.diagnostics();
+        let mut result =
+            UploadResult { diagnostics, layout_name: table.layout.name.clone(), ..UploadResult::default() };
+        let (mut rejects, mut batch) = (RejectTable::new(self.max_reject_bytes), Vec::new());
         let dry_run = self.dry_run;
         let send = |batch: Vec<MadeCall>| _ = (!dry_run && !batch.is_empty()).then(|| batches.blocking_send(batch));
-        self.for_each_row(&mut |line, cells| {
-            if std::mem::take(&mut is_header) || batches.is_closed() {
+        self.for_each_record(&mut |record| {
+            if batches.is_closed() {
                 return;
             }
-            match cells.as_ref().map_err(Diagnose::diagnostic).and_then(|cells| reader.parse_row(cells)) {
+            match reader.parse(&record) {
                 Ok(call) => {
-                    result.valid += u64::from(call.is_some());
-                    batch.extend(call);
+                    result.valid += 1;
+                    batch.push(call);
                 }
                 Err(error) => {
-                    let (cells, names) = (cells.unwrap_or_default(), reader.columns.names.iter().enumerate());
-                    let cells = names.map(|(index, name)| (name.as_str(), cells.get(index).map_or("", String::as_str)));
-                    rejects.add(cells, &format!("line {line}: {error}"));
+                    let line = record.line;
+                    rejects.add(record.named_cells(), &format!("line {line}: {error}"));
                     result.lines.extend((result.lines.len() < MAX_LISTED_ERRORS).then_some(UploadLine {
                         line,
                         error: error.to_string(),
@@ -133,110 +121,88 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             (rejects.is_truncated && self.max_reject_bytes > 0)
                 .then(|| reason!("rejects_truncated").message("only the first rejected rows are returned")),
         );
-        let column = |(name, field): (String, Option<&str>)| UploadColumn {
-            name,
-            meaning: field.filter(|field| *field != "ignore").unwrap_or("not used").into(),
-        };
+        result.diagnostics.extend(
+            (result.valid == 0).then(|| reason!("nothing_applied").message("the file has no valid outbound calls")),
+        );
         Ok(UploadResult {
-            columns: reader.columns.names.into_iter().zip(reader.columns.fields).map(column).collect(),
+            columns: table
+                .layout
+                .meanings()
+                .into_iter()
+                .map(|(name, meaning)| UploadColumn { name, meaning })
+                .collect(),
             rejected: rejects.rows,
             rejects: String::from_utf8_lossy(&rejects.take()).into_owned(),
             ..result
         })
     }
 
-    /// The first pass: detects the columns and the date format. A corrupt file fails here, before anything is recorded.
-    fn detect_layout(&mut self) -> Result<(RowReader, Vec<Diagnostic>), Error> {
-        let zone = Some(&self.time_zone).filter(|name| !name.is_empty());
-        let zone: Option<TimeZone> = zone.map(|name| filter::parse_time_zone("time_zone", name)).transpose()?;
-        let mut defaults = MadeCall::default();
+    /// The first pass: infers the date format. A corrupt file fails here, before anything is recorded.
+    fn scan(&mut self) -> Result<(RowReader, ReadAs), Error> {
+        let (mut defaults, mut times, mut samples) = (MadeCall::default(), None, BTreeMap::new());
         self.defaults
             .iter()
-            .try_for_each(|setting| columns::set_default(&mut defaults, setting))
+            .try_for_each(|setting| fields::set_default(&mut defaults, setting))
             .map_err(Error::File)?;
-        let (mappings, mut columns, mut samples) = (self.mappings.clone(), None, BTreeMap::new());
-        let mut notes = self.for_each_row(&mut |_, cells| {
-            let first =
-                || cells.as_ref().map_err(Diagnose::diagnostic).and_then(|first| Columns::detect(first, &mappings));
-            if let (Ok(columns), Ok(cells)) = (columns.get_or_insert_with(first), &cells)
-                && samples.len() < MAX_DATE_SAMPLES
-            {
-                let time = columns.time(cells);
-                let date = time
-                    .split_once(':')
-                    .map(|(date, _)| date.trim_end_matches(|c: char| c.is_ascii_digit()).to_owned());
-                samples.entry(date).or_insert(time);
-            }
+        let mut table = self.for_each_record(&mut |record| {
+            let time = record.call_time();
+            times.get_or_insert_with(|| record.layout.time_parser()).observe(&time);
+            // Times with and without a zone differ in length.
+            samples.entry(time.len().min(MAX_ID_BYTES)).or_insert(time);
         })?;
-        let columns =
-            columns.unwrap_or_else(|| Err(reason!("file_empty").message("the file is empty"))).map_err(Error::File)?;
-        let mut times = TimeParser { dates: Dates::of(samples.values().map(String::as_bytes)), zone };
-        let fails_with = |times: &TimeParser, error| samples.values().any(|text| times.parse(text) == Err(error));
-        if self.read_options.default_country == 1
-            && fails_with(&times, CallTimeError::AmbiguousDate)
-            && times.dates.prefer_month_first()
-        {
-            notes.push(reason!("month_first").message("dates are read with the month first, as in the US"));
+        let mut times = times.unwrap_or_default();
+        if table.layout.default_country == 1 && times.prefer_month_first() {
+            table.warnings.push(reason!("month_first").message("dates are read with the month first, as in the US"));
         }
-        if fails_with(&times, CallTimeError::NoZone) {
-            return Err(Error::File(CallTimeError::NoZone.diagnostic()));
+        if samples.values().any(|time| times.instant(time) == Err(LineError::TimeZoneMissing)) {
+            return Err(Error::File(LineError::TimeZoneMissing.diagnostic()));
         }
-        let (read_options, now_ms, truncated) = (self.read_options.clone(), dnc_clock::now_ms(), BTreeMap::new());
         Ok((
-            RowReader {
-                columns,
-                times,
-                read_options,
-                defaults,
-                now_ms,
-                span: None,
-                inbound: 0,
-                ambiguous_times: 0,
-                truncated,
-            },
-            notes,
+            RowReader { times, defaults, now_ms: dnc_clock::now_ms(), inbound: table.inbound, ..RowReader::default() },
+            table,
         ))
     }
 
-    fn for_each_row(&mut self, on_row: &mut dyn FnMut(u64, Cells)) -> Result<Vec<Diagnostic>, Error> {
-        self.content.rewind().map_err(|_| {
-            Error::File(reason!("file_unreadable").message("a call log is read twice, so it cannot be a pipe"))
-        })?;
-        table_with_local_times(&self.name, &mut self.content, &self.read_options, on_row)
-            .map(dnc_files::reading_notes)
-            .map_err(|error| match error {
-                ListFileError::Read { file, source } => {
-                    Error::File(reason!("file_unreadable", file).message(format!("cannot read {file}: {source}")))
-                }
-                error => Error::File(error.diagnostic()),
-            })
+    fn for_each_record(&mut self, on_record: &mut dyn FnMut(Record)) -> Result<ReadAs, Error> {
+        let UploadedFile { name, content, read_options } = &mut self.file;
+        let mut on_record = |record| {
+            on_record(record);
+            Ok(())
+        };
+        match dnc_files::records(name, content, read_options, &mut on_record) {
+            Ok(mut tables) => Ok(tables.remove(0)),
+            Err(ListFileError::Read { file, source }) => {
+                Err(Error::File(reason!("file_unreadable", file).message(format!("cannot read {file}: {source}"))))
+            }
+            Err(error) => Err(Error::File(error.diagnostic())),
+        }
     }
 }
 
 impl RowReader {
-    /// Converts a row to a call. Returns `None` for an inbound or internal call.
-    fn parse_row(&mut self, cells: &[String]) -> Result<Option<MadeCall>, Diagnostic> {
-        let direction = self.columns.cell("direction", cells).to_lowercase();
-        if direction == "in" || ["inbound", "incoming", "internal"].iter().any(|word| direction.contains(word)) {
-            self.inbound += 1;
-            return Ok(None);
-        }
-        let number = phone_number(self.columns.cell("phone_number", cells), &self.read_options);
-        let number =
-            number.ok_or_else(|| reason!("invalid_number").message("the called number is missing or invalid"))?;
-        let (time, is_ambiguous) = self.times.parse(&self.columns.time(cells)).map_err(|error| error.diagnostic())?;
+    fn parse(&mut self, record: &Record) -> Result<MadeCall, Diagnostic> {
+        let number = match (record.numbers.first(), record.error) {
+            (Some(number), None) => number,
+            (
+                _,
+                Some(
+                    error @ (LineError::Columns | LineError::OpenQuote | LineError::CutOff | LineError::CarriageReturn),
+                ),
+            ) => return Err(error.diagnostic()),
+            _ => return Err(reason!("invalid_number").message("the called number is missing or invalid")),
+        };
+        let (time, is_ambiguous) = self.times.instant(&record.call_time()).map_err(|error| error.diagnostic())?;
         let mut call =
             MadeCall { phone_number: number.to_string(), called_at: time.to_string(), ..self.defaults.clone() };
-        let filled = self.columns.fields.iter().zip(cells).filter(|(_, cell)| !cell.is_empty());
-        for (field, cell) in filled.filter_map(|(field, cell)| Some(((*field)?, cell))) {
-            if !columns::set_field(&mut call, field, cell) {
-                *self.truncated.entry(field).or_default() += 1;
+        for (column, cell) in record.values() {
+            if !fields::set_field(&mut call, column.field, cell) {
+                *self.truncated.entry(column.field).or_default() += 1;
             }
         }
         ReportedCall::parse(call.clone(), self.now_ms).map_err(|error| error.diagnostic())?;
         self.span = Some(self.span.map_or((time, time), |(first, last)| (first.min(time), last.max(time))));
         self.ambiguous_times += u64::from(is_ambiguous);
-        Ok(Some(call))
+        Ok(call)
     }
 
     fn notes(&self) -> Vec<Diagnostic> {
@@ -252,6 +218,7 @@ impl RowReader {
             ),
         ];
         let truncated = self.truncated.iter().map(|(field, count)| {
+            let field = field.name();
             (
                 *count,
                 reason!("values_shortened", count, field)

@@ -1,10 +1,9 @@
 //! Records the phone calls that were made, each with its [`verdict`] at the time of the call. [`import`] reads a
 //! dialer's call log.
 
-mod columns;
+mod fields;
 pub mod import;
 mod policy;
-mod times;
 pub mod verdict;
 
 use std::collections::BTreeMap;

@@ -20,12 +20,10 @@ fn recent_nth_sunday(month: i8, week: i8) -> Date {
 }
 
 async fn import(text: String, time_zone: &str) -> Result<(v1::UploadResult, Vec<v1::MadeCall>), Error> {
+    let mut read_options = dnc_files::Options { kind: dnc_files::FileKind::Calls, ..Default::default() };
+    read_options.layout.formats.time_zone = time_zone.into();
     let log = CallLog {
-        name: "cdr.csv".into(),
-        content: Cursor::new(text.into_bytes()),
-        read_options: dnc_files::Options::default(),
-        time_zone: time_zone.into(),
-        mappings: Vec::new(),
+        file: dnc_api::upload::UploadedFile { name: "cdr.csv".into(), content: Cursor::new(text), read_options },
         defaults: vec!["telemarketer=Acme".into()],
         dry_run: false,
         max_reject_bytes: 1 << 20,

@@ -4,7 +4,7 @@
 use dnc_core::policy::LineFile;
 use dnc_core::registry::RegistryKind;
 use dnc_diagnostic::reason;
-use dnc_files::{FileSummary, Options, Purpose, plain_name};
+use dnc_files::{FileKind, FileSummary, Options, plain_name};
 
 use super::error::Error;
 use super::read::ParsedLists;
@@ -13,7 +13,7 @@ use super::read::ParsedLists;
 pub fn adjust_options(kind: RegistryKind, options: Options) -> Options {
     match kind {
         RegistryKind::LineType(LineFile::WirelessBlocks) => {
-            Options { purpose: Purpose::WirelessBlocks, max_bad_lines: 0, ..options }
+            Options { kind: FileKind::WirelessBlocks, max_bad_lines: 0, ..options }
         }
         RegistryKind::LineType(LineFile::PortedToWireless) => Options { max_bad_lines: 0, ..options },
         _ => options,

@@ -3,7 +3,7 @@
 use dnc_core::failure::InvalidField;
 use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::registry::{ParseSettings, Registry};
-use dnc_files::{Format, Purpose};
+use dnc_files::{FileKind, Format};
 use dnc_proto::v1;
 use jiff::civil::Date;
 
@@ -124,7 +124,7 @@ impl ImportSpec {
             default_country: country,
             national_digits: overrides.national_digits.or(settings.national_digits.filter(|_| same_country)),
             csv_column: (!column.is_empty()).then(|| column.to_owned()),
-            purpose: if self.remove { Purpose::ListRemoval } else { Purpose::List },
+            kind: if self.remove { FileKind::ListRemoval } else { FileKind::List },
             max_bad_lines: self.max_bad_lines,
             max_reject_bytes: if self.return_invalid_lines { MAX_REJECT_BYTES } else { 0 },
             ..dnc_files::Options::default()

@@ -2,9 +2,11 @@
 
 mod grpc;
 mod history;
+mod layouts;
 mod operations;
 mod rest;
 mod rules;
+mod uploads;
 
 use std::sync::Arc;
 

@@ -1,5 +1,4 @@
-//! Parses an exemption file. Anything unrecognized rejects the whole file, because a row that was meant to block a
-//! number must not exempt it.
+//! Converts the records of an exemption file to grants.
 //!
 //! An exemption's *basis* (`ground` in the API) is a purchase, an inquiry or consent, and its *source* is the system
 //! that supplied it. A file that *replaces* a source withdraws the source's exemptions that it omits.
@@ -8,21 +7,21 @@ use std::collections::BTreeSet;
 use std::io::{Read, Seek};
 use std::sync::Arc;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Result, ensure};
+use dnc_api::upload::UploadedFile;
 use dnc_core::exemption::Basis;
-use dnc_core::failure::MAX_ID_BYTES;
+
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
-use dnc_files::spreadsheet::original;
-use dnc_files::{Dates, LineError, Options, is_placeholder_date, phone_number, table};
-use dnc_proto::v1::GrantExemptionRequest;
+use dnc_files::{Field, Layout, LineError, Record, TimeParser, is_placeholder_date, phone_numbers};
+use dnc_proto::v1::{GrantExemptionRequest, StartImportRecordRequest, UploadExemptionsHeader};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan, Zoned};
 use prost::Message;
 
-use super::exemption_columns::{self as columns, Column};
-use super::{ColumnMapping, MAX_DATES, MAX_REPORTED_LINES, RejectTable};
+use super::for_each_record;
+use super::upload::UploadTally;
 use crate::exempt::check_exemption;
 
 /// One exemption from a file.
@@ -42,10 +41,8 @@ pub struct ExemptionRow {
 pub struct ExemptionFile {
     /// One row for each combination of number, basis, source and brand.
     pub rows: Vec<ExemptionRow>,
-    /// The first invalid lines, with their errors.
-    pub first_invalid: Vec<(u64, Diagnostic)>,
-    /// Each column's name and meaning.
-    pub columns: Vec<(String, String)>,
+    pub layout: Arc<Layout>,
+    pub(super) record: StartImportRecordRequest,
     /// Warnings, such as about skipped rows.
     pub notes: Vec<Diagnostic>,
     /// The error that prevents importing the file. Exemptions that the file omits can still be withdrawn.
@@ -56,114 +53,70 @@ pub struct ExemptionFile {
 
 /// Options for parsing an exemption file.
 pub struct ReadOptions {
-    /// The values for fields that a row does not set.
-    pub defaults: GrantExemptionRequest,
-    /// The columns that the user chose to ignore.
-    pub ignored: Vec<String>,
+    /// For rows that name nobody.
+    pub granted_by: String,
+    /// Whether invalid rows are skipped instead of rejecting the file.
+    pub partial: bool,
     /// The source that the file replaces, if any. Rows may not specify another one.
     pub replaced_source: Option<String>,
     /// The latest accepted date. An exemption with a later date would not be blocked by an opt-out made today.
     pub today: Date,
     /// Rows that expire at or before this time are treated as expired.
     pub expiry_cutoff: Timestamp,
-    /// Explicit mappings from columns to fields.
-    pub mappings: Vec<ColumnMapping>,
-    /// The default country and the limits.
-    pub file_options: Options,
+
     /// The row limit. All rows are kept in memory.
     pub max_rows: u64,
 }
 
 impl ReadOptions {
-    /// Creates options for parsing at time `now`, with the default country and no row limit.
-    pub fn new(defaults: GrantExemptionRequest, replaced_source: Option<String>, now: &Zoned) -> Self {
+    pub fn new(job: &UploadExemptionsHeader, now: &Zoned, max_rows: u64) -> Self {
         Self {
-            defaults,
-            ignored: Vec::new(),
-            replaced_source,
+            granted_by: job.granted_by.clone(),
+            partial: job.partial,
+            replaced_source: job.replace.then(|| job.source.clone()),
             today: now.date().max(now.with_time_zone(TimeZone::UTC).date()),
             // Writing all rows can take up to an hour.
             expiry_cutoff: now.timestamp() + 1.hour(),
-            mappings: Vec::new(),
-            file_options: Options::default(),
-            max_rows: u64::MAX,
+            max_rows,
         }
     }
 }
 
-/// The columns and date format found by the first pass over a file.
-struct Layout {
-    names: Vec<String>,
-    columns: Vec<Column>,
-    dates: Dates,
-    options: Options,
-    notes: Vec<String>,
-}
-
-/// Reads the header, and infers the file's date format.
-fn detect_layout(name: &str, input: impl Read + Seek, options: &ReadOptions) -> Result<Layout> {
-    let (file_options, mut lines) = (options.file_options.clone(), 0);
-    let mut header: Option<Result<(Vec<Column>, Vec<String>)>> = None;
-    let mut dates: BTreeSet<String> = BTreeSet::new();
-    let notes = table(name, input, &file_options, &mut |_, cells| {
-        lines += u64::from(header.is_some());
-        if header.is_none() {
-            header = Some(
-                cells
-                    .map_err(|error| anyhow!(error))
-                    .and_then(|names| Ok((columns::classify(&names, options)?, names))),
-            );
-        } else if let (Some(Ok((columns, _))), Ok(cells)) = (&header, cells) {
-            for (column, cell) in columns.iter().zip(cells) {
-                let is_date = matches!(column, Column::Date(_) | Column::Since) && !is_placeholder_date(&cell);
-                if is_date && dates.len() < MAX_DATES {
-                    dates.insert(cell[..cell.floor_char_boundary(MAX_ID_BYTES)].to_owned());
-                }
+/// Parses a whole file, and counts its invalid rows in `tally`.
+pub fn read(
+    file: &mut UploadedFile<impl Read + Seek>,
+    options: &ReadOptions,
+    tally: &mut UploadTally,
+) -> Result<ExemptionFile> {
+    // The first pass infers the order of day and month.
+    let (mut times, mut count, max) = (None, 0, options.max_rows);
+    let table = for_each_record(file, &mut |record| {
+        let dates = record.values().filter(|(column, _)| column.field.is_exemption_date());
+        // A row has up to 5 kinds of date, but any number of columns.
+        count += (record.numbers.len() * dates.clone().count().div_ceil(5)).max(1) as u64;
+        ensure!(
+            count <= max,
+            "the file has more than {max} rows or numbers; use `dnc exempt import`, which has no limit"
+        );
+        let times = times.get_or_insert_with(|| record.layout.time_parser());
+        dates.for_each(|(_, date)| times.observe(date));
+        Ok(())
+    })?
+    .remove(0);
+    let (times, mut notes) = (times.unwrap_or_default(), table.diagnostics());
+    let (mut rows, mut unreadable, mut undated) = (Vec::new(), BTreeSet::new(), 0_u64);
+    for_each_record(file, &mut |record| {
+        match parse_record(&record, &times, options) {
+            Ok(parsed) if parsed.is_empty() => undated += 1,
+            Ok(parsed) => rows.extend(parsed),
+            Err(error) => {
+                unreadable.extend(
+                    record.cells.iter().flat_map(|cell| phone_numbers(cell)).flatten().chain(record.numbers.clone()),
+                );
+                tally.add_invalid(&record, error);
             }
         }
-    })?;
-    let (columns, names) = header.context("the file is empty")??;
-    let max = options.max_rows;
-    ensure!(lines <= max, "the file has more than {max} rows; use `dnc exempt import`, which has no limit");
-    Ok(Layout { names, columns, dates: Dates::of(dates.iter().map(String::as_bytes)), options: file_options, notes })
-}
-
-/// Parses a whole file. Invalid rows are added to `rejects` and reported in [`ExemptionFile::error`].
-pub fn read(
-    name: &str,
-    mut input: impl Read + Seek,
-    options: &ReadOptions,
-    rejects: &mut RejectTable,
-) -> Result<ExemptionFile> {
-    let layout = detect_layout(name, &mut input, options)?;
-    input.rewind().context("an exemption file is read twice, so it cannot be a pipe")?;
-    let (mut rows, mut invalid_count, mut first_invalid, mut notes) =
-        (Vec::new(), 0_u64, Vec::new(), dnc_files::reading_notes(layout.notes.clone()));
-    let (mut unreadable, mut is_header, mut undated) = (BTreeSet::new(), true, 0_u64);
-    table(name, input, &layout.options, &mut |line, cells| {
-        if std::mem::take(&mut is_header) {
-            return;
-        }
-        let before = rows.len();
-        let result = match &cells {
-            Ok(cells) => parse_line(line, &layout, cells, options, &mut rows),
-            Err(cause) => Err(cause.diagnostic()),
-        };
-        let Err(cause) = result else {
-            undated += u64::from(rows.len() == before);
-            return;
-        };
-        let cells = cells.unwrap_or_default();
-        unreadable.extend(
-            cells.iter().filter_map(|cell| layout.number(cell).and_then(|text| PhoneNumber::parse(&text).ok())),
-        );
-        invalid_count += 1;
-        if first_invalid.len() < MAX_REPORTED_LINES {
-            first_invalid.push((line, cause.clone()));
-        }
-        let cause = format!("line {line}: {cause}");
-        let cell = |index: usize| cells.get(index).map_or("", String::as_str);
-        rejects.add(layout.names.iter().enumerate().map(|(index, name)| (name.as_str(), cell(index))), &cause);
+        Ok(())
     })?;
     if undated > 0 {
         notes.push(
@@ -172,21 +125,12 @@ pub fn read(
             )),
         );
     }
-    let listed: Vec<String> = first_invalid.iter().map(|(line, cause)| format!("line {line}: {cause}")).collect();
-    let more = if invalid_count > MAX_REPORTED_LINES as u64 {
-        format!("; and {} more", invalid_count - MAX_REPORTED_LINES as u64)
-    } else {
-        String::new()
-    };
+
     let (all, conflict) = keep_latest(rows);
     let (expired, rows): (Vec<ExemptionRow>, Vec<ExemptionRow>) = all.into_iter().partition(|row| row.is_expired);
-    let error = (invalid_count > 0)
-        .then(|| {
-            let causes = dnc_diagnostic::distinct(first_invalid.iter().map(|(_, cause)| &cause.code));
-            reason!("invalid_exemption_rows", count = invalid_count, causes)
-                .message(format!("{}{more}", listed.join("; ")))
-        })
-        .or(conflict);
+    let (count, (lines, causes)) = (tally.rejected, tally.describe_invalid());
+    let is_rejected = count > 0 && (!options.partial || rows.is_empty());
+    let error = is_rejected.then(|| reason!("invalid_exemption_rows", count, causes).message(lines)).or(conflict);
     // A file with only a header is valid (no new exemptions), unless it would withdraw all of a source's exemptions.
     let may_be_empty = options.replaced_source.is_none() && undated == 0;
     let error = error.or_else(|| {
@@ -199,12 +143,7 @@ pub fn read(
                 .message(format!("rows that have expired and are treated as absent: {}", expired.len())),
         );
     }
-    for (name, _) in layout.names.iter().zip(&layout.columns).filter(|(_, column)| matches!(column, Column::Company)) {
-        notes.push(reason!("brand_column_unused", column = name).message(format!(
-            "column {name:?} is not used, so these exemptions count for every brand; if it names the seller, \
-             read it as the brand"
-        )));
-    }
+
     let unbranded = rows.iter().filter(|row| row.brand().is_empty()).count();
     if unbranded > 0 && unbranded < rows.len() {
         notes.push(
@@ -212,9 +151,7 @@ pub fn read(
                 .message(format!("rows that name no brand or seller, and count for every brand: {unbranded}")),
         );
     }
-    let listed = layout.names.into_iter().zip(layout.columns).filter(|(name, _)| !name.is_empty());
-    let columns = listed.map(|(name, column)| (name, column.meaning().to_owned())).collect();
-    Ok(ExemptionFile { rows, first_invalid, columns, notes, error, unreadable })
+    Ok(ExemptionFile { rows, layout: table.layout, record: Default::default(), notes, error, unreadable })
 }
 
 /// Keeps only the latest row for each [`ExemptionRow::key`], as the cluster does. Also returns an error if rows with
@@ -240,37 +177,39 @@ fn keep_latest(mut rows: Vec<ExemptionRow>) -> (Vec<ExemptionRow>, Option<Diagno
     (rows, conflicting_lines.map(conflict))
 }
 
-/// Parses one line and appends an exemption to `rows` for each of its dates.
-fn parse_line(
-    line: u64,
-    layout: &Layout,
-    cells: &[String],
-    options: &ReadOptions,
-    rows: &mut Vec<ExemptionRow>,
-) -> Result<(), Diagnostic> {
-    let (mut grant, mut dates) = (GrantExemptionRequest::default(), Vec::new());
-    for (column, cell) in layout.columns.iter().zip(cells).filter(|(_, cell)| !cell.is_empty()) {
-        match column {
-            Column::Phone => {
-                grant.phone_number = layout
-                    .number(cell)
-                    .ok_or_else(|| reason!("invalid_number").message("not a valid number of the default country"))?
-            }
-            Column::Since => original(cell).clone_into(&mut grant.since),
-            Column::Basis => grant.ground = cell.to_lowercase().replace([' ', '-'], "_"),
-            Column::Field(_, field) => original(cell).clone_into(field(&mut grant)),
-            Column::Date(basis) => dates.push((basis.as_str().to_owned(), cell.clone())),
-            Column::Ignored | Column::Company => {}
-            Column::Unnamed => {
-                return Err(reason!("header_missing").message("a value is in a column that has no header"));
-            }
-        }
+/// Returns an exemption for each number and date of a row.
+fn parse_record(record: &Record, times: &TimeParser, options: &ReadOptions) -> Result<Vec<ExemptionRow>, Diagnostic> {
+    if let Some(error) = record.error {
+        return Err(error.diagnostic());
     }
-    let defaults = &options.defaults;
-    let (basis, since) = (std::mem::take(&mut grant.ground), std::mem::take(&mut grant.since));
-    if !since.is_empty() {
-        dates.push((if basis.is_empty() { defaults.ground.clone() } else { basis }, since));
+    let value = |field| record.get(field).to_owned();
+    let mut grant = GrantExemptionRequest {
+        expires_at: value(Field::ExpiresAt),
+        proof: value(Field::Proof),
+        proof_sha256: value(Field::ProofSha256),
+        consumer_name: value(Field::ConsumerName),
+        purpose: value(Field::ConsentPurpose),
+        consent_request: value(Field::ConsentRequest),
+        brand: value(Field::Brand),
+        notes: value(Field::Notes),
+        granted_by: value(Field::GrantedBy),
+        source: value(Field::Source),
+        ..Default::default()
+    };
+    if let Ok(time) = times.timestamp(&grant.expires_at) {
+        grant.expires_at = time.to_string();
     }
+    let own_basis = record.get(Field::Basis).to_lowercase().replace([' ', '-'], "_");
+    let basis_of = |field| match field {
+        Field::PurchaseDate => Some(Basis::Purchase.as_str()),
+        Field::InquiryDate => Some(Basis::Inquiry.as_str()),
+        Field::ConsentDate => Some(Basis::WrittenConsent.as_str()),
+        Field::ExpressConsentDate => Some(Basis::ExpressConsent.as_str()),
+        Field::Since if own_basis.is_empty() => Some(record.layout.formats.basis.as_str()),
+        Field::Since => Some(own_basis.as_str()),
+        _ => None,
+    };
+    let dates = Vec::from_iter(record.values().filter_map(|(column, date)| Some((basis_of(column.field)?, date))));
     if dates.is_empty() {
         return Err(reason!("date_missing").message("the date is missing"));
     }
@@ -289,17 +228,18 @@ fn parse_line(
              replaces its source",
         ));
     }
-    let number = std::mem::take(&mut grant.phone_number);
+
     let has_extra = grant != GrantExemptionRequest::default();
     if grant.granted_by.is_empty() {
-        grant.granted_by.clone_from(&defaults.granted_by);
+        grant.granted_by.clone_from(&options.granted_by);
     }
     let extra = has_extra.then(|| Arc::new(grant.clone()));
-    for (basis, since) in dates {
-        if is_placeholder_date(&since) {
-            continue;
-        }
-        let since = layout.dates.day(&since).map_err(|error| match error {
+    let mut rows = Vec::new();
+    if is_expired {
+        grant.expires_at.clear();
+    }
+    for (basis, since) in dates.into_iter().filter(|(_, since)| !is_placeholder_date(since)) {
+        let since = times.day(since).map_err(|error| match error {
             LineError::DayOrMonth => reason!("ambiguous_date").message("ambiguous day and month: use YYYY-MM-DD"),
             _ => reason!("invalid_date").message("invalid date: use YYYY-MM-DD"),
         })?;
@@ -309,34 +249,15 @@ fn parse_line(
         if basis.is_empty() {
             return Err(reason!("basis_missing").message("the date has no basis, such as purchase, inquiry or consent"));
         }
-        let mut request = GrantExemptionRequest {
-            phone_number: number.clone(),
-            ground: basis,
-            since: since.to_string(),
-            ..grant.clone()
-        };
-        if is_expired {
-            request.expires_at.clear();
-        }
-        let (number, basis) = check_exemption(request).map_err(|error| error.diagnostic())?;
-        rows.push(ExemptionRow { line, number, basis, since, is_expired, extra: extra.clone() });
-    }
-    Ok(())
-}
-
-// === impl Layout ===
-
-impl Layout {
-    /// Converts a phone cell for the API, which assumes North America (country code 1) if there is no country code.
-    fn number(&self, cell: &str) -> Option<String> {
-        match self.options.default_country {
-            1 => Some(original(cell).to_owned()),
-            _ => phone_number(original(cell), &self.options).map(|number| number.to_string()),
+        for number in &record.numbers {
+            let (phone_number, ground) = (number.to_string(), basis.into());
+            let request = GrantExemptionRequest { phone_number, ground, since: since.to_string(), ..grant.clone() };
+            let (number, basis) = check_exemption(request).map_err(|error| error.diagnostic())?;
+            rows.push(ExemptionRow { line: record.line, number, basis, since, is_expired, extra: extra.clone() });
         }
     }
+    Ok(rows)
 }
-
-// === impl ExemptionRow ===
 
 impl ExemptionRow {
     /// The cluster stores one exemption per key.
@@ -375,40 +296,54 @@ mod tests {
 
     use super::*;
 
-    fn test_options() -> ReadOptions {
-        let defaults = GrantExemptionRequest { granted_by: "crm".into(), ..GrantExemptionRequest::default() };
-        let expiry_cutoff = "2026-06-01T12:00:00Z".parse().unwrap();
-        ReadOptions {
-            defaults,
-            ignored: Vec::new(),
-            replaced_source: None,
-            today: date(2026, 6, 1),
-            expiry_cutoff,
-            mappings: Vec::new(),
-            file_options: Options::default(),
-            max_rows: 100,
-        }
+    #[derive(Clone, Default)]
+    struct Job {
+        replaced_source: Option<String>,
+        ignored: Vec<String>,
+        mappings: Vec<dnc_files::ColumnMapping>,
+        basis: String,
+        partial: bool,
     }
 
-    fn read(text: &str, options: &ReadOptions) -> Result<Vec<String>, String> {
+    fn try_parse(text: &str, job: &Job) -> Result<ExemptionFile> {
+        let Job { replaced_source, ignored, mappings: columns, basis, partial } = job.clone();
+        let (today, expiry_cutoff) = (date(2026, 6, 1), "2026-06-01T12:00:00Z".parse().unwrap());
+        let options =
+            ReadOptions { granted_by: "crm".into(), partial, replaced_source, today, expiry_cutoff, max_rows: 100 };
+        let mut choices = dnc_files::LayoutChoices { ignored, columns, ..Default::default() };
+        choices.formats.basis = basis;
+        super::read(
+            &mut crate::file::test_file(text, dnc_files::FileKind::Exemptions, choices),
+            &options,
+            &mut UploadTally::default(),
+        )
+    }
+
+    #[test]
+    fn each_phone_column_gets_the_exemption_and_invalid_rows_can_be_skipped() {
+        let text = "Phone,Mobile,Order Date\n2015550100,2015550101,2026-05-01\n+2015550102,,2026-05-01\n,,2026-05-01\nTotal,,\n";
+        assert!(read(text, &Job::default()).unwrap_err().starts_with("line 3: ambiguous plus sign"));
+        assert_eq!(read(text, &Job { partial: true, ..Job::default() }).unwrap().len(), 2);
+    }
+
+    fn read(text: &str, options: &Job) -> Result<Vec<String>, String> {
         let format_row = |row: ExemptionRow| {
-            let grant = row.to_request(&options.defaults);
+            let grant = row.to_request(&GrantExemptionRequest { granted_by: "crm".into(), ..Default::default() });
             [grant.phone_number, grant.ground, grant.since, grant.granted_by, grant.notes].join(" ").trim().to_owned()
         };
-        let file = super::read("customers.csv", std::io::Cursor::new(text), options, &mut RejectTable::new(0))
-            .map_err(|error| error.to_string())?;
+        let file = try_parse(text, options).map_err(|error| error.to_string())?;
         file.error.map_or_else(|| Ok(file.rows.into_iter().map(format_row).collect()), |error| Err(error.message))
     }
 
     #[test]
     fn latest_date_per_number_and_basis_wins_even_if_expired() {
-        let replacing = ReadOptions { replaced_source: Some("shop".into()), ..test_options() };
+        let replacing = Job { replaced_source: Some("shop".into()), ..Job::default() };
         let text = "phone,purchase_date,expires_at,source\n\
                     2015550100,2026-04-01,,\n2015550100,2026-05-01,,shop\n2015550100,2026-03-01,,\n\
                     2015550101,2026-04-01,,\n2015550101,2026-05-01,2026-05-20T00:00:00Z,\n";
         assert_eq!(read(text, &replacing).unwrap(), ["+12015550100 purchase 2026-05-01 crm"]);
         // Without replacing the source, an expired row would leave an earlier grant active, so it is an error.
-        let error = read(text, &test_options()).unwrap_err();
+        let error = read(text, &Job::default()).unwrap_err();
         assert!(error.starts_with("line 6: ") && error.contains("replaces its source"), "{error}");
     }
 
@@ -416,23 +351,23 @@ mod tests {
     fn duplicates_with_different_expiry_reject_the_file() {
         let text = "phone,purchase_date,expires_at\n2015550100,2026-05-01,2099-01-01T00:00:00Z\n\
                     2015550101,2026-05-01,\n+1 201 555 0100,2026-05-01,\n";
-        let error = read(text, &test_options()).unwrap_err();
+        let error = read(text, &Job::default()).unwrap_err();
         assert!(error.contains("lines 2 and 4"), "{error}");
     }
 
     #[test]
     fn possibly_truncated_last_line_rejects_the_file() {
         let text = "phone,purchase_date,expires_at\n2015550100,2026-05-01,\n2015550101,2026-05-01,";
-        assert!(read(text, &test_options()).unwrap_err().contains("line 3: the last line may be truncated"));
-        assert_eq!(read(&format!("{text}\n"), &test_options()).unwrap().len(), 2);
-        assert_eq!(read("phone,purchase_date\n2015550100,2026-05-01", &test_options()).unwrap().len(), 1);
+        assert!(read(text, &Job::default()).unwrap_err().contains("line 3: the last line may be truncated"));
+        assert_eq!(read(&format!("{text}\n"), &Job::default()).unwrap().len(), 2);
+        assert_eq!(read("phone,purchase_date\n2015550100,2026-05-01", &Job::default()).unwrap().len(), 1);
     }
 
     #[test]
     fn missing_header_error_does_not_leak_personal_data() {
         for line in ["Jane Doe,2015550100,2026-05-01", "2015550100,2026-05-01", "Jane Doe,jane@example.com"] {
-            let error = read(&format!("{line}\n{line}\n"), &test_options()).unwrap_err();
-            assert!(error.contains("the first line must name the columns") && !error.contains("Jane"), "{error}");
+            let error = read(&format!("{line}\n{line}\n"), &Job::default()).unwrap_err();
+            assert!(error.contains("position") && !error.contains("Jane"), "{error}");
         }
     }
 
@@ -445,9 +380,8 @@ mod tests {
             "+12015550101 purchase 2026-05-02 agent",
             "+12015550101 inquiry 2026-06-01 agent",
         ];
-        assert_eq!(read(text, &test_options()).unwrap(), expected);
-        let mut inquiry_options = test_options();
-        inquiry_options.defaults.ground = "inquiry".into();
+        assert_eq!(read(text, &Job::default()).unwrap(), expected);
+        let inquiry_options = Job { basis: "inquiry".into(), ..Job::default() };
         let text = "phone,since,ground\n2015550100,2026-05-01,\n2015550100,2026-05-01,consent\n";
         let expected = ["+12015550100 inquiry 2026-05-01 crm", "+12015550100 consent 2026-05-01 crm"];
         assert_eq!(read(text, &inquiry_options).unwrap(), expected);
@@ -455,24 +389,24 @@ mod tests {
 
     #[test]
     fn unknown_column_rejects_the_file_unless_ignored() {
-        for name in ["Status", "may_call", "opt-in", "last contact date", "mobile", "phone 2"] {
+        for name in ["Status", "may_call", "opt-in", "last contact date", "Spouse Phone"] {
             let text = format!("phone,purchase_date,{name}\n2015550100,2026-05-01,yes\n");
-            let error = read(&text, &test_options()).unwrap_err();
+            let error = read(&text, &Job::default()).unwrap_err();
             assert!(error.contains(name) && error.contains("ignore each"), "{error}");
-            let ignoring = ReadOptions { ignored: vec![name.to_uppercase()], ..test_options() };
+            let ignoring = Job { ignored: vec![name.to_uppercase()], ..Job::default() };
             assert_eq!(read(&text, &ignoring).unwrap().len(), 1);
         }
-        let misspelled = ReadOptions { ignored: vec!["notse".into()], ..test_options() };
+        let misspelled = Job { ignored: vec!["notse".into()], ..Job::default() };
         assert!(read("phone,purchase_date,notes\n2015550100,2026-05-01,\n", &misspelled).is_err());
         for header in [
             "phone",
             "purchase_date,notes",
-            "phone,phone_number,purchase_date",
+            "phone,phone_number,consent_date",
             "phone,since,since",
             "phone,ground,purchase_date",
             "2015550100,2026-05-01",
         ] {
-            let error = read(&format!("{header}\n"), &test_options()).unwrap_err();
+            let error = read(&format!("{header}\n"), &Job::default()).unwrap_err();
             assert!(!error.contains("5550100"), "{error}");
         }
     }
@@ -482,53 +416,47 @@ mod tests {
         let text = "Customers\n\nName,Email,Mobile,Last Purchase Date\nAda,,2015550100,4/25/2026 9:00 AM\n\
                     Bo,,2015550101,5/3/2026 9:00 AM\nCy,,2015550102,1/1/1900\n";
         let expected = ["+12015550100 purchase 2026-04-25 crm", "+12015550101 purchase 2026-05-03 crm"];
-        assert_eq!(read(text, &test_options()).unwrap(), expected);
-        let error = read("phone,purchase_date,Status,Opt in\n", &test_options()).unwrap_err();
+        assert_eq!(read(text, &Job::default()).unwrap(), expected);
+        let error = read("phone,purchase_date,Status,Opt in\n", &Job::default()).unwrap_err();
         assert!(error.contains("\"Status\", \"Opt in\""), "{error}");
     }
 
     #[test]
     fn mapped_columns_are_read() {
         let text = "Primary,Closed\n2015550100,2026-05-01\n";
-        assert!(read(text, &test_options()).unwrap_err().contains("select the phone column"));
+        assert!(read(text, &Job::default()).unwrap_err().contains("which column has the phone number"));
         let mappings = ["phone_number=primary", "purchase_date=Closed"].map(|text| text.parse().unwrap()).into();
-        assert_eq!(
-            read(text, &ReadOptions { mappings, ..test_options() }).unwrap(),
-            ["+12015550100 purchase 2026-05-01 crm"]
-        );
+        assert_eq!(read(text, &Job { mappings, ..Job::default() }).unwrap(), ["+12015550100 purchase 2026-05-01 crm"]);
     }
 
-    fn parse_file(text: &str, options: &ReadOptions) -> ExemptionFile {
-        super::read("customers.csv", std::io::Cursor::new(text), options, &mut RejectTable::new(0)).unwrap()
+    fn parse_file(text: &str, options: &Job) -> ExemptionFile {
+        try_parse(text, options).unwrap()
     }
 
     #[test]
     fn company_column_in_consent_file_must_be_mapped_or_ignored() {
         let text = "phone,consent_date,Company\n2015550100,2026-05-01,Acme\n";
-        let error = read(text, &test_options()).unwrap_err();
+        let error = read(text, &Job::default()).unwrap_err();
         assert!(
             error.contains("unknown column \"Company\": every row") && error.contains("read it as the brand"),
             "{error}"
         );
-        assert!(read("phone,since,basis,Company Name\n2015550100,2026-05-01,consent,Acme\n", &test_options()).is_err());
-        let mapped = ReadOptions { mappings: vec!["brand=Company".parse().unwrap()], ..test_options() };
+        assert!(read("phone,since,basis,Company Name\n2015550100,2026-05-01,consent,Acme\n", &Job::default()).is_err());
+        let mapped = Job { mappings: vec!["brand=Company".parse().unwrap()], ..Job::default() };
         assert_eq!(parse_file(text, &mapped).rows[0].brand(), "Acme");
-        assert_eq!(
-            parse_file(text, &ReadOptions { ignored: vec!["company".into()], ..test_options() }).rows[0].brand(),
-            ""
-        );
+        assert_eq!(parse_file(text, &Job { ignored: vec!["company".into()], ..Job::default() }).rows[0].brand(), "");
         let both = "phone,consent_date,Company,Seller\n2015550100,2026-05-01,Acme,Apex\n";
-        assert_eq!(parse_file(both, &test_options()).rows[0].brand(), "Apex");
+        assert_eq!(parse_file(both, &Job::default()).rows[0].brand(), "Apex");
     }
 
     #[test]
     fn a_seller_name_or_brand_name_column_is_the_brand() {
         for name in ["Seller Name", "Brand Name"] {
-            let file = parse_file(&format!("Phone,{name},Consent Date\n2015550100,Acme,2026-05-01\n"), &test_options());
-            assert_eq!((file.rows[0].brand(), file.columns[1].1.as_str()), ("Acme", "brand"));
+            let file = parse_file(&format!("Phone,{name},Consent Date\n2015550100,Acme,2026-05-01\n"), &Job::default());
+            assert_eq!((file.rows[0].brand(), file.layout.meanings()[1].1.as_str()), ("Acme", "brand"));
         }
         assert!(
-            read("Phone,Brand,Seller Name,Consent Date\n", &test_options())
+            read("Phone,Brand,Seller Name,Consent Date\n", &Job::default())
                 .unwrap_err()
                 .contains("more than one brand")
         );
@@ -536,7 +464,7 @@ mod tests {
 
     #[test]
     fn any_unknown_column_may_be_the_brand_unless_the_file_has_one() {
-        let is_advised = |header: &str| read(header, &test_options()).unwrap_err().contains("read it as the brand");
+        let is_advised = |header: &str| read(header, &Job::default()).unwrap_err().contains("read it as the brand");
         assert!(is_advised("Phone,Advertiser,Consent Date\n"));
         assert!(is_advised("Phone,Advertiser,Signed\n"));
         assert!(!is_advised("Phone,Advertiser,Brand,Consent Date\n"));
@@ -544,7 +472,7 @@ mod tests {
 
     #[test]
     fn possibly_missing_brand_produces_a_warning() {
-        let notes = |text: &str| dnc_diagnostic::messages(&parse_file(text, &test_options()).notes).concat();
+        let notes = |text: &str| dnc_diagnostic::messages(&parse_file(text, &Job::default()).notes).concat();
         assert!(notes("phone,purchase_date,Company\n2015550100,2026-05-01,Acme\n").contains("\"Company\" is not used"));
         let partly_branded = "phone,consent_date,Seller\n2015550100,2026-05-01,Acme\n2015550101,2026-05-01,\n";
         assert!(notes(partly_branded).contains("name no brand or seller, and count for every brand: 1"));
@@ -552,17 +480,15 @@ mod tests {
 
     #[test]
     fn header_only_file_is_valid_unless_it_replaces_a_source() {
-        assert_eq!(read("phone,purchase_date\n", &test_options()), Ok(Vec::new()));
+        assert_eq!(read("phone,purchase_date\n", &Job::default()), Ok(Vec::new()));
         assert!(
-            read("phone,purchase_date\n", &ReadOptions { replaced_source: Some("shop".into()), ..test_options() })
-                .is_err()
+            read("phone,purchase_date\n", &Job { replaced_source: Some("shop".into()), ..Job::default() }).is_err()
         );
     }
 
     #[test]
     fn invalid_line_rejects_the_file_with_its_line_number() {
         for line in [
-            ",2026-05-01,,",
             "2015550100,,,",
             "201555010,2026-05-01,,",
             "201-555-0100 / 201-555-0101,2026-05-01,,",
@@ -576,13 +502,12 @@ mod tests {
             "2015550100,2026-05-01",
             "2015550100,2026-05-01,,,",
             "\"2015550100,2026-05-01,,",
-            "Total: 2,,,",
         ] {
             let text = format!("phone,purchase_date,expires_at,\n2015550102,2026-05-01,,\n\n{line}\n");
-            let error = read(&text, &test_options()).expect_err(line);
+            let error = read(&text, &Job::default()).expect_err(line);
             assert!(error.starts_with("line 4: "), "{line}: {error}");
         }
-        let other = ReadOptions { replaced_source: Some("shop".into()), ..test_options() };
+        let other = Job { replaced_source: Some("shop".into()), ..Job::default() };
         assert!(read("phone,purchase_date,source\n2015550100,2026-05-01,fair\n", &other).is_err());
         assert!(read("phone,purchase_date,source\n2015550100,2026-05-01,shop\n", &other).is_ok());
     }

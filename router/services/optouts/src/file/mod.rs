@@ -1,22 +1,40 @@
-//! Parses user-supplied opt-out and exemption files, for the command line and for uploads. `dnc-files` splits them into
-//! rows, and this module interprets the columns. Its error messages are shown to the user.
-//!
-//! [`opt_outs`] and [`exemptions`] read a file, [`replace`] compares an exemption file with earlier grants from the
-//! same source, and [`upload`] applies a file inside a router. The command line sends the rows itself, so that it can
-//! resume.
+//! Opt-out and exemption files, for the command line and for uploads. `dnc_files` reads their records, [`opt_outs`] and
+//! [`exemptions`] convert these to requests, and [`upload`] applies them. [`replace`] compares an exemption file with
+//! earlier grants from the same source.
 
-mod exemption_columns;
 pub mod exemptions;
 mod fields;
 pub mod opt_outs;
 pub mod replace;
 pub mod upload;
 
-pub use dnc_files::{ColumnMapping, RejectTable};
+use std::io::{Read, Seek};
+
+use anyhow::{Result, anyhow};
+use dnc_api::upload::UploadedFile;
+use dnc_files::{ListFileError, ReadAs, Record};
 
 pub use self::fields::FieldMapper;
 
 /// The maximum number of invalid lines that are reported individually.
 const MAX_REPORTED_LINES: usize = 20;
-/// The most distinct dates that are examined to infer the order of day and month.
-const MAX_DATES: usize = 100_000;
+
+fn for_each_record(
+    file: &mut UploadedFile<impl Read + Seek>,
+    on_record: &mut dyn FnMut(Record) -> Result<()>,
+) -> Result<Vec<ReadAs>> {
+    match dnc_files::records(&file.name, &mut file.content, &file.read_options, &mut |record| Ok(on_record(record)?)) {
+        Err(ListFileError::Sink(error)) => Err(anyhow!(error)),
+        result => Ok(result?),
+    }
+}
+
+#[cfg(test)]
+fn test_file(
+    text: &str,
+    kind: dnc_files::FileKind,
+    layout: dnc_files::LayoutChoices,
+) -> UploadedFile<impl Read + Seek> {
+    let read_options = dnc_files::Options { kind, layout, ..Default::default() };
+    UploadedFile { name: "file.csv".into(), content: std::io::Cursor::new(text), read_options }
+}

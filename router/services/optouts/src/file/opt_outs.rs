@@ -1,164 +1,106 @@
-//! Reads the numbers of an opt-out file, together with the other cells of their rows.
+//! Reads the numbers of an opt-out or removal file, and validates the whole file before any of it is applied.
 
 use std::io::{Read, Seek};
 use std::sync::Arc;
 
-use anyhow::Result;
-use dnc_core::number::{NumberError, PhoneNumber};
-use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
-use dnc_files::{FileRow, LineError, ListFileError, Options, ReadAs};
+use anyhow::{Result, ensure};
+use dnc_api::upload::UploadedFile;
+use dnc_core::number::PhoneNumber;
+use dnc_diagnostic::{Diagnose, Diagnostic, reason};
+use dnc_files::{ReadAs, Record};
+use tokio_util::sync::CancellationToken;
 
-use super::{FieldMapper, MAX_REPORTED_LINES, RejectTable};
+use super::FieldMapper;
+use super::upload::UploadTally;
 
-/// One number of a file, or a row that should have one.
+/// One number of a row, or the row's error.
 pub struct NumberRow {
-    /// The 1-based line on which the row starts.
-    pub line: u64,
-    /// The parsed number, or the reason that the row has none.
-    pub number: Result<PhoneNumber, RowNumberError>,
-    /// The cells of the row, as (column name, text).
-    pub cells: Arc<Vec<(String, String)>>,
+    pub number: Result<PhoneNumber, Diagnostic>,
+    pub record: Arc<Record>,
 }
 
-/// The reason that a row has no usable phone number.
-#[derive(Clone, Copy, Debug, thiserror::Error)]
-pub enum RowNumberError {
-    /// The row or its number cannot be parsed.
-    #[error(transparent)]
-    Unparsable(#[from] LineError),
-    /// The number is not dialable. Imported lists may contain such numbers, but a consumer cannot opt one out.
-    #[error(transparent)]
-    Undialable(#[from] NumberError),
-}
-
-/// The result of the first (validation) pass over a file.
+/// The result of the first pass over a file.
 #[derive(Clone, Debug, Default)]
 pub struct ScanReport {
-    /// How many numbers the file has, including invalid ones.
+    /// The count of numbers, including invalid ones.
     pub numbers: u64,
-    /// How many of them are invalid.
     pub invalid: u64,
-    /// The first invalid lines, with their errors.
-    pub first_invalid: Vec<(u64, Diagnostic)>,
+    /// Lists the invalid lines. It rejects the file, unless the user chose to skip them.
+    pub error: Option<Diagnostic>,
     /// The total size of the cells in the longest row.
     pub max_row_bytes: usize,
-    /// Each column's name and meaning.
-    pub columns: Vec<(String, String)>,
-    /// A description of the detected format of each table in the file.
-    pub read_as: Vec<String>,
-    /// Warnings about values that will be stored differently from how they appear in the file.
-    pub warnings: Vec<Diagnostic>,
+    /// There is at least one.
+    pub tables: Vec<ReadAs>,
+    pub notes: Vec<Diagnostic>,
 }
 
 impl NumberRow {
     /// The number in E.164 format; empty if it is invalid.
     pub fn phone_number(&self) -> String {
-        self.number.map_or_else(|_| String::new(), |number| number.to_string())
+        self.number.as_ref().map_or_else(|_| String::new(), PhoneNumber::to_string)
     }
 
-    /// Adds the row to a table of rejected rows.
-    pub fn reject(&self, table: &mut RejectTable, reason: &str) {
-        table.add(self.cells.iter().map(|(name, cell)| (name.as_str(), cell.as_str())), reason);
+    pub(super) fn error(&self, fields: Option<&FieldMapper>) -> Option<Diagnostic> {
+        self.number.clone().err().or_else(|| fields?.validate(self))
     }
-}
-
-/// Calls `on_line` for each line of a file, and stops at its first error.
-pub fn read(
-    name: &str,
-    input: impl Read + Seek,
-    options: &Options,
-    on_line: &mut dyn FnMut(NumberRow) -> Result<()>,
-) -> Result<Vec<ReadAs>> {
-    let mut failure = None;
-    let mut on_row = |row: FileRow<'_>| -> Result<(), &'static str> {
-        let cells: Arc<Vec<_>> = Arc::new(row.cells.into_iter().map(|(name, cell)| (name.to_owned(), cell)).collect());
-        let numbers = row.numbers.iter().map(|number| Ok(PhoneNumber::from_u64_strict(number.to_u64())?));
-        let mut numbers = numbers.chain(row.bad.map(|error| Err(error.into())));
-        failure = numbers
-            .try_for_each(|number| on_line(NumberRow { line: row.line, number, cells: Arc::clone(&cells) }))
-            .err();
-        if failure.is_some() { Err("reading was stopped") } else { Ok(()) }
-    };
-    let tables = dnc_files::rows(name, input, options, &mut on_row);
-    failure.map_or(Ok(()), Err)?;
-    match tables {
-        // Replace this error's standard advice, which is meant for registry lists, where a mapping can be configured.
-        Err(ListFileError::ChangeList { file }) => Err(reason!("action_column", file).message(format!(
-            "{file}: a column says to add or delete rows; keep only the rows that you want to apply, and delete that column"
-        )).into()),
-        tables => Ok(tables?),
-    }
-}
-
-/// Validates a whole file before any of it is applied, and passes each invalid line to `reject`. `fields` is `None` for
-/// a file of removals. `is_canceled` is polled for each number, because a few rows can have thousands.
-pub fn scan(
-    name: &str,
-    input: impl Read + Seek,
-    options: &Options,
-    mut fields: Option<&mut FieldMapper>,
-    reject: &mut dyn FnMut(&NumberRow, &str) -> Result<()>,
-    is_canceled: &dyn Fn() -> bool,
-) -> Result<ScanReport> {
-    let mut report = ScanReport::default();
-    let tables = read(name, input, options, &mut |line| {
-        anyhow::ensure!(!is_canceled(), "the upload was canceled");
-        report.numbers += 1;
-        report.max_row_bytes = report.max_row_bytes.max(line.cells.iter().map(|(_, text)| text.len()).sum());
-        let error = line.number.err().map(|error| error.diagnostic());
-        let Some(error) = error.or_else(|| Some(reason!("invalid_row").message(fields.as_mut()?.scan_line(&line)?)))
-        else {
-            return Ok(());
-        };
-        report.invalid += 1;
-        reject(&line, &error.message)?;
-        if report.first_invalid.len() < MAX_REPORTED_LINES {
-            report.first_invalid.push((line.line, error));
-        }
-        Ok(())
-    })?;
-    report.read_as = tables.iter().map(ReadAs::to_string).filter(|text| !text.is_empty()).collect();
-    for (name, meaning) in tables.into_iter().flat_map(|table| table.meanings) {
-        let meaning = match fields.as_ref().and_then(|fields| fields.field_name(&name)) {
-            _ if !meaning.is_empty() => meaning,
-            Some(field) => format!("stored as {field}"),
-            None => "not used".into(),
-        };
-        report.columns.push((name, meaning));
-    }
-    report.warnings = fields.map_or(Ok(Vec::new()), FieldMapper::finish_scan)?;
-    Ok(report)
 }
 
 impl ScanReport {
-    /// Returns an error that lists the invalid lines, if any. It rejects the file unless the user chose to skip them.
-    pub fn error(&self) -> Option<Diagnostic> {
-        let mut messages: Vec<String> =
-            self.first_invalid.iter().map(|(line, error)| format!("line {line}: {error}")).collect();
-        let more = self.invalid - messages.len() as u64;
-        messages.extend((more > 0).then(|| format!("and {more} more")));
-        (self.invalid > 0).then(|| {
-            let causes = dnc_diagnostic::distinct(self.first_invalid.iter().map(|(_, error)| &error.code));
-            reason!("invalid_opt_out_rows", count = self.invalid, causes).message(format!(
-                "nothing was sent; fix the invalid lines, or choose to skip them: {}",
-                messages.join("; ")
-            ))
-        })
+    /// Each column's name and meaning.
+    pub fn columns(&self) -> Vec<(String, String)> {
+        self.tables.iter().flat_map(|table| table.layout.meanings()).collect()
     }
 }
 
-impl Diagnose for RowNumberError {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Unparsable(error) => error.reason(),
-            Self::Undialable(..) => reason!("invalid_number"),
+pub(super) fn read(
+    file: &mut UploadedFile<impl Read + Seek>,
+    on_row: &mut dyn FnMut(NumberRow) -> Result<()>,
+) -> Result<Vec<ReadAs>> {
+    super::for_each_record(file, &mut |record| {
+        let record = Arc::new(record);
+        // Lists may contain numbers that cannot be dialed, but a consumer cannot opt one out.
+        let dialable = |number: &PhoneNumber| {
+            PhoneNumber::from_u64_strict(number.to_u64())
+                .map_err(|error| reason!("invalid_number").message(error.to_string()))
+        };
+        let mut numbers = record.numbers.iter().map(dialable).chain(record.error.map(|error| Err(error.diagnostic())));
+        numbers.try_for_each(|number| on_row(NumberRow { number, record: Arc::clone(&record) }))
+    })
+}
+
+/// `fields` is `None` for a file of removals. `stop` is polled for each number, because a few rows can have thousands.
+pub(super) fn scan(
+    file: &mut UploadedFile<impl Read + Seek>,
+    mut fields: Option<&mut FieldMapper>,
+    tally: &mut UploadTally,
+    stop: &CancellationToken,
+) -> Result<ScanReport> {
+    let (mut numbers, mut max_row_bytes) = (0, 0_usize);
+    let tables = read(file, &mut |row| {
+        ensure!(!stop.is_cancelled(), "the upload was canceled");
+        numbers += 1;
+        max_row_bytes = max_row_bytes.max(row.record.cells.iter().map(String::len).sum());
+        match row.error(fields.as_deref()) {
+            Some(error) => tally.add_invalid(&row.record, error),
+            None => fields.iter_mut().for_each(|fields| fields.observe(&row)),
         }
+        Ok(())
+    })?;
+    let mut notes = Vec::from_iter(tables.iter().flat_map(ReadAs::diagnostics));
+    if let Some(fields) = fields {
+        notes.retain(|note| note.code != "date_column_unused" || fields.defaults.requested_at.is_empty());
+        notes.extend(fields.finish_scan(&tables[0].layout.formats)?);
     }
+    let (count, (lines, causes)) = (tally.rejected, tally.describe_invalid());
+    let error = reason!("invalid_opt_out_rows", count, causes)
+        .message(format!("nothing was sent; fix the invalid lines, or choose to skip them: {lines}"));
+    Ok(ScanReport { numbers, invalid: count, error: (count > 0).then_some(error), max_row_bytes, tables, notes })
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::Cursor;
+    use crate::file::test_file;
+    use dnc_files::{FileKind, LayoutChoices, RejectTable};
 
     use super::*;
     use crate::suppress::Addition;
@@ -167,37 +109,37 @@ mod tests {
     const NOW_MS: u64 = 1_800_000_000_000;
 
     fn lines(text: &str) -> Result<Vec<NumberRow>> {
-        let mut lines = Vec::new();
-        read("numbers.csv", Cursor::new(text), &Options::default(), &mut |line| {
-            lines.push(line);
+        rows(&mut test_file(text, FileKind::OptOuts, LayoutChoices::default()))
+    }
+
+    fn rows(file: &mut UploadedFile<impl Read + Seek>) -> Result<Vec<NumberRow>> {
+        let mut rows = Vec::new();
+        read(file, &mut |row| {
+            rows.push(row);
             Ok(())
         })?;
-        Ok(lines)
+        Ok(rows)
     }
 
     fn scan_and_parse(text: &str, mappings: &[&str]) -> Result<(ScanReport, Vec<Addition>)> {
         let defaults = Addition { reason: "usual".into(), added_by: "job".into(), ..Addition::default() };
-        let mut fields =
-            FieldMapper::new(defaults, mappings.iter().map(|text| text.parse().unwrap()).collect(), NOW_MS)?;
-        let report = scan(
-            "numbers.csv",
-            Cursor::new(text),
-            &Options::default(),
-            Some(&mut fields),
-            &mut |_, _| Ok(()),
-            &|| false,
-        )?;
-        Ok((report, lines(text)?.iter().map(|line| fields.to_request(line)).collect()))
+        let columns = mappings.iter().map(|text| text.parse().unwrap()).collect();
+        let mut file = test_file(text, FileKind::OptOuts, LayoutChoices { columns, ..Default::default() });
+        let mut fields = FieldMapper::new(defaults, NOW_MS);
+        let mut report = scan(&mut file, Some(&mut fields), &mut UploadTally::default(), &CancellationToken::new())?;
+        report.notes.retain(|note| note.code != "file_layout");
+        Ok((report, rows(&mut file)?.iter().map(|row| fields.to_request(row)).collect()))
     }
 
     #[test]
     fn common_file_layouts_are_parsed() {
         let headerless = lines("(201) 555-0100\n\n2015550101 x4\n").unwrap();
-        let positions: Vec<_> = headerless.iter().map(|line| (line.line, line.number.unwrap().to_u64())).collect();
+        let positions: Vec<_> =
+            headerless.iter().map(|line| (line.record.line, line.number.clone().unwrap().to_u64())).collect();
         assert_eq!(positions, [(1, 12_015_550_100), (3, 12_015_550_101)]);
         let with_header = lines("Name;Phone;reason\nAda;201-555-0100, 2015550101;asked\nBo;x;\n").unwrap();
         assert_eq!(with_header.len(), 3);
-        assert_eq!(with_header[1].cells[2], ("reason".to_owned(), "asked".to_owned()));
+        assert_eq!(with_header[1].record.cells[2], "asked");
         assert!(with_header[2].number.is_err());
         assert!(lines("2015550100,2026-12-01,D\n").is_err(), "a change list");
     }
@@ -219,7 +161,7 @@ mod tests {
             "||job||usual",
         ];
         assert_eq!(items.iter().map(summarize).collect::<Vec<_>>(), expected);
-        assert_eq!((report.invalid, report.warnings.len()), (0, 0));
+        assert_eq!((report.invalid, report.notes.len()), (0, 0));
     }
 
     #[test]
@@ -236,21 +178,17 @@ mod tests {
     #[test]
     fn unused_date_column_is_reported_regardless_of_name() {
         let (report, _) = scan_and_parse("Phone,Asked on\n2015550100,3/4/2020\n", &[]).unwrap();
-        assert!(
-            report.warnings[0].reason() == reason!("date_column_unused", column = "Asked on"),
-            "{:?}",
-            report.warnings
-        );
+        assert!(report.notes[0].reason() == reason!("date_column_unused", column = "Asked on"), "{:?}", report.notes);
     }
 
     #[test]
     fn ambiguous_dates_of_us_numbers_have_the_month_first_unless_the_file_shows_otherwise() {
         let (report, alone) = scan_and_parse("Phone,Request Date\n2015550100,3/4/2019\n", &[]).unwrap();
         assert_eq!(alone[0].requested_at, "2019-03-04T00:00:00Z");
-        assert!(report.warnings.len() == 1 && report.warnings[0].code == "month_first", "{report:?}");
+        assert!(report.notes.len() == 1 && report.notes[0].code == "month_first", "{report:?}");
         let (report, both) =
             scan_and_parse("Phone,Request Date\n2015550100,3/4/2019\n2015550101,25/4/2019\n", &[]).unwrap();
-        assert_eq!((both[0].requested_at.as_str(), report.warnings.len()), ("2019-04-03T00:00:00Z", 0));
+        assert_eq!((both[0].requested_at.as_str(), report.notes.len()), ("2019-04-03T00:00:00Z", 0));
     }
 
     #[test]
@@ -259,7 +197,7 @@ mod tests {
         let (report, items) =
             scan_and_parse("phone,opt_out_date\n4165550100,3/4/2020\n4165550101,2099-01-01\n", &[]).unwrap();
         assert!(
-            report.invalid == 0 && report.warnings[0].reason() == reason!("request_dates_invalid", count = 2),
+            report.invalid == 0 && report.notes[0].reason() == reason!("request_dates_invalid", count = 2),
             "{report:?}"
         );
         assert_eq!((items[0].requested_at.as_str(), items[0].metadata["requested_at_text"].as_str()), ("", "3/4/2020"));
@@ -271,7 +209,7 @@ mod tests {
         let (report, unmapped) = scan_and_parse(text, &[]).unwrap();
         assert!(
             unmapped[0].requested_at.is_empty()
-                && report.warnings[0].reason() == reason!("date_column_unused", column = "Date Added")
+                && report.notes[0].reason() == reason!("date_column_unused", column = "Date Added")
         );
         assert_eq!(
             scan_and_parse(text, &["requested_at=date added"]).unwrap().1[0].requested_at,
@@ -287,7 +225,7 @@ mod tests {
     fn scan_reports_invalid_numbers_and_cells_by_line() {
         let text =
             "Phone,Origin,Expires At\n2015550100,Inbound call,\n2015550101,,2026-01-01T00:00:00Z\n2012115501,,\n";
-        let error = scan_and_parse(text, &[]).unwrap().0.error().unwrap();
+        let error = scan_and_parse(text, &[]).unwrap().0.error.unwrap();
         for part in ["line 2: origin", "line 3: expires_at", "line 4: not a North American exchange"] {
             assert!(error.message.contains(part), "{error}");
         }
@@ -296,7 +234,7 @@ mod tests {
     #[test]
     fn rejected_lines_can_be_corrected_and_sent_again() {
         let mut table = RejectTable::new(usize::MAX);
-        lines("Name,Phone\n=Ada,20155501\n").unwrap()[0].reject(&mut table, "too few digits");
+        table.add(lines("Name,Phone\n=Ada,20155501\n").unwrap()[0].record.named_cells(), "too few digits");
         let text = String::from_utf8(table.take()).unwrap();
         assert_eq!(text, "Name,Phone,rejected_because\n'=Ada,20155501,too few digits\n");
         assert!(lines(&text.replace("20155501", "2015550101")).unwrap()[0].number.is_ok());

@@ -9,12 +9,11 @@ use dnc_core::digits::thousands;
 use dnc_core::exemption::Basis;
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
-use dnc_proto::v1::{
-    BulkRevokeExemptionsRequest, Exemption, NamedExemption, SearchExemptionsRequest, SearchExemptionsResponse,
-};
+use dnc_proto::v1::{BulkRevokeExemptionsRequest, Exemption, NamedExemption, SearchExemptionsRequest, WriteOutcome};
 use jiff::civil::Date;
 
 use super::exemptions::ExemptionRow;
+use super::upload::{Batch, Destination, UploadTally};
 
 const PAGE_SIZE: u32 = 1_000;
 const REVOKE_BATCH_SIZE: usize = 5_000;
@@ -26,24 +25,14 @@ type GrantKey = (PhoneNumber, Basis, Box<str>);
 /// The file's date for each exemption.
 type FileDates = HashMap<GrantKey, Date>;
 
-/// A tenant's exemptions, reached through a client or inside a router.
-pub trait ExemptionStore: Sync {
-    /// Returns one page of matching exemptions.
-    fn search(&self, request: SearchExemptionsRequest)
-    -> impl Future<Output = Result<SearchExemptionsResponse>> + Send;
-
-    /// Revokes exemptions, and returns how many revocations were not acknowledged.
-    fn revoke(&self, request: BulkRevokeExemptionsRequest) -> impl Future<Output = Result<usize>> + Send;
-}
-
 /// Calls `on_page` for each page of a search, until it returns `Break` or the pages run out.
 pub async fn for_each_page(
-    store: &impl ExemptionStore,
+    store: &dyn Destination,
     mut request: SearchExemptionsRequest,
     mut on_page: impl FnMut(Vec<Exemption>) -> Result<ControlFlow<()>>,
 ) -> Result<()> {
     loop {
-        let page = store.search(request.clone()).await?;
+        let page = store.search_exemptions(request.clone()).await?;
         if on_page(page.exemptions)?.is_break() || page.cursor.is_empty() {
             return Ok(());
         }
@@ -67,7 +56,7 @@ pub struct Withdrawals {
 
 /// Finds the active exemptions of `source` that are missing from the file or have an earlier date in it.
 pub async fn find_withdrawals(
-    store: &impl ExemptionStore,
+    store: &dyn Destination,
     source: &str,
     rows: &[ExemptionRow],
     unreadable: &BTreeSet<PhoneNumber>,
@@ -90,7 +79,7 @@ pub async fn find_withdrawals(
 
 /// For a source without active exemptions: returns a warning that lists some other sources, if there are any, because
 /// the name may be misspelled.
-async fn unknown_source_warning(store: &impl ExemptionStore, source: &str) -> Result<Option<String>> {
+async fn unknown_source_warning(store: &dyn Destination, source: &str) -> Result<Option<String>> {
     let mut others = BTreeSet::new();
     let request = SearchExemptionsRequest { limit: PAGE_SIZE, ..Default::default() };
     let on_page = |exemptions: Vec<Exemption>| {
@@ -156,7 +145,7 @@ impl Withdrawals {
 
     /// Returns a warning if the file withdraws at least 10% of the source's exemptions or doubles them, or if the
     /// source name may be misspelled.
-    pub async fn safety_warning(&self, store: &impl ExemptionStore, source: &str) -> Result<Option<String>> {
+    pub async fn safety_warning(&self, store: &dyn Destination, source: &str) -> Result<Option<String>> {
         if self.active == 0 { unknown_source_warning(store, source).await } else { Ok(self.size_warning()) }
     }
 
@@ -174,9 +163,15 @@ impl Withdrawals {
         })
     }
 
-    /// Withdraws the exemptions and returns their count. `left_out` distinguishes a withdrawal from a manual
+    /// Withdraws the exemptions and counts them. `left_out` distinguishes a withdrawal from a manual
     /// revocation.
-    pub async fn apply(self, store: &impl ExemptionStore, source: &str, revoked_by: &str) -> Result<u64> {
+    pub async fn apply(
+        self,
+        store: &dyn Destination,
+        source: &str,
+        revoked_by: &str,
+        tally: &mut UploadTally,
+    ) -> Result<()> {
         let (corrected, withdrawn): (Vec<_>, Vec<_>) =
             self.to_withdraw.iter().cloned().partition(|exemption| self.corrected.contains(&exemption.exemption_id));
         let batches: Vec<_> = withdrawn
@@ -192,17 +187,19 @@ impl Withdrawals {
                 left_out: true,
                 corrected,
                 request_id: String::new(),
-                import_id: String::new(),
+                import_id: tally.import_id.clone(),
             };
-            let unconfirmed = store.revoke(request).await;
-            let unconfirmed =
-                unconfirmed.context("failed to withdraw the exemptions that are missing from the file")?;
+            let response = store.write(Batch::Revoke(request)).await;
+            let results = response.context("failed to withdraw the exemptions that are missing from the file")?.results;
+            let withdrawn = results.iter().filter(|result| result.outcome() == WriteOutcome::Acknowledged).count();
+            tally.removed += withdrawn as u64;
+            let unconfirmed = batch.len().saturating_sub(withdrawn);
             ensure!(
                 unconfirmed == 0,
                 "{unconfirmed} withdrawn exemptions may still be active, and none were granted; try again"
             );
         }
-        Ok(self.count())
+        Ok(())
     }
 }
 

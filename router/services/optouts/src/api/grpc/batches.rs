@@ -82,7 +82,7 @@ fn exemptions_response(result: BulkWriteResult) -> v1::BulkExemptionsResponse {
     v1::BulkExemptionsResponse { request_id, results: result.items.into_iter().map(to_proto).collect() }
 }
 
-fn suppressions_response(result: BulkWriteResult) -> v1::BulkSuppressionsResponse {
+pub fn suppressions_response(result: BulkWriteResult) -> v1::BulkSuppressionsResponse {
     v1::BulkSuppressionsResponse {
         request_id: result.request_id.to_string(),
         results: result.items.into_iter().map(suppression_result).collect(),

@@ -1,5 +1,5 @@
 //! The operations whose gRPC form differs from their REST form.
 
-mod batches;
+pub mod batches;
 mod transfers;
 mod uploads;

@@ -9,6 +9,7 @@ use dnc_core::ids::TenantId;
 use dnc_proto::v1;
 
 use crate::OptOutsApi;
+use crate::api::uploads::TenantUploads;
 
 impl OptOutsApi {
     pub(crate) async fn upload_suppressions(
@@ -18,7 +19,7 @@ impl OptOutsApi {
         mut parts: Requests<v1::UploadSuppressionsRequest>,
     ) -> Result<v1::UploadResult> {
         let (header, file) = header_and_file!(call, parts, upload_suppressions_request);
-        Ok(self.suppressions.upload(tenant, call.with_author(header), file).await?)
+        Ok(TenantUploads { api: self, tenant }.add(call.with_author(header), file).await?)
     }
 
     pub(crate) async fn upload_removals(
@@ -28,7 +29,7 @@ impl OptOutsApi {
         mut parts: Requests<v1::UploadRemovalsRequest>,
     ) -> Result<v1::UploadResult> {
         let (header, file) = header_and_file!(call, parts, upload_removals_request);
-        Ok(self.suppressions.upload_removals(tenant, call.with_author(header), file).await?)
+        Ok(TenantUploads { api: self, tenant }.remove(call.with_author(header), file).await?)
     }
 
     pub(crate) async fn upload_exemptions(
@@ -38,6 +39,6 @@ impl OptOutsApi {
         mut parts: Requests<v1::UploadExemptionsRequest>,
     ) -> Result<v1::UploadResult> {
         let (header, file) = header_and_file!(call, parts, upload_exemptions_request);
-        Ok(self.exemptions.upload(tenant, call.with_author(header), file).await?)
+        Ok(TenantUploads { api: self, tenant }.grant(call.with_author(header), file).await?)
     }
 }

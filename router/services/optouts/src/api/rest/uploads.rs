@@ -16,12 +16,14 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::OptOutsApi;
+use crate::api::uploads::TenantUploads;
 
 pub fn routes() -> OpenApiRouter<Arc<OptOutsApi>> {
     OpenApiRouter::new()
         .routes(routes!(upload_suppressions))
         .routes(routes!(upload_removals))
         .routes(routes!(upload_exemptions))
+        .routes(routes!(inspect_file))
 }
 
 /// Adds the numbers in a file to the internal DNC list.
@@ -49,9 +51,9 @@ pub async fn upload_suppressions(
     headers: HeaderMap,
     body: Body,
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
-    let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
-    api.suppressions
-        .upload(tenant, call.with_author(header), file.map_err(parameter_problem)?)
+    let file = receive(&call, &header, chunks(&headers, body)?).await;
+    TenantUploads { api: &api, tenant }
+        .add(call.with_author(header), file.map_err(parameter_problem)?)
         .await
         .map(response)
         .map_err(Problem::in_parameters)
@@ -82,9 +84,9 @@ pub async fn upload_removals(
     headers: HeaderMap,
     body: Body,
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
-    let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
-    api.suppressions
-        .upload_removals(tenant, call.with_author(header), file.map_err(parameter_problem)?)
+    let file = receive(&call, &header, chunks(&headers, body)?).await;
+    TenantUploads { api: &api, tenant }
+        .remove(call.with_author(header), file.map_err(parameter_problem)?)
         .await
         .map(response)
         .map_err(Problem::in_parameters)
@@ -114,10 +116,32 @@ pub async fn upload_exemptions(
     headers: HeaderMap,
     body: Body,
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
-    let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
-    api.exemptions
-        .upload(tenant, call.with_author(header), file.map_err(parameter_problem)?)
+    let file = receive(&call, &header, chunks(&headers, body)?).await;
+    TenantUploads { api: &api, tenant }
+        .grant(call.with_author(header), file.map_err(parameter_problem)?)
         .await
         .map(response)
         .map_err(Problem::in_parameters)
+}
+
+/// Returns the proposed layout of a file and its first rows.
+///
+/// The body is the file. If it needs a decision, the response has a `problem`.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/files/inspect",
+    operation_id = "inspect_file",
+    tag = "layout",
+    params(v1::InspectFileHeader, TenantHeader),
+    request_body(content((inline(dnc_api::rest::Binary) = "application/octet-stream"))),
+    responses((status = 200, description = "The proposed layout.", body = v1::FileInspection))
+)]
+pub async fn inspect_file(
+    call: Call,
+    Params(header): Params<v1::InspectFileHeader>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<v1::FileInspection>, Problem> {
+    let file = receive(&call, &header, chunks(&headers, body)?).await.map_err(parameter_problem)?;
+    crate::api::layouts::inspect(file).await.map(Json).map_err(Problem::in_parameters)
 }

@@ -1,175 +1,161 @@
-//! Applies an uploaded opt-out, removal or exemption file. The whole file is validated first, then written in batches.
+//! Applies an opt-out, removal or exemption file, for the command line and for the router. The whole file is validated
+//! first, then written in batches to a [`Destination`].
 
 mod exemptions;
 mod opt_outs;
+mod tally;
 
 use std::io::{Read, Seek};
-use std::time::Duration;
 
-use anyhow::Context;
-use dnc_api::upload::{UploadedFile, column_mappings, split_items};
-use dnc_diagnostic::{Diagnose, Diagnostic, reason};
-use dnc_proto::v1::{UploadColumn, UploadLine, UploadResult};
-use dnc_retry::RetryPolicy;
-use tokio::time::{Instant, sleep};
+use anyhow::{Context, Result};
+use dnc_api::upload::UploadedFile;
+use dnc_diagnostic::{Diagnostic, reason};
+use dnc_files::Layout;
+use dnc_proto::v1;
+use futures::future::BoxFuture;
+use sha2::{Digest, Sha256};
+use tokio_util::sync::CancellationToken;
 
-use super::{MAX_REPORTED_LINES, RejectTable};
-use crate::suppress::{BulkItemOutcome, BulkWriteResult, Error};
+pub use self::opt_outs::{BatchPlan, Operation, OptOutFile};
+pub use self::tally::{FailedLine, UploadTally};
 
-const MAX_BATCH_ROWS: usize = 5_000;
-/// How long a batch is retried.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-const RETRY_POLICY: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(100), Duration::from_secs(2));
-const MAX_REJECT_BYTES: usize = 1 << 20;
+/// The limit on a layout's JSON, when it is saved or recorded.
+pub const MAX_LAYOUT_BYTES: usize = 32 << 10;
 
-/// Content that a blocking thread can read twice.
+#[derive(Clone)]
+pub enum Batch {
+    Add(v1::BulkAddSuppressionsRequest),
+    Remove(v1::BulkRemoveSuppressionsRequest),
+    Grant(v1::BulkGrantExemptionsRequest),
+    Revoke(v1::BulkRevokeExemptionsRequest),
+}
+
+/// A tenant's data, reached through a client or inside a router.
+pub trait Destination: Sync {
+    /// Writes a batch, with retries. The results of exemptions have the same form as those of opt-outs.
+    fn write(&self, batch: Batch) -> BoxFuture<'_, Result<v1::BulkSuppressionsResponse>>;
+    /// Whether a batch whose write failed with this error may have been applied.
+    fn may_have_applied(&self, error: &anyhow::Error) -> bool;
+    /// Returns what a batch would change.
+    fn preview(&self, batch: Batch) -> BoxFuture<'_, Result<v1::BulkEffect>>;
+    fn search_exemptions(
+        &self,
+        request: v1::SearchExemptionsRequest,
+    ) -> BoxFuture<'_, Result<v1::SearchExemptionsResponse>>;
+    fn start_record(
+        &self,
+        request: v1::StartImportRecordRequest,
+    ) -> BoxFuture<'_, Result<v1::StartImportRecordResponse>>;
+    fn finish_record(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, Result<()>>;
+}
+
+/// One upload. After a failure, its tally says how far it got.
+pub struct Upload<'a> {
+    destination: &'a dyn Destination,
+    /// Once it is canceled, no further batch starts.
+    stop: CancellationToken,
+    pub tally: UploadTally,
+}
+
+/// Content that a blocking thread can read more than once.
 pub trait SeekableContent: Read + Seek + Send + 'static {}
 
 impl<R: Read + Seek + Send + 'static> SeekableContent for R {}
 
-fn file_error(error: anyhow::Error) -> Error {
-    let file_reason = error.downcast_ref::<dnc_files::ListFileError>().map(Diagnose::reason);
-    let reason = file_reason.or_else(|| error.downcast_ref::<Diagnostic>().map(Diagnose::reason));
-    Error::InvalidFile(reason.unwrap_or_else(|| reason!("file_unreadable")).message(format!("{error:#}")))
+pub(crate) async fn read_blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    tokio::task::spawn_blocking(work).await.context("reading failed unexpectedly")?
 }
 
-async fn read_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
-) -> Result<T, Error> {
-    tokio::task::spawn_blocking(work).await.context("reading failed unexpectedly").flatten().map_err(file_error)
-}
-
-/// Returns an error's message without the claim that nothing was changed, because earlier steps may have written data.
-fn failure_reason(error: Error) -> String {
-    match error {
-        Error::NotApplied { reason, .. } | Error::ImportStopped { reason, .. } => reason,
-        Error::NotReady => "this router has not loaded the catalog yet".into(),
-        Error::InvalidItems(item_errors) => format!("a batch has {} invalid items", item_errors.len()),
-        Error::OutcomeUnknown { .. } | Error::Unconfirmed => {
-            "a batch was not confirmed in time and may have been applied".into()
-        }
-        other => other.to_string(),
+/// Describes a file and its layout for the import history.
+pub fn describe(
+    file: &mut UploadedFile<impl SeekableContent>,
+    layout: &Layout,
+) -> std::io::Result<v1::StartImportRecordRequest> {
+    let (mut hash, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
+    file.content.rewind()?;
+    while let length @ 1.. = file.content.read(&mut buffer)? {
+        hash.update(&buffer[..length]);
     }
+    Ok(v1::StartImportRecordRequest {
+        kind: dnc_api::layouts::kind_name(layout.kind).into(),
+        file_name: file.name.clone(),
+        sha256: hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect(),
+        layout_name: layout.name.clone(),
+        layout: serde_json::to_string(layout).ok().filter(|json| json.len() <= MAX_LAYOUT_BYTES).unwrap_or_default(),
+        ..Default::default()
+    })
 }
 
-/// Retries a batch until every item is acknowledged or rejected, or [`RETRY_TIMEOUT`] passes. `applied` counts the
-/// items of earlier batches.
-async fn send_with_retries<F>(applied: u64, send: impl Fn() -> F) -> Result<BulkWriteResult, Error>
-where
-    F: Future<Output = Result<BulkWriteResult, Error>>,
-{
-    let (deadline, mut backoff) = (Instant::now() + RETRY_TIMEOUT, RETRY_POLICY.backoff());
-    // The highest acknowledged count of any attempt. `None` until an attempt may have written something.
-    let mut written = None;
-    loop {
-        let result = match send().await {
-            Ok(result) => result,
-            Err(error) if applied == 0 && written.is_none() => return Err(error),
-            Err(error) => {
-                return Err(Error::ImportStopped {
-                    reason: failure_reason(error),
-                    imported: applied + written.unwrap_or(0),
-                });
+impl<'a> Upload<'a> {
+    pub fn new(destination: &'a dyn Destination, stop: CancellationToken, max_reject_bytes: usize) -> Self {
+        Self { destination, stop, tally: UploadTally::new(max_reject_bytes) }
+    }
+
+    /// Starts the history record, or the preview of a dry run. A history that is unavailable does not hold up an opt-out.
+    async fn start(&mut self, request: v1::StartImportRecordRequest, is_dry_run: bool) {
+        self.tally.layout_name.clone_from(&request.layout_name);
+        if is_dry_run {
+            self.tally.effect = Some(v1::BulkEffect::default());
+            return;
+        }
+        match self.stop.run_until_cancelled(self.destination.start_record(request)).await.transpose() {
+            Ok(response) => {
+                let response = response.unwrap_or_default();
+                self.tally.import_id = response.import_id;
+                self.tally.notes.extend(response.diagnostics);
             }
+            Err(error) => self.tally.notes.push(not_recorded("is not in the history, so it cannot be undone", &error)),
+        }
+    }
+
+    /// Adds the effect of a batch to that of a dry run.
+    async fn preview(&mut self, batch: Batch) {
+        let Some(total) = self.tally.effect.take() else { return };
+        match self.destination.preview(batch).await {
+            Ok(effect) => {
+                self.tally.effect = Some(v1::BulkEffect {
+                    applied: total.applied + effect.applied,
+                    unchanged: total.unchanged + effect.unchanged,
+                    superseded: total.superseded + effect.superseded,
+                    rejected: total.rejected + effect.rejected,
+                    exemptions_ended: total.exemptions_ended + effect.exemptions_ended,
+                    opt_outs_removed: total.opt_outs_removed + effect.opt_outs_removed,
+                })
+            }
+            Err(error) => self
+                .tally
+                .notes
+                .push(reason!("effect_unknown").message(format!("the effect of this file is unknown: {error:#}"))),
+        }
+    }
+
+    /// Adds the closing warnings, and completes the history record unless something is left to resume.
+    async fn finish(&mut self, is_removal: bool) {
+        let tally = &mut self.tally;
+        if tally.exemptions_ended > 0 {
+            let count = tally.exemptions_ended;
+            let message = format!("exemptions that these opt-outs ended: {}", dnc_core::digits::thousands(count));
+            tally.notes.push(reason!("exemptions_ended", count).message(message));
+        }
+        if self.stop.is_cancelled() || tally.not_applied + tally.unknown + tally.extra > 0 {
+            return;
+        }
+        if tally.removed == 0 && (is_removal || tally.acknowledged == 0) {
+            tally.notes.push(reason!("nothing_applied").message("this file changed nothing"));
+        }
+        let request = v1::FinishImportRecordRequest {
+            import_id: tally.import_id.clone(),
+            counts: tally.counts(),
+            receipt: String::new(),
         };
-        if result
-            .items
-            .iter()
-            .any(|item| matches!(item.outcome, BulkItemOutcome::Acknowledged | BulkItemOutcome::Unknown))
+        if !tally.import_id.is_empty()
+            && let Err(error) = self.destination.finish_record(request).await
         {
-            written = written.max(Some(result.acknowledged()));
+            tally.notes.push(not_recorded("is complete, but the history shows it as unfinished", &error));
         }
-        let pending = result
-            .items
-            .iter()
-            .filter(|item| matches!(item.outcome, BulkItemOutcome::NotApplied(_) | BulkItemOutcome::Unknown))
-            .count();
-        if pending == 0 {
-            return Ok(result);
-        }
-        if Instant::now() >= deadline {
-            let reason = format!("{pending} numbers were not confirmed in time, and the rest of the file was not sent");
-            return Err(Error::ImportStopped { reason, imported: applied + written.unwrap_or(0) });
-        }
-        sleep(backoff.next_delay()).await;
     }
 }
 
-/// The result of an upload while it is being applied.
-struct UploadReport {
-    result: UploadResult,
-    rejects: RejectTable,
-}
-
-impl UploadReport {
-    fn new(
-        columns: Vec<(String, String)>,
-        notes: Vec<Diagnostic>,
-        invalid: Vec<(u64, Diagnostic)>,
-        rejects: RejectTable,
-    ) -> Self {
-        let columns = columns.into_iter().map(|(name, meaning)| UploadColumn { name, meaning }).collect();
-        let result = UploadResult { columns, diagnostics: notes, rejected: rejects.rows, ..UploadResult::default() };
-        let mut report = Self { result, rejects };
-        invalid.iter().for_each(|(line, error)| report.add_line_error(*line, error));
-        report
-    }
-
-    fn add_line_error(&mut self, line: u64, error: &Diagnostic) {
-        if self.result.lines.len() < MAX_REPORTED_LINES {
-            self.result.lines.push(UploadLine { line, error: error.to_string(), diagnostic: Some(error.clone()) });
-        }
-    }
-
-    fn finish(self) -> UploadResult {
-        let Self { mut result, mut rejects } = self;
-        result.diagnostics.extend(
-            rejects
-                .is_truncated
-                .then(|| reason!("rejects_truncated").message("only the first 1 MiB of rejected rows is returned")),
-        );
-        result.notes = dnc_diagnostic::messages(&result.diagnostics);
-        result.rejects = String::from_utf8_lossy(&rejects.take()).into_owned();
-        result
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::cell::RefCell;
-    use std::future::ready;
-
-    use dnc_core::ids::RequestId;
-
-    use super::*;
-    use crate::suppress::BulkItemResult;
-
-    fn not_applied() -> Error {
-        Error::NotApplied { reason: "no leader".into(), request_id: RequestId(1) }
-    }
-
-    #[tokio::test]
-    async fn first_batch_error_is_returned_unchanged() {
-        let error = send_with_retries(0, || ready(Err(not_applied()))).await.unwrap_err();
-        assert!(matches!(error, Error::NotApplied { .. }), "{error}");
-    }
-
-    #[tokio::test]
-    async fn a_failure_of_a_later_batch_reports_how_much_was_applied() {
-        for failure in [not_applied, || Error::NotReady, || Error::InvalidItems(Vec::new()), || Error::UnknownRegistry]
-        {
-            let message = send_with_retries(5_000, || ready(Err(failure()))).await.unwrap_err().to_string();
-            assert!(message.contains("5000 entries were imported") && !message.contains("nothing was"), "{message}");
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_failed_retry_counts_what_the_earlier_attempt_wrote() {
-        let item =
-            |outcome| BulkItemResult { outcome, id: None, number: None, removed: 0, kept: 0, exemptions_ended: 0 };
-        let items = vec![item(BulkItemOutcome::Acknowledged), item(BulkItemOutcome::Unknown)];
-        let first = RefCell::new(Some(BulkWriteResult { request_id: RequestId(1), items, notes: Default::default() }));
-        let error = send_with_retries(0, || ready(first.take().ok_or_else(not_applied))).await.unwrap_err();
-        assert!(matches!(error, Error::ImportStopped { imported: 1, .. }), "{error}");
-    }
+fn not_recorded(consequence: &str, error: &anyhow::Error) -> Diagnostic {
+    reason!("import_not_recorded").message(format!("this import {consequence}: {error:#}"))
 }

@@ -1,190 +1,194 @@
-//! Uploads that add or remove opt-outs.
+//! Adds or removes the opt-outs of a file. The file is read twice, so its size does not affect memory use.
 
 use std::sync::Arc;
 
-use anyhow::anyhow;
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::suppression::MAX_TEXT_BYTES;
-use dnc_diagnostic::reason;
-use dnc_files::Purpose;
-use dnc_proto::v1::{UploadRemovalsHeader, UploadResult, UploadSuppressionsHeader};
+use anyhow::{Result, anyhow, ensure};
+use dnc_api::upload::UploadedFile;
+use dnc_core::ids::RequestId;
+use dnc_diagnostic::{Diagnostic, distinct};
+use dnc_proto::v1;
+use futures::StreamExt;
+use futures::stream::FuturesOrdered;
 use tokio::sync::mpsc;
 
-use super::{
-    MAX_BATCH_ROWS, MAX_REJECT_BYTES, SeekableContent, UploadReport, UploadedFile, column_mappings, file_error,
-    read_blocking, send_with_retries,
-};
-use crate::file::opt_outs::{self, NumberRow};
-use crate::file::{FieldMapper, RejectTable};
-use crate::suppress::{
-    Addition, Bulk, BulkItemOutcome, BulkRemoval, BulkWriteResult, Error, Suppressions, request_id_or_new,
-};
+use super::{Batch, SeekableContent, Upload, UploadTally, describe, read_blocking};
+use crate::file::FieldMapper;
+use crate::file::opt_outs::{self, NumberRow, ScanReport};
 
-/// The maximum total size of the cells in a batch.
-const MAX_BATCH_BYTES: usize = 4 << 20;
-
-/// The options shared by uploads of additions and removals. `csv_column` selects the phone columns, and `partial` skips
-/// invalid rows instead of rejecting the file.
-struct UploadOptions {
-    request_id: RequestId,
-    csv_column: String,
-    partial: bool,
-    dry_run: bool,
+pub enum Operation {
+    Add(Box<FieldMapper>),
+    /// The request without its numbers.
+    Remove(v1::BulkRemoveSuppressionsRequest),
 }
 
-impl Suppressions {
-    /// Adds the numbers of a file.
-    pub async fn upload(
-        &self,
-        tenant: TenantId,
-        header: UploadSuppressionsHeader,
-        file: UploadedFile<impl SeekableContent>,
-    ) -> Result<UploadResult, Error> {
-        let UploadSuppressionsHeader { csv_column, partial, dry_run, registry, reason, added_by, .. } = header;
-        let UploadSuppressionsHeader { source, origin, scope, .. } = header;
-        if !dry_run {
-            InvalidField::require("reason", &reason, MAX_TEXT_BYTES)?;
-            InvalidField::require("added_by", &added_by, MAX_ID_BYTES)?;
-        }
-        let defaults = Addition { registry, reason, added_by, source, origin, scope, ..Addition::default() };
-        self.validate_defaults(tenant, &defaults).await?;
-        let fields =
-            FieldMapper::new(defaults, column_mappings(&header.column)?, dnc_clock::now_ms()).map_err(file_error)?;
-        let options =
-            UploadOptions { request_id: request_id_or_new(&header.request_id)?, csv_column, partial, dry_run };
-        let send = |fields: Option<&FieldMapper>, lines: &[NumberRow], request_id| {
-            let items = fields.iter().flat_map(|fields| lines.iter().map(|line| fields.to_request(line))).collect();
-            self.add_bulk(tenant, Bulk { items, partial: true, request_id, import_id: String::new() })
-        };
-        apply(file, options, Some(fields), send).await
-    }
-
-    /// Removes the opt-outs of the numbers of a file.
-    pub async fn upload_removals(
-        &self,
-        tenant: TenantId,
-        header: UploadRemovalsHeader,
-        mut file: UploadedFile<impl SeekableContent>,
-    ) -> Result<UploadResult, Error> {
-        let UploadRemovalsHeader { csv_column, partial, dry_run, registry, reason, removed_by, scope, .. } = header;
-        if !dry_run {
-            InvalidField::require("reason", &reason, MAX_TEXT_BYTES)?;
-        }
-        self.validate_removal(tenant, &registry, &scope).await?;
-        file.read_options.purpose = Purpose::OptOutRemoval;
-        let defaults = BulkRemoval { registry, reason, removed_by, scope, partial: true, ..BulkRemoval::default() };
-        let options =
-            UploadOptions { request_id: request_id_or_new(&header.request_id)?, csv_column, partial, dry_run };
-        let send = |_: Option<&FieldMapper>, lines: &[NumberRow], request_id| {
-            let phone_numbers = lines.iter().map(NumberRow::phone_number).collect();
-            self.remove_bulk(tenant, BulkRemoval { phone_numbers, request_id, ..defaults.clone() })
-        };
-        apply(file, options, None, send).await
-    }
+/// A validated file.
+pub struct OptOutFile<R> {
+    file: UploadedFile<R>,
+    operation: Arc<Operation>,
+    record: v1::StartImportRecordRequest,
+    pub scan: ScanReport,
 }
 
-async fn apply<F: Future<Output = Result<BulkWriteResult, Error>>>(
-    mut file: UploadedFile<impl SeekableContent>,
-    options: UploadOptions,
-    mut fields: Option<FieldMapper>,
-    send: impl Fn(Option<&FieldMapper>, &[NumberRow], String) -> F,
-) -> Result<UploadResult, Error> {
-    file.read_options.csv_column = Some(options.csv_column).filter(|columns| !columns.is_empty());
-    // The receiver is dropped with the request, which stops both passes over the file.
-    let (sender, mut batches) = mpsc::channel(1);
-    let request = sender.clone();
-    let (scan, rejects, fields, file) = read_blocking(move || {
-        let mut rejects = RejectTable::new(MAX_REJECT_BYTES);
-        let mut reject = |line: &NumberRow, error: &str| {
-            line.reject(&mut rejects, error);
-            Ok(())
-        };
-        let scan =
-            opt_outs::scan(&file.name, &mut file.content, &file.read_options, fields.as_mut(), &mut reject, &|| {
-                request.is_closed()
-            })?;
-        file.content.rewind()?;
-        Ok((scan, rejects, Arc::new(fields), file))
-    })
-    .await?;
-    if let Some(error) = scan.error().filter(|_| !options.partial && !options.dry_run) {
-        return Err(Error::InvalidFile(error));
-    }
-    let mut report = UploadReport::new(
-        scan.columns,
-        [dnc_files::reading_notes(scan.read_as), scan.warnings].concat(),
-        scan.first_invalid,
-        rejects,
-    );
-    report.result.valid = scan.numbers - scan.invalid;
-    if options.dry_run {
-        return Ok(report.finish());
-    }
-    report.result.request_id = options.request_id.to_string();
-    let reader_fields = Arc::clone(&fields);
-    let reading = read_blocking(move || read_batches(file, Option::as_ref(&reader_fields), &sender));
-    let writing = async move {
-        // Derive each batch's ID by changing the low bits, which are random in every UUID version.
-        let mut ids = (0_u128..).map(|batch| RequestId(options.request_id.0 ^ batch));
-        while let Some((lines, id)) = batches.recv().await.zip(ids.next()) {
-            let result =
-                send_with_retries(report.result.applied, || send(Option::as_ref(&fields), &lines, id.to_string()))
-                    .await?;
-            record_batch(&mut report, &lines, result);
-        }
-        Ok(report.finish())
-    };
-    Ok(tokio::try_join!(writing, reading)?.0)
+/// How a file is split. A number's batch and its position in it determine the ID of its entry, so these values must never
+/// change for a request ID.
+#[derive(Clone, Copy)]
+pub struct BatchPlan {
+    pub request_id: RequestId,
+    pub max_rows: usize,
+    pub max_bytes: usize,
+    /// Whether invalid rows count toward a batch's size, and are sent if they have a valid number.
+    pub includes_invalid: bool,
+    pub concurrency: usize,
+    /// Whether the cluster skips invalid items instead of rejecting their batch.
+    pub partial: bool,
+    pub is_dry_run: bool,
 }
 
-/// Sends the valid lines in batches. The same file always produces the same batches.
-fn read_batches(
-    file: UploadedFile<impl SeekableContent>,
-    fields: Option<&FieldMapper>,
-    batches: &mpsc::Sender<Vec<NumberRow>>,
-) -> anyhow::Result<()> {
-    let send = |batch: Vec<NumberRow>| batches.blocking_send(batch).map_err(|_| anyhow!("the upload was canceled"));
-    let (mut batch, mut bytes) = (Vec::new(), 0);
-    opt_outs::read(&file.name, file.content, &file.read_options, &mut |line| {
-        anyhow::ensure!(!batches.is_closed(), "the upload was canceled");
-        if line.number.is_err() || fields.is_some_and(|fields| fields.validation_error(&line).is_some()) {
-            return Ok(());
-        }
-        bytes += line
-            .cells
-            .iter()
-            .map(|(name, text)| size_of::<(String, String)>() + name.len() + text.len())
-            .sum::<usize>();
-        batch.push(line);
-        if batch.len() < MAX_BATCH_ROWS && bytes < MAX_BATCH_BYTES {
-            return Ok(());
-        }
-        bytes = 0;
-        send(std::mem::take(&mut batch))
-    })?;
-    if batch.is_empty() { Ok(()) } else { send(batch) }
+/// The second pass produces batches, and rows that are not sent.
+enum Portion {
+    Batch(Vec<NumberRow>),
+    Invalid(NumberRow, Diagnostic),
 }
 
-fn record_batch(report: &mut UploadReport, lines: &[NumberRow], result: BulkWriteResult) {
-    for note in result.notes {
-        if !report.result.diagnostics.contains(&note) {
-            report.result.diagnostics.push(note);
-        }
+impl Operation {
+    fn fields(&self) -> Option<&FieldMapper> {
+        if let Self::Add(fields) = self { Some(fields) } else { None }
     }
-    for (line, item) in lines.iter().zip(result.items) {
-        report.result.removed += item.removed;
-        let error = match item.outcome {
-            BulkItemOutcome::Rejected(error) => error,
-            _ if item.kept > 0 => reason!("newer_opt_out_kept")
-                .message("the number has an opt-out that is newer than this request, and it was kept"),
-            _ => {
-                report.result.applied += 1;
-                continue;
+
+    fn batch(&self, rows: &[NumberRow], request_id: String, partial: bool, import_id: String) -> Batch {
+        match self {
+            Self::Add(fields) => {
+                let items = rows.iter().map(|row| fields.to_request(row)).collect();
+                Batch::Add(v1::BulkAddSuppressionsRequest { items, partial, request_id, import_id })
             }
-        };
-        report.result.rejected += 1;
-        report.add_line_error(line.line, &error);
-        line.reject(&mut report.rejects, &error.message);
+            Self::Remove(request) => {
+                let phone_numbers = rows.iter().map(NumberRow::phone_number).collect();
+                Batch::Remove(v1::BulkRemoveSuppressionsRequest {
+                    phone_numbers,
+                    partial,
+                    request_id,
+                    ..request.clone()
+                })
+            }
+        }
     }
+}
+
+impl Upload<'_> {
+    /// Reads a whole file, and counts its invalid rows in the tally.
+    pub async fn scan_opt_outs<R: SeekableContent>(
+        &mut self,
+        mut file: UploadedFile<R>,
+        mut operation: Operation,
+    ) -> Result<OptOutFile<R>> {
+        let (mut tally, stop) = (std::mem::take(&mut self.tally), self.stop.child_token());
+        let _stop_on_drop = stop.clone().drop_guard();
+        let (file, tally) = read_blocking(move || {
+            let (author, source, fields) = match &mut operation {
+                Operation::Add(fields) => {
+                    (fields.defaults.added_by.clone(), fields.defaults.registry.clone(), Some(&mut **fields))
+                }
+                Operation::Remove(request) => (request.removed_by.clone(), request.registry.clone(), None),
+            };
+            let scan = opt_outs::scan(&mut file, fields, &mut tally, &stop)?;
+            let record =
+                v1::StartImportRecordRequest { author, source, ..describe(&mut file, &scan.tables[0].layout)? };
+            Ok((OptOutFile { file, operation: Arc::new(operation), record, scan }, tally))
+        })
+        .await?;
+        self.tally = tally;
+        Ok(file)
+    }
+
+    /// Writes or previews the valid rows. After a failure, the batches in flight are still counted.
+    pub async fn apply_opt_outs(&mut self, file: OptOutFile<impl SeekableContent>, plan: BatchPlan) -> Result<()> {
+        let OptOutFile { file, operation, record, .. } = file;
+        // The second pass counts the invalid rows again, together with those that the cluster rejects.
+        self.tally = UploadTally::new(self.tally.rejects.max_bytes);
+        self.start(v1::StartImportRecordRequest { request_id: plan.request_id.to_string(), ..record }, plan.is_dry_run)
+            .await;
+        let ((sender, mut portions), reader_operation) = (mpsc::channel(1), Arc::clone(&operation));
+        let reader = tokio::task::spawn_blocking(move || split(file, reader_operation.fields(), plan, &sender));
+        let (destination, stop) = (self.destination, self.stop.clone());
+        let (mut in_flight, mut index, mut outcome, mut is_read) = (FuturesOrdered::new(), 0, Ok(()), false);
+        loop {
+            let takes_more = !is_read && outcome.is_ok() && !stop.is_cancelled() && in_flight.len() < plan.concurrency;
+            tokio::select! {
+                portion = portions.recv(), if takes_more => match portion {
+                    None => is_read = true,
+                    Some(Portion::Invalid(row, error)) => self.tally.add_invalid(&row.record, error),
+                    Some(Portion::Batch(rows)) => {
+                        // The low bits of a UUID are random in every version.
+                        let id = RequestId(plan.request_id.0 ^ index).to_string();
+                        let batch = operation.batch(&rows, id, plan.partial, self.tally.import_id.clone());
+                        index += 1;
+                        match (rows.is_empty(), plan.is_dry_run) {
+                            (true, _) => {}
+                            (_, true) => self.preview(batch).await,
+                            _ => in_flight.push_back(async move { (rows, destination.write(batch).await) }),
+                        }
+                    }
+                },
+                Some((rows, response)) = in_flight.next() => outcome = outcome.and(self.count_batch(&rows, response)),
+                else => break,
+            }
+        }
+        outcome?;
+        if is_read {
+            reader.await??;
+        }
+        if plan.is_dry_run {
+            ensure!(is_read, "the dry run was interrupted");
+        } else {
+            self.finish(operation.fields().is_none()).await;
+        }
+        Ok(())
+    }
+
+    fn count_batch(&mut self, rows: &[NumberRow], response: Result<v1::BulkSuppressionsResponse>) -> Result<()> {
+        let response = response.inspect_err(|error| {
+            self.tally.unknown += if self.destination.may_have_applied(error) { rows.len() as u64 } else { 0 }
+        })?;
+        let notes = dnc_diagnostic::from_response(&response.diagnostics, &response.notes);
+        self.tally.notes = distinct(self.tally.notes.drain(..).chain(notes));
+        self.tally.unknown += rows.len().saturating_sub(response.results.len()) as u64;
+        for (row, result) in rows.iter().zip(response.results) {
+            if let Some(error) = self.tally.add_result(row.record.line, result) {
+                self.tally.rejects.add(row.record.named_cells(), &error);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The same file and plan always produce the same batches.
+fn split(
+    mut file: UploadedFile<impl SeekableContent>,
+    fields: Option<&FieldMapper>,
+    plan: BatchPlan,
+    portions: &mpsc::Sender<Portion>,
+) -> Result<()> {
+    let send = |portion| portions.blocking_send(portion).map_err(|_| anyhow!("the upload was canceled"));
+    let (mut batch, mut count, mut bytes) = (Vec::new(), 0, 0);
+    opt_outs::read(&mut file, &mut |row| {
+        ensure!(!portions.is_closed(), "the upload was canceled");
+        let error = row.error(fields.filter(|_| !plan.includes_invalid || plan.is_dry_run));
+        count += usize::from(error.is_none() || plan.includes_invalid);
+        if let Some(error) = error {
+            send(Portion::Invalid(row, error))?;
+        } else {
+            bytes += row
+                .record
+                .named_cells()
+                .map(|(name, text)| size_of::<(String, String)>() + name.len() + text.len())
+                .sum::<usize>();
+            batch.push(row);
+        }
+        if count >= plan.max_rows || bytes >= plan.max_bytes {
+            (count, bytes) = (0, 0);
+            send(Portion::Batch(std::mem::take(&mut batch)))?;
+        }
+        Ok(())
+    })?;
+    send(Portion::Batch(batch))
 }

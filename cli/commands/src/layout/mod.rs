@@ -1,0 +1,158 @@
+//! `dnc layout`: saves, shows and deletes layouts, which say what the columns of a file mean.
+
+mod flags;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use dnc_api::layouts::{kind_name, parse_kind, to_proto};
+use dnc_files::{Field, Layout, NO_SAVED_LAYOUT};
+use dnc_proto::v1;
+
+pub(crate) use self::flags::{LayoutFlags, saved_layouts};
+use crate::args::{ClientArgs, OutputFormat};
+use crate::exempt::BasisArg;
+use crate::{connect, output, sanitize, upload, user_error};
+
+/// Arguments of `dnc layout`.
+#[derive(clap::Args)]
+pub struct LayoutArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Save the layout of a file under a name. Later files with the same header get it.
+    Save(Box<SaveArgs>),
+    /// List the saved layouts.
+    List(ClientArgs),
+    /// Show what a saved layout does with each column.
+    Show(NameArgs),
+    /// Delete a saved layout.
+    Delete(NameArgs),
+}
+
+#[derive(clap::Args)]
+struct NameArgs {
+    /// Name of the layout.
+    name: String,
+    #[command(flatten)]
+    client_args: ClientArgs,
+}
+
+#[derive(clap::Args)]
+struct SaveArgs {
+    /// Name of the layout. An existing one is replaced.
+    name: String,
+    /// A file with this layout. It is not imported.
+    file: PathBuf,
+    /// Kind of file.
+    #[arg(long, value_parser = ["opt-outs", "removals", "exemptions", "calls", "leads"])]
+    kind: String,
+    /// For exemptions: the basis of the dates in a `since` column.
+    #[arg(long, value_enum)]
+    basis: Option<BasisArg>,
+    /// For leads: block the rows that the file's own do-not-call columns mark.
+    #[arg(long)]
+    apply_do_not_call: bool,
+    #[command(flatten)]
+    flags: LayoutFlags,
+    #[command(flatten)]
+    client_args: ClientArgs,
+}
+
+pub fn run(args: LayoutArgs) -> crate::CommandFuture {
+    const NOT_FOUND: &str = "there is no layout of this name; see `dnc layout list`";
+    Box::pin(async move {
+        match args.command {
+            Command::Save(args) => args.run().await?,
+            Command::List(client_args) => {
+                print_list(saved_layouts(&connect(&client_args)?, Duration::ZERO).await?, client_args.output)?
+            }
+            Command::Show(NameArgs { name, client_args }) => {
+                let layouts = saved_layouts(&connect(&client_args)?, Duration::ZERO).await?;
+                print(layouts.into_iter().find(|layout| layout.name == name).context(NOT_FOUND)?, client_args.output)?
+            }
+            Command::Delete(NameArgs { name, client_args }) => {
+                let response = connect(&client_args)?.delete_layout(&name).await.map_err(user_error)?;
+                ensure!(response.deleted, NOT_FOUND);
+                match client_args.output {
+                    OutputFormat::Text => output::line(format_args!("deleted layout {name}")),
+                    _ => output::json(&response),
+                }?
+            }
+        }
+        Ok(ExitCode::SUCCESS)
+    })
+}
+
+impl SaveArgs {
+    async fn run(self) -> Result<()> {
+        let (mut file, _) =
+            self.flags.open(&self.file, parse_kind(&self.kind.replace('-', "_"))?, &self.client_args, false).await?;
+        let choices = &mut file.read_options.layout;
+        (choices.applies_flags, choices.formats.basis) = (self.apply_do_not_call, BasisArg::name(self.basis));
+        if choices.name.is_empty() {
+            choices.name = NO_SAVED_LAYOUT.into();
+        }
+        let inspection = dnc_files::inspect(&file.name, file.content, &file.read_options)?;
+        if let Some(problem) = inspection.problem {
+            bail!(problem);
+        }
+        upload::print_notes(&inspection.notes);
+        if file.read_options.sheet.is_some() {
+            output::warning("a layout does not include --sheet; pass it with each file");
+        }
+        let layout = Layout { name: self.name, ..inspection.layout };
+        let request = v1::SaveLayoutRequest { name: layout.name.clone(), layout: to_proto(layout.clone()).layout };
+        connect(&self.client_args)?.save_layout(request).await.map_err(user_error)?;
+        print(layout, self.client_args.output)
+    }
+}
+
+fn filters(layout: &Layout) -> String {
+    Vec::from_iter(layout.filters.iter().map(ToString::to_string)).join(" and ")
+}
+
+fn print(layout: Layout, format: OutputFormat) -> Result<()> {
+    if format != OutputFormat::Text {
+        return output::json(&to_proto(layout));
+    }
+    let formats = layout.formats.clone();
+    let fields = [
+        ("saved layout", layout.name.clone()),
+        ("kind", kind_name(layout.kind).replace('_', "-")),
+        ("rows", filters(&layout)),
+        ("time format", formats.time_format),
+        ("time zone", formats.time_zone),
+        ("dial prefix", formats.dial_prefix),
+        ("basis", formats.basis),
+        ("country code", layout.default_country.to_string()),
+    ];
+    output::fields(
+        fields.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, sanitize(&value))),
+    )?;
+    print_columns(&layout.meanings())
+}
+
+pub(crate) fn print_columns(columns: &[(String, String)]) -> Result<()> {
+    let rows = Vec::from_iter(columns.iter().map(|(name, meaning)| vec![sanitize(name), meaning.clone()]));
+    if rows.is_empty() { Ok(()) } else { output::table(&["COLUMN", "MEANING"], &rows) }
+}
+
+fn print_list(layouts: Vec<Layout>, format: OutputFormat) -> Result<()> {
+    if format != OutputFormat::Text {
+        let response = v1::ListLayoutsResponse { layouts: layouts.into_iter().map(to_proto).collect() };
+        return output::list(format, &response, &response.layouts);
+    }
+    let row = |layout: &Layout| {
+        let phones = Vec::from_iter(layout.indexes(Field::PhoneNumber).into_iter().map(|index| layout.label(index)));
+        [&layout.name, &kind_name(layout.kind).replace('_', "-"), &phones.join(", "), &filters(layout)]
+            .map(|cell| sanitize(cell))
+            .to_vec()
+    };
+    output::table(&["NAME", "KIND", "PHONE COLUMNS", "ROWS"], &Vec::from_iter(layouts.iter().map(row)))
+}

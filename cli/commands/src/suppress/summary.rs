@@ -1,0 +1,98 @@
+//! Prints the result of `bulk-add` or `bulk-remove`, or of their dry run.
+
+use anyhow::Result;
+use dnc_optouts::file::opt_outs::ScanReport;
+use dnc_optouts::file::upload::{FailedLine, UploadTally};
+use dnc_proto::v1::WriteOutcome;
+use serde_json::json;
+use uuid::Uuid;
+
+use crate::advice::render;
+use crate::args::OutputFormat;
+use crate::output::{self, thousands};
+
+pub fn print_dry_run(scan: &ScanReport, tally: &UploadTally, is_removal: bool, format: OutputFormat) -> Result<()> {
+    let (numbers, invalid) = (scan.numbers - scan.invalid, scan.invalid);
+    if format != OutputFormat::Text {
+        let columns =
+            Vec::from_iter(scan.columns().iter().map(|(name, meaning)| json!({ "name": name, "meaning": meaning })));
+        let warnings = Vec::from_iter(scan.notes.iter().filter(|note| note.code != "file_layout"));
+        return output::json(&json!({
+            "columns": columns, "numbers": numbers, "invalid": invalid, "diagnostics": warnings, "effect": tally.effect,
+            "layout_name": tally.layout_name,
+        }));
+    }
+    crate::layout::print_columns(&scan.columns())?;
+    match tally.effect {
+        Some(effect) if is_removal => {
+            output::line(format_args!("would remove {} opt-outs", thousands(effect.opt_outs_removed)))?
+        }
+        Some(effect) => {
+            let [added, ended] = [effect.applied, effect.exemptions_ended].map(thousands);
+            output::line(format_args!("would add {added} opt-outs and end {ended} exemptions"))?
+        }
+        None => {}
+    }
+    output::line(format_args!(
+        "{} numbers, {} invalid; dry run, nothing was changed",
+        thousands(numbers),
+        thousands(invalid)
+    ))
+}
+
+pub fn print(tally: &UploadTally, numbers: u64, upload_id: Uuid, is_removal: bool, format: OutputFormat) -> Result<()> {
+    let outcome = |failure: &FailedLine| match failure.outcome {
+        None => "not read",
+        Some(WriteOutcome::Refused) => "refused",
+        Some(WriteOutcome::NotDone) => "not done",
+        Some(_) => "unknown",
+    };
+    let failures = tally.failures.iter().map(|failure| (failure.line, outcome(failure), render(&failure.error)));
+    if format != OutputFormat::Text {
+        let lines = Vec::from_iter(
+            failures.map(|(line, outcome, error)| json!({ "line": line, "outcome": outcome, "error": error })),
+        );
+        return output::json(&json!({
+            "request_id": upload_id.to_string(), "acknowledged": tally.acknowledged, "not_acknowledged": tally.unacknowledged(),
+            "refused": tally.rejected, "not_done": tally.not_applied, "unknown": tally.unknown, "numbers": numbers,
+            "removed": tally.removed, "kept": tally.kept, "lines": lines, "exemptions_ended": tally.exemptions_ended,
+            "import_id": tally.import_id, "layout_name": tally.layout_name,
+        }));
+    }
+    let failures = failures.map(|(line, outcome, error)| format!("line {line}: {outcome}: {error}"));
+    failures.chain(totals(tally, numbers, is_removal)).try_for_each(output::line)
+}
+
+fn totals(tally: &UploadTally, numbers: u64, is_removal: bool) -> Vec<String> {
+    let verb = if is_removal { "processed" } else { "added" };
+    let failures = [
+        (tally.rejected, "rejected".to_owned()),
+        (tally.not_applied, format!("not {verb} yet")),
+        (tally.unknown, format!("may have been {verb}: no response in time")),
+    ];
+    let of_total = if numbers > tally.acknowledged { format!(" of {}", thousands(numbers)) } else { String::new() };
+    let mut last = format!("{}{of_total} numbers {verb}", thousands(tally.acknowledged));
+    if is_removal {
+        last +=
+            &format!(": {} entries removed, {} newer entries kept", thousands(tally.removed), thousands(tally.kept));
+    }
+    failures
+        .into_iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, label)| format!("{} {label}", thousands(count)))
+        .chain([last])
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn summary_separates_added_failed_and_unknown() {
+        let tally = UploadTally { acknowledged: 2, not_applied: 1, rejected: 1, unknown: 2_000, ..Default::default() };
+        let expected =
+            "1 rejected|1 not added yet|2,000 may have been added: no response in time|2 of 5,000 numbers added";
+        assert_eq!(totals(&tally, 5_000, false).join("|"), expected);
+    }
+}

@@ -1,0 +1,148 @@
+//! Connects the upload engine of `dnc_optouts` to the routers and to the terminal.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use dnc_client::{Client, Error};
+use dnc_diagnostic::Diagnostic;
+use dnc_optouts::file::upload::{Batch, Destination, UploadTally};
+use dnc_proto::v1::{self, WriteOutcome};
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
+use indicatif::ProgressBar;
+use tokio_util::sync::CancellationToken;
+use tonic::Code;
+
+use crate::{advice, output, user_error};
+
+/// How long a batch is retried until each of its numbers has a final outcome. After a batch runs out of time, the next
+/// ones get less, so that a shard that is down for hours does not hold up the numbers of all other shards.
+pub const BATCH_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait for the batches in flight after a shutdown signal.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub struct Routers {
+    /// `None` in a dry run without a cluster.
+    client: Option<Client>,
+    stop: CancellationToken,
+    retries_exhausted: AtomicBool,
+    pub bar: std::sync::OnceLock<ProgressBar>,
+}
+
+impl Routers {
+    pub fn new(client: Option<Client>, stop: CancellationToken) -> Self {
+        Self { client, stop, retries_exhausted: AtomicBool::new(false), bar: Default::default() }
+    }
+
+    fn client(&self) -> Result<&Client> {
+        self.client.as_ref().ok_or_else(|| anyhow!("no router responded"))
+    }
+
+    async fn send(&self, batch: Batch) -> Result<v1::BulkSuppressionsResponse> {
+        let mut client = self.client()?.clone();
+        if !self.retries_exhausted.load(Ordering::Relaxed) {
+            client = client.with_patience(BATCH_RETRY_TIMEOUT);
+        }
+        let convert = |response: v1::BulkExemptionsResponse| {
+            let result = |v1::ExemptionResult { outcome, error, diagnostic, kept, .. }| v1::SuppressionResult {
+                outcome,
+                error,
+                diagnostic,
+                kept,
+                ..Default::default()
+            };
+            v1::BulkSuppressionsResponse {
+                results: response.results.into_iter().map(result).collect(),
+                ..Default::default()
+            }
+        };
+        let response = match batch {
+            Batch::Add(request) => client.bulk_add_suppressions(request).await,
+            Batch::Remove(request) => client.bulk_remove_suppressions(request).await,
+            Batch::Grant(request) => client.bulk_grant_exemptions(request).await.map(convert),
+            Batch::Revoke(request) => {
+                return client.bulk_revoke_exemptions(request).await.map(convert).map_err(user_error);
+            }
+        };
+        let response = response.map_err(user_error)?;
+        let is_open =
+            |result: &v1::SuppressionResult| matches!(result.outcome(), WriteOutcome::NotDone | WriteOutcome::Unknown);
+        self.retries_exhausted.store(response.results.iter().any(is_open), Ordering::Relaxed);
+        self.bar.get().inspect(|bar| bar.inc(response.results.len() as u64));
+        Ok(response)
+    }
+}
+
+impl Destination for Routers {
+    fn write(&self, batch: Batch) -> BoxFuture<'_, Result<v1::BulkSuppressionsResponse>> {
+        let drained = self.stop.cancelled().then(|()| tokio::time::sleep(DRAIN_TIMEOUT));
+        Box::pin(async {
+            tokio::select! {
+                response = self.send(batch) => response,
+                // Items without a result count as unknown.
+                () = drained => Ok(Default::default()),
+            }
+        })
+    }
+
+    fn may_have_applied(&self, error: &anyhow::Error) -> bool {
+        matches!(error.downcast_ref(), Some(Error::Unknown { .. }))
+    }
+
+    fn preview(&self, batch: Batch) -> BoxFuture<'_, Result<v1::BulkEffect>> {
+        Box::pin(async {
+            let effect = match batch {
+                Batch::Add(request) => self.client()?.preview_suppressions(request).await,
+                Batch::Remove(request) => self.client()?.preview_removals(request).await,
+                Batch::Grant(request) => self.client()?.preview_exemptions(request).await,
+                Batch::Revoke(_) => anyhow::bail!("withdrawals have no preview"),
+            };
+            effect.map_err(user_error)
+        })
+    }
+
+    fn search_exemptions(
+        &self,
+        request: v1::SearchExemptionsRequest,
+    ) -> BoxFuture<'_, Result<v1::SearchExemptionsResponse>> {
+        Box::pin(async { self.client()?.search_exemptions(request).map_err(user_error).await })
+    }
+
+    fn start_record(
+        &self,
+        request: v1::StartImportRecordRequest,
+    ) -> BoxFuture<'_, Result<v1::StartImportRecordResponse>> {
+        Box::pin(async {
+            or_default_if_unimplemented(self.client()?.start_import_record(request).await).map_err(user_error)
+        })
+    }
+
+    fn finish_record(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async { self.client()?.finish_import_record(request).await.map(drop).map_err(user_error) })
+    }
+}
+
+/// Treats a router of an earlier release, which lacks the operation, as one that has nothing to return.
+pub fn or_default_if_unimplemented<T: Default>(result: Result<T, Error>) -> Result<T, Error> {
+    match result {
+        Err(error) if error.status().is_some_and(|status| status.code() == Code::Unimplemented) => Ok(T::default()),
+        result => result,
+    }
+}
+
+/// Prints how a file was read, and warnings.
+pub fn print_notes(notes: &[Diagnostic]) {
+    for note in notes {
+        match note.code.as_str() {
+            "file_layout" => output::note(format_args!("read as: {note}")),
+            _ => output::warning(advice::render(note)),
+        }
+    }
+}
+
+pub fn print_undo_hint(tally: &UploadTally) {
+    if !tally.import_id.is_empty() && tally.acknowledged + tally.removed > 0 {
+        output::note(format_args!("to undo this import: dnc imports undo {} --reason TEXT", tally.import_id));
+    }
+}

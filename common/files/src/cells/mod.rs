@@ -1,0 +1,21 @@
+//! The parsers for the values in cells: [`PhoneParser`] and [`TimeParser`].
+
+pub(crate) mod digits;
+mod phone;
+mod time;
+pub(crate) mod time_pattern;
+
+pub(crate) use self::digits::PhoneParser;
+pub(crate) use self::phone::MAX_REMARK_BYTES;
+pub use self::phone::phone_numbers;
+pub(crate) use self::time::{Precision, is_clock_time};
+pub use self::time::{TimeParser, is_placeholder_date};
+
+pub(crate) fn count_digits(text: impl AsRef<[u8]>) -> usize {
+    text.as_ref().iter().filter(|byte| byte.is_ascii_digit()).count()
+}
+
+/// Whether a text has enough digits to contain a local phone number.
+pub(crate) fn has_many_digits(text: impl AsRef<[u8]>) -> bool {
+    count_digits(text) >= 7
+}

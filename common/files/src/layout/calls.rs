@@ -1,0 +1,146 @@
+//! Detects the layout of a call log. Names come first, because the calling and the called number look alike.
+
+use dnc_diagnostic::{Diagnostic, reason};
+
+use super::Field::{self, *};
+use super::sample::ColumnSample;
+use super::vocabulary::{Phrase, VOCABULARY};
+use super::{Proposal, phones};
+use crate::cells::{TimeParser, count_digits, is_clock_time};
+use crate::{FileKind, Options};
+
+pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), Diagnostic> {
+    let (names, values) = (&VOCABULARY.names, &VOCABULARY.values);
+    proposal.set_all(&proposal.open_columns(), Unused);
+    if !proposal.header.is_present() {
+        detect_switch_log(proposal);
+    }
+    let has_phones = |sample: &ColumnSample| sample.phones + sample.mentions > 0 && !sample.is_dates();
+    let has_times = |sample: &ColumnSample| sample.any(TimeParser::is_call_time);
+    let is_start = |sample: &ColumnSample| !sample.is_named(&names.not_call_start);
+    let is_days = |sample: &ColumnSample| {
+        sample.is_dates() && sample.all(|cell| !cell.trim_end_matches("T00:00:00").contains(':'))
+    };
+    let has_days = proposal.samples.iter().any(|sample| is_days(sample) && is_start(sample));
+
+    assign_by_alias(proposal, PhoneNumber, has_phones);
+    let is_own = |sample: &ColumnSample| sample.is_named(&names.calling_party) || sample.is_named(&names.own_line);
+    let may_be_called =
+        |sample: &ColumnSample| has_phones(sample) && !is_own(sample) && !sample.is_named(&names.identifier);
+    for terms in [&names.called_party, &names.customer] {
+        assign_if_unambiguous(proposal, PhoneNumber, |sample| may_be_called(sample) && sample.is_named(terms));
+    }
+    assign_if_unambiguous(proposal, PhoneNumber, may_be_called);
+
+    assign_by_alias(proposal, CalledAt, |sample| {
+        (has_times(sample) && !is_days(sample)) || (has_days && sample.any(is_clock_time))
+    });
+    assign(proposal, CalledAt, |sample| has_times(sample) && sample.name.key.contains("start"));
+    assign(proposal, CalledAt, |sample| {
+        has_times(sample) && is_start(sample) && (sample.is_dates() || sample.is_named(&names.date))
+    });
+    for definition in FileKind::Calls.definitions() {
+        assign_by_alias(proposal, definition.field, |_| true);
+    }
+    if proposal.layout.position(CalledAt).is_some_and(|index| proposal.samples[index].any(is_clock_time)) {
+        assign_if_unambiguous(proposal, Date, |sample| is_days(sample) && is_start(sample));
+    }
+    let is_outbound = |cell: &str| Phrase::new(cell).either(&values.outbound, &values.inbound);
+    assign(proposal, Direction, |sample| {
+        let is_named = ["direction", "type", "method"].iter().any(|word| sample.name.key.contains(word));
+        sample.any(|cell| cell.len() > 1 && is_outbound(cell) == Some(true))
+            && (is_named || sample.all(|cell| cell.len() <= "outbound".len() && is_outbound(cell).is_some()))
+    });
+    phones::pair_with_phones(proposal);
+
+    let is_partly_known = |sample: &ColumnSample| sample.any(|cell| is_outbound(cell).is_none());
+    proposal.warn(&proposal.guessed(|field, sample| field == Direction && is_partly_known(sample)), |columns| {
+        reason!("direction_unknown").message(format!(
+            "some values in {:?} are not a known direction; these calls count as outbound",
+            columns[0]
+        ))
+    });
+    // A filter on the direction replaces the built-in one.
+    let layout = &mut proposal.layout;
+    if layout.filters.is_empty() && !layout.has(Direction) && layout.has(CallingNumber) {
+        proposal.warnings.push(reason!("direction_unknown").message(match layout.has(Context) {
+            true => "only the dial plan context shows which calls are inbound; calls in an unknown context count as outbound",
+            false => "no column shows the direction, so inbound calls count as outbound too",
+        }));
+    }
+    for index in layout.filtered_columns() {
+        if matches!(layout.columns[index].field, Direction | Context) {
+            layout.columns[index].field = Ignore;
+        }
+    }
+    if layout.position(CalledAt).is_some_and(|index| {
+        proposal.samples[index].is_named(&names.utc) && count_digits(&layout.columns[index].name) == 0
+    }) {
+        layout.formats.time_zone = "UTC".into();
+        proposal.notes.push("times are in UTC, as their column's name says".into());
+    }
+    check_dial_prefix(proposal, options)
+}
+
+fn detect_switch_log(proposal: &mut Proposal) {
+    let samples = &proposal.samples;
+    let fits = |&(field, index): &(Field, usize)| match field {
+        CalledAt => samples[index].is_dates(),
+        PhoneNumber => !samples[index].any(is_clock_time) && !samples[index].is_dates(),
+        _ => true,
+    };
+    let log =
+        VOCABULARY.switch_logs.iter().find(|log| samples.len() >= log.min_columns && log.columns.iter().all(fits));
+    for &(field, index) in log.iter().flat_map(|log| &log.columns) {
+        if !proposal.layout.has(field) && proposal.is_chosen.get(index) == Some(&false) {
+            proposal.set(index, field);
+        }
+    }
+}
+
+fn candidates(proposal: &Proposal, test: impl Fn(&ColumnSample) -> bool) -> Vec<usize> {
+    let unused = proposal.columns(|field, sample| field == Unused && test(sample));
+    unused.into_iter().filter(|index| !proposal.is_chosen[*index]).collect()
+}
+
+/// Gives a field that has no column yet to the first unused one that passes a test.
+fn assign(proposal: &mut Proposal, field: Field, test: impl Fn(&ColumnSample) -> bool) {
+    if !proposal.layout.has(field)
+        && let Some(&index) = candidates(proposal, test).first()
+    {
+        proposal.set(index, field);
+    }
+}
+
+fn assign_by_alias(proposal: &mut Proposal, field: Field, test: impl Fn(&ColumnSample) -> bool) {
+    let definitions = FileKind::Calls.definitions().filter(|definition| definition.field == field);
+    for alias in definitions.flat_map(|definition| definition.aliases()) {
+        assign(proposal, field, |sample| sample.name.key == alias && test(sample));
+    }
+}
+
+/// Like [`assign`], but only if all columns that pass have the same values.
+fn assign_if_unambiguous(proposal: &mut Proposal, field: Field, test: impl Fn(&ColumnSample) -> bool) {
+    let cells = |index: usize| &proposal.samples[index].cells;
+    if candidates(proposal, &test).windows(2).all(|pair| cells(pair[0]) == cells(pair[1])) {
+        assign(proposal, field, test);
+    }
+}
+
+/// Reports called numbers that are valid only without their first digits. That is not guessed: they may be foreign.
+fn check_dial_prefix(proposal: &mut Proposal, options: &Options) -> Result<(), Diagnostic> {
+    let Some(index) = proposal.layout.position(PhoneNumber) else { return Ok(()) };
+    let (parser, sample) = (proposal.layout.phone_parser(options)?, &proposal.samples[index]);
+    let is_prefix =
+        |(prefix, rest): &(&str, &str)| count_digits(prefix) == prefix.len() && parser.is_phone(rest.as_bytes());
+    let mut invalid = sample.cells.iter().filter(|cell| !parser.mentions_phone(cell.as_bytes()));
+    let found = invalid.find_map(|cell| (1..=4).filter_map(|length| cell.split_at_checked(length)).find(is_prefix));
+    let Some((prefix, _)) = found else { return Ok(()) };
+    let diagnostic = reason!("dial_prefix_missing", prefix)
+        .message(format!("called numbers seem to start with the dial prefix {prefix}; set it to remove it"));
+    if sample.phones == 0 {
+        return Err(diagnostic);
+    }
+    proposal.warnings.push(diagnostic);
+    Ok(())
+}

@@ -1,0 +1,123 @@
+//! What a user can say about a file's layout. These choices take precedence over a saved layout and over detection.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use super::vocabulary::Phrase;
+use super::{Layout, ValueFormats};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LayoutChoices {
+    /// The saved layout that the file must match, or [`super::NO_SAVED_LAYOUT`]. If empty, a matching one may be used.
+    pub name: String,
+    /// The tenant's saved layouts.
+    pub saved: Vec<Layout>,
+    /// The line of the header; 0 if there is none.
+    pub header_row: Option<u32>,
+    pub columns: Vec<ColumnMapping>,
+    /// Columns to ignore. In an exemption file, `*` means all unknown columns that are not yes/no.
+    pub ignored: Vec<String>,
+    pub filters: Vec<RowFilter>,
+    pub formats: ValueFormats,
+    /// Whether a scrub applies the do-not-call columns that it detects.
+    pub applies_flags: bool,
+}
+
+/// `FIELD=COLUMN`: reads a column as a field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ColumnMapping {
+    /// The field, as [`plain_name`] writes it.
+    pub field: String,
+    /// The column's name or position.
+    pub column: String,
+}
+
+/// `COLUMN=VALUE|VALUE` or `COLUMN!=VALUE|VALUE`: selects the rows that count.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct RowFilter {
+    pub column: String,
+    pub values: Vec<String>,
+    pub is_negated: bool,
+}
+
+/// Normalizes a name. Letter case, spaces, hyphens and underscores do not matter, nor do a workbook's line breaks (`;`).
+pub fn plain_name(name: &str) -> String {
+    name.chars().filter(|c| !c.is_whitespace() && !matches!(c, '-' | '_' | ';')).flat_map(char::to_lowercase).collect()
+}
+
+/// Parses `3` or `#3` as the index 2.
+pub(super) fn position(column: &str) -> Option<usize> {
+    column.trim().trim_start_matches('#').parse::<usize>().ok()?.checked_sub(1)
+}
+
+impl crate::Options {
+    /// The names and positions of all columns that the user referred to.
+    pub(crate) fn chosen_columns(&self) -> impl Iterator<Item = &str> {
+        let LayoutChoices { columns, ignored, filters, .. } = &self.layout;
+        let others = columns.iter().map(|mapping| &mapping.column).chain(filters.iter().map(|filter| &filter.column));
+        let phones = self.csv_column.iter().flat_map(|list| list.split(',').chain([list.as_str()]));
+        phones.chain(others.chain(ignored).map(String::as_str))
+    }
+}
+
+impl FromStr for ColumnMapping {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.split_once('=').map(|(field, column)| (plain_name(field), column.trim())) {
+            Some((field, column)) if !field.is_empty() && !column.is_empty() => {
+                Ok(Self { field, column: column.into() })
+            }
+            _ => Err("a column mapping must be FIELD=COLUMN, such as notes=Remarks"),
+        }
+    }
+}
+
+impl RowFilter {
+    /// Letter case and spacing do not matter, and `yes` also matches `Y`, `true` and `1`.
+    pub(crate) fn accepts(&self, cell: &str) -> bool {
+        let is_equal = |value: &String| match plain_name(value).as_str() {
+            "yes" | "y" | "true" => Phrase::new(cell).yes_or_no() == Some(true),
+            "no" | "n" | "false" => Phrase::new(cell).yes_or_no() == Some(false),
+            value => value == plain_name(cell),
+        };
+        self.values.iter().any(is_equal) != self.is_negated
+    }
+}
+
+impl FromStr for RowFilter {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (column, values) = text.split_once('=').unwrap_or_default();
+        let (column, is_negated) = column.strip_suffix('!').map_or((column, false), |column| (column, true));
+        if column.trim().is_empty() || values.starts_with('=') {
+            return Err("a row filter must be COLUMN=VALUE or COLUMN!=VALUE, with | between alternative values");
+        }
+        let values = values.split('|').map(|value| value.trim().into()).collect();
+        Ok(Self { column: column.trim().into(), values, is_negated })
+    }
+}
+
+impl fmt::Display for RowFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}={}", self.column, if self.is_negated { "!" } else { "" }, self.values.join("|"))
+    }
+}
+
+impl TryFrom<String> for RowFilter {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        text.parse()
+    }
+}
+
+impl From<RowFilter> for String {
+    fn from(filter: RowFilter) -> Self {
+        filter.to_string()
+    }
+}

@@ -1,0 +1,108 @@
+//! Detects the layout of an exemption file. Any unknown column could restrict who may be called, so it needs a decision.
+
+use dnc_diagnostic::{Diagnostic, reason};
+
+use super::Field::*;
+use super::vocabulary::VOCABULARY;
+use super::{Field, Layout, Proposal, phones};
+use crate::{FileKind, Options};
+
+pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), Diagnostic> {
+    let (names, chosen) = (&VOCABULARY.names, proposal.layout.clone());
+    let filtered = chosen.filtered_columns();
+    // Without other address columns, a `state` column could be a status.
+    let has_address = proposal.samples.iter().any(|sample| sample.is_named(&names.address));
+    for index in proposal.open_columns() {
+        let sample = &proposal.samples[index];
+        let is_harmless =
+            sample.name.has_only(&names.harmless) || (has_address && sample.is_named(&names.address_state));
+        let field = match FileKind::Exemptions.field_named(&sample.name) {
+            Some(PhoneNumber) if options.csv_column.is_some() => Ignore,
+            Some(PhoneNumber) if chosen.has(PhoneNumber) => Undecided,
+            Some(field) => field,
+            None if filtered.contains(&index) => Ignore,
+            None if chosen.columns[index].name.is_empty() => Empty,
+            None if is_harmless && !sample.is_yes_or_no() => NotPhone,
+            None => Undecided,
+        };
+        proposal.set(index, field);
+    }
+    phones::pair_with_phones(proposal);
+    if !proposal.header.is_present() && !chosen.has(PhoneNumber) {
+        return Err(reason!("header_missing").message(
+            "the first line must name the columns, such as phone_number,purchase_date; or select them by position",
+        ));
+    }
+    proposal.layout.require(PhoneNumber, "phone number")?;
+
+    // A company can be the seller or the consumer's employer.
+    let (has_brand, is_consent) = (proposal.layout.has(Brand), proposal.layout.may_grant_consent());
+    let mut companies = proposal.guessed(|_, sample| sample.is_named(&names.company));
+    proposal.set_all(&companies, NotPhone);
+    companies.retain(|&index| !has_brand && proposal.samples[index].name.key.starts_with("company"));
+    if is_consent {
+        proposal.set_all(&std::mem::take(&mut companies), Undecided);
+    }
+    proposal.warn(&companies, |columns| {
+        let column = &columns[0];
+        reason!("brand_column_unused", column).message(format!(
+            "column {column:?} is not used, so these exemptions count for every brand; if it names the seller, read it as the brand"
+        ))
+    });
+    if options.layout.ignored.iter().any(|name| name == "*") {
+        let others = proposal.guessed(|field, sample| matches!(field, Undecided | Empty) && !sample.is_yes_or_no());
+        proposal.set_all(&others, NotPhone);
+        proposal.ask(&proposal.layout.indexes(Undecided), phones::yes_or_no_error)?;
+    }
+    let has_yes_or_no = !proposal.columns(|field, sample| field == Undecided && sample.is_yes_or_no()).is_empty();
+    proposal.ask(&proposal.layout.indexes(Undecided), |columns| unknown_columns(&columns, has_brand, has_yes_or_no))?;
+
+    // Consent is given for one number, so a second phone column is not a safe guess.
+    let phones = proposal.guessed(|field, _| field == PhoneNumber && is_consent);
+    proposal.ask(if phones.len() > 1 { &phones } else { &[] }, |columns| {
+        reason!("consent_phone_unclear", columns)
+            .message(format!("select the phone columns that the consent is for (candidates: {})", columns.join(", ")))
+    })
+}
+
+fn unknown_columns(columns: &[String], has_brand: bool, has_yes_or_no: bool) -> Diagnostic {
+    let names = Vec::from_iter(columns.iter().map(|name| format!("{name:?}"))).join(", ");
+    let rows = if has_yes_or_no { ", even one that says no" } else { "" };
+    let (columns, message) = (
+        columns.to_vec(),
+        format!(
+            "unknown column {names}: every row in the file gets an exemption{rows}. Choose the rows that count, or ignore each of these columns"
+        ),
+    );
+    match has_brand {
+        true => reason!("unknown_columns", columns).message(message),
+        false => reason!("unknown_columns_without_brand", columns).message(format!(
+            "{message}. If a column names the seller, read it as the brand instead, or each exemption counts for every brand"
+        )),
+    }
+}
+
+pub(super) fn validate(layout: &Layout) -> Result<(), Diagnostic> {
+    if layout.indexes(Brand).len() > 1 {
+        return Err(reason!("several_brand_columns")
+            .message("the file has more than one brand or seller column; ignore the others"));
+    }
+    let may_repeat =
+        |field: Field| !field.is_stored() || field == ConsentPurpose || (field.is_exemption_date() && field != Since);
+    if let Some(&index) = layout.select(|field| !may_repeat(field) && layout.indexes(field).len() > 1).last() {
+        let message =
+            format!("column {:?} has the same meaning as another one; ignore one of them", layout.label(index));
+        return Err(reason!("duplicate_column").message(message));
+    }
+    if layout.select(Field::is_exemption_date).is_empty() {
+        return Err(reason!("date_column_missing").message(
+            "the file needs a purchase_date, inquiry_date or consent_date column, or a since column and a basis",
+        ));
+    }
+    if !layout.has(Since) && (layout.has(Basis) || !layout.formats.basis.is_empty()) {
+        return Err(reason!("basis_without_date_column").message(
+            "a basis or a basis column needs a since column; purchase_date, inquiry_date and consent_date imply their own basis",
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,51 @@
+//! Shows the proposed layout of a file with its first rows, even if the file cannot be read yet.
+
+use std::io::{Read, Seek};
+
+use dnc_diagnostic::Diagnostic;
+
+use super::{Layout, Proposal, propose};
+use crate::container::walk;
+use crate::name::{printable, printable_name};
+use crate::{ListFileError, Options, format, header};
+
+const SAMPLE_ROWS: usize = 8;
+const MAX_CELL_CHARS: usize = 64;
+
+#[derive(Clone, Debug, Default)]
+pub struct Inspection {
+    /// The layout of the first table that has phone numbers, or else of the first table.
+    pub layout: Layout,
+    /// Its first rows, with long cells shortened.
+    pub sample: Vec<Vec<String>>,
+    /// The names of all sheets or archive members that would be read.
+    pub sheets: Vec<String>,
+    pub notes: Vec<Diagnostic>,
+    /// What the user must settle before the file can be read.
+    pub problem: Option<Diagnostic>,
+}
+
+/// Reads only the start of each table.
+pub fn inspect<R: Read + Seek>(name: &str, mut input: R, options: &Options) -> Result<Inspection, ListFileError> {
+    let (mut found, mut is_final, mut sheets) = (None, false, Vec::new());
+    walk(name, &mut input, options, &mut |_| {}, &mut |part, input| {
+        sheets.push(part.sheet.unwrap_or(part.name).to_owned());
+        if is_final {
+            return Ok(());
+        }
+        format::reject_messages(input)?;
+        let head = input.whole_lines();
+        let fallback = || header::first_row(head).map(|header| Proposal::new(head, header, options, None));
+        let Some(proposal) = propose(head, options).transpose().or_else(fallback).transpose()? else { return Ok(()) };
+        is_final = proposal.samples.iter().any(|sample| sample.phones > 0);
+        if is_final || found.is_none() {
+            let shorten = |row: Vec<String>| row.iter().map(|cell| printable(cell, MAX_CELL_CHARS)).collect();
+            let sample = proposal.header.rows_below(head).take(SAMPLE_ROWS).map(shorten).collect();
+            let Proposal { layout, notes, warnings, problem, .. } = proposal;
+            let notes = [crate::reading_notes(notes), warnings].concat();
+            found = Some(Inspection { layout, sample, notes, problem, sheets: Vec::new() });
+        }
+        Ok(())
+    })?;
+    Ok(Inspection { sheets, ..found.ok_or_else(|| ListFileError::Empty { file: printable_name(name) })? })
+}

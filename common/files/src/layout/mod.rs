@@ -1,0 +1,193 @@
+//! Stage 4: the layout, which is plain data that says how a table is read.
+//!
+//! [`propose`] builds one from the user's [`LayoutChoices`], a saved layout and detection. Detection (`phones`,
+//! `exemptions` and `calls`) uses the names in `vocabulary.toml` and a `sample` of the rows. Later stages follow the
+//! layout alone.
+
+mod calls;
+mod choices;
+mod exemptions;
+mod field;
+mod inspection;
+mod phones;
+mod proposal;
+mod sample;
+mod saved;
+pub(crate) mod vocabulary;
+
+use dnc_diagnostic::{Diagnostic, reason};
+use serde::{Deserialize, Serialize};
+
+pub use self::choices::{ColumnMapping, LayoutChoices, RowFilter, plain_name};
+pub use self::field::Field;
+pub use self::inspection::{Inspection, inspect};
+pub(crate) use self::proposal::{Proposal, propose};
+pub use self::saved::NO_SAVED_LAYOUT;
+use crate::cells::{PhoneParser, TimeParser, has_many_digits};
+use crate::name::some_of;
+use crate::{FileKind, Options};
+
+const MAX_HEADER_ROW: u32 = 1_000;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Layout {
+    /// The name under which it is saved; otherwise empty.
+    pub name: String,
+    pub kind: FileKind,
+    /// The line on which the header starts, counted from 1; 0 if there is no header.
+    pub header_row: u32,
+    pub columns: Vec<Column>,
+    /// A row counts only if it passes all filters.
+    pub filters: Vec<RowFilter>,
+    #[serde(flatten)]
+    pub formats: ValueFormats,
+    /// The calling code of numbers that have none.
+    pub default_country: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Column {
+    /// `column 1` and so on in a table without a header.
+    pub name: String,
+    pub field: Field,
+    /// The index of the only phone column to which this flag or area code applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phone_column: Option<usize>,
+}
+
+/// How cells are parsed. Each setting may be empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ValueFormats {
+    /// `month-first`, `day-first`, `unix`, or a format such as `%d.%m.%Y %H:%M`.
+    pub time_format: String,
+    /// The time zone of times that have none.
+    pub time_zone: String,
+    /// Digits that are dialed before a number, such as 9 for an outside line.
+    pub dial_prefix: String,
+    /// The basis of the exemptions in a `since` column.
+    pub basis: String,
+}
+
+impl Layout {
+    /// The indexes of the columns whose field passes a test.
+    pub fn select(&self, test: impl Fn(Field) -> bool) -> Vec<usize> {
+        (0..self.columns.len()).filter(|&index| test(self.columns[index].field)).collect()
+    }
+
+    pub fn indexes(&self, field: Field) -> Vec<usize> {
+        self.select(|other| other == field)
+    }
+
+    pub fn position(&self, field: Field) -> Option<usize> {
+        self.columns.iter().position(|column| column.field == field)
+    }
+
+    pub fn has(&self, field: Field) -> bool {
+        self.position(field).is_some()
+    }
+
+    /// Finds a column by its name, or by its position from 1. `#3` is always a position.
+    pub(crate) fn find(&self, wanted: &str) -> Result<usize, String> {
+        let all = Vec::from_iter(0..self.columns.len());
+        let named = |same: fn(&str) -> String| {
+            Vec::from_iter(all.iter().copied().filter(|&index| same(&self.columns[index].name) == same(wanted)))
+        };
+        let position = choices::position(wanted).filter(|index| *index < all.len());
+        let shown = if has_many_digits(wanted) { "with that name".into() } else { format!("{wanted:?}") };
+        match (&named(|name| name.trim().into())[..], &named(plain_name)[..], position) {
+            (.., Some(index)) if wanted.starts_with('#') => Ok(index),
+            (&[index], ..) | (_, &[index], _) | (_, [], Some(index)) => Ok(index),
+            (_, [], None) => Err(format!("the file has no column {shown} (it has {})", some_of(&self.labels(&all)))),
+            _ => Err(format!("the file has more than one column {shown}; select one by its position")),
+        }
+    }
+
+    /// A column's name for a message, which must not contain a phone number.
+    pub fn label(&self, index: usize) -> String {
+        match &self.columns[index].name {
+            name if name.is_empty() || has_many_digits(name) => format!("column {}", index + 1),
+            name => name.clone(),
+        }
+    }
+
+    pub(crate) fn labels(&self, indexes: &[usize]) -> Vec<String> {
+        indexes.iter().map(|&index| self.label(index)).collect()
+    }
+
+    /// Each column's name and meaning, as text for the user.
+    pub fn meanings(&self) -> Vec<(String, String)> {
+        let filtered = self.filtered_columns();
+        let meaning = |index: usize| match (self.kind, self.columns[index].field) {
+            (_, field) if field.is_unused() && filtered.contains(&index) => "selects the rows".into(),
+            (kind, field) if field.is_unused() && kind != FileKind::Exemptions => "not used".into(),
+            (FileKind::Calls, field) => field.name(),
+            (FileKind::OptOuts, Field::OptOutDate) => "stored as requested_at".into(),
+            (FileKind::OptOuts, field) if field.is_stored() => format!("stored as {}", field.name()),
+            (kind, field) => field.label(kind).unwrap_or_default().into(),
+        };
+        let is_shown = |index: &usize| self.columns.len() > 1 || !self.columns[*index].name.is_empty();
+        let shown = self.select(|field| field != Field::Empty).into_iter().filter(is_shown);
+        shown.map(|index| (self.label(index), meaning(index))).collect()
+    }
+
+    pub(crate) fn filtered_columns(&self) -> Vec<usize> {
+        self.filters.iter().filter_map(|filter| self.find(&filter.column).ok()).collect()
+    }
+
+    pub fn may_grant_consent(&self) -> bool {
+        [Field::ConsentDate, Field::ExpressConsentDate, Field::Basis].into_iter().any(|field| self.has(field))
+            || self.formats.basis.ends_with("consent")
+    }
+
+    /// Fails unless a table can be read with this layout.
+    pub fn validate(&self) -> Result<(), Diagnostic> {
+        let invalid = |message: String| reason!("invalid_layout").message(message);
+        let phones = self.indexes(Field::PhoneNumber);
+        for (index, Column { field, phone_column, .. }) in self.columns.iter().enumerate() {
+            if field.label(self.kind).is_none() || matches!(field, Field::Undecided | Field::Action) {
+                return Err(invalid(format!("column {:?} cannot be {}", self.label(index), field.name())));
+            }
+            if phone_column.is_some_and(|phone| !phones.contains(&phone)) {
+                return Err(invalid(format!("column {:?} refers to no phone column", self.label(index))));
+            }
+        }
+        for filter in &self.filters {
+            self.find(&filter.column).map_err(|error| reason!("invalid_row_filter").message(error))?;
+        }
+        if self.header_row > MAX_HEADER_ROW {
+            return Err(invalid(format!("the header must be within the first {MAX_HEADER_ROW} lines")));
+        }
+        TimeParser::new(&self.formats)?;
+        self.phone_parser(&Options::default())?;
+        self.require(Field::PhoneNumber, if self.kind == FileKind::Calls { "called number" } else { "phone number" })?;
+        match self.kind {
+            FileKind::Exemptions => exemptions::validate(self),
+            FileKind::Calls if phones.len() > 1 => Err(invalid("a call has only one called number".into())),
+            FileKind::Calls => self.require(Field::CalledAt, "time of the call"),
+            _ => Ok(()),
+        }
+    }
+
+    fn require(&self, field: Field, description: &str) -> Result<(), Diagnostic> {
+        // The first row may not be a header, so its cells are not quoted.
+        self.position(field).map(drop).ok_or_else(|| {
+            reason!("column_missing", field = field.name())
+                .message(format!("cannot tell which column has the {description}; select it by name or position"))
+        })
+    }
+
+    /// The layout of a record is always valid.
+    pub fn time_parser(&self) -> TimeParser {
+        TimeParser::new(&self.formats).unwrap_or_default()
+    }
+
+    pub(crate) fn phone_parser(&self, options: &Options) -> Result<PhoneParser, Diagnostic> {
+        use dnc_diagnostic::Diagnose;
+        let parser = PhoneParser::for_country(self.default_country.max(1), options.national_digits);
+        parser.map_err(|error| error.diagnostic())?.with_dial_prefix(&self.formats.dial_prefix).ok_or_else(|| {
+            reason!("invalid_layout").message("a dial prefix has up to 8 digits, and may contain * and #")
+        })
+    }
+}

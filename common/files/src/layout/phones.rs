@@ -1,0 +1,328 @@
+//! Detects the layout of lists, opt-outs, removals and leads. A guess may block a call, but never allow one.
+
+use dnc_diagnostic::{Diagnostic, reason};
+
+use super::Field::{self, *};
+use super::Proposal;
+use super::sample::ColumnSample;
+use super::vocabulary::{Phrase, VOCABULARY};
+use crate::cells::{MAX_REMARK_BYTES, count_digits};
+use crate::name::some_of;
+use crate::{FileKind, Options};
+
+pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), Diagnostic> {
+    let (kind, names, filtered) = (options.kind, &VOCABULARY.names, proposal.layout.filtered_columns());
+    let has_chosen_phones = proposal.layout.has(PhoneNumber);
+    for index in proposal.open_columns() {
+        let field = guess(&proposal.samples[index], &proposal.samples, kind, proposal.header.is_present());
+        proposal.set(index, if field == Action && filtered.contains(&index) { Status } else { field });
+    }
+    if let Some(list) = &options.csv_column {
+        let ignores_action = list.split(',').all(|column| super::choices::position(column).is_some());
+        keep_only_chosen_phones(proposal, options, ignores_action);
+    }
+    let result = settle_phone_columns(proposal, has_chosen_phones);
+    match kind {
+        FileKind::Leads => finish_leads(proposal, options)?,
+        FileKind::OptOuts => assign_stored_fields(proposal),
+        _ => {}
+    }
+    pair_with_phones(proposal);
+    if let Some(index) = proposal.layout.position(Action) {
+        let column = proposal.layout.label(index);
+        return Err(reason!("action_column", column).message(format!(
+            "column {column:?} says to add or delete rows; choose the rows that count, or ignore it"
+        )));
+    }
+    result?;
+    let by_content = proposal.guessed(|field, sample| field == PhoneNumber && !sample.is_named(&names.phone));
+    proposal.note("chosen by content", &by_content);
+    match kind {
+        FileKind::Leads => {}
+        FileKind::Removals => finish_removals(proposal)?,
+        _ => finish_list(proposal)?,
+    }
+    let unread = proposal.columns(|field, sample| field == FreeText || (field != PhoneNumber && sample.phones > 0));
+    proposal.note("not read, although they may contain phone numbers", &unread);
+    Ok(())
+}
+
+/// Guesses a column's field from its name and its content.
+fn guess(column: &ColumnSample, all: &[ColumnSample], kind: FileKind, has_header: bool) -> Field {
+    let (names, values) = (&VOCABULARY.names, &VOCABULARY.values);
+    let is = |terms| column.is_named(terms);
+    if has_phone_content(column) {
+        return PhoneNumber;
+    }
+    let is_about_calls = !is(&names.about_flag) && !is(&names.mail_channel);
+    let can_be_flag = is_about_calls && !is(&names.date) && !is(&names.text_channel) && !column.is_dates();
+    let has_flag_values = column.all(|cell| Phrase::new(cell).flag_blocks(true).is_some());
+    // `DNC Phone` can have numbers or flags. If it is empty, the other DNC columns decide.
+    let siblings = || all.iter().filter(|other| other.is_named(&names.dnc));
+    let is_dnc_flag = is(&names.dnc)
+        && match column.cells.is_empty() {
+            true => !siblings().any(ColumnSample::is_phones) && all.iter().any(ColumnSample::is_phones),
+            false => has_flag_values || !is(&names.phone),
+        };
+    let is_marks = |column: &ColumnSample| column.all(|cell| values.blocks.matches(cell));
+    let is_add_or_delete = |cell: &str| values.adds.matches(cell) || values.deletes.matches(cell);
+    match () {
+        () if is(&names.action) && !(kind == FileKind::OptOuts && is_marks(column)) => Action,
+        () if !has_header && column.all(is_add_or_delete) && column.any(|cell| values.deletes.matches(cell)) => Action,
+        () if is(&names.area_code) => AreaCode,
+        () if is(&names.country) => Country,
+        () if can_be_flag && (is(&names.do_not_call) || is_dnc_flag) => {
+            if is_marks(column) || (column.cells.is_empty() && siblings().any(is_marks)) {
+                DoNotCallMark
+            } else {
+                DoNotCall
+            }
+        }
+        () if can_be_flag && is(&names.may_call) => MayCall,
+        () if is(&names.phone) && !is(&names.about_phone) && !is_other_data(column, all) => PhoneNumber,
+        () if is(&names.objection) && is_about_calls => Objection,
+        () if is(&names.mail_channel) && column.any(|cell| Phrase::new(cell).flag_blocks(true).is_some()) => Ignore,
+        () if is_unrelated(column) => NotPhone,
+        () if is(&names.status) && !is(&names.mail_channel) => Status,
+        () if column.any(|cell| cell.len() > 5 && Phrase::new(cell).status_blocks() == Some(false)) => Status,
+        () if column.mentions > 0 => FreeText,
+        () => Unused,
+    }
+}
+
+fn has_phone_word(column: &ColumnSample) -> bool {
+    column.is_named(&VOCABULARY.names.phone) || column.is_named(&VOCABULARY.names.maybe_phone)
+}
+
+/// Whether the name is that of one end of a call, which may be the company's own. In a sentence, `to` is just a word.
+fn is_party(column: &ColumnSample) -> bool {
+    let names = &VOCABULARY.names;
+    column.name.words.len() <= 4 && (column.is_named(&names.calling_party) || column.is_named(&names.called_party))
+}
+
+fn is_unrelated(column: &ColumnSample) -> bool {
+    let is_unrelated = column.is_named(&VOCABULARY.names.identifier) || column.is_named(&VOCABULARY.names.never_called);
+    let is_unrelated =
+        is_unrelated && !column.is_named(&VOCABULARY.names.area_code) && !column.is_named(&VOCABULARY.names.country);
+    is_unrelated && !has_phone_word(column) && !column.name.key.contains("callerid")
+}
+
+fn has_phone_content(column: &ColumnSample) -> bool {
+    if is_unrelated(column) {
+        // An order number can have 10 digits, but it is not written like a phone number.
+        let is_formatted = |cell: &str| {
+            let groups = cell.split(|c: char| !c.is_ascii_digit()).map(str::len).filter(|length| *length > 0);
+            cell.contains(['(', '+']) || Vec::from_iter(groups).windows(3).any(|groups| groups == [3, 3, 4])
+        };
+        let is_either = column.name.words.iter().any(|word| word == "or" || word == "other" || word == "alt");
+        return column.is_phones()
+            && column.any(is_formatted)
+            && (!column.is_named(&VOCABULARY.names.never_called) || (is_either && column.name.key.contains("fax")));
+    }
+    let with_remarks = (column.phones + column.mentions) * 2 >= column.cells.len();
+    column.is_phones()
+        || (column.phones > 0 && (has_phone_word(column) || is_party(column)))
+        || (with_remarks && column.all(|cell| cell.len() <= MAX_REMARK_BYTES))
+}
+
+/// Whether a column such as `Phone Attempts` has counts, words or dates, and another one has the numbers.
+fn is_other_data(column: &ColumnSample, all: &[ColumnSample]) -> bool {
+    let is_empty = column.all(|cell| cell == "0" || VOCABULARY.values.placeholder.matches(cell));
+    let is_short = column.all(|cell| count_digits(cell) <= 2 || (cell.len() <= 4 && count_digits(cell) <= 3));
+    all.iter().any(ColumnSample::is_phones) && (column.is_dates() || (is_short && !is_empty) || column.is_yes_or_no())
+}
+
+/// With `csv_column`, every row is read, and no other column is a phone column or a flag.
+fn keep_only_chosen_phones(proposal: &mut Proposal, options: &Options, ignores_action: bool) {
+    let is_flag = |field: Field| field.is_flag() || matches!(field, Objection | Status);
+    let flags = proposal.guessed(|field, _| is_flag(field));
+    match options.kind {
+        FileKind::Removals => proposal.note("WARNING: every row is removed, whatever its value in", &flags),
+        FileKind::OptOuts => proposal.note("every row is read, whatever its value in", &flags),
+        _ => {}
+    }
+    for index in proposal.open_columns() {
+        match proposal.layout.columns[index].field {
+            AreaCode | Country => {}
+            Action if !ignores_action => {}
+            field if is_flag(field) && options.kind == FileKind::Leads => {}
+            _ => proposal.set(index, Ignore),
+        }
+    }
+}
+
+/// Fails if a guessed phone column could have the company's own numbers, or would make numbers callable.
+fn settle_phone_columns(proposal: &mut Proposal, has_chosen_phones: bool) -> Result<(), Diagnostic> {
+    let (kind, phones) = (proposal.layout.kind, proposal.layout.indexes(PhoneNumber));
+    let mut doubtful = proposal.columns(|field, sample| {
+        let is_named = sample.is_named(&VOCABULARY.names.phone) && !sample.is_named(&VOCABULARY.names.about_phone);
+        field == PhoneNumber
+            && match kind {
+                FileKind::Leads => false,
+                _ if kind.allows_calls() => !is_named || is_party(sample),
+                _ => phones.len() > 1 && (is_party(sample) || (!is_named && sample.is_constant())),
+            }
+    });
+    doubtful.retain(|index| !proposal.is_chosen[*index]);
+    if has_chosen_phones {
+        proposal.set_all(&std::mem::take(&mut doubtful), NotPhone);
+    }
+    let columns = proposal.layout.labels(&phones);
+    proposal.ask(&doubtful, |_| {
+        reason!("phone_column_unclear", columns).message(format!(
+            "cannot determine the phone number column (candidates: {}); select it",
+            columns.join(", ")
+        ))
+    })
+}
+
+/// Pairs columns such as `Home DNC` and `Home Area Code` with `Home Phone`.
+pub(super) fn pair_with_phones(proposal: &mut Proposal) {
+    let Proposal { layout, samples, .. } = proposal;
+    let phones = layout.indexes(PhoneNumber);
+    let qualifier = |index: usize| -> Vec<&str> {
+        let words = samples[index].name.words.iter().filter(|word| !VOCABULARY.names.generic.words.contains(*word));
+        words.map(|word| if word == "cell" { "mobile" } else { word }).collect()
+    };
+    let partner = |index: usize| phones.iter().copied().find(|&phone| qualifier(phone) == qualifier(index));
+    let (flags, area_codes) = (layout.select(Field::is_flag), layout.indexes(AreaCode));
+    let has_pairs =
+        phones.len() > 1 && flags.iter().any(|&flag| !qualifier(flag).is_empty() && partner(flag).is_some());
+    for (index, column) in layout.columns.iter_mut().enumerate() {
+        let is_plain = qualifier(index).is_empty();
+        let has_other_owner = || (0..samples.len()).any(|other| other != index && qualifier(other) == qualifier(index));
+        let guess = match column.field {
+            AreaCode if phones.len() == 1 && area_codes.len() == 1 && (is_plain || !has_other_owner()) => {
+                Some(phones[0])
+            }
+            AreaCode => partner(index),
+            // A plain `DNC` applies to all numbers, but `Phone DNC` can be one of several pairs.
+            field if field.is_flag() && has_pairs && (!is_plain || samples[index].name.key.contains("phone")) => {
+                partner(index)
+            }
+            _ => None,
+        };
+        column.phone_column = column.phone_column.filter(|phone| phones.contains(phone)).or(guess);
+    }
+}
+
+fn assign_stored_fields(proposal: &mut Proposal) {
+    let is_mapped = |field| proposal.layout.has(if field == OptOutDate { RequestedAt } else { field });
+    let stored = |index: usize| {
+        let (sample, guess) = (&proposal.samples[index], proposal.layout.columns[index].field);
+        let field = FileKind::OptOuts.field_named(&sample.name).filter(|field| !is_mapped(*field))?;
+        let is_flag = field == OptOutDate && sample.all(|cell| Phrase::new(cell).flag_blocks(true).is_some());
+        (guess != PhoneNumber && !guess.is_flag() && !is_flag).then_some((index, field))
+    };
+    for (index, field) in Vec::from_iter(proposal.open_columns().into_iter().filter_map(stored)) {
+        proposal.set(index, field);
+    }
+    if !proposal.layout.has(RequestedAt) && !proposal.layout.has(OptOutDate) {
+        let is_date = |sample: &ColumnSample| sample.is_dates() && !sample.is_named(&VOCABULARY.names.not_request_date);
+        proposal.warn(&proposal.guessed(|field, sample| !field.is_stored() && is_date(sample)), |columns| {
+            let column = &columns[0];
+            reason!("date_column_unused", column).message(format!(
+                "these opt-outs are dated today; if column {column:?} has the date of the request, select it"
+            ))
+        });
+    }
+}
+
+fn warn_about_yes_or_no(proposal: &mut Proposal) {
+    let is_open = |field| matches!(field, Unused | NotPhone | Objection | Status);
+    let columns = proposal.guessed(|field, sample| is_open(field) && sample.is_yes_or_no() && sample.has_yes_and_no());
+    proposal.warn(&columns, |columns| {
+        reason!("yes_no_column_unused", column = columns[0])
+            .message(format!("these yes/no columns do not select rows: {}", some_of(&columns)))
+    });
+}
+
+/// Finishes a layout whose flags select the numbers that must not be called.
+fn finish_list(proposal: &mut Proposal) -> Result<(), Diagnostic> {
+    warn_about_yes_or_no(proposal);
+    // A status is as good as a flag if it has only opt-outs and opt-ins.
+    let is_flag = |sample: &ColumnSample| {
+        let answers = Vec::from_iter(sample.cells.iter().map(|cell| Phrase::new(cell).status_blocks()));
+        answers.contains(&Some(true)) && answers.contains(&Some(false)) && !answers.contains(&None)
+    };
+    if proposal.layout.kind == FileKind::OptOuts
+        && proposal.layout.select(Field::is_flag).is_empty()
+        && proposal.layout.filters.is_empty()
+    {
+        proposal.set_all(&proposal.guessed(|field, sample| field == Status && is_flag(sample)), DoNotCall);
+    }
+    proposal.note("columns that select the rows", &proposal.layout.select(Field::is_flag));
+    let owners = Vec::from_iter(
+        proposal.layout.select(Field::is_flag).iter().map(|&flag| proposal.layout.columns[flag].phone_column),
+    );
+    if owners.is_empty() {
+        proposal.note("every row is read, whatever its value in", &proposal.guessed(|field, _| field == Status));
+    }
+    let mut unflagged = proposal.guessed(|field, _| field == PhoneNumber);
+    unflagged.retain(|index| !owners.is_empty() && !owners.contains(&None) && !owners.contains(&Some(*index)));
+    let (switchboards, others): (Vec<_>, Vec<_>) =
+        unflagged.into_iter().partition(|&index| proposal.samples[index].is_named(&VOCABULARY.names.organization));
+    proposal.set_all(&switchboards, NotPhone);
+    proposal.ask(&others, |columns| {
+        reason!("phone_column_without_flag", column = columns[0]).message(format!(
+            "other phone columns have their own do-not-call flag, but {:?} has none; ignore it, or select it to read it in every row",
+            columns[0]
+        ))
+    })
+}
+
+fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagnostic> {
+    let (names, unused) = (&VOCABULARY.names, if options.csv_column.is_some() { Ignore } else { Unused });
+    let has_marks = |sample: &ColumnSample| sample.any(|cell| VOCABULARY.values.blocks.matches(cell));
+    proposal
+        .set_all(&proposal.guessed(|field, sample| field == Action || (field == Status && !has_marks(sample))), unused);
+    let mut flags = proposal.layout.select(|field| field.is_flag() || matches!(field, Objection | Status));
+    if options.layout.applies_flags && flags.is_empty() {
+        return Err(
+            reason!("column_missing", field = "do_not_call").message("cannot find a do-not-call column; select it")
+        );
+    }
+    flags.retain(|index| !proposal.is_chosen[*index] && !options.layout.applies_flags);
+    let unfiltered = Vec::from_iter(proposal.guessed(|_, _| true).into_iter().filter(|index| flags.contains(index)));
+    proposal.warn(&unfiltered, |columns| {
+        reason!("do_not_call_column_unused", columns)
+            .message(format!("the file's own do-not-call columns were not applied: {}", some_of(&columns)))
+    });
+    proposal.set_all(&flags, Ignore);
+    warn_about_yes_or_no(proposal);
+    proposal.set_all(&flags, unused);
+    let addresses = proposal.columns(|field, sample| field.is_unused() && sample.is_named(&names.state_or_zip));
+    proposal.note("state lists, consent rules and calling hours follow each number's area code, not", &addresses);
+    Ok(())
+}
+
+/// Finds the columns that say which rows to remove. Any other yes/no column needs a decision.
+fn finish_removals(proposal: &mut Proposal) -> Result<(), Diagnostic> {
+    let (names, mut unknown) = (&VOCABULARY.names, Vec::new());
+    for index in proposal.guessed(|field, _| matches!(field, Unused | FreeText | NotPhone | Status)) {
+        let sample = &proposal.samples[index];
+        let (keeps, approves) = (sample.is_named(&names.keeps), sample.is_named(&names.approves));
+        let is_note = sample.is_named(&names.never_called);
+        let has_answers = sample.is_yes_or_no()
+            || sample.any(|cell| !is_note && cell.len() > 2 && Phrase::new(cell).approves() == Some(true))
+            || ((keeps || approves) && sample.all(|cell| Phrase::new(cell).approves().is_some()))
+            || (sample.cells.is_empty() && sample.is_named(&names.asks_approval));
+        match (has_answers, keeps != approves) {
+            (false, _) => {}
+            (true, true) => {
+                proposal.set(index, if approves != sample.is_named(&names.negation) { Approved } else { Keep })
+            }
+            (true, false) => unknown.push(index),
+        }
+    }
+    let decisions = proposal.layout.select(|field| matches!(field, Approved | Keep));
+    proposal.note("columns that decide whether a row is removed", &decisions);
+    proposal.ask(&unknown, yes_or_no_error)
+}
+
+pub(super) fn yes_or_no_error(columns: Vec<String>) -> Diagnostic {
+    reason!("yes_no_column_undecided", column = columns[0]).message(format!(
+        "this file allows calls, and these yes/no columns may say which rows count: {}; for each, choose the value that counts, or ignore the column",
+        some_of(&columns)
+    ))
+}

@@ -1,0 +1,127 @@
+//! Decides whether a saved layout applies to a file.
+
+use dnc_diagnostic::{Diagnostic, reason};
+
+use super::proposal::base_layout;
+use super::{Field, Layout, Proposal, plain_name};
+use crate::cells::has_many_digits;
+use crate::header::{self, Header};
+use crate::name::some_of;
+use crate::{FileKind, Options};
+
+/// The layout name that turns saved layouts off.
+pub const NO_SAVED_LAYOUT: &str = "none";
+
+/// Returns `None` if detection alone decides the layout.
+pub(super) fn propose(head: &[u8], options: &Options) -> Result<Option<Proposal>, Diagnostic> {
+    let mut saved = options.layout.saved.iter().filter(|layout| layout.kind == options.kind);
+    match options.layout.name.as_str() {
+        NO_SAVED_LAYOUT => Ok(None),
+        "" if options.chosen_columns().next().is_some() || options.layout.header_row.is_some() => Ok(None),
+        "" => automatic(head, options, saved.filter_map(|layout| Some((layout, find_header(head, layout)?))).collect()),
+        name => match saved.find(|layout| layout.name == name) {
+            Some(layout) => named(head, options, layout),
+            None => Err(reason!("layout_not_found").message("no layout of this name is saved for this kind of file")),
+        },
+    }
+}
+
+fn find_header(head: &[u8], layout: &Layout) -> Option<Header> {
+    let names = || layout.columns.iter().map(|column| plain_name(&column.name));
+    // A corrected reject file has one more column.
+    let is_same = |row: &Header| {
+        let has_reason =
+            row.names.len() > layout.columns.len() && row.names.last().is_some_and(|name| name == crate::REASON_COLUMN);
+        row.names[..row.names.len() - usize::from(has_reason)].iter().map(|name| plain_name(name)).eq(names())
+    };
+    header::find_matching(head, layout.header_row, is_same)
+}
+
+fn named(head: &[u8], options: &Options, layout: &Layout) -> Result<Option<Proposal>, Diagnostic> {
+    let parser = base_layout(options, layout).phone_parser(options)?;
+    let found = header::find(head, options, parser).or_else(|| header::first_row(head));
+    let is_same_width = |found: &Header| !found.is_present() && found.names.len() == layout.columns.len();
+    let header = if layout.header_row == 0 { found.clone().filter(is_same_width) } else { find_header(head, layout) };
+    if let Some(header) = header {
+        return Proposal::new(head, header, options, Some(layout)).map(Some);
+    }
+    // A workbook's sheet of notes has no records that could be misread.
+    let Some(found) = found.filter(|found| found.names.len() > 1 || has_many_digits(head)) else { return Ok(None) };
+    let (old, new) = (Vec::from_iter(layout.columns.iter().map(|column| column.name.clone())), found.names);
+    let difference = |label: &str, names: &[String], others: &[String]| {
+        let names =
+            Vec::from_iter(names.iter().filter(|name| !others.contains(name) && !has_many_digits(name)).cloned());
+        if names.is_empty() { String::new() } else { format!("; {label}: {}", some_of(&names)) }
+    };
+    Err(reason!("layout_mismatch", layout = layout.name).message(format!(
+        "the columns or their order differ from the saved layout {:?}{}{}",
+        layout.name,
+        difference("missing", &old, &new),
+        difference("new", &new, &old)
+    )))
+}
+
+fn automatic(head: &[u8], options: &Options, matches: Vec<(&Layout, Header)>) -> Result<Option<Proposal>, Diagnostic> {
+    let Some((first, header)) = matches.first() else { return Ok(None) };
+    let build = |saved: Option<&Layout>| Proposal::new(head, header.clone(), options, saved);
+    let (detected, mut saved) = (build(None)?, (*first).clone());
+    if matches.len() == 1 && !needs_confirmation(&saved, &detected) {
+        // Keep watching for phone numbers that the sample does not show.
+        for (column, guess) in saved.columns.iter_mut().zip(&detected.layout.columns) {
+            if column.field == Field::Ignore && guess.field.is_unused() && !saved.kind.allows_calls() {
+                column.field = guess.field;
+            }
+        }
+        return build(Some(&saved)).map(Some);
+    }
+    let Layout { columns, filters, formats, default_country, .. } = &detected.layout;
+    if matches.iter().all(|(other, _)| {
+        (&other.columns, &other.filters, &other.formats, other.default_country.max(1))
+            == (columns, filters, formats, *default_country)
+    }) {
+        return Ok(Some(detected));
+    }
+    let names = some_of(&Vec::from_iter(matches.iter().map(|(layout, _)| layout.name.clone())));
+    let cause = match matches.len() {
+        1 => format!("the saved layout {names:?} fits this file, but it skips rows or columns or grants consent"),
+        _ => format!("several saved layouts fit this file ({names})"),
+    };
+    let reason = reason!("layout_not_confirmed", layout = saved.name);
+    if !matches!(options.kind, FileKind::OptOuts | FileKind::Leads) {
+        return Ok(Some(Proposal { problem: Some(reason.message(format!("{cause}; choose a layout"))), ..detected }));
+    }
+    // Opt-outs and scrubs go ahead, with only the parts of the layouts that block more calls.
+    let is_blocking =
+        |field: Field| field == Field::PhoneNumber || (field.is_flag() && options.kind == FileKind::Leads);
+    for (index, column) in saved.columns.iter_mut().enumerate() {
+        let mut fields = matches.iter().map(|(layout, _)| layout.columns[index].field);
+        let guess = Some(columns[index].field).filter(|field| *field == Field::PhoneNumber);
+        column.field = guess.or_else(|| fields.find(|field| is_blocking(*field))).unwrap_or(Field::Undecided);
+        column.phone_column = None;
+    }
+    let mut proposal = build(Some(&Layout { name: String::new(), filters: Vec::new(), ..saved }))?;
+    let warning = reason.message(format!("{cause}; no saved layout is used unless you choose it"));
+    if detected.problem.is_some() {
+        proposal.problem = Some(warning);
+    } else {
+        proposal.warnings.push(warning);
+    }
+    Ok(Some(proposal))
+}
+
+/// Whether a layout grants consent, or skips rows, phone numbers or safeguards that detection would not.
+fn needs_confirmation(saved: &Layout, detected: &Proposal) -> bool {
+    let is_risky = |index: usize| {
+        let (field, guess, sample) =
+            (saved.columns[index].field, detected.layout.columns[index].field, &detected.samples[index]);
+        match guess {
+            _ if field == guess => false,
+            _ if field.is_flag() => saved.kind != FileKind::Leads,
+            _ if matches!(field, Field::Approved | Field::Keep | Field::Direction | Field::Context) => true,
+            _ if field == Field::PhoneNumber => false,
+            Field::Undecided => sample.phones > 0 || sample.is_yes_or_no() || saved.kind != FileKind::Exemptions,
+            _ => !guess.is_unused() && !guess.is_stored(),
+        }
+    };
+    !saved.filters.is_empty() || saved.may_grant_consent() || (0..saved.columns.len()).any(is_risky)
+}

@@ -1,0 +1,164 @@
+//! Loads `vocabulary.toml`, and compares column names and cell values with its terms.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::LazyLock;
+
+use serde::Deserialize;
+
+use super::Field;
+
+pub(crate) static VOCABULARY: LazyLock<Vocabulary> =
+    LazyLock::new(|| toml::from_str(include_str!("vocabulary.toml")).expect("every test of a table parses it"));
+
+#[derive(Deserialize)]
+pub(crate) struct Vocabulary {
+    pub fields: BTreeMap<String, Vec<FieldDefinition>>,
+    pub switch_logs: Vec<SwitchLog>,
+    pub names: Names,
+    pub values: Values,
+    /// By calling code.
+    pub countries: BTreeMap<String, Terms>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct FieldDefinition {
+    pub field: Field,
+    pub label: String,
+    aliases: String,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct SwitchLog {
+    pub min_columns: usize,
+    pub columns: Vec<(Field, usize)>,
+}
+
+macro_rules! term_lists {
+    ($name:ident: $($list:ident)*) => {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        pub(crate) struct $name { $(pub $list: Terms),* }
+    };
+}
+
+term_lists! { Names:
+    phone maybe_phone about_phone area_code country calling_party called_party customer own_line organization
+    do_not_call dnc may_call objection about_flag date not_request_date not_call_start utc text_channel mail_channel
+    action status identifier never_called state_or_zip approves asks_approval keeps negation generic callable_sheet
+    harmless company address_state address
+}
+term_lists! { Values:
+    yes no blocks allows never_opted_out objection approval denial adds deletes placeholder phone_label total
+    outbound inbound inbound_context
+}
+
+#[derive(Default, Deserialize)]
+#[serde(from = "String")]
+pub(crate) struct Terms {
+    pub words: HashSet<String>,
+    parts: Vec<String>,
+    whole: HashSet<String>,
+}
+
+/// A name or value in lowercase, without punctuation. `Backup Phone_no2` and `backupPhoneNo2` are equal.
+#[derive(Default)]
+pub(crate) struct Phrase {
+    pub words: Vec<String>,
+    /// The words, joined.
+    pub key: String,
+}
+
+impl FieldDefinition {
+    pub fn aliases(&self) -> impl Iterator<Item = &str> {
+        self.aliases.split_whitespace()
+    }
+}
+
+impl From<String> for Terms {
+    fn from(list: String) -> Self {
+        let mut terms = Self::default();
+        for term in list.split_whitespace() {
+            match term.split_at(1) {
+                ("*", part) => terms.parts.push(part.into()),
+                ("=", whole) => drop(terms.whole.insert(whole.into())),
+                _ => drop(terms.words.insert(term.into())),
+            }
+        }
+        terms
+    }
+}
+
+impl Terms {
+    pub fn matches(&self, text: &str) -> bool {
+        Phrase::new(text).has(self)
+    }
+}
+
+impl Phrase {
+    pub fn new(text: &str) -> Self {
+        let (mut words, mut previous) = (Vec::<String>::new(), ' ');
+        for c in text.chars() {
+            let continues = previous.is_alphanumeric()
+                && !(previous.is_lowercase() && c.is_uppercase())
+                && previous.is_numeric() == c.is_numeric();
+            match words.last_mut() {
+                _ if !c.is_alphanumeric() => {}
+                Some(word) if continues => word.extend(c.to_lowercase()),
+                _ => words.push(c.to_lowercase().collect()),
+            }
+            previous = c;
+        }
+        Self { key: words.concat(), words }
+    }
+
+    /// Like [`Self::new`], but a long sentence or a number matches no term.
+    pub fn of_column(name: &str) -> Self {
+        if name.len() > 64 || crate::cells::has_many_digits(name) { Self::default() } else { Self::new(name) }
+    }
+
+    pub fn has(&self, terms: &Terms) -> bool {
+        terms.whole.contains(&self.key)
+            || self.words.iter().any(|word| terms.words.contains(word))
+            || terms.parts.iter().any(|part| self.key.contains(part))
+    }
+
+    /// Whether the phrase has nothing but these terms, in any letter case.
+    pub fn has_only(&self, terms: &Terms) -> bool {
+        fn is_made_of(key: &str, words: &HashSet<String>, depth: u8) -> bool {
+            let rests =
+                || words.iter().filter(|word| word.len() > 2).filter_map(|word| key.strip_prefix(word.as_str()));
+            words.contains(key) || (depth > 0 && rests().any(|rest| is_made_of(rest, words, depth - 1)))
+        }
+        terms.whole.contains(&self.key)
+            || (!self.words.is_empty() && self.words.iter().all(|word| is_made_of(word, &terms.words, 1)))
+    }
+
+    pub fn yes_or_no(&self) -> Option<bool> {
+        self.either(&VOCABULARY.values.yes, &VOCABULARY.values.no)
+    }
+
+    /// Like [`Self::yes_or_no`], but `approved` is a yes too.
+    pub fn approves(&self) -> Option<bool> {
+        self.has(&VOCABULARY.values.approval).then_some(true).or_else(|| self.yes_or_no())
+    }
+
+    /// Whether a status such as `DNC` or `subscribed` forbids calls, if it is known.
+    pub fn status_blocks(&self) -> Option<bool> {
+        let values = &VOCABULARY.values;
+        self.either(&values.blocks, &values.allows).or_else(|| self.has(&values.never_opted_out).then_some(false))
+    }
+
+    /// Whether the value of a flag column forbids calls, if it is known. Scrub vendors write D and C.
+    pub fn flag_blocks(&self, yes_blocks: bool) -> Option<bool> {
+        // In an opt-in column, `never subscribed` does not allow calls.
+        let status = || self.status_blocks().filter(|_| yes_blocks || !self.has(&VOCABULARY.values.never_opted_out));
+        match self.key.as_str() {
+            "d" | "c" => Some(self.key == "d"),
+            _ => self.yes_or_no().map(|yes| yes == yes_blocks).or_else(status),
+        }
+    }
+
+    pub fn either(&self, yes: &Terms, no: &Terms) -> Option<bool> {
+        if self.has(yes) { Some(true) } else { self.has(no).then_some(false) }
+    }
+}

@@ -1,0 +1,111 @@
+//! The invalid lines of a list, as a table that can be corrected and imported again.
+
+use crate::LineError;
+use crate::spreadsheet::harmless;
+
+/// The last column of a reject file. Imports ignore it.
+pub const REASON_COLUMN: &str = "rejected_because";
+/// The column name for a file without a header.
+const ONLY_COLUMN: &str = "phone_number";
+
+/// Rejected lines as CSV. They contain phone numbers, so only the client that sent the file may get them.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Rejects {
+    pub text: String,
+    pub rows: u64,
+    /// The count of rejected lines that exceed the size limit or have other columns.
+    pub left_out: u64,
+    /// The length of the header in `text`.
+    header_bytes: usize,
+}
+
+/// A row's column names and cells. A plain line is one unnamed cell.
+pub(crate) type Cells<'a> = Vec<(&'a str, String)>;
+
+/// A rejected line in a form that can be read again.
+pub(crate) trait RejectedLine {
+    /// Returns the header, and the line with the reason appended. Both have line endings.
+    fn with(self, reason: &str) -> (String, String);
+}
+
+impl RejectedLine for Cells<'_> {
+    fn with(self, reason: &str) -> (String, String) {
+        let own = |name: &str| name != REASON_COLUMN;
+        let reason = (REASON_COLUMN, reason.to_owned());
+        let cells: Cells<'_> = self.into_iter().filter(|(name, _)| own(name)).chain([reason]).collect();
+        let head = line(cells.iter().map(|(name, _)| if name.is_empty() { ONLY_COLUMN } else { *name }));
+        (head, line(cells.iter().map(|(_, cell)| cell.as_str())))
+    }
+}
+
+impl Rejects {
+    /// Adds a line, unless the table would exceed `max` bytes or has other columns.
+    pub(crate) fn add(&mut self, rejected: impl RejectedLine, why: LineError, max: usize) {
+        let (head, row) = rejected.with(&why.to_string());
+        self.append(&head, &row, 1, max);
+    }
+
+    /// Adds the rejected lines of another file.
+    pub fn extend(&mut self, other: &Self, max: usize) {
+        self.left_out += other.left_out;
+        if let Some((head, rows)) = other.text.split_at_checked(other.header_bytes).filter(|_| other.rows > 0) {
+            self.append(head, rows, other.rows, max);
+        }
+    }
+
+    fn append(&mut self, head: &str, rows: &str, count: u64, max: usize) {
+        let is_first = self.text.is_empty();
+        let fits = self.text.len() + rows.len() + if is_first { head.len() } else { 0 } <= max;
+        if !fits || !(is_first || self.text.get(..self.header_bytes) == Some(head)) {
+            self.left_out += count;
+            return;
+        }
+        if is_first {
+            self.text.push_str(head);
+            self.header_bytes = head.len();
+        }
+        self.text.push_str(rows);
+        self.rows += count;
+    }
+}
+
+impl std::fmt::Debug for Rejects {
+    /// Hides the lines, so that they cannot reach a log.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Rejects").field("rows", &self.rows).field("left_out", &self.left_out).finish_non_exhaustive()
+    }
+}
+
+/// Formats a line of CSV, with formulas escaped.
+pub(crate) fn line<'a>(cells: impl Iterator<Item = &'a str>) -> String {
+    let cells = cells.map(|cell| match harmless(cell) {
+        cell if cell.contains(['"', ',', ';', '\n', '\r']) => format!("\"{}\"", cell.replace('"', "\"\"")),
+        cell => cell.into_owned(),
+    });
+    cells.collect::<Vec<_>>().join(",") + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejected_rows_are_under_one_header_with_their_reason() {
+        let mut rejects = Rejects::default();
+        let row = |phone: &str| vec![("Name", "=Ada, B.".to_owned()), ("Phone", phone.to_owned())];
+        rejects.add(row("+2015550100"), LineError::TooFewDigits, 200);
+        rejects.add(vec![("", "x".into())], LineError::NotDigits, 200);
+        let mut again = row("'+1");
+        again.push((REASON_COLUMN, "an old reason".into()));
+        rejects.add(again, LineError::TooFewDigits, 200);
+        let expected = "Name,Phone,rejected_because\n\"'=Ada, B.\",'+2015550100,too few digits\n\"'=Ada, B.\",''+1,too few digits\n";
+        assert_eq!((rejects.text.as_str(), rejects.rows, rejects.left_out), (expected, 2, 1));
+        rejects.add(row(&"1".repeat(200)), LineError::TooManyDigits, 200);
+        assert_eq!(rejects.left_out, 2);
+        let mut all = Rejects::default();
+        all.extend(&rejects, 1_000);
+        all.extend(&rejects, 1_000);
+        assert_eq!((all.rows, all.left_out, all.text.matches("Name").count()), (4, 4, 1));
+        assert!(!format!("{rejects:?}").contains("2015550100"));
+    }
+}

@@ -1,0 +1,112 @@
+//! Stage 5: applies a layout to each row. `table` reads the rows, `selection` decides which of their numbers count, and
+//! `filler` recognizes totals, footers and further headers. [`records`] and [`leads`] pass the result to their callers.
+
+mod filler;
+mod leads;
+mod read_as;
+mod reject_table;
+mod selection;
+pub(crate) mod table;
+
+use std::io::{Read, Seek};
+use std::sync::Arc;
+
+use dnc_core::number::PhoneNumber;
+
+pub use self::leads::{LeadPhone, LeadRow, LeadSink, LeadTable, leads};
+pub use self::read_as::ReadAs;
+pub use self::reject_table::RejectTable;
+use self::table::Table;
+use crate::container::{skipped_note, walk};
+use crate::name::printable_name;
+use crate::spreadsheet::original;
+use crate::{Column, Field, Format, Layout, LineError, ListFileError, Options, SinkError, format};
+
+/// A row that counts, or that is invalid.
+pub struct Record {
+    /// The row's first line, counted from 1.
+    pub line: u64,
+    pub numbers: Vec<PhoneNumber>,
+    /// A row with an error can still have valid numbers in other cells.
+    pub error: Option<LineError>,
+    pub layout: Arc<Layout>,
+    /// One cell for each column. A row that does not fit them is whole in its first phone column.
+    pub cells: Vec<String>,
+}
+
+/// Reads opt-outs, removals, exemptions or calls. Returns how each table was read. A header without rows is valid, but an
+/// empty file is not.
+pub fn records(
+    name: &str,
+    mut input: impl Read + Seek,
+    options: &Options,
+    on_record: &mut dyn FnMut(Record) -> Result<(), SinkError>,
+) -> Result<Vec<ReadAs>, ListFileError> {
+    let (mut tables, mut first_name) = (Vec::new(), None);
+    let skipped = walk(name, &mut input, options, &mut |_| {}, &mut |part, input| {
+        if input.is_at_end() && input.window().trim_ascii().is_empty() {
+            return Ok(());
+        }
+        let own_name = part.sheet.unwrap_or(part.name);
+        if let Some(first) = first_name.replace(own_name.to_owned()).filter(|_| options.kind.needs_table()) {
+            return Err(ListFileError::SeveralTables {
+                file: printable_name(name),
+                parts: format!("{first}, {own_name}"),
+            });
+        }
+        let (format, proposal) = format::detect(input, options)?;
+        if matches!(format, Format::Change | Format::Xml | Format::Mapped) {
+            return Err(ListFileError::RegistryList { file: part.name.into() });
+        }
+        let mut table = Table::open(format, proposal, part, input, options)?;
+        while let Some(row) = table.next(input)? {
+            if row.error.is_some() || !table.numbers().is_empty() {
+                let (numbers, layout) = (table.numbers().into(), Arc::clone(table.layout()));
+                on_record(Record { line: row.line, numbers, error: row.error, layout, cells: table.cells() })
+                    .map_err(ListFileError::Sink)?;
+            }
+        }
+        tables.push(table.finish());
+        Ok(())
+    })?;
+    ReadAs::check_filters(&tables)?;
+    tables
+        .first_mut()
+        .ok_or_else(|| ListFileError::Empty { file: printable_name(name) })?
+        .notes
+        .extend(skipped_note(&skipped));
+    Ok(tables)
+}
+
+impl Record {
+    /// The filled cells that are stored with the record, without formula escapes.
+    pub fn values(&self) -> impl Iterator<Item = (&Column, &str)> + Clone {
+        let cells = self.layout.columns.iter().zip(&self.cells);
+        cells
+            .filter(|(column, cell)| column.field.is_stored() && !cell.is_empty())
+            .map(|(column, cell)| (column, original(cell)))
+    }
+
+    /// The first value of a field, or an empty string.
+    pub fn get(&self, field: Field) -> &str {
+        self.values().find(|(column, _)| column.field == field).map_or("", |(_, value)| value)
+    }
+
+    /// Returns the text of a row's time, joined with the date if that is in a separate column.
+    pub fn call_time(&self) -> String {
+        let (date, time) = (self.get(Field::Date), self.get(Field::CalledAt));
+        // A workbook stores a date as midnight of that day, and a time of day as a time on its epoch date.
+        let date = date.strip_suffix("T00:00:00").unwrap_or(date);
+        let time = time.strip_prefix("1899-12-").and_then(|rest| rest.get(3..)).unwrap_or(time);
+        match time.find(':') {
+            Some(..=2) if date.contains(':') => date.into(),
+            Some(..=2) => format!("{date} {time}"),
+            _ => time.into(),
+        }
+    }
+
+    /// Each column's name with its cell.
+    pub fn named_cells(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
+        self.layout.columns.iter().zip(&self.cells).map(|(column, cell)| (column.name.as_str(), cell.as_str()))
+    }
+}

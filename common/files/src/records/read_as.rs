@@ -1,0 +1,73 @@
+//! The report of how a table was read.
+
+use std::fmt;
+use std::sync::Arc;
+
+use dnc_diagnostic::{Diagnostic, reason};
+
+use crate::{Encoding, Layout};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ReadAs {
+    pub layout: Arc<Layout>,
+    pub encoding: Encoding,
+    pub delimiter: Option<char>,
+    /// Counted from 1; 0 if there is no header.
+    pub header_line: u64,
+    /// The names of the phone columns.
+    pub columns: Vec<String>,
+    /// The counts of data rows that pass the layout's filters, and of those that do not.
+    pub selected: u64,
+    pub filtered: u64,
+    /// The counts of other skipped rows: without a number, marked as callable, and inbound or internal calls.
+    pub blank: u64,
+    pub callable: u64,
+    pub inbound: u64,
+    /// Whether the last line has no line ending, as after an interrupted download.
+    pub ends_mid_line: bool,
+    /// Other decisions, such as columns that were chosen by content or not read.
+    pub notes: Vec<String>,
+    pub warnings: Vec<Diagnostic>,
+}
+
+impl ReadAs {
+    /// The summary as a note, followed by the warnings.
+    pub fn diagnostics(&self) -> Vec<Diagnostic> {
+        let summary = Self { warnings: Vec::new(), ..self.clone() }.to_string();
+        [crate::reading_notes(Some(summary).filter(|text| !text.is_empty())), self.warnings.clone()].concat()
+    }
+
+    /// Fails if the filters skipped every row, which usually means that a value is misspelled.
+    pub(super) fn check_filters(tables: &[Self]) -> Result<(), Diagnostic> {
+        let Some(table) = tables.iter().find(|table| table.filtered > 0) else { return Ok(()) };
+        let columns = table.layout.labels(&table.layout.filtered_columns());
+        let message = format!("no row has the chosen value in {}; check its spelling", columns.join(" and "));
+        if tables.iter().any(|table| table.selected > 0) {
+            Ok(())
+        } else {
+            Err(reason!("no_matching_rows", columns).message(message))
+        }
+    }
+}
+
+impl fmt::Display for ReadAs {
+    /// Lists everything that is unusual. The result may be empty.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let delimiters = [(';', "semicolons"), ('\t', "tabs"), ('|', "vertical bars")];
+        let delimiter = delimiters.into_iter().find(|(delimiter, _)| Some(*delimiter) == self.delimiter);
+        let count = |label: &str, count: u64| (count > 0).then(|| format!("{label}: {count}"));
+        let parts = [
+            (!self.layout.name.is_empty()).then(|| format!("saved layout {:?}", self.layout.name)),
+            (self.encoding != Encoding::Utf8).then(|| self.encoding.to_string()),
+            delimiter.map(|(_, name)| format!("{name} between columns")),
+            (self.header_line > 1).then(|| format!("header on line {}", self.header_line)),
+            (!self.columns.is_empty()).then(|| format!("numbers from {}", self.columns.join(", "))),
+            count("rows without a number", self.blank),
+            count("rows skipped because they are marked as callable", self.callable),
+            count("rows skipped by the row filter", self.filtered),
+        ];
+        let parts =
+            parts.into_iter().flatten().chain(self.notes.clone()).chain(dnc_diagnostic::messages(&self.warnings));
+        f.write_str(&Vec::from_iter(parts).join("; "))
+    }
+}

@@ -1,0 +1,307 @@
+//! Decides which numbers of a data row count, by the layout alone.
+
+use std::sync::Arc;
+
+use dnc_core::number_input::normalize_to_ascii;
+
+use crate::Field::*;
+use crate::cells::{MAX_REMARK_BYTES, PhoneParser, count_digits};
+use crate::layout::vocabulary::{Phrase, VOCABULARY};
+use crate::rows::split::{self, Splitter};
+use crate::{Field, FileKind, Layout, LeadPhone, LineError, is_placeholder_date, plain_name, text_of};
+
+/// A layout, indexed for speed.
+pub(super) struct RowRules {
+    pub layout: Arc<Layout>,
+    pub parser: PhoneParser,
+    /// The normalized column names.
+    pub names: Vec<String>,
+    pub phones: Vec<usize>,
+    flags: Vec<usize>,
+    area_codes: Vec<usize>,
+    countries: Vec<usize>,
+    /// The column of each filter.
+    filtered: Vec<usize>,
+    /// The columns in which a phone number makes the row invalid.
+    watched: Vec<usize>,
+    /// The columns that can suggest that a person must not be called.
+    objecting: Vec<usize>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Selection {
+    Counts,
+    /// The row counts although a flag allows calls, because this column suggests the opposite.
+    Overruled(usize),
+    NoNumber,
+    Callable,
+    /// The row grants no exemption because of this column.
+    Objected(usize),
+    Inbound,
+    Filtered,
+}
+
+/// Whether a cell has nothing visible.
+pub(super) fn is_blank(cell: &[u8]) -> bool {
+    split::is_blank(cell)
+        || (!cell.is_ascii() && normalize_to_ascii(&text_of(cell)).is_some_and(|text| text.trim().is_empty()))
+}
+
+impl Splitter {
+    fn cell(&self, index: usize) -> &[u8] {
+        self.field(index).unwrap_or_default()
+    }
+
+    pub(super) fn phrase(&self, index: usize) -> Phrase {
+        Phrase::new(&text_of(self.cell(index)))
+    }
+}
+
+impl RowRules {
+    pub fn new(layout: Layout, parser: PhoneParser) -> Self {
+        let is_text = |field| matches!(field, Unused | FreeText | Objection | Status);
+        let is_note = |field| matches!(field, NotPhone | Notes | Reason | OptOutDate);
+        // An export from dnc has only consents that were already accepted.
+        let is_new_consent = layout.may_grant_consent() && !layout.has(ExemptionId);
+        let can_object = |field| match layout.kind {
+            FileKind::ListRemoval | FileKind::Calls => false,
+            FileKind::Leads => matches!(field, Objection | Status),
+            FileKind::Removals => is_text(field),
+            FileKind::Exemptions => is_text(field) || (is_note(field) && is_new_consent),
+            _ => is_text(field) || is_note(field),
+        };
+        // A file that allows calls or logs them can miss a number without allowing a call to it.
+        let watches = !layout.kind.allows_calls() && layout.kind != FileKind::Calls;
+        Self {
+            names: layout.columns.iter().map(|column| plain_name(&column.name)).collect(),
+            phones: layout.indexes(PhoneNumber),
+            flags: layout.select(Field::is_flag),
+            area_codes: layout.indexes(AreaCode),
+            countries: layout.indexes(Country),
+            filtered: layout.filtered_columns(),
+            watched: layout.select(|field| watches && is_text(field)),
+            objecting: layout.select(can_object),
+            layout: Arc::new(layout),
+            parser,
+        }
+    }
+
+    /// Adds an entry to `phones` for each number of a row, and for each phone cell that is neither blank nor valid.
+    pub fn parse_phones(
+        &self,
+        cells: &Splitter,
+        phones: &mut Vec<LeadPhone>,
+        scratch: &mut Vec<dnc_core::number::PhoneNumber>,
+    ) {
+        let parser =
+            self.parser.for_row(self.countries.iter().map(|&index| cells.cell(index)).filter(|cell| !is_blank(cell)));
+        for &column in self.phones.iter().filter(|&&index| !is_blank(cells.cell(index))) {
+            let cell = cells.cell(column);
+            let area_code =
+                self.area_codes.iter().find(|&&index| self.layout.columns[index].phone_column == Some(column));
+            let result = parser.and_then(|parser| {
+                let number = match (area_code, self.layout.kind) {
+                    (Some(&index), _) if count_digits(cell) == 7 => parser.joined_number(cells.cell(index), cell),
+                    (_, FileKind::Exemptions) => parser.parse_one(cell),
+                    // Switches write `Name <number>` and `sip:number@host`.
+                    (_, FileKind::Calls) => {
+                        parser.parse_one(cell).or_else(|error| match parser.mentioned(&text_of(cell))[..] {
+                            [first, ref others @ ..] if others.iter().all(|other| *other == first) => Ok(first),
+                            _ => Err(error),
+                        })
+                    }
+                    _ => return parser.parse_all(cell, scratch),
+                };
+                number.map(|number| scratch.push(number))
+            });
+            phones.extend(
+                scratch.drain(..).map(Ok).chain(result.err().map(Err)).map(|number| LeadPhone { column, number }),
+            );
+        }
+    }
+
+    /// Removes the entries of `phones` that do not count; in a lead file, it marks them instead. An error makes the row
+    /// invalid, but the remaining numbers still count.
+    pub fn select(&self, cells: &Splitter, phones: &mut Vec<LeadPhone>) -> Result<Selection, LineError> {
+        let (kind, width) = (self.layout.kind, self.layout.columns.len());
+        let is_wide = cells.fields().skip(width).any(|cell| !is_blank(cell));
+        // The cells of such a row may be in the wrong columns.
+        let is_ragged = is_wide || (cells.count()..width).any(|index| self.is_required(index));
+        let is_decision = |field: Field| field.is_flag() || matches!(field, Approved | Keep | Status | Objection);
+        let is_strict = || {
+            kind.needs_table()
+                || (kind.allows_calls() && self.filtered.len() + self.layout.select(is_decision).len() > 0)
+        };
+        if (is_wide && kind == FileKind::Leads) || (is_ragged && is_strict()) {
+            phones.retain(|_| kind == FileKind::Leads);
+            return Err(LineError::Columns);
+        }
+        let mut filters = self.layout.filters.iter().zip(&self.filtered);
+        if !filters.all(|(filter, &index)| filter.accepts(&text_of(cells.cell(index)))) {
+            phones.clear();
+            return if is_wide { Err(LineError::Columns) } else { Ok(Selection::Filtered) };
+        }
+        if kind != FileKind::Leads && phones.iter().any(|phone| phone.number.is_ok()) {
+            phones.retain(|phone| {
+                phone.number.is_ok() || !cells.phrase(phone.column).has(&VOCABULARY.values.placeholder)
+            });
+        }
+        let count = phones.len();
+        let selection = match kind {
+            FileKind::Calls if self.is_inbound(cells) => Selection::Inbound,
+            FileKind::Calls if phones.is_empty() => return Err(LineError::Missing),
+            FileKind::Leads => self.mark_leads(cells, phones),
+            _ if phones.is_empty() && self.has_misplaced_number(cells) => return Err(LineError::Columns),
+            _ if phones.is_empty() => Selection::NoNumber,
+            FileKind::Exemptions | FileKind::Removals => {
+                self.select_callable(cells, phones).inspect_err(|_| phones.clear())?
+            }
+            _ => self.select_blocked(cells, phones),
+        };
+        if is_wide && phones.len() < count {
+            return Err(LineError::Columns);
+        }
+        let is_unread = |index: usize| {
+            let (cell, field) = (cells.cell(index), self.layout.columns.get(index).map(|column| column.field));
+            self.parser.is_phone(cell)
+                || (field != Some(FreeText) && cell.len() <= MAX_REMARK_BYTES && self.parser.mentions_phone(cell))
+        };
+        let mut watched = self.watched.iter().copied().chain(width..cells.count());
+        if selection != Selection::Callable && watched.any(is_unread) {
+            Err(LineError::UnreadNumber)
+        } else {
+            Ok(selection)
+        }
+    }
+
+    /// Whether a row that ends before this column cannot be evaluated.
+    pub fn is_required(&self, index: usize) -> bool {
+        let field = self.layout.columns[index].field;
+        self.filtered.contains(&index)
+            || (self.layout.kind == FileKind::Exemptions && !field.is_unused() && field != Notes)
+    }
+
+    fn has_misplaced_number(&self, cells: &Splitter) -> bool {
+        let is_shifted = cells.count() != self.layout.columns.len();
+        if cells.count() == 1 && is_shifted {
+            return true;
+        }
+        let is_name = |index: usize| matches!(self.layout.columns[index].field, ConsumerName | FirstName | LastName);
+        (0..cells.count()).any(|index| (is_shifted || is_name(index)) && self.parser.mentions_phone(cells.cell(index)))
+    }
+
+    /// In a list or an opt-out file, keeps the numbers that must not be called.
+    fn select_blocked(&self, cells: &Splitter, phones: &mut Vec<LeadPhone>) -> Selection {
+        let blocks = |phone: &LeadPhone| {
+            self.blocking_flag(phone.column, cells)
+                .map(|flag| flag.is_some() || self.flags_of(phone.column).next().is_none())
+        };
+        if self.flags.is_empty() || phones.iter().all(|phone| blocks(phone) == Ok(true)) {
+            return Selection::Counts;
+        }
+        if let Some(column) = self.objection(cells) {
+            return Selection::Overruled(column);
+        }
+        phones.retain_mut(|phone| blocks(phone).inspect_err(|error| phone.number = Err(*error)).unwrap_or(true));
+        if phones.is_empty() { Selection::Callable } else { Selection::Counts }
+    }
+
+    /// In a removal or exemption file, keeps the numbers against which the row says nothing.
+    fn select_callable(&self, cells: &Splitter, phones: &mut Vec<LeadPhone>) -> Result<Selection, LineError> {
+        let is_removal = self.layout.kind == FileKind::Removals;
+        if let Some(column) = self.objection(cells) {
+            return if is_removal { Err(LineError::MarkedDoNotCall) } else { Ok(Selection::Objected(column)) };
+        }
+        for (index, column) in
+            self.layout.columns.iter().enumerate().filter(|(index, _)| !self.filtered.contains(index))
+        {
+            match column.field {
+                Approved | Keep if cells.phrase(index).approves() != Some(column.field == Approved) => {
+                    return Err(LineError::NotApproved);
+                }
+                Unused | FreeText | Status if cells.phrase(index).has(&VOCABULARY.values.denial) => {
+                    return Err(LineError::NotApproved);
+                }
+                Empty if !cells.cell(index).is_empty() => return Err(LineError::NoHeader),
+                _ => {}
+            }
+        }
+        let mut objected = None;
+        phones.retain_mut(|phone| {
+            match self.blocking_flag(phone.column, cells) {
+                Ok(None) => {}
+                Ok(Some(_)) if is_removal => phone.number = Err(LineError::MarkedDoNotCall),
+                Err(error) => phone.number = Err(error),
+                Ok(flag) => {
+                    objected = flag;
+                    return false;
+                }
+            }
+            true
+        });
+        Ok(objected.filter(|_| phones.is_empty()).map_or(Selection::Counts, Selection::Objected))
+    }
+
+    fn mark_leads(&self, cells: &Splitter, phones: &mut [LeadPhone]) -> Selection {
+        let objects = self.objection(cells).is_some();
+        for phone in phones.iter_mut().filter(|phone| objects || self.blocking_flag(phone.column, cells) != Ok(None)) {
+            phone.number = Err(LineError::MarkedDoNotCall);
+        }
+        Selection::Counts
+    }
+
+    fn flags_of(&self, phone: usize) -> impl Iterator<Item = usize> {
+        self.flags
+            .iter()
+            .copied()
+            .filter(move |&flag| self.layout.columns[flag].phone_column.is_none_or(|own| own == phone))
+    }
+
+    /// Returns a flag that forbids calls to a phone column. Fails if none does, and one is neither yes nor no.
+    fn blocking_flag(&self, phone: usize, cells: &Splitter) -> Result<Option<usize>, LineError> {
+        // In a file of people not to call, an empty flag may mean that nobody filled it in.
+        let (mut result, is_list) =
+            (Ok(None), matches!(self.layout.kind, FileKind::List | FileKind::ListRemoval | FileKind::OptOuts));
+        for flag in self.flags_of(phone) {
+            let (field, is_empty) = (self.layout.columns[flag].field, is_blank(cells.cell(flag)));
+            let blocks = cells.phrase(flag).flag_blocks(field != MayCall).or(match field {
+                DoNotCallMark => Some(!is_empty),
+                _ => (is_empty && !is_list).then_some(field == MayCall),
+            });
+            match blocks {
+                Some(true) => return Ok(Some(flag)),
+                Some(false) => {}
+                None => result = Err(LineError::Flag),
+            }
+        }
+        result
+    }
+
+    /// Returns a column that suggests that the row's person must not be called.
+    pub fn objection(&self, cells: &Splitter) -> Option<usize> {
+        self.objecting.iter().copied().filter(|&index| !cells.cell(index).is_empty()).find(|&index| {
+            let (phrase, values) = (cells.phrase(index), &VOCABULARY.values);
+            let is_date =
+                || phrase.key.contains(|c| matches!(c, '1'..='9')) && !is_placeholder_date(&text_of(cells.cell(index)));
+            match self.layout.columns[index].field {
+                Objection | OptOutDate if phrase.flag_blocks(true).unwrap_or_else(is_date) => true,
+                // The explanation of a removal usually mentions the opt-out.
+                _ => {
+                    phrase.has(&values.blocks)
+                        || (self.layout.kind != FileKind::Removals && phrase.has(&values.objection))
+                }
+            }
+        })
+    }
+
+    /// Whether a call is inbound or internal. An unknown direction counts as outbound.
+    fn is_inbound(&self, cells: &Splitter) -> bool {
+        let (values, called) = (&VOCABULARY.values, cells.cell(self.phones[0]));
+        let phrase = |field| self.layout.position(field).map(|index| cells.phrase(index));
+        // An extension, a feature code, or the start of an Asterisk context.
+        let is_extension = called == b"s" || ((2..=5).contains(&count_digits(called)) && called.len() <= 10);
+        phrase(Direction).is_some_and(|direction| direction.either(&values.outbound, &values.inbound) == Some(false))
+            || phrase(Context).is_some_and(|context| context.has(&values.inbound_context))
+            || is_extension
+    }
+}

@@ -1,0 +1,312 @@
+//! Reads the rows of a table, a list with one number per line, or an address book, and counts what it skips.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use dnc_core::number::PhoneNumber;
+use dnc_diagnostic::reason;
+use memchr::memchr;
+
+use super::filler::Filler;
+use super::selection::{RowRules, Selection, is_blank};
+use crate::container::Part;
+use crate::container::input::Input;
+use crate::header::Header;
+use crate::layout::Proposal;
+use crate::lists::lines::is_title;
+use crate::rows::split::{Splitter, without_end};
+use crate::rows::{RowPosition, RowReader};
+use crate::{Encoding, Field, FileKind, Format, Layout, LeadPhone, LineError, ListFileError, Options, ReadAs, text_of};
+
+pub(crate) struct Table {
+    /// `None` if each line is one cell.
+    pub header: Option<Header>,
+    /// The next line, counted from 1.
+    pub line: u64,
+    is_vcard: bool,
+    is_sheet: bool,
+    rules: RowRules,
+    rows: RowReader,
+    /// Splits lines that are read ahead.
+    lookahead: Splitter,
+    phones: Vec<LeadPhone>,
+    numbers: Vec<PhoneNumber>,
+    /// The length of the previous row's last phone cell.
+    previous_length: usize,
+    follows_filler: bool,
+    /// The cell count of the first data row.
+    first_width: Option<usize>,
+    /// For each status column of a file in which all rows count: whether its first value was an opt-out.
+    statuses: Vec<(usize, Option<bool>)>,
+    /// By column, the rows in which it objects to a call.
+    objections: BTreeMap<usize, u64>,
+    pub read_as: ReadAs,
+}
+
+pub(crate) struct TableRow {
+    pub line: u64,
+    pub offset: u64,
+    pub error: Option<LineError>,
+}
+
+impl Table {
+    /// Consumes the lines above the first data row.
+    pub fn open(
+        format: Format,
+        proposal: Option<Proposal>,
+        part: &Part<'_>,
+        input: &mut Input<'_, '_>,
+        options: &Options,
+    ) -> Result<Self, ListFileError> {
+        let (mut read_as, mut line) = (ReadAs { encoding: part.encoding, ..ReadAs::default() }, 1);
+        let (header, layout) = match proposal {
+            Some(Proposal { header, layout, notes, warnings, .. }) => {
+                input.add_columns(header.names.len())?;
+                while line <= header.first_row_index().into() && input.line(line)?.is_some() {
+                    line += 1;
+                }
+                read_as.delimiter = (header.names.len() > 1).then_some(header.delimiter.into());
+                read_as.columns = layout.labels(&layout.indexes(Field::PhoneNumber));
+                (read_as.header_line, read_as.notes, read_as.warnings) = (layout.header_row.into(), notes, warnings);
+                (Some(header), layout)
+            }
+            None => (None, Layout::of_lines(options)),
+        };
+        let reads_all =
+            !layout.kind.allows_calls() && layout.kind != FileKind::Leads && layout.select(Field::is_flag).is_empty();
+        let statuses = layout.select(|field| field == Field::Status && reads_all && layout.filters.is_empty());
+        let (delimiter, parser) =
+            (header.as_ref().map_or(b',', |header| header.delimiter), layout.phone_parser(options)?);
+        let rules = RowRules::new(layout, parser);
+        Ok(Self {
+            header,
+            line,
+            is_vcard: format == Format::Vcard,
+            is_sheet: part.sheet.is_some(),
+            rows: RowReader::new(delimiter),
+            lookahead: Splitter::new(delimiter, true),
+            phones: Vec::new(),
+            numbers: Vec::new(),
+            previous_length: 0,
+            follows_filler: false,
+            first_width: None,
+            statuses: statuses.into_iter().map(|index| (index, None)).collect(),
+            objections: BTreeMap::new(),
+            read_as: ReadAs { layout: Arc::clone(&rules.layout), ..read_as },
+            rules,
+        })
+    }
+
+    pub fn next(&mut self, input: &mut Input<'_, '_>) -> Result<Option<TableRow>, ListFileError> {
+        self.numbers.clear();
+        self.phones.clear();
+        let next = if self.header.is_some() { self.next_row(input) } else { self.next_line(input) };
+        let Some(RowPosition { offset, lines, bad: mut error, .. }) = next? else { return Ok(None) };
+        if !self.is_leads() {
+            self.numbers.extend(self.phones.iter().filter_map(|phone| phone.number.ok()));
+            error = self.phones.iter().find_map(|phone| phone.number.err()).or(error);
+        }
+        self.line += lines;
+        Ok(Some(TableRow { line: self.line - lines, offset, error }))
+    }
+
+    fn next_row(&mut self, input: &mut Input<'_, '_>) -> Result<Option<RowPosition>, ListFileError> {
+        let (is_leads, rules, cells) = (self.is_leads(), &self.rules, &mut self.lookahead);
+        let mut as_row = |line: &[u8]| {
+            // A dialer reads well-formed quotes as one cell, so a scrub must too.
+            cells.split(line).ok().filter(|()| !is_leads && cells.count() == rules.names.len())?;
+            let mut phones = Vec::new();
+            rules.parse_phones(cells, &mut phones, &mut Vec::new());
+            phones.iter().all(|phone| phone.number.is_ok()).then_some(!phones.is_empty())
+        };
+        let Some(mut row) = self.rows.next(input, self.line, &mut as_row)? else { return Ok(None) };
+        self.read_as.ends_mid_line = !row.ended;
+        if row.bad.is_none() {
+            row.bad = self.evaluate(row, input.name())?;
+        }
+        Ok(Some(row))
+    }
+
+    /// Fills `phones`, and returns the row's error.
+    fn evaluate(&mut self, row: RowPosition, file: &str) -> Result<Option<LineError>, ListFileError> {
+        let (cells, kind, is_leads) = (&self.rows.splitter, self.layout().kind, self.is_leads());
+        self.rules.parse_phones(cells, &mut self.phones, &mut self.numbers);
+        let has_number = self.phones.iter().any(|phone| phone.number.is_ok());
+        let filler = if has_number { None } else { self.rules.filler(cells, self.follows_filler) };
+        let followed_filler = std::mem::replace(&mut self.follows_filler, filler.is_some());
+        let is_in_header = self.is_sheet && self.first_width.is_none();
+        if filler == Some(Filler::OtherHeader) || (filler == Some(Filler::Subheader) && !is_in_header) {
+            return Err(ListFileError::SecondHeader { file: file.into(), line: self.line });
+        }
+        if filler.is_some() {
+            self.phones.clear();
+            let may_be_cut = filler == Some(Filler::Footer) && !row.ended && !followed_filler;
+            self.read_as.blank += u64::from(cells.count() > 0 && !may_be_cut);
+            return Ok(may_be_cut.then_some(LineError::CutOff));
+        }
+        // An unquoted delimiter can shift an expiration date into an ignored column.
+        let max_width = (*self.first_width.get_or_insert(cells.count())).max(self.rules.names.len());
+        let is_shifted = kind == FileKind::Exemptions && cells.count() > max_width;
+        if self.is_cut_off(row) || is_shifted {
+            self.phones.retain(|_| is_leads);
+            return Ok(Some(if is_shifted { LineError::Columns } else { LineError::CutOff }));
+        }
+        let selection = self.rules.select(&self.rows.splitter, &mut self.phones);
+        self.read_as.selected += u64::from(selection != Ok(Selection::Filtered));
+        match selection {
+            Err(error) => return Ok(Some(error)),
+            Ok(Selection::Counts) => self.check_statuses(file)?,
+            Ok(Selection::Overruled(column) | Selection::Objected(column)) => {
+                *self.objections.entry(column).or_default() += 1
+            }
+            Ok(Selection::NoNumber) => self.read_as.blank += 1,
+            Ok(Selection::Callable) => self.read_as.callable += 1,
+            Ok(Selection::Inbound) => self.read_as.inbound += 1,
+            Ok(Selection::Filtered) => self.read_as.filtered += 1,
+        }
+        if !matches!(selection, Ok(Selection::Counts | Selection::Overruled(_))) {
+            self.phones.clear();
+            return Ok(is_leads.then_some(LineError::Filtered));
+        }
+        Ok((is_leads && row.lines > 1 && self.hides_lead()).then_some(LineError::OpenQuote))
+    }
+
+    /// Fails once a status column shows that not every row is an opt-out.
+    fn check_statuses(&mut self, file: &str) -> Result<(), ListFileError> {
+        for (index, first) in &mut self.statuses {
+            let status = self.rows.splitter.phrase(*index);
+            let blocks = status.status_blocks();
+            if !status.key.is_empty()
+                && (blocks == Some(false) || *first.get_or_insert(blocks.is_some()) != blocks.is_some())
+            {
+                let column = self.rules.layout.label(*index);
+                return Err(ListFileError::UnclearRows { file: file.into(), line: self.line, column });
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a dialer that reads a multiline row line by line would find a number that the row does not have.
+    fn hides_lead(&self) -> bool {
+        let delimiter = self.header.as_ref().map(|header| header.delimiter);
+        let is_checked = |number: &PhoneNumber| self.phones.iter().any(|phone| phone.number == Ok(*number));
+        self.rows.text().split(|&byte| byte == b'\n').any(|line| {
+            let cells = Vec::from_iter(line.split(|&byte| Some(byte) == delimiter));
+            let is_unchecked =
+                |&index: &usize| !self.rules.parser.mentioned(&text_of(cells[index])).iter().all(is_checked);
+            cells.len() >= self.rules.names.len() && self.rules.phones.iter().any(is_unchecked)
+        })
+    }
+
+    /// Whether the file may end in the middle of this row's last number, or before a cell that limits an exemption.
+    fn is_cut_off(&mut self, row: RowPosition) -> bool {
+        let (cells, last) = (&self.rows.splitter, self.rules.phones.last().copied().unwrap_or_default());
+        let cell = cells.field(last).unwrap_or_default();
+        self.read_as.note_encoding(cell);
+        let is_cut = !row.ended
+            && match cells.fields().last() {
+                Some([]) => {
+                    self.layout().kind == FileKind::Exemptions
+                        && self.rules.is_required(cells.count().min(self.rules.names.len()) - 1)
+                }
+                _ => last + 1 == cells.count() && self.may_be_cut(cell),
+            };
+        if !cell.is_empty() {
+            self.previous_length = cell.len();
+        }
+        is_cut
+    }
+
+    fn may_be_cut(&self, cell: &[u8]) -> bool {
+        // North American numbers have one length, so one that can be dialed is complete.
+        let is_complete = |phone: &LeadPhone| {
+            phone.number.is_ok_and(|number| number.is_nanp() && PhoneNumber::from_u64_strict(number.to_u64()).is_ok())
+        };
+        self.rules.parser.may_be_cut(cell, self.previous_length)
+            && !(self.layout().kind != FileKind::List && self.phones.last().is_some_and(is_complete))
+    }
+
+    fn next_line(&mut self, input: &mut Input<'_, '_>) -> Result<Option<RowPosition>, ListFileError> {
+        let Some(line) = input.line(self.line)? else { return Ok(None) };
+        let mut row = RowPosition { offset: line.offset, lines: 1, ended: !line.end.is_empty(), bad: None };
+        self.rows.keep(without_end(line.bytes));
+        let text = self.rows.text().trim_ascii();
+        match (if self.is_vcard { telephone(text) } else { Some(text) }).filter(|cell| !is_blank(cell)) {
+            Some(cell) if self.previous_length == 0 && !self.is_vcard && !self.is_leads() && is_title(cell) => {
+                self.read_as.blank += 1
+            }
+            Some(cell) => {
+                self.read_as.note_encoding(cell);
+                let error = self.rules.parser.parse_all(cell, &mut self.numbers).err();
+                let numbers = self.numbers.drain(..).map(Ok).chain(error.map(Err));
+                self.phones.extend(numbers.map(|number| LeadPhone { column: 0, number }));
+                row.bad = (self.is_leads() && !row.ended && self.may_be_cut(cell)).then_some(LineError::CutOff);
+                self.previous_length = cell.len();
+            }
+            None => {}
+        }
+        Ok(Some(row))
+    }
+
+    fn is_leads(&self) -> bool {
+        self.layout().kind == FileKind::Leads
+    }
+
+    pub fn layout(&self) -> &Arc<Layout> {
+        &self.rules.layout
+    }
+
+    /// The current row as it is in the file.
+    pub fn original(&self) -> &[u8] {
+        self.rows.original()
+    }
+
+    pub fn phones(&self) -> &[LeadPhone] {
+        &self.phones
+    }
+
+    pub fn numbers(&self) -> &[PhoneNumber] {
+        &self.numbers
+    }
+
+    /// See [`crate::Record::cells`].
+    pub fn cells(&self) -> Vec<String> {
+        let (cells, width) = (&self.rows.splitter, self.rules.names.len());
+        let fits = cells.count() > 0 && cells.fields().skip(width).all(is_blank);
+        let cell = |index: usize| match fits {
+            true => cells.field(index).unwrap_or_default(),
+            false if self.rules.phones.first() == Some(&index) => self.rows.text().trim_ascii(),
+            false => b"",
+        };
+        (0..width).map(|index| text_of(cell(index)).into_owned()).collect()
+    }
+
+    pub fn finish(mut self) -> ReadAs {
+        for (index, count) in self.objections {
+            let column = self.rules.layout.label(index);
+            self.read_as.warnings.push(match self.rules.layout.kind {
+                FileKind::Exemptions => reason!("rows_marked_do_not_call", column, count)
+                    .message(format!("rows that get no exemption, because column {column:?} says not to call: {count}")),
+                _ => reason!("flag_overruled", column, count).message(format!(
+                    "rows that count although their flag does not say so, because column {column:?} says not to call: {count}"
+                )),
+            });
+        }
+        self.read_as
+    }
+}
+
+/// The value of a vCard's `TEL` property: `item1.TEL;TYPE=CELL:+1 201-555-0100`.
+fn telephone(line: &[u8]) -> Option<&[u8]> {
+    let (property, value) = line.split_at(memchr(b':', line)?);
+    let name = &property[..memchr(b';', property).unwrap_or(property.len())];
+    name.rsplit(|&byte| byte == b'.').next()?.eq_ignore_ascii_case(b"TEL").then(|| &value[1..])
+}
+
+impl ReadAs {
+    fn note_encoding(&mut self, cell: &[u8]) {
+        if self.encoding == Encoding::Utf8 && !cell.is_ascii() && std::str::from_utf8(cell).is_err() {
+            self.encoding = Encoding::Windows1252;
+        }
+    }
+}

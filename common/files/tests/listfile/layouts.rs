@@ -1,0 +1,285 @@
+//! Layouts: detection, the user's choices, and saved layouts.
+
+use std::io::Cursor;
+
+use dnc_diagnostic::{Diagnose, distinct};
+use dnc_files::FileKind::{self, *};
+use dnc_files::{Field, Layout, ListFileError, Options, Record, inspect, records};
+use proptest::collection::vec;
+use proptest::prelude::*;
+
+/// Builds options from choices such as `where Status=DNC;ignore Notes`.
+fn options(kind: FileKind, choices: &str) -> Options {
+    let mut options = Options { kind, ..Options::default() };
+    options.layout.formats.time_zone = if kind == Calls { "America/New_York" } else { "" }.into();
+    for (name, value) in choices.split(';').filter_map(|choice| choice.split_once(' ')) {
+        match name {
+            "column" => options.layout.columns.push(value.parse().unwrap()),
+            "where" => options.layout.filters.push(value.parse().unwrap()),
+            "ignore" => options.layout.ignored.push(value.into()),
+            "phones" => options.csv_column = Some(value.into()),
+            "layout" => options.layout.name = value.into(),
+            "header" => options.layout.header_row = value.parse().ok(),
+            "prefix" => options.layout.formats.dial_prefix = value.into(),
+            "times" => options.layout.formats.time_format = value.into(),
+            "zone" => options.layout.formats.time_zone = value.into(),
+            "apply" => options.layout.applies_flags = true,
+            _ => panic!("{name}"),
+        }
+    }
+    options
+}
+
+pub fn all_records(content: impl AsRef<[u8]>, options: &Options) -> Result<Vec<Record>, ListFileError> {
+    let mut all = Vec::new();
+    records("file", Cursor::new(content.as_ref()), options, &mut |record| {
+        all.push(record);
+        Ok(())
+    })?;
+    Ok(all)
+}
+
+/// The result in the notation of `exports/expected.tsv`, with codes for errors.
+fn outcome(content: impl AsRef<[u8]>, options: &Options) -> String {
+    let short = |number: u64| format!("{:04}", number % 10_000);
+    let items = || -> Result<Vec<String>, ListFileError> {
+        if options.kind == Leads {
+            let leads = super::leads::read_leads(&content, options)?;
+            let rows = leads.phones.iter().zip(leads.bad).map(|(phones, error)| {
+                let cells = phones.iter().map(|(_, number)| *number).chain(error.map(Err));
+                distinct(cells.map(|cell| cell.map_or_else(|error| error.reason().code, short))).join("+")
+            });
+            return Ok(rows.map(|row| if row.is_empty() { "-".into() } else { row }).collect());
+        }
+        let (mut items, all) = (Vec::new(), all_records(&content, options)?);
+        let date = |record: &Record| match record.values().find(|(column, _)| column.field.is_exemption_date()) {
+            Some((column, date)) => (column.field.name().replace("_date", ""), date.to_owned()),
+            None => (String::new(), record.call_time()),
+        };
+        let mut times = all.first().map(|record| record.layout.time_parser()).unwrap_or_default();
+        all.iter().for_each(|record| times.observe(&date(record).1));
+        times.prefer_month_first();
+        for record in &all {
+            let (basis, date) = date(record);
+            let suffix = match options.kind {
+                Calls => times.instant(&date).map(|(time, _)| format!("@{time:.0}")),
+                Exemptions => times.day(&date).map(|day| format!(":{basis}:{day}")),
+                _ => Ok(String::new()),
+            };
+            let suffix = suffix.unwrap_or_else(|error| format!(":{}", error.reason().code));
+            items.extend(distinct(record.numbers.iter().map(|number| short(number.to_u64()) + &suffix)));
+            items.extend(record.error.map(|error| error.reason().code));
+        }
+        Ok(items)
+    };
+    items().map_or_else(|error| error.reason().code, |items| items.join(" "))
+}
+
+/// Checks cases of content, choices and outcome. In the content, `~1` is 201-555-0101 and `/` ends a line.
+fn check(kind: FileKind, saved: &[Layout], cases: &[(&str, &str, &str)]) {
+    let wrong = cases.iter().filter_map(|(content, choices, expected)| {
+        let mut options = options(kind, choices);
+        options.layout.saved = saved.into();
+        let actual = outcome(expand(content), &options);
+        (actual != *expected).then(|| format!("{content} [{choices}]: {actual}"))
+    });
+    assert_eq!(Vec::from_iter(wrong), [""; 0]);
+}
+
+fn expand(content: &str) -> String {
+    content.replace('~', "201555010").replace('/', "\n") + "\n"
+}
+
+fn save(kind: FileKind, content: &str, choices: &str) -> Layout {
+    let inspection = inspect("file", Cursor::new(expand(content)), &options(kind, choices)).unwrap();
+    assert_eq!(inspection.problem, None);
+    Layout { name: "crm".into(), ..inspection.layout }
+}
+
+#[test]
+fn exports_are_read_correctly_or_rejected_until_they_have_their_options() {
+    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/exports");
+    let mut wrong = Vec::new();
+    for line in std::fs::read_to_string(directory.join("expected.tsv")).unwrap().lines().skip(1) {
+        let [file, kind, expected, choices] =
+            std::array::from_fn(|index| line.split('\t').nth(index).unwrap_or_default());
+        let (content, kind) =
+            (std::fs::read(directory.join(file)).unwrap(), serde_json::from_value(kind.into()).unwrap());
+        let (actual, guessed) = (outcome(&content, &options(kind, choices)), outcome(&content, &options(kind, "")));
+        if actual != expected || (guessed != expected && !guessed.contains('_')) {
+            wrong.push(format!("{file}: expected {expected}\n  got {actual}\n  without options {guessed}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn only_a_different_second_header_stops_the_read() {
+    check(
+        OptOuts,
+        &[],
+        &[
+            ("Name,Phone,Notes/A,~1,/Name,Phone,Cell/B,~2,~3", "", "second_header"),
+            ("Name,Phone,Notes/A,~1,/Mobile,Email,City/~2,,", "", "second_header"),
+            ("Name,Phone,Notes/A,~1,/Name,Phone,Cell/B,~2,~3", "header 3", "0102 0103"),
+            ("Name,Phone,Notes/A,~1,/name,phone,notes/B,~2/Total,2,//Made on 2026-12-28 09:41", "", "0101 0102"),
+            ("Phone,Name/~1,A//Copyright 2000-2026 Example/Confidential", "", "0101"),
+            ("Name,Phone/Total Plumbing,20155501/~2/B,~3", "", "too_few_digits wrong_column_count 0103"),
+        ],
+    );
+}
+
+#[test]
+fn headers_can_span_lines_and_positions_are_not_names() {
+    check(
+        OptOuts,
+        &[],
+        &[
+            ("Phone,\"Do Not/Call\"/~1,yes/~2,no", "", "0101"),
+            ("Who,Line,Tries/A,,2/B,~1,", "phones 2", "0101"),
+            (",Phone,/Who,Home,Work/A,~1,~2", "", "0101 0102"),
+        ],
+    );
+}
+
+#[test]
+fn a_row_is_callable_only_if_nothing_in_it_objects() {
+    check(
+        OptOuts,
+        &[],
+        &[
+            ("phone,opt_in,sms_blocked/~1,yes,true/~2,yes,false", "", "0101"),
+            ("phone,opted_in,opt_out_date/~1,true,2026-01-01/~2,true,", "", "0101"),
+            ("phone,dnc,notes/~1,yes,a,b/~2,no,a,yes", "", "0101 wrong_column_count"),
+            ("phone,dnc,Litigator/~1,no,yes", "", "0101"),
+            ("phone,opt_in,Last Reply/~1,yes,STOP", "", "0101"),
+            ("phone,dnc,notes/~1,no,asked us to stop calling/~2,no,vip", "", "0101"),
+            ("phone,DNC Checked,VIP/~1,no,yes/~2,yes,no", "", "0101 0102"),
+            ("Phone 1,Phone 1 DNC,Phone 2,Phone 2 DNC/~1,DNC,~2,/~3,,~4,", "", "0101"),
+            ("phone,Status/~1,DNC/~2,SALE/~3,dncl", "where Status=DNC|DNCL", "0101 0103"),
+            ("phone,Status/~1,DNC/~2,SALE", "where Status=DCN", "no_matching_rows"),
+        ],
+    );
+}
+
+#[test]
+fn unknown_yes_or_no_needs_a_decision_in_a_file_that_allows_calls() {
+    check(
+        Removals,
+        &[],
+        &[
+            ("phone,Verified/~1,no/~2,no", "", "yes_no_column_undecided"),
+            ("phone,Verified/~1,Y/~2,N", "where Verified=yes", "0101"),
+            ("Line,DNC/~1,no/~2,yes", "column phone_number=Line", "0101 removal_not_approved"),
+        ],
+    );
+    let consents =
+        "phone,consent_date,Agreed,notes/~1,2026-05-01,Yes,/~2,2026-05-01,No,/~3,2026-05-01,Yes,revoked later";
+    check(
+        Exemptions,
+        &[],
+        &[
+            (consents, "", "unknown_columns_without_brand"),
+            (consents, "ignore *", "yes_no_column_undecided"),
+            (consents, "where Agreed=Yes", "0101:consent:2026-05-01"),
+        ],
+    );
+}
+
+#[test]
+fn leads_are_checked_by_phone_words_and_excluded_on_request() {
+    check(
+        Leads,
+        &[],
+        &[
+            ("Phone (Source: Web),Mobile ID,VoIP,Company IDs,lead_code/~1,~2,~3,~4,~5", "", "0101+0102+0103"),
+            ("Phone,DNC/~1,yes/~2,/~3,maybe", "", "0101 0102 0103"),
+            ("Phone,DNC/~1,yes/~2,/~3,maybe", "apply all", "removal_not_approved 0102 removal_not_approved"),
+            ("Phone,Stage/~1,new/~2,lost", "where Stage!=lost", "0101 row_filtered"),
+            ("Phone,Number with area code/~1,~2", "", "0101+0102"),
+            ("Phone,Stage/~1,new", "apply all", "column_missing"),
+        ],
+    );
+}
+
+#[test]
+fn dial_prefix_is_named_and_then_removed() {
+    let log = "dst,Started,Type/91~1,2026-05-01 10:00,user_out/91~2,2026-05-01 10:00,Missed";
+
+    check(Calls, &[], &[(log, "", "dial_prefix_missing"), (log, "prefix 9", "0101@2026-05-01T14:00:00Z")]);
+}
+
+#[test]
+fn saved_layout_is_automatic_unless_it_skips_something_or_grants_consent() {
+    let (file, changed) = ("Line,Closed,Rep/~1,2026-05-01,Kim", "Line,Rep,Closed/~1,Kim,2026-05-01");
+    let saved = |field| [save(Exemptions, file, &format!("column phone=Line;column {field}=Closed;ignore Rep"))];
+    check(
+        Exemptions,
+        &saved("purchase_date"),
+        &[
+            (file, "", "0101:purchase:2026-05-01"),
+            (file, "layout none", "column_missing"),
+            (file, "layout other", "layout_not_found"),
+            (changed, "layout crm", "layout_mismatch"),
+        ],
+    );
+    check(
+        Exemptions,
+        &saved("consent_date"),
+        &[(file, "", "layout_not_confirmed"), (file, "layout crm", "0101:consent:2026-05-01")],
+    );
+    let file = "Phone,Cell,Ref,Team/~1,~2,~3,a/~4,,,b";
+    for (choices, automatic, named) in
+        [("where Team=b", "0101 0102 0104", "0104"), ("phones Phone,Ref", "0101 0102 0103 0104", "0101 0103 0104")]
+    {
+        check(
+            OptOuts,
+            &[save(OptOuts, file, choices)],
+            &[(file, "", automatic), (file, "layout crm", named), ("~1", "layout crm", "layout_mismatch")],
+        );
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 100, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..Default::default() })]
+
+    #[test]
+    fn table_that_is_written_with_a_layout_is_read_back_with_it(
+        rows in vec((0_u64..10_000, 0_i64..1_000_000, "[a-z]([a-z,;|\" é]|\n){0,8}x", any::<bool>()), 1..12),
+        order in Just(vec![0, 1, 2, 3, 4]).prop_shuffle(),
+        // Misleading names: the layout alone must decide.
+        names in Just(vec!["Phone", "Fax", "Do Not\nCall", "a;b", "Status", "Date", "ID"]).prop_shuffle(),
+        delimiter in prop::sample::select(b",;\t|".to_vec()),
+        titles in 0_usize..3,
+        format in prop::sample::select(vec!["%d/%m/%Y %H:%M", "%m/%d/%y %I:%M %p", "%Y%m%d%H%M"]),
+        prefix in prop::sample::select(vec!["", "9", "*67"]),
+    ) {
+        let mut writer = csv::WriterBuilder::new().delimiter(delimiter).from_writer("Report\n".repeat(titles).into_bytes());
+        writer.write_record(&names[..5]).unwrap();
+        let mut expected = Vec::new();
+        for (index, (line, minute, text, is_kept)) in rows.into_iter().enumerate() {
+            let (number, time) = (12_015_550_000 + line, jiff::Timestamp::from_second(1_700_000_040 + minute * 60).unwrap());
+            let is_kept = is_kept || index == 0;
+            let local = time.in_tz("America/Phoenix").unwrap().strftime(format).to_string();
+            let cells = [format!("{prefix}{number}"), local, text.clone(), is_kept.to_string(), "201-555-0199".into()];
+            writer.write_record(order.iter().map(|index| &cells[*index])).unwrap();
+            expected.extend(is_kept.then_some((number, time, text)));
+        }
+        let [phone, date, notes, filter, other] = [0, 1, 2, 3, 4].map(|cell| order.iter().position(|index| *index == cell).unwrap() + 1);
+        let choices = format!(
+            "column phone=#{phone};column requested_at=#{date};column notes=#{notes};where #{filter}=yes;ignore #{filter};\
+             ignore #{other};header {};times {format};zone America/Phoenix;prefix {prefix}",
+            titles + 1
+        );
+        let (content, chosen, mut named) = (writer.into_inner().unwrap(), options(OptOuts, &choices), options(OptOuts, "layout crm"));
+        let layout = Layout { name: "crm".into(), ..inspect("file", Cursor::new(&content), &chosen).unwrap().layout };
+        named.layout.saved = vec![serde_json::from_str(&serde_json::to_string(&layout).unwrap()).unwrap()];
+        for options in [chosen, named] {
+            let read = all_records(&content, &options).unwrap().into_iter().map(|record| {
+                let time = record.layout.time_parser().timestamp(record.get(Field::RequestedAt)).unwrap();
+                (record.numbers[0].to_u64(), time, record.get(Field::Notes).to_owned())
+            });
+            prop_assert_eq!(&Vec::from_iter(read), &expected);
+        }
+    }
+}

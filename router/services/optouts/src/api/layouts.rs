@@ -1,0 +1,101 @@
+//! Saved layouts, and the inspection of a file.
+
+use dnc_api::grpc::Requests;
+use dnc_api::layouts::{MAX_FILTER_BYTES, from_proto, saved_layouts, to_proto};
+use dnc_api::upload::{SpooledFile, UploadedFile};
+use dnc_api::{Call, Result, header_and_file};
+use dnc_cluster::commit;
+use dnc_core::catalog::{CatalogRejection, Change};
+use dnc_core::failure::InvalidField;
+use dnc_core::ids::TenantId;
+use dnc_core::release::LEVEL_6;
+use dnc_files::{Field, Inspection, NO_SAVED_LAYOUT};
+use dnc_proto::v1;
+
+use super::uploads::to_error;
+use crate::OptOutsApi;
+use crate::file::upload::{MAX_LAYOUT_BYTES, read_blocking};
+use crate::suppress::Error;
+
+impl OptOutsApi {
+    pub(crate) async fn inspect_file(
+        &self,
+        call: &Call,
+        _: TenantId,
+        mut parts: Requests<v1::InspectFileRequest>,
+    ) -> Result<v1::FileInspection> {
+        Ok(inspect(header_and_file!(call, parts, inspect_file_request).1).await?)
+    }
+
+    pub(crate) async fn list_layouts(
+        &self,
+        call: &Call,
+        _: TenantId,
+        _: v1::ListLayoutsRequest,
+    ) -> Result<v1::ListLayoutsResponse> {
+        Ok(v1::ListLayoutsResponse { layouts: saved_layouts(call, "").await?.into_iter().map(to_proto).collect() })
+    }
+
+    pub(crate) async fn save_layout(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::SaveLayoutRequest,
+    ) -> Result<v1::SavedLayout> {
+        if request.name == NO_SAVED_LAYOUT {
+            return Err(InvalidField::new("name", "is reserved: `none` turns saved layouts off").into());
+        }
+        let layout = request.layout.unwrap_or_default();
+        InvalidField::check_len("filters", &layout.filters.concat(), MAX_FILTER_BYTES)?;
+        let layout = from_proto(request.name, layout)?;
+        let json = serde_json::json!(layout).to_string();
+        InvalidField::check_len("layout", &json, MAX_LAYOUT_BYTES)?;
+        layout.validate().map_err(Error::InvalidFile)?;
+        set_layout(call, tenant, layout.name.clone(), Some(json)).await?;
+        Ok(to_proto(layout))
+    }
+
+    pub(crate) async fn delete_layout(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::DeleteLayoutRequest,
+    ) -> Result<v1::DeleteLayoutResponse> {
+        let deleted = call
+            .cluster
+            .snapshot()
+            .catalog
+            .tenants
+            .get(&tenant)
+            .is_some_and(|found| found.layouts.contains_key(&request.name));
+        set_layout(call, tenant, request.name, None).await?;
+        Ok(v1::DeleteLayoutResponse { deleted })
+    }
+}
+
+async fn set_layout(call: &Call, tenant: TenantId, name: String, layout: Option<String>) -> Result<()> {
+    // A voter of an earlier release cannot decode the change.
+    if !call.cluster.wait_for_level(LEVEL_6).await {
+        let current = call.cluster.snapshot().catalog.level;
+        return Err(Error::LevelTooLow(CatalogRejection::LevelTooLow { current, needed: LEVEL_6 }).into());
+    }
+    let result = commit::propose(&call.cluster, &Change::SetLayout { tenant, name, layout }, commit::deadline()).await;
+    result.map(drop).map_err(|error| dnc_api::Error::new(&error))
+}
+
+pub async fn inspect(file: UploadedFile<SpooledFile>) -> std::result::Result<v1::FileInspection, Error> {
+    let inspection = read_blocking(move || Ok(dnc_files::inspect(&file.name, file.content, &file.read_options)?)).await;
+    let Inspection { layout, sample, sheets, notes: diagnostics, problem } = inspection.map_err(to_error)?;
+    let selectable = layout.kind.selectable_fields();
+    let option = |field: Field| v1::FieldOption {
+        field: field.name(),
+        label: field.label(layout.kind).unwrap_or_default().into(),
+        selectable: selectable.contains(&field),
+    };
+    let fields =
+        dnc_diagnostic::distinct(selectable.iter().copied().chain(layout.columns.iter().map(|column| column.field)));
+    let (fields, sample) =
+        (fields.into_iter().map(option).collect(), sample.into_iter().map(|cells| v1::SampleRow { cells }).collect());
+    let v1::SavedLayout { name: layout_name, layout } = to_proto(layout);
+    Ok(v1::FileInspection { layout, layout_name, sample, fields, sheets, diagnostics, problem })
+}
