@@ -13,6 +13,7 @@ use dnc_lists::schedule::ScheduleError;
 use dnc_pipeline::jwt::JwtOptions;
 use dnc_pipeline::{AuthMode, Limits, TenantLimit};
 use dnc_remote::SyncOptions;
+use dnc_scrub_service::ScrubResultOptions;
 use serde::{Deserialize, Serialize};
 
 /// A router's settings.
@@ -92,6 +93,8 @@ pub struct Options {
     pub backup: BackupOptions,
     /// Audit log settings, such as the archive's location and key.
     pub audit: AuditOptions,
+    /// Where the results of uploaded scrubs are kept.
+    pub scrub_results: ScrubResultOptions,
     /// Subscribers and webhooks.
     pub events: EventOptions,
     /// The HTTP integrations, and the settings common to all integrations.
@@ -171,6 +174,7 @@ impl Default for Options {
             sync: SyncOptions::default(),
             backup: BackupOptions::default(),
             audit: AuditOptions::default(),
+            scrub_results: ScrubResultOptions::default(),
             events: EventOptions::default(),
             integrations: IntegrationOptions::default(),
             resp: RespOptions::default(),
@@ -234,8 +238,12 @@ impl Options {
             ("import.stage_s", import.stage_s, 7 * 24 * 3_600),
             ("import.limit_s", import.limit_s, 7 * 24 * 3_600),
         ];
-        for (name, value, max) in
-            bounds.into_iter().chain(self.sync.bounds()).chain(self.audit.bounds()).chain(self.events.bounds())
+        for (name, value, max) in bounds
+            .into_iter()
+            .chain(self.sync.bounds())
+            .chain(self.audit.bounds())
+            .chain(self.events.bounds())
+            .chain(self.scrub_results.bounds())
         {
             if value == 0 {
                 return Err(BadOptions::Zero(name));

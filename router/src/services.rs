@@ -18,14 +18,14 @@ use dnc_lists::import::Imports;
 use dnc_lists::registries::Registries;
 use dnc_lists::sync::Syncs;
 use dnc_operate::{ClusterAdmin, OperateApi};
-use dnc_optouts::OptOutsApi;
 use dnc_optouts::exempt::Exemptions;
 use dnc_optouts::rules::Rules;
 use dnc_optouts::suppress::Suppressions;
+use dnc_optouts::{ErasableFiles, OptOutsApi};
 use dnc_pipeline::jwt::TokenVerifier;
 use dnc_pipeline::{AuthSettings, Outputs, Pipeline};
 use dnc_reports::{Reports, ReportsApi};
-use dnc_scrub_service::ScrubApi;
+use dnc_scrub_service::{ResultStore, ScrubApi};
 use dnc_server::rest;
 use dnc_tenants::keys::ApiKeys;
 use dnc_tenants::rollout::Rollouts;
@@ -79,16 +79,18 @@ impl Services {
         let syncs = Syncs::new(cluster.clone(), imports.clone(), list_options, secrets.clone(), stop.clone())
             .with_address(&address);
 
+        let results = if options.is_drill { None } else { ResultStore::open(&options.scrub_results, &options.sync)? };
         let lists = Arc::new(ListsApi { registries: Registries::new(cluster.clone(), secrets), imports, syncs });
         let opt_outs = Arc::new(OptOutsApi {
             suppressions: suppressions.clone(),
             exemptions: exemptions.clone(),
             rules: Rules::new(cluster.clone()),
+            scrub_results: results.clone().map(|store| Arc::new(store) as Arc<dyn ErasableFiles>),
         });
         let all: Vec<Arc<dyn Service>> = vec![
             lists.clone(),
             opt_outs.clone(),
-            Arc::new(ScrubApi),
+            Arc::new(ScrubApi { results }),
             Arc::new(TenantsApi {
                 tenants: Tenants::new(cluster.clone()),
                 keys: ApiKeys::new(cluster.clone()),

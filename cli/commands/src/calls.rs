@@ -112,7 +112,14 @@ impl ImportArgs {
             let sent = client.report_calls(calls).await.map_err(user_error);
             sent.context("the import did not finish; run the same command again (no call counts twice)")
         };
-        let mut result = log.import(send).await?;
+        let (mut result, job) = log.import(send).await?;
+        if let Some((mut start, finish)) = job {
+            start.author = std::env::var("USER").unwrap_or_default();
+            let record = super::upload::record(&client, (start, finish)).await;
+            result.import_id = record.import_id;
+            result.notes.extend(dnc_diagnostic::messages(&record.diagnostics));
+            result.diagnostics.extend(record.diagnostics);
+        }
         let rows = std::mem::take(&mut result.rejects);
         if let Some(path) = self.rejects.filter(|_| !rows.is_empty()) {
             std::io::Write::write_all(&mut rejects::create(&path)?, rows.as_bytes())

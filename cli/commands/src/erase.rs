@@ -42,6 +42,7 @@ fn print_summary(response: EraseNumberResponse) -> Result<()> {
         (response.opt_outs, "names, notes and sources of active opt-outs"),
         (response.removed_opt_outs, "free text of removed opt-outs"),
         (response.ended_exemptions, "proofs and free text of ended exemptions"),
+        (u64::from(response.scrub_results), "all stored scrub results of the tenant"),
     ];
     let mut rows: Vec<_> = categories
         .into_iter()

@@ -1,5 +1,6 @@
 //! `dnc imports`: lists past imports and scrubs, and undoes an import.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
@@ -9,6 +10,7 @@ use dnc_core::job::JobKind;
 use dnc_proto::v1::{ImportRecord, ListImportRecordsRequest};
 
 use crate::args::{ClientArgs, OutputFormat};
+use crate::encryption::EncryptionArgs;
 use crate::{connect, output, sanitize, undo, user_error};
 
 /// Arguments of `dnc imports`.
@@ -24,6 +26,8 @@ enum ImportsCommand {
     List(ImportsListArgs),
     /// Show the record of an import, or of a scrub with its receipt.
     Show(ImportsShowArgs),
+    /// Download the results of an uploaded scrub again, as a zip file.
+    Download(ImportsDownloadArgs),
     /// Undo an opt-out or exemption import, and restore the exemptions that it alone ended.
     ///
     /// Other opt-outs and revocations stay. To resume an interrupted undo, run the command again.
@@ -53,11 +57,24 @@ struct ImportsShowArgs {
     client_args: ClientArgs,
 }
 
+#[derive(clap::Args)]
+struct ImportsDownloadArgs {
+    /// ID from `dnc imports list`.
+    id: String,
+    /// The zip file to write, or `-` for standard output.
+    file: PathBuf,
+    #[command(flatten)]
+    encryption: EncryptionArgs,
+    #[command(flatten)]
+    client_args: ClientArgs,
+}
+
 pub fn run(args: ImportsArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {
             ImportsCommand::List(args) => list(args).await.map(|()| ExitCode::SUCCESS),
             ImportsCommand::Show(args) => show(args).await.map(|()| ExitCode::SUCCESS),
+            ImportsCommand::Download(args) => download(args).await.map(|()| ExitCode::SUCCESS),
             ImportsCommand::Undo(args) => args.run().await,
         }
     })
@@ -115,6 +132,14 @@ async fn show(args: ImportsShowArgs) -> Result<()> {
         ("undo reason", undo.reason),
     ];
     output::fields(fields.into_iter().filter(|(_, text)| !text.is_empty()).map(|(name, text)| (name, sanitize(&text))))
+}
+
+async fn download(args: ImportsDownloadArgs) -> Result<()> {
+    let client = connect(&args.client_args)?;
+    let stream = client.download_scrub_results(&args.id).await;
+    let stream = stream.map_err(user_error).context("failed to download the results")?;
+    let writer = args.encryption.create_writer(Some(args.file))?;
+    writer.write_stream(stream, |message| message.chunk, args.client_args.output).await
 }
 
 fn counts(record: &ImportRecord) -> String {

@@ -7,6 +7,7 @@ use anyhow::{Result, anyhow};
 use dnc_client::{Client, Error};
 use dnc_diagnostic::Diagnostic;
 use dnc_optouts::file::upload::{Batch, Destination, UploadTally};
+use dnc_optouts::history::{CompletedJob, record_completed};
 use dnc_proto::v1::{self, WriteOutcome};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
@@ -121,6 +122,12 @@ impl Destination for Routers {
     fn finish_record(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, Result<()>> {
         Box::pin(async { self.client()?.finish_import_record(request).await.map(drop).map_err(user_error) })
     }
+}
+
+/// Adds a completed job to the history, or returns a warning.
+pub async fn record(client: &Client, (start, result): CompletedJob) -> v1::StartImportRecordResponse {
+    let finish = |import_id| client.finish_import_record(v1::FinishImportRecordRequest { import_id, ..result });
+    record_completed(client.start_import_record(start).map(or_default_if_unimplemented), finish).await
 }
 
 /// Treats a router of an earlier release, which lacks the operation, as one that has nothing to return.

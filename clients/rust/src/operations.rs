@@ -9,6 +9,7 @@ use dnc_proto::v1::cluster_service_client::ClusterServiceClient;
 use dnc_proto::v1::explain_request::What;
 use dnc_proto::v1::report_service_client::ReportServiceClient;
 use dnc_proto::v1::rule_service_client::RuleServiceClient;
+use dnc_proto::v1::scrub_service_client::ScrubServiceClient;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
@@ -57,6 +58,15 @@ impl Client {
         let router = ReportServiceClient::new(self.routers.first_responding(CONNECT_TIMEOUT).await?);
         Ok(self.unwrap_response(
             router.max_decoding_message_size(MAX_RESPONSE_BYTES).export_violations(self.new_request(request)).await?,
+        ))
+    }
+
+    /// Downloads a scrub's stored zip, which is complete only if the stream ends without an error.
+    pub async fn download_scrub_results(&self, id: &str) -> Result<Streaming<v1::DownloadScrubResultsResponse>, Error> {
+        let router = ScrubServiceClient::new(self.routers.first_responding(CONNECT_TIMEOUT).await?);
+        let request = self.new_request(v1::DownloadScrubResultsRequest { id: id.into() });
+        Ok(self.unwrap_response(
+            router.max_decoding_message_size(MAX_RESPONSE_BYTES).download_scrub_results(request).await?,
         ))
     }
 

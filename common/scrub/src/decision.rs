@@ -25,6 +25,8 @@ pub struct ScrubOutcome {
     pub verdict: ScrubVerdict,
     /// Space-separated reason codes, or why the input is invalid. Empty for a CLEAR that needed no exemption.
     pub reason: String,
+    /// For LISTED: the names of the lists that block the number.
+    pub lists: Vec<String>,
     pub result: v1::PackedAnswer,
 }
 
@@ -106,11 +108,12 @@ impl ScrubOutcome {
             // This includes causes that only a newer router knows.
             other => (ScrubVerdict::Unknown, code(other.as_str_name(), "PACKED_VERDICT_")),
         };
-        Self { verdict, reason, result }
+        let lists = if verdict == ScrubVerdict::Listed { crate::explain::blocking_lists(&result) } else { Vec::new() };
+        Self { verdict, reason, lists, result }
     }
 
     pub fn without_check(verdict: ScrubVerdict, reason: String) -> Self {
-        Self { verdict, reason, result: v1::PackedAnswer::default() }
+        Self { verdict, reason, lists: Vec::new(), result: v1::PackedAnswer::default() }
     }
 
     pub fn from_error(error: LineError) -> Self {

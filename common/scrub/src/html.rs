@@ -26,6 +26,7 @@ pub fn render(receipt: &Receipt) -> String {
     let mut page = ReceiptPage { receipt, sections: Vec::new() };
     let scrub = [
         ("Valid until", receipt.valid_until.map_or("not determined".into(), time)),
+        ("Validity", receipt.valid_until_reason.clone()),
         ("Scrub ID", receipt.scrub_id.clone()),
         ("Tenant", receipt.tenant.clone()),
         ("Scrubbed by", receipt.checked_by.clone()),
@@ -45,10 +46,13 @@ pub fn render(receipt: &Receipt) -> String {
         ("Formulas escaped", receipt.formulas_escaped),
     ];
     page.add_section("Results", counts.map(|(name, count)| (name, count.to_string())));
-    page.add_section(
-        "Blocked rows by reason",
-        receipt.blocked_by_reason.iter().map(|(name, count)| (name, count.to_string())),
-    );
+    for (title, counts) in [
+        ("Blocked rows by reason", &receipt.blocked_by_reason),
+        ("Blocked rows by list", &receipt.blocked_by_list),
+        ("Numbers in area codes without a list", &receipt.uncovered_area_codes),
+    ] {
+        page.add_section(title, counts.iter().map(|(name, count)| (name, count.to_string())));
+    }
     let lists = receipt
         .lists
         .iter()

@@ -13,11 +13,13 @@
 mod batcher;
 mod checker;
 mod decision;
+mod explain;
 mod format;
 mod html;
 mod output;
 mod preview;
 mod receipt;
+mod record;
 mod results;
 mod sorter;
 mod workbook;

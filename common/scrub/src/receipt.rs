@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
+use dnc_core::area::Area;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::LeadTable;
 use dnc_proto::v1::{self, PackedVerdict};
@@ -42,6 +43,8 @@ pub struct Receipt {
     /// When the first list or exemption that a clean row relies on expires. `None` if none does, or if a router did not
     /// report it.
     pub valid_until: Option<Timestamp>,
+    /// What sets `valid_until`, or why there is none, as a sentence.
+    pub valid_until_reason: String,
     /// A disclaimer that states the limits of the results.
     pub limits: &'static str,
     /// The lead file.
@@ -54,6 +57,10 @@ pub struct Receipt {
     pub rows: RowCounts,
     /// Blocked rows by reason. A row counts once, for its first reason.
     pub blocked_by_reason: BTreeMap<String, u64>,
+    /// Blocked rows by list. A row counts for each list that has the number that determined its verdict.
+    pub blocked_by_list: BTreeMap<String, u64>,
+    /// By area code, the numbers that are UNKNOWN because a required list does not cover them.
+    pub uncovered_area_codes: BTreeMap<String, u64>,
     /// The numbers that were checked, including duplicates.
     pub numbers_checked: u64,
     /// The numbers among them that are UNKNOWN.
@@ -127,12 +134,15 @@ pub struct Tally {
     tables: Vec<TableSummary>,
     rows: RowCounts,
     blocked_by_reason: BTreeMap<String, u64>,
+    blocked_by_list: BTreeMap<String, u64>,
+    uncovered_areas: BTreeMap<Area, u64>,
     numbers_checked: u64,
     numbers_unknown: u64,
     numbers_blanked: u64,
     pub formulas_escaped: u64,
     /// The earliest expiry that a clean row relies on, in Unix seconds.
     valid_until: Option<i64>,
+    valid_until_reason: String,
     /// A router of release 0.2 responded, which does not report expiry times.
     has_old_router: bool,
     unknown_causes: BTreeMap<(Diagnostic, String), u64>,
@@ -205,14 +215,20 @@ impl Tally {
     /// Counts a row. `outcome` is the worst among its numbers.
     pub fn add_row(&mut self, decision: RowDecision, outcome: &ScrubOutcome, findings: &[PhoneFinding<'_>]) {
         self.rows.total += 1;
+        let uncovered = findings.iter().filter(|finding| finding.outcome.result.verdict() == PackedVerdict::NotCovered);
+        for number in uncovered.filter_map(|finding| finding.number) {
+            *self.uncovered_areas.entry(number.area()).or_default() += 1;
+        }
         if decision != RowDecision::Blocked {
             self.rows.clean += 1;
             for finding in findings {
                 if is_blocked(findings, finding.column) {
                     self.numbers_blanked += 1;
-                } else if let Some(expiry) = finding.outcome.result.valid_until {
-                    self.valid_until =
-                        Some(self.valid_until.map_or(expiry.seconds, |earliest| earliest.min(expiry.seconds)));
+                } else if let Some(expiry) = finding.outcome.result.valid_until
+                    && self.valid_until.is_none_or(|earliest| expiry.seconds < earliest)
+                {
+                    self.valid_until = Some(expiry.seconds);
+                    self.valid_until_reason = crate::explain::expiration(&finding.outcome.result);
                 }
             }
             return;
@@ -227,10 +243,8 @@ impl Tally {
             ScrubVerdict::NoNumber | ScrubVerdict::Clear => (&mut self.rows.no_number, "no_number"),
         };
         *count += 1;
-        match self.blocked_by_reason.get_mut(reason) {
-            Some(count) => *count += 1,
-            None => drop(self.blocked_by_reason.insert(reason.into(), 1)),
-        }
+        increment(&mut self.blocked_by_reason, reason);
+        outcome.lists.iter().for_each(|list| increment(&mut self.blocked_by_list, list));
     }
 
     pub fn into_receipt(
@@ -260,12 +274,24 @@ impl Tally {
             started_at,
             finished_at: Timestamp::now(),
             valid_until: self.valid_until.and_then(|seconds| Timestamp::from_second(seconds).ok()),
+            valid_until_reason: match self.valid_until {
+                Some(_) => self.valid_until_reason,
+                None if self.has_old_router => "A router is too old to report when lists expire.".into(),
+                None if self.rows.clean == 0 => "No row is clean.".into(),
+                None => "No clean row relies on a list or exemption that expires.".into(),
+            },
             limits: DISCLAIMER,
             input,
             outputs,
             tables: self.tables,
             rows: self.rows,
             blocked_by_reason: self.blocked_by_reason,
+            blocked_by_list: self.blocked_by_list,
+            uncovered_area_codes: self
+                .uncovered_areas
+                .into_iter()
+                .map(|(area, count)| (area.to_string(), count))
+                .collect(),
             numbers_checked: self.numbers_checked,
             numbers_unknown: self.numbers_unknown,
             unknown_advice: unknown.as_ref().map(|(cause, advice)| format!("{cause}; {advice}")),
@@ -276,6 +302,14 @@ impl Tally {
             notes: dnc_diagnostic::messages(&self.notes),
             diagnostics: self.notes.into_iter().collect(),
         }
+    }
+}
+
+/// Allocates only for a new name.
+fn increment(counts: &mut BTreeMap<String, u64>, name: &str) {
+    match counts.get_mut(name) {
+        Some(count) => *count += 1,
+        None => drop(counts.insert(name.into(), 1)),
     }
 }
 

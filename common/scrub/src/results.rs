@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Seek, Write};
 use std::path::Path;
 
+use dnc_diagnostic::Diagnostic;
 use tempfile::NamedTempFile;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
@@ -39,11 +40,24 @@ impl ScrubResults {
 
     pub(crate) fn new(
         directory: &Path,
-        mut files: Vec<(String, NamedTempFile)>,
+        files: Vec<(String, NamedTempFile)>,
         receipt: impl FnOnce(Vec<FileDigest>) -> Receipt,
     ) -> Result<Self, Error> {
         let digests = files.iter().map(|(name, file)| FileDigest::compute(name, file.reopen()?));
         let receipt = receipt(digests.collect::<io::Result<_>>()?);
+        Ok(Self::with_receipt(directory, files, receipt)?)
+    }
+
+    /// Adds warnings to the receipt, and writes its files again.
+    pub fn with_warnings(self, directory: &Path, warnings: Vec<Diagnostic>) -> io::Result<Self> {
+        let Self { mut receipt, mut files } = self;
+        receipt.notes.extend(warnings.iter().map(ToString::to_string));
+        receipt.diagnostics.extend(warnings);
+        files.retain(|(name, _)| !name.starts_with("receipt."));
+        Self::with_receipt(directory, files, receipt)
+    }
+
+    fn with_receipt(directory: &Path, mut files: Vec<(String, NamedTempFile)>, receipt: Receipt) -> io::Result<Self> {
         let json = serde_json::to_string_pretty(&receipt).map_err(io::Error::other)? + "\n";
         for (name, text) in [("receipt.html", html::render(&receipt)), ("receipt.json", json)] {
             let mut file = temp_file(directory)?;
@@ -76,7 +90,7 @@ impl ScrubResults {
     }
 
     /// Packs the files into an unnamed zip file in `directory`, positioned at its start.
-    pub fn zip(self, directory: &Path) -> io::Result<File> {
+    pub fn zip(&self, directory: &Path) -> io::Result<File> {
         let mut zip = ZipWriter::new(BufWriter::new(tempfile::tempfile_in(directory)?));
         for (name, mut file) in self.open()? {
             let options = SimpleFileOptions::default()

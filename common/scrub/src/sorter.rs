@@ -13,7 +13,7 @@ use crate::receipt::Tally;
 use crate::{Error, Scrub, ScrubMode};
 
 /// The columns that are added to the blocked file.
-const BLOCKED_COLUMNS: [&str; 5] = ["dnc_verdict", "dnc_reason", "dnc_number", "dnc_column", "dnc_line"];
+const BLOCKED_COLUMNS: [&str; 6] = ["dnc_verdict", "dnc_reason", "dnc_number", "dnc_column", "dnc_line", "dnc_list"];
 /// The columns that are added to the annotated file, for the row and for each phone column.
 const VERDICT_COLUMNS: [&str; 2] = ["dnc_verdict", "dnc_reason"];
 /// The columns that are added to the clean or annotated file on request, for each phone column.
@@ -182,6 +182,7 @@ impl<'a> Sorter<'a> {
                 );
                 self.formatter.add_cell(cause.map_or(b"", |finding| shortened(&self.column_names[finding.column])));
                 self.formatter.add_cell(row.line.to_string().as_bytes());
+                self.formatter.add_cell(outcome.lists.join(" / ").as_bytes());
             }
         }
         if self.scrub.with_hours && (is_annotated || is_clean_file) {

@@ -26,7 +26,12 @@ impl Checker for LastDigitChecker {
     fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
         let answer = |verdict: PackedVerdict, seconds: Option<i64>| v1::PackedAnswer {
             verdict: verdict.into(),
-            evidence: vec![v1::Evidence { registry: "federal".into(), version: 7, ..Default::default() }],
+            evidence: vec![v1::Evidence {
+                registry: "federal".into(),
+                version: 7,
+                listed: verdict == PackedVerdict::Listed,
+                ..Default::default()
+            }],
             valid_until: seconds.map(|seconds| prost_types::Timestamp { seconds, nanos: 0 }),
             ..Default::default()
         };
@@ -116,14 +121,14 @@ fn rows_are_split_and_the_receipt_accounts_for_all_of_them() {
     assert_eq!(scrubbed.text("clean.csv"), format!("Name,Zip,Phone,Cell\n{ann}{ann}"));
     assert_eq!(
         scrubbed.text("blocked.csv"),
-        "Name,Zip,Phone,Cell,dnc_verdict,dnc_reason,dnc_number,dnc_column,dnc_line\n\
-         Bo,07031,2015550100,2015550101,LISTED,federal_dnc_registry,+12015550101,Cell,3\n\
-         Cy,07032,2015550102,,UNKNOWN,stale,+12015550102,Phone,4\n\
-         Di,07033,555,2015550103,INVALID,too few digits,,Phone,5\n\
-         Ed,07034,,,NO_NUMBER,,,,6\n"
+        "Name,Zip,Phone,Cell,dnc_verdict,dnc_reason,dnc_number,dnc_column,dnc_line,dnc_list\n\
+         Bo,07031,2015550100,2015550101,LISTED,federal_dnc_registry,+12015550101,Cell,3,federal list\n\
+         Cy,07032,2015550102,,UNKNOWN,stale,+12015550102,Phone,4,\n\
+         Di,07033,555,2015550103,INVALID,too few digits,,Phone,5,\n\
+         Ed,07034,,,NO_NUMBER,,,,6,\n"
     );
     let receipt: serde_json::Value = serde_json::from_str(scrubbed.text("receipt.json")).unwrap();
-    let rows = serde_json::json!({"total": 6, "clean": 2, "blocked": 4, "listed": 1, "unknown": 1, "invalid": 1, "no_number": 1});
+    let rows = serde_json::json!({"total": 6, "clean": 2, "blocked": 4, "listed": 1, "unknown": 1, "invalid": 1, "no_number": 1, "excluded": 0});
     assert_eq!((&receipt["rows"], &receipt["tenant"]), (&rows, &"acme".into()));
     assert_eq!(receipt["unknown_advice"], "too old; reload");
     assert_eq!(receipt["outputs"][0]["bytes"], scrubbed.files["clean.csv"].len());
@@ -132,6 +137,14 @@ fn rows_are_split_and_the_receipt_accounts_for_all_of_them() {
     assert!(page.contains("&#60;leads&#62;") && !page.contains("5550100"), "{page}");
     // The exempt number is in a blocked row, so no clean row relies on its exemption.
     assert_eq!(scrubbed.receipt.unwrap().valid_until.unwrap().as_second(), LIST_EXPIRES);
+}
+
+#[test]
+fn the_receipt_names_the_blocking_list_and_what_expires() {
+    let receipt = scrub(LEADS, ScrubMode::BlankBlocked).receipt.unwrap();
+    assert!(receipt.valid_until_reason.contains("purchase exemption"));
+    assert!(receipt.uncovered_area_codes.is_empty(), "a stale list is not a missing one");
+    assert_eq!(scrub(LEADS, ScrubMode::Split).receipt.unwrap().blocked_by_list["federal list"], 1);
 }
 
 #[test]

@@ -147,7 +147,9 @@ async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &Ca
         ensure!(is_unchanged, "{} changed during the scrub; scrub it again when it is complete", scrub.file_name);
         results?.publish(&out).with_context(|| format!("cannot write the results to {}", out.display()))
     };
-    tokio::task::spawn_blocking(work).await?
+    let receipt: Receipt = tokio::task::spawn_blocking(work).await??;
+    crate::upload::print_notes(&crate::upload::record(client, receipt.to_record()).await.diagnostics);
+    Ok(receipt)
 }
 
 impl ScrubArgs {

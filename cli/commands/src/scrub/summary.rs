@@ -1,5 +1,6 @@
 //! Prints the result of a scrub (the screening of a lead file) or of its dry run.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Result;
@@ -22,10 +23,13 @@ pub fn print_receipt(receipt: &Receipt, out: &Path, format: OutputFormat) -> Res
             ("clean", Some(thousands(receipt.rows.clean))),
             ("blocked", Some(thousands(receipt.rows.blocked))),
             ("reasons", reasons),
+            ("blocked by", largest_counts(&receipt.blocked_by_list)),
+            ("area codes without a list", largest_counts(&receipt.uncovered_area_codes)),
             ("numbers blanked", nonzero(receipt.numbers_blanked)),
             ("formulas escaped", nonzero(receipt.formulas_escaped)),
             ("phone columns", Some(Vec::from_iter(columns).join("; "))),
             ("valid until", receipt.valid_until.map(until)),
+            ("validity", Some(receipt.valid_until_reason.clone())),
             ("scrub ID", Some(receipt.scrub_id.clone())),
             ("results", Some(format!("{}: {}", out.display(), Vec::from_iter(files).join(", ")))),
         ];
@@ -41,6 +45,16 @@ pub fn print_receipt(receipt: &Receipt, out: &Path, format: OutputFormat) -> Res
         ));
     }
     Ok(())
+}
+
+/// Formats the largest counts, such as `212 (1,200), 305 (4)`.
+fn largest_counts(counts: &BTreeMap<String, u64>) -> Option<String> {
+    const MAX_SHOWN: usize = 10;
+    let mut sorted = Vec::from_iter(counts);
+    sorted.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+    let shown = sorted.into_iter().take(MAX_SHOWN).map(|(name, count)| format!("{name} ({})", thousands(*count)));
+    let rest = (counts.len() > MAX_SHOWN).then(|| format!("and {} more in the receipt", counts.len() - MAX_SHOWN));
+    (!counts.is_empty()).then(|| Vec::from_iter(shown.chain(rest)).join(", "))
 }
 
 pub fn print_preview(preview: &Preview, format: OutputFormat) -> Result<()> {

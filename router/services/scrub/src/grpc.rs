@@ -45,7 +45,7 @@ impl ScrubApi {
             Some(Part::Chunk(chunk)) => Ok(Bytes::from(chunk)),
             Some(Part::Header(_)) | None => Err(InvalidField::new("part", "must be a chunk after the header").into()),
         });
-        let upload = Upload::receive(call, header, chunks).await?;
+        let upload = Upload::receive(call, self.results.clone(), header, chunks).await?;
         let (events, receiver) = mpsc::channel(CHANNEL_CAPACITY);
         let task = async move { respond(upload, &events).await };
         // The stream ends with the task's outcome, so it never ends with OK after only a part of the results.
@@ -58,13 +58,24 @@ impl ScrubApi {
         });
         Ok(ReceiverStream::new(receiver).chain(final_status).boxed())
     }
+
+    pub(crate) async fn download_scrub_results(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::DownloadScrubResultsRequest,
+    ) -> Result<Responses<v1::DownloadScrubResultsResponse>> {
+        let chunks = self.stored_results(call, tenant, &request.id).await?;
+        let messages = chunks.map_ok(|chunk| v1::DownloadScrubResultsResponse { chunk });
+        Ok(messages.map_err(|error| dnc_api::grpc::status(&error)).boxed())
+    }
 }
 
 async fn respond(upload: Upload, events: &ResponseSender) -> Result<()> {
     let message = |event| Ok(v1::ScrubResponse { event: Some(event) });
     let progress = events.clone();
     let progress = move |bytes| drop(progress.try_send(message(Event::BytesRead(bytes))));
-    let ScrubOutput { output: files, slot: _slot } = upload.scrub(progress, |results, _| results.open()).await?;
+    let ScrubOutput { output: files, slot: _slot } = upload.scrub(progress, |results, _, _| results.open()).await?;
     let send =
         async |event| events.send_timeout(message(event), SEND_TIMEOUT).await.map_err(|_| UploadError::Interrupted);
     for (name, file) in files {

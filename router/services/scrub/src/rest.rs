@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::body::Body;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use dnc_api::Call;
-use dnc_api::rest::{Params, Problem, TenantHeader, parameter_problem};
+use dnc_api::rest::{Params, Problem, Tenant, TenantHeader, parameter_problem};
 use dnc_api::upload::UploadError;
 use dnc_proto::v1;
-use dnc_scrub::{Preview, ScrubResults};
+use dnc_scrub::Preview;
 use futures::StreamExt;
 use serde::Deserialize;
 use tokio_util::io::ReaderStream;
@@ -24,7 +26,7 @@ use crate::upload::{ScrubOutput, Upload};
 const CHUNK_BYTES: usize = 256 << 10;
 
 pub fn routes() -> OpenApiRouter<Arc<ScrubApi>> {
-    OpenApiRouter::new().routes(routes!(scrub))
+    OpenApiRouter::new().routes(routes!(scrub)).routes(routes!(download_results))
 }
 
 /// Parameters of a scrub.
@@ -119,6 +121,7 @@ pub struct ScrubParams {
     )
 )]
 pub async fn scrub(
+    State(api): State<Arc<ScrubApi>>,
     call: Call,
     Params(params): Params<ScrubParams>,
     headers: HeaderMap,
@@ -148,11 +151,12 @@ pub async fn scrub(
         apply_do_not_call: params.apply_do_not_call,
     };
     let chunks = dnc_api::upload::chunks(&headers, body)?;
-    let upload = Upload::receive(&call, header, chunks).await.map_err(parameter_problem)?;
+    let upload = Upload::receive(&call, api.results.clone(), header, chunks).await.map_err(parameter_problem)?;
     if dry_run {
         return Ok(Json(upload.preview().await.map_err(parameter_problem)?).into_response());
     }
-    let ScrubOutput { output, slot } = upload.scrub(|_| {}, ScrubResults::zip).await.map_err(parameter_problem)?;
+    let scrubbed = upload.scrub(|_| {}, |results, zip, directory| zip.map_or_else(|| results.zip(directory), Ok));
+    let ScrubOutput { output, slot } = scrubbed.await.map_err(parameter_problem)?;
     let length = output.metadata().map_err(|error| Problem::from_failure(&UploadError::Spool(error)))?.len();
     let chunks = ReaderStream::with_capacity(tokio::fs::File::from_std(output), CHUNK_BYTES).inspect(move |_| {
         let _slot = &slot;
@@ -161,6 +165,36 @@ pub async fn scrub(
         (header::CONTENT_TYPE, "application/zip".to_owned()),
         (header::CONTENT_LENGTH, length.to_string()),
         (header::CONTENT_DISPOSITION, "attachment; filename=\"scrub.zip\"".to_owned()),
+    ];
+    Ok((headers, Body::from_stream(chunks)).into_response())
+}
+
+/// Downloads the stored results of an uploaded scrub.
+///
+/// Results are kept only if the routers have `scrub_results.location`, and until they expire or a number is erased.
+#[utoipa::path(
+    get,
+    path = "/api/v1/dnc/history/{id}/results",
+    operation_id = "download_scrub_results",
+    tag = "check",
+    params(("id" = String, Path, description = "The `import_id` of the scrub's history record."), TenantHeader),
+    responses(
+        (status = 200, description = "The results.", content((inline(dnc_api::rest::Binary) = "application/zip"))),
+        (status = 404, description = "There is no such record or tenant, or the results are not kept."),
+    )
+)]
+async fn download_results(
+    State(api): State<Arc<ScrubApi>>,
+    call: Call,
+    Tenant(tenant): Tenant,
+    path: Result<Path<String>, PathRejection>,
+) -> Result<Response, Problem> {
+    let Path(id) = path.map_err(|_| Problem::malformed("the ID in the path is not valid text"))?;
+    let chunks = api.stored_results(&call, tenant, &id).await.map_err(parameter_problem)?;
+    let headers = [
+        (header::CONTENT_TYPE, "application/zip"),
+        (header::CONTENT_DISPOSITION, "attachment; filename=\"scrub.zip\""),
+        (header::CACHE_CONTROL, "no-store"),
     ];
     Ok((headers, Body::from_stream(chunks)).into_response())
 }

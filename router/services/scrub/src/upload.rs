@@ -3,6 +3,7 @@
 //!
 //! A request's `ticket` proves that it was authenticated and admitted.
 
+use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
@@ -18,6 +19,9 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, Stream};
 use prost::bytes::Bytes;
 
+use crate::past::ScrubRecorder;
+use crate::store::ResultStore;
+
 /// How many times the size of a compressed upload its results may be, with their added columns.
 const MAX_OUTPUT_RATIO: u64 = 400;
 const MIN_OUTPUT_LIMIT: u64 = 64 << 20;
@@ -29,6 +33,7 @@ pub struct Upload {
     scrub: Scrub,
     context: RequestContext,
     file: SpooledFile,
+    recorder: ScrubRecorder,
 }
 
 /// The results of a scrub, which hold its concurrency slot until they are dropped.
@@ -43,6 +48,7 @@ impl Upload {
     /// Validates the header, acquires a concurrency slot, and spools the file to disk.
     pub async fn receive(
         call: &Call,
+        store: Option<ResultStore>,
         header: v1::ScrubHeader,
         chunks: impl Stream<Item = Result<Bytes>> + Unpin,
     ) -> Result<Self> {
@@ -63,8 +69,10 @@ impl Upload {
             (name, "") | ("", name) => name.into(),
             (name, key) => format!("{name} ({key})"),
         };
+        let key_name = Arc::from(context.audit_ids().key);
+        let recorder = ScrubRecorder::start(call, key_name, store).await?;
         let file = upload::spool(call, chunks).await?;
-        Ok(Self { router: Arc::clone(&call.context), scrub, context, file })
+        Ok(Self { router: Arc::clone(&call.context), scrub, context, file, recorder })
     }
 
     /// Reports how the file would be parsed, without checking any number.
@@ -74,24 +82,27 @@ impl Upload {
         run_blocking(move || dnc_scrub::preview(&scrub, file)).await
     }
 
-    /// Scrubs the file. `pack` runs on the same blocking thread. Dropping the future cancels the scrub.
+    /// Scrubs and records the file. `pack` runs on a blocking thread, and gets the zip if one was already made.
+    /// Dropping the future cancels the scrub.
     pub async fn scrub<T: Send + 'static>(
         self,
         mut progress: impl FnMut(u64) + Send + 'static,
-        pack: fn(ScrubResults, &std::path::Path) -> io::Result<T>,
+        pack: fn(ScrubResults, Option<File>, &std::path::Path) -> io::Result<T>,
     ) -> Result<ScrubOutput<T>> {
-        let Self { router, mut scrub, context, file: SpooledFile { file, slot, .. } } = self;
+        let Self { router, mut scrub, context, file: SpooledFile { file, slot, .. }, recorder } = self;
         let upload_bytes = file.metadata().map_err(upload::UploadError::Spool)?.len();
         scrub.max_output_bytes = max_output_bytes(upload_bytes, router.settings.max_upload_bytes);
         let (cancel, directory) = (router.stop.child_token(), router.settings.spool_dir.clone());
         let _cancel_on_drop = cancel.clone().drop_guard();
-        run_blocking(move || {
+        let (results, directory, slot) = run_blocking(move || {
             let results = scrub.run(file, &directory, Arc::new(PipelineChecker(context)), &cancel, &mut progress)?;
             let rows = results.receipt.rows;
             tracing::info!(scrub_id = scrub.id, rows = rows.total, blocked = rows.blocked, "scrub finished");
-            Ok(ScrubOutput { output: pack(results, &directory)?, slot })
+            Ok((results, directory, slot))
         })
-        .await
+        .await?;
+        let (results, zip) = recorder.finish(results, directory.clone()).await?;
+        run_blocking(move || Ok(ScrubOutput { output: pack(results, zip, &directory)?, slot })).await
     }
 }
 
@@ -100,7 +111,7 @@ fn max_output_bytes(upload_bytes: u64, max_upload_bytes: u64) -> u64 {
     upload_bytes.saturating_mul(MAX_OUTPUT_RATIO).min(2 * max_upload_bytes).max(MIN_OUTPUT_LIMIT)
 }
 
-async fn run_blocking<T: Send + 'static>(
+pub async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> std::result::Result<T, dnc_scrub::Error> + Send + 'static,
 ) -> Result<T> {
     let joined = tokio::task::spawn_blocking(work).await;

@@ -6,6 +6,7 @@ use dnc_api::upload::{SpooledFile, UploadedFile, split_items};
 use dnc_api::{Call, Result, header_and_file};
 use dnc_audit::Export;
 use dnc_core::ids::TenantId;
+use dnc_optouts::history::History;
 use dnc_proto::v1;
 use dnc_reports::{Period, ReportScope};
 use futures::TryFutureExt;
@@ -106,7 +107,15 @@ pub async fn record_calls(
     file: UploadedFile<SpooledFile>,
 ) -> Result<v1::UploadResult> {
     let log = CallLog { file, defaults: split_items(&header.set), dry_run: header.dry_run, max_reject_bytes: 1 << 20 };
-    Ok(log
+    let (mut result, job) = log
         .import(|calls| compliance.report_calls(tenant, calls, call.settings.write_timeout).err_into::<crate::Error>())
-        .await?)
+        .await?;
+    if let Some((start, finish)) = job {
+        let history = History::new(call.cluster.clone(), call.settings.write_timeout);
+        let record = history.record(tenant, (call.with_author(start), finish)).await;
+        result.import_id = record.import_id;
+        result.notes.extend(dnc_diagnostic::messages(&record.diagnostics));
+        result.diagnostics.extend(record.diagnostics);
+    }
+    Ok(result)
 }

@@ -8,7 +8,9 @@ use dnc_api::upload::UploadedFile;
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{Field, LineError, ListFileError, ReadAs, Record, RejectTable, TimeParser};
-use dnc_proto::v1::{MadeCall, ReportCallsRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
+use dnc_optouts::file::upload::describe;
+use dnc_optouts::history::CompletedJob;
+use dnc_proto::v1::{self, MadeCall, ReportCallsRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
 use jiff::Timestamp;
 
 use tokio::sync::mpsc;
@@ -50,8 +52,11 @@ struct RowReader {
 }
 
 impl<R: Read + Seek + Send + 'static> CallLog<R> {
-    /// Reads the file, and passes its calls to `send` in batches.
-    pub async fn import<E, F>(self, send: impl Fn(ReportCallsRequest) -> F) -> Result<UploadResult, E>
+    /// Reads the file, and passes its calls to `send` in batches. Also returns the history record, except in a dry run.
+    pub async fn import<E, F>(
+        self,
+        send: impl Fn(ReportCallsRequest) -> F,
+    ) -> Result<(UploadResult, Option<CompletedJob>), E>
     where
         E: From<Error>,
         F: Future<Output = Result<ReportCallsResponse, E>>,
@@ -67,7 +72,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 .into_iter()
                 .for_each(|(cause, count)| *total.undetermined.entry(cause).or_default() += count);
         }
-        let mut result = reader.await.map_err(|error| Error::Audit(error.into()))??;
+        let (mut result, start) = reader.await.map_err(|error| Error::Audit(error.into()))??;
         result.applied = total.recorded;
         result.diagnostics.extend((total.listed > 0).then(|| {
             reason!("calls_to_listed_numbers", count = total.listed)
@@ -80,10 +85,16 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                     .message(format!("calls that cannot be determined, because {reason}: {count}")),
             );
         }
-        Ok(UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result })
+        let counts = [("applied", result.applied), ("rejected", result.rejected), ("listed", total.listed)];
+        let counts = counts.map(|(name, count)| v1::ImportCount { name: name.into(), count }).into();
+        let job = start.map(|start| (start, v1::FinishImportRecordRequest { counts, ..Default::default() }));
+        Ok((UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result }, job))
     }
 
-    fn read(mut self, batches: &mpsc::Sender<Vec<MadeCall>>) -> Result<UploadResult, Error> {
+    fn read(
+        mut self,
+        batches: &mpsc::Sender<Vec<MadeCall>>,
+    ) -> Result<(UploadResult, Option<v1::StartImportRecordRequest>), Error> {
         let (mut reader, table) = self.scan()?;
         // The result lists all columns, so the summary need not name the called number's.
         let diagnostics = ReadAs { columns: Vec::new(), ..table.clone() }.diagnostics();
@@ -124,7 +135,12 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         result.diagnostics.extend(
             (result.valid == 0).then(|| reason!("nothing_applied").message("the file has no valid outbound calls")),
         );
-        Ok(UploadResult {
+        let start = (!dry_run).then(|| describe(&mut self.file, &table.layout)).transpose().unwrap_or_else(|error| {
+            let message = format!("this import is not in the history: {error}");
+            result.diagnostics.push(reason!("import_not_recorded").message(message));
+            None
+        });
+        let result = UploadResult {
             columns: table
                 .layout
                 .meanings()
@@ -134,7 +150,8 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             rejected: rejects.rows,
             rejects: String::from_utf8_lossy(&rejects.take()).into_owned(),
             ..result
-        })
+        };
+        Ok((result, start))
     }
 
     /// The first pass: infers the date format. A corrupt file fails here, before anything is recorded.

@@ -34,7 +34,7 @@ async fn import(text: String, time_zone: &str) -> Result<(v1::UploadResult, Vec<
         calls.lock().extend(request.calls);
         std::future::ready(Ok::<_, Error>(v1::ReportCallsResponse { recorded, ..Default::default() }))
     };
-    Ok((log.import(send).await?, calls.into_inner()))
+    Ok((log.import(send).await?.0, calls.into_inner()))
 }
 
 #[tokio::test]

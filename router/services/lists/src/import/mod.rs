@@ -34,6 +34,7 @@ mod prune;
 mod read;
 pub mod ready;
 mod receive;
+mod record;
 mod report;
 pub mod request;
 mod safety;

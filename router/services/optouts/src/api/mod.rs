@@ -13,6 +13,8 @@ use std::sync::Arc;
 use dnc_api::grpc::Methods;
 use dnc_api::rest::Routes;
 use dnc_api::{Context, Service, Task};
+use dnc_core::ids::TenantId;
+use futures::future::BoxFuture;
 
 use crate::exempt::Exemptions;
 use crate::rules::Rules;
@@ -29,6 +31,14 @@ pub struct OptOutsApi {
     pub exemptions: Exemptions,
     /// Blocking patterns.
     pub rules: Rules,
+    /// The stored results of scrubs, if this router keeps them.
+    pub scrub_results: Option<Arc<dyn ErasableFiles>>,
+}
+
+/// Files outside the shards that can contain any phone number.
+pub trait ErasableFiles: Send + Sync {
+    /// Deletes all of a tenant's files, and returns their count. A dry run only counts them.
+    fn erase(&self, tenant: TenantId, dry_run: bool) -> BoxFuture<'_, dnc_api::Result<u32>>;
 }
 
 impl Service for OptOutsApi {

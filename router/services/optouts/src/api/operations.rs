@@ -53,7 +53,12 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::EraseNumberRequest,
     ) -> Result<v1::EraseNumberResponse> {
-        Ok(self.suppressions.erase(tenant, request).await?)
+        // This fails under a legal hold, before any file is deleted.
+        let mut response = self.suppressions.erase(tenant, request).await?;
+        if let Some(files) = &self.scrub_results {
+            response.scrub_results = files.erase(tenant, response.dry_run).await?;
+        }
+        Ok(response)
     }
 
     pub(crate) async fn grant_exemption(

@@ -3,6 +3,7 @@
 //! `records` starts, finishes and lists records, `undo` takes back an import or an opt-out, and `replacements` tells
 //! an undo which later files may have omitted an exemption. This file reads and writes the stored records.
 
+mod completed;
 mod messages;
 mod preview;
 mod records;
@@ -22,6 +23,7 @@ use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::release::LEVEL_6;
 use tokio::time::Instant;
 
+pub use self::completed::{CompletedJob, RECORD_TIMEOUT, record_completed};
 pub(crate) use self::messages::{parse_kind, record_to_proto};
 pub(crate) use self::records::entry_namespace;
 use crate::suppress::Error;

@@ -115,5 +115,6 @@ fn erase_response(
         removed_opt_outs: erased.removed_opt_outs,
         ended_exemptions: erased.ended_exemptions,
         rests: retained,
+        scrub_results: 0,
     }
 }

@@ -1,0 +1,70 @@
+//! Deletes stored scrub results when a number is erased, and when they expire.
+
+use std::time::Duration;
+
+use dnc_cluster::{SharedCluster, can_serve, commit};
+use dnc_core::catalog::Change;
+use dnc_core::ids::TenantId;
+use dnc_optouts::ErasableFiles;
+use futures::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
+
+use super::{ResultStore, StoreError};
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
+
+impl ErasableFiles for ResultStore {
+    fn erase(&self, tenant: TenantId, dry_run: bool) -> BoxFuture<'_, dnc_api::Result<u32>> {
+        Box::pin(async move { self.erase_all(tenant, dry_run).await.map_err(dnc_api::Error::from) })
+    }
+}
+
+impl ResultStore {
+    pub(super) async fn erase_all(&self, tenant: TenantId, dry_run: bool) -> Result<u32, StoreError> {
+        if dry_run {
+            return Ok(self.list(tenant).await?.len() as u32);
+        }
+        // Unlike a listing, this write fails if the directory or bucket is missing.
+        self.storage.write(&format!("generations/{tenant}"), dnc_scrub::new_id().into_bytes()).await?;
+        let stored = self.list(tenant).await?;
+        for result in &stored {
+            self.require_unversioned(&result.path).await?;
+            self.storage.delete(&result.path).await?;
+        }
+        Ok(stored.len() as u32)
+    }
+
+    /// Periodically deletes expired results, and those that an interrupted erasure or scrub left behind.
+    pub(crate) async fn run_sweeper(self, cluster: SharedCluster, stop: CancellationToken) {
+        while stop.run_until_cancelled(tokio::time::sleep(SWEEP_INTERVAL)).await.is_some() {
+            if let Some(Err(error)) = stop.run_until_cancelled(self.sweep(&cluster)).await {
+                tracing::warn!(%error, "cannot delete expired scrub results");
+            }
+        }
+    }
+
+    async fn sweep(&self, cluster: &SharedCluster) -> Result<(), StoreError> {
+        self.storage.delete_stale_temp_files().await?;
+        for name in self.storage.list("results").await? {
+            let Ok(tenant) = name.parse().map(TenantId) else { continue };
+            // List first, so that no listed result is newer than the generation.
+            let mut stored = self.list(tenant).await?;
+            let (generation, now_ms) = (self.generation(tenant).await?, dnc_clock::now_ms());
+            stored.retain(|result| result.expires_ms <= now_ms || result.generation != generation);
+            if !stored.is_empty() && may_delete(cluster, tenant, now_ms).await? {
+                for result in stored {
+                    self.storage.delete(&result.path).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads the catalog through the meta group's log, so that a router with a stale copy cannot miss a legal hold.
+async fn may_delete(cluster: &SharedCluster, tenant: TenantId, now_ms: u64) -> Result<bool, dnc_audit::Error> {
+    let (_, snapshot) = commit::propose(cluster, &Change::Read, commit::deadline()).await?;
+    let catalog = &snapshot.catalog;
+    let is_held = catalog.tenants.get(&tenant).is_some_and(|tenant| tenant.audit.hold.is_some());
+    Ok(!is_held && can_serve(catalog) && catalog.may_delete_records(now_ms))
+}

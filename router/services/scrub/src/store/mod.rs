@@ -1,0 +1,169 @@
+//! Keeps the results of uploaded scrubs, encrypted, in a directory or bucket that all routers share.
+//!
+//! A result is `results/TENANT/ID.GENERATION.STORED_MS.BYTES`. An erasure writes a new *generation* to
+//! `generations/TENANT`, then deletes the tenant's results. A scrub reads the generation before its upload and after
+//! its write, so either the erasure or the scrub deletes the file. Only the current generation is served.
+
+mod delete;
+mod error;
+mod options;
+#[cfg(test)]
+mod tests;
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+
+use dnc_audit::archive::storage::ArchiveStorage;
+use dnc_core::failure::InvalidField;
+use dnc_core::ids::TenantId;
+use dnc_keyring::Keyring;
+use dnc_keyring::seal::{Decryptor, Encryptor};
+use dnc_remote::SyncOptions;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+
+pub use self::error::StoreError;
+pub use self::options::ScrubResultOptions;
+
+const CHUNK_BYTES: u64 = 1 << 20;
+/// A result is encrypted in memory.
+const MAX_RESULT_BYTES: u64 = 128 << 20;
+const MAX_RESULTS_PER_TENANT: usize = 5_000;
+const MISSING: &str = "they expired, were erased or were never stored; only scrubs uploaded to a router are stored";
+
+pub type Chunks = BoxStream<'static, Result<Vec<u8>, StoreError>>;
+
+/// The stored results of all tenants. Cheap to clone.
+#[derive(Clone)]
+pub struct ResultStore {
+    storage: ArchiveStorage,
+    keys: Keyring,
+    keep_ms: u64,
+    max_tenant_bytes: u64,
+}
+
+struct StoredResult {
+    path: String,
+    id: String,
+    generation: String,
+    expires_ms: u64,
+    bytes: u64,
+}
+
+impl ResultStore {
+    /// Returns `None` if no location is set, and fails if a location has no key.
+    pub fn open(options: &ScrubResultOptions, remote: &SyncOptions) -> Result<Option<Self>, InvalidField> {
+        if options.location.is_empty() {
+            return Ok(None);
+        }
+        let keys = Keyring::load(&options.key_file)
+            .map_err(|error| InvalidField::new("scrub_results.key_file", error.to_string()))?;
+        if keys.is_empty() {
+            return Err(InvalidField::new("scrub_results.key_file", "is required with scrub_results.location"));
+        }
+        let storage = ArchiveStorage::from_url("scrub_results.location", &options.location, remote)?;
+        let keep_ms = options.keep_days.saturating_mul(86_400_000);
+        Ok(Some(Self { storage, keys, keep_ms, max_tenant_bytes: options.max_tenant_bytes }))
+    }
+
+    pub(crate) async fn generation(&self, tenant: TenantId) -> Result<String, StoreError> {
+        let bytes = self.storage.read(&format!("generations/{tenant}")).await?;
+        Ok(bytes.map_or_else(|| "first".into(), |bytes| String::from_utf8_lossy(&bytes).into_owned()))
+    }
+
+    async fn list(&self, tenant: TenantId) -> Result<Vec<StoredResult>, StoreError> {
+        let names = self.storage.list(&format!("results/{tenant}")).await?;
+        let parse = |name: String| {
+            let mut parts = name.split('.');
+            Some(StoredResult {
+                path: format!("results/{tenant}/{name}"),
+                id: parts.next()?.into(),
+                generation: parts.next()?.into(),
+                expires_ms: self.keep_ms.saturating_add(parts.next()?.parse().ok()?),
+                bytes: parts.next()?.parse().ok()?,
+            })
+        };
+        Ok(names.into_iter().filter_map(parse).collect())
+    }
+
+    /// Stores the zip of a scrub that started in `generation`. The file's position does not change.
+    pub(crate) async fn put(&self, tenant: TenantId, id: &str, generation: &str, zip: File) -> Result<(), StoreError> {
+        let length = zip.metadata()?.len();
+        if length > MAX_RESULT_BYTES {
+            return Err(StoreError::NotKept("their zip is larger than 128 MiB"));
+        }
+        let stored = self.list(tenant).await?;
+        let used: u64 = stored.iter().map(|result| result.bytes).sum();
+        if used + length > self.max_tenant_bytes || stored.len() >= MAX_RESULTS_PER_TENANT {
+            return Err(StoreError::NotKept("the tenant's storage for scrub results is full"));
+        }
+        self.require_unversioned(&format!("generations/{tenant}")).await?;
+        let name = format!("results/{tenant}/{id}");
+        let (mut encryptor, mut sealed) = Encryptor::start(&self.keys, &name).ok_or(StoreError::Key)?;
+        let encrypt = move || -> io::Result<Vec<u8>> {
+            for offset in (0..length).step_by(CHUNK_BYTES as usize) {
+                let mut chunk = vec![0; CHUNK_BYTES.min(length - offset) as usize];
+                zip.read_exact_at(&mut chunk, offset)?;
+                sealed.extend(encryptor.encrypt(&chunk));
+            }
+            sealed.extend(encryptor.finish());
+            Ok(sealed)
+        };
+        let sealed = tokio::task::spawn_blocking(encrypt).await.map_err(io::Error::other)??;
+        let path = format!("{name}.{generation}.{}.{}", dnc_clock::now_ms(), sealed.len());
+        if self.generation(tenant).await? == generation {
+            self.storage.write(&path, sealed).await?;
+            if self.generation(tenant).await? == generation {
+                return Ok(());
+            }
+            self.storage.delete(&path).await?;
+        }
+        Err(StoreError::NotKept("a number was erased during the scrub"))
+    }
+
+    async fn require_unversioned(&self, path: &str) -> Result<(), StoreError> {
+        if self.storage.keeps_versions(path).await? { Err(StoreError::Versioned) } else { Ok(()) }
+    }
+
+    /// Streams a decrypted zip, unless it has expired or was erased.
+    pub(crate) async fn get(&self, tenant: TenantId, id: &str, now_ms: u64) -> Result<Chunks, StoreError> {
+        let generation = self.generation(tenant).await?;
+        let stored = self.list(tenant).await?;
+        let StoredResult { path, bytes, .. } = stored
+            .into_iter()
+            .find(|result| result.id == id && result.generation == generation && now_ms < result.expires_ms)
+            .ok_or(StoreError::NotKept(MISSING))?;
+        let decryptor = Some(Decryptor::new(self.keys.clone(), format!("results/{tenant}/{id}")));
+        let download = Download { storage: self.storage.clone(), path, offset: 0, bytes, decryptor };
+        let mut chunks = stream::try_unfold(download, Download::next_chunk).boxed();
+        // A wrong key fails the request, instead of cutting off its response.
+        let first = chunks.try_next().await?;
+        Ok(stream::iter(first.map(Ok)).chain(chunks).boxed())
+    }
+}
+
+struct Download {
+    storage: ArchiveStorage,
+    path: String,
+    offset: u64,
+    bytes: u64,
+    /// `None` after the last chunk.
+    decryptor: Option<Decryptor>,
+}
+
+impl Download {
+    async fn next_chunk(mut self) -> Result<Option<(Vec<u8>, Self)>, StoreError> {
+        let Some(mut decryptor) = self.decryptor.take() else { return Ok(None) };
+        let end = self.bytes.min(self.offset + CHUNK_BYTES);
+        let sealed =
+            self.storage.read_range(&self.path, self.offset..end).await?.ok_or(StoreError::NotKept(MISSING))?;
+        let mut chunk = decryptor.decrypt(&sealed).map_err(|_| StoreError::Key)?;
+        if end == self.bytes {
+            chunk.extend(decryptor.finish().map_err(|_| StoreError::Key)?);
+        } else {
+            (self.offset, self.decryptor) = (end, Some(decryptor));
+        }
+        Ok(Some((chunk, self)))
+    }
+}
