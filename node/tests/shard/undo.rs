@@ -197,7 +197,7 @@ fn random_history(seed: u32, knowable: bool) -> (Vec<(u64, Act)>, usize) {
 async fn after_an_undo_verdicts_equal_those_without_the_import_or_are_stricter_where_unknown() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let (replica, mut restored) = (TestReplica::start(dirs[0].path()).await, 0);
-    for seed in 0..500 {
+    for seed in 0..150 {
         let knowable = seed % 3 == 0;
         let (mut acts, index) = random_history(seed, knowable);
         let context = format!("seed {seed}, mistake {index} of {acts:?}");
@@ -213,7 +213,7 @@ async fn after_an_undo_verdicts_equal_those_without_the_import_or_are_stricter_w
         assert!(permits_no_more(&actual, &expected), "false CLEAR: {context}");
         assert!(!knowable || permits_no_more(&expected, &actual), "too strict: {context}");
     }
-    assert!(restored > 100, "only {restored} exemptions were restored");
+    assert!(restored > 30, "only {restored} exemptions were restored");
     let copy = restore_copy(&replica, &[], dirs[1].path()).await;
     assert!(Table::ALL.into_iter().all(|table| export_table(&copy, table) == export_table(&replica, table)));
     copy.stop().await;

@@ -107,13 +107,12 @@ impl Integrations {
         existing.extend(new.into_iter().map(|(_, number)| (number, Equivalents::default())));
         let now_ms = dnc_clock::now_ms();
         let (redundant, needed): (Vec<_>, Vec<_>) =
-            existing.iter().partition(|(_, earlier)| is_redundant(&earlier.added_ms, now_ms));
-        let protected = redundant.iter().filter(|(_, earlier)| earlier.is_protected);
-        let mut stored: HashMap<_, _> = protected.map(|(number, _)| (*number, false)).collect();
+            existing.iter().partition(|(_, earlier)| earlier.is_protected && is_redundant(&earlier.added_ms, now_ms));
+        let mut stored: HashMap<_, _> = redundant.iter().map(|(number, _)| (*number, false)).collect();
         let items = needed.iter().map(|(number, _)| Addition { phone_number: number.to_string(), ..details.clone() });
         let bulk = Bulk { items: items.collect(), ..Bulk::default() };
         if !needed.is_empty()
-            && let Ok(response) = self.services().suppressions.add_bulk(tenant, bulk).await
+            && let Ok(response) = self.services().suppressions.add_pushed_list(tenant, bulk).await
         {
             let written =
                 needed.iter().zip(response.items).filter(|(_, item)| item.outcome == BulkItemOutcome::Acknowledged);

@@ -132,13 +132,17 @@ async fn a_transaction_gets_its_replies_at_exec() {
 #[tokio::test]
 async fn sadd_acknowledges_only_durable_opt_outs_and_nothing_deletes() {
     let (router, add) = (TestRouter::new(AuthMode::Off), format!("SADD dnc {CLEAR} {LISTED} {CLEAR}"));
-    assert_eq!(pipeline(&router, &[&add, &add]).await, ":2 :0");
+    assert_eq!(pipeline(&router, &[&add, &add, &add]).await, ":2 :0 :0");
     assert!(pipeline(&router, &[&format!("SADD dnc 12 {UNKNOWN}")]).await.starts_with("-FAILED member 1 "));
     assert!(pipeline(&router, &["SADD other 2015550102"]).await.starts_with("-FAILED"));
     for command in ["FLUSHALL", "DEL dnc", &format!("SREM dnc {CLEAR}")] {
         assert!(pipeline(&router, &[command]).await.starts_with("-NOPERM"), "{command}");
     }
-    assert_eq!((router.opt_outs().len(), router.fake.written().len()), (3, 3));
+    assert_eq!(
+        (router.opt_outs().len(), router.fake.written().len()),
+        (3, 5),
+        "only the first repeat verifies an entry"
+    );
     router.fake.set_write_mode(WriteMode::Fail);
     assert!(pipeline(&router, &["SADD dnc 2015550102"]).await.starts_with("-FAILED"));
 }

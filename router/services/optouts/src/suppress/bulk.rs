@@ -10,6 +10,7 @@ use dnc_core::command;
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::release::LEVEL_6;
 use dnc_diagnostic::{Diagnose, Diagnostic};
 use dnc_meta_client::CatalogSnapshot;
 use futures::StreamExt;
@@ -71,6 +72,17 @@ impl BulkItemResult {
 impl Suppressions {
     /// Adds opt-outs for many numbers.
     pub async fn add_bulk(&self, tenant: TenantId, request: Bulk) -> Result<BulkWriteResult, Error> {
+        self.add_items(tenant, request, /* is_verified */ false).await
+    }
+
+    /// Adds the opt-outs of a list that a dialer pushes repeatedly. They are stored as verified, so that no undo takes
+    /// them back, and later pushes need no write.
+    pub async fn add_pushed_list(&self, tenant: TenantId, request: Bulk) -> Result<BulkWriteResult, Error> {
+        let has_undo = self.cluster.snapshot().catalog.level >= LEVEL_6;
+        self.add_items(tenant, request, has_undo).await
+    }
+
+    async fn add_items(&self, tenant: TenantId, request: Bulk, is_verified: bool) -> Result<BulkWriteResult, Error> {
         let deadline = Instant::now() + self.timeout;
         let request_id = entry::request_id_or_new(&request.request_id)?;
         check_count("items", request.items.len())?;
@@ -92,6 +104,7 @@ impl Suppressions {
             match parse_item(&snapshot, tenant, addition, ids::for_item(tenant, namespace, position), now) {
                 Ok(mut addition) => {
                     addition.suppression.import = import;
+                    addition.suppression.verified_ms += u64::from(is_verified);
                     notes.extend(scopes::normalize(&snapshot.catalog, &mut addition.suppression));
                     let (id, number) = (addition.suppression.id, addition.number);
                     results.push(BulkItemResult::new(BulkItemOutcome::Unknown, Some(id), Some(number)));
