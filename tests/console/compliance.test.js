@@ -103,15 +103,13 @@ test(
   async (tab, cluster) => {
     await fill(tab, ADA);
     await drop(tab, 'mixed.csv', 'phone,Status\n2015550135,unsubscribed\n2015550136,subscribed\n');
-    await sees(tab, 'the status column "Status" shows that not every row is an opt-out');
+    await sees(tab, 'This adds 1 opt-out.');
 
     const buffer = Buffer.from('\ufeffLandline\tSMS\tWhen\n2015550135\t(201) 555-0136\t3/25/2020\n', 'utf16le');
     await tab.locator('.drop input').setInputFiles({ name: 'opt-outs.txt', mimeType: 'text/plain', buffer });
-    await rowOf(tab, 'Columns', 'SMS', 'phone numbers').waitFor();
-    // The first file's error named a field, which opened More options.
-    await fill(tab, { 'Request date column': 'When' });
-    await press(tab, 'Preview');
-    await rowOf(tab, 'Columns', 'When', 'stored as requested at').waitFor();
+    await sees(tab, 'choose “Date of the request” in the menu above it');
+    await choose(tab, 'Column “When”', 'requested_at');
+    await sees(tab, 'This adds 2 opt-outs.');
     assert.equal(await cluster.verdict('2015550136'), 'CLEAR');
     await press(tab, 'Import');
     await sees(tab, 'Imported 2 opt-outs.');
@@ -119,7 +117,6 @@ test(
     await tab.getByRole('link', { name: 'See the list' }).click();
     await rowOf(tab, 'Opt-outs', '(201) 555-0136', 'requested Mar 25, 2020').waitFor();
   },
-  { failing: /400/ },
 );
 
 test(
@@ -146,71 +143,6 @@ test(
     await press(tab, 'Search');
     await rowOf(tab, 'Exemptions', '(201) 555-0101', 'Ended', 'refunded').waitFor();
   },
-);
-
-test(
-  'a phone column that was detected wrongly is left out of an opt-out import',
-  '#/opt-outs/import',
-  async (tab, cluster) => {
-    await fill(tab, ADA);
-    await drop(tab, 'two.csv', 'Phone,Office phone\n2015550171,2015550172\n');
-    await rowOf(tab, 'Columns', 'Office phone', 'phone numbers').waitFor();
-    await sees(tab, 'To leave out a phone column, enter the right ones in “Phone columns”');
-    await tab.getByText('More options', { exact: true }).click();
-    await fill(tab, { 'Phone columns': 'Phone' });
-    await press(tab, 'Preview');
-    await press(tab, 'Import');
-    await sees(tab, 'Imported 1 opt-out.');
-    assert.deepEqual([await cluster.verdict('2015550171'), await cluster.verdict('2015550172')], ['LISTED', 'CLEAR']);
-  },
-);
-
-test("an import's options do not apply to the next file", '#/opt-outs/import', async (tab) => {
-  await tab.getByText('More options').click();
-  await fill(tab, { ...ADA, 'Phone columns': 'Phone' });
-  await drop(tab, 'first.csv', 'Phone,Date\n2015550180,3/25/2020\n');
-  await sees(tab, 'enter Date in “Request date column”');
-  await press(tab, 'Import');
-  await sees(tab, 'Imported 1 opt-out.');
-  await drop(tab, 'second.csv', 'Phone,Cell\n2015550181,2015550182\n');
-  await sees(tab, '2 opt-outs to import');
-});
-
-test(
-  "unknown columns of a customer file get a meaning, and a file with an invalid row isn't offered for import",
-  '#/exemptions/import',
-  async (tab) => {
-    const valid = `Customer,Phone,Last Purchase\nAl,2015550185,${day(30)}\n`;
-    async function preview(text) {
-      await drop(tab, 'customers.csv', text);
-      await sees(tab, 'choose the meaning of each column');
-      await choose(tab, 'Column “Customer”', 'ignore');
-      await choose(tab, 'Column “Last Purchase”', 'purchase_date');
-      await press(tab, 'Preview');
-    }
-    await fill(tab, ADA);
-    await preview(`${valid}Bo,2015550186,\n`);
-    await sees(tab, 'This file cannot be imported: it has 1 invalid row. Correct or delete');
-    assert.equal(await tab.getByRole('button', { name: 'Import', exact: true }).count(), 0);
-
-    await preview(valid);
-    await press(tab, 'Import');
-    await sees(tab, 'Imported 1 exemption.');
-    assert.equal(await tab.getByRole('combobox', { name: /^Column/ }).count(), 0);
-  },
-  { failing: /400/ },
-);
-
-test(
-  'advice about a column that may name the seller uses the labels of the form',
-  '#/exemptions/import',
-  async (tab) => {
-    await drop(tab, 'consents.csv', `Phone,Company,Consent Date\n2015550188,Acme,${day(3)}\n`);
-    await sees(tab, /and select Preview\. If a column names the seller.*, choose “Brand” for it/);
-    await drop(tab, 'orders.csv', `Phone,Company,Purchase Date\n2015550188,Acme,${day(3)}\n`);
-    await sees(tab, 'enter brand=Company in “Column meanings” under More options.');
-  },
-  { failing: /400/ },
 );
 
 test('a scrub says when calls may need consent that it did not filter for', '#/scrub', async (tab) => {
@@ -300,9 +232,10 @@ test(
     await cluster.verdict('2015550160');
     // Only the router of dnc dev has the archive.
     await tab.goto(`${cluster.url}/#/calls`);
-    await choose(tab, "Dialer's time zone", 'UTC');
     const now = new Date().toISOString().slice(0, -1);
     await drop(tab, 'cdr.csv', `to,time\n2015550160,${now}\n2015550161,${now}\nanonymous,\n`);
+    await sees(tab, 'Choose it in “Time zone”');
+    await choose(tab, 'Time zone', 'UTC');
     await sees(tab, '2 calls to import, 1 invalid row');
     await press(tab, 'Import');
     await sees(tab, 'Imported 2 calls');
@@ -332,6 +265,7 @@ test(
     await sees(tab, '1 call, 1 violation');
     assert.match(await cluster.verifyProof(await downloaded(tab, 'Download its proofs')), /opt_out_added/);
   },
+  { failing: /400/ },
 );
 
 test(

@@ -194,7 +194,7 @@ looks('scrub', '#/scrub', async (tab) => {
 
 looks('scrub-running', '#/scrub', async (tab) => {
   await drop(tab, 'leads.csv', 'Name,Phone\nAda Example,201-555-0150\n');
-  await rowOf(tab, 'First rows of leads.csv', 'Ada').waitFor();
+  await sees(tab, 'The scrub checks Phone');
   await tab.route('**/dnc/scrub?*', () => {});
   await press(tab, 'Scrub');
   await tab.getByRole('progressbar').waitFor();
@@ -218,8 +218,23 @@ looks('opt-outs-import', '#/opt-outs/import', async (tab) => {
 looks('exemptions', '#/exemptions', withRow('Exemptions', 'Expired'));
 
 looks('exemptions-import', '#/exemptions/import', async (tab) => {
-  await drop(tab, 'customers.csv', `Phone,Purchase date\n201-555-0101,${day(30)}\n`);
-  await sees(tab, '1 exemption to import');
+  const rows = [`Al Example,201-555-0101,${day(30)},Won,West`, `Bo Example,201-555-0102,${day(9)},Lost,East`];
+  await drop(tab, 'customers.csv', ['Name,Phone,Closed,Stage,Team', ...rows].join('\n'));
+  await choose(tab, 'Column “Closed”', 'purchase_date');
+  await choose(tab, 'Column “Stage”', '=');
+  await tab.getByLabel('Won').check();
+  await sees(tab, 'Ignore all undecided columns');
+});
+
+looks('history', '#/history', async (tab, cluster) => {
+  await cluster.api(
+    'POST',
+    '/dnc/suppression/upload?file_name=stops.csv&reason=STOP&added_by=maria',
+    'Phone,Name\n3125550190,Al\n',
+  );
+  await tab.reload();
+  await press(tab, 'Details of stops.csv');
+  await rowOf(tab, 'Details', 'Checksum').waitFor();
 });
 
 looks('rules', '#/rules', withRow('Rules', 'Hospital'));
@@ -228,8 +243,7 @@ looks('hours-by-state', '#/hours/rules', withRow('Legal hours', 'Texas'));
 looks('replies', '#/replies', withRow('Text replies to review', 'wrong number'));
 
 looks('calls', '#/calls', async (tab) => {
-  await choose(tab, "Dialer's time zone", 'America/Chicago');
-  await drop(tab, 'cdr.csv', `Phone number,Called at\n2015550160,${day(2)} 14:05:00\n`);
+  await drop(tab, 'cdr.csv', `Phone number,Called at\n2015550160,${day(2)} 14:05:00Z\n`);
   await sees(tab, '1 call to import');
 });
 

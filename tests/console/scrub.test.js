@@ -20,12 +20,12 @@ const test = (name, work, options) => shared.test(name, '#/scrub', work, options
 
 const isScrub = (url) => url.pathname.endsWith('/dnc/scrub') && !url.searchParams.has('dry_run');
 const isScrubRequest = (request) => isScrub(new URL(request.url()));
-const box = (tab, name) => tab.getByRole('checkbox', { name, exact: true });
+const column = (tab, name) => tab.getByRole('combobox', { name: `Column “${name}”` });
 const figure = (tab, name) => tab.locator('.tiles div', { hasText: name }).locator('dd').innerText();
 
 async function choose(tab, text = LEADS, name = 'leads.csv') {
   await drop(tab, name, text);
-  await tab.getByRole('table', { name: `First rows of ${name}` }).waitFor();
+  await sees(tab, 'The scrub checks');
 }
 
 /** Scrubs, and returns the query that was sent. */
@@ -42,10 +42,9 @@ async function assertNoResults(tab) {
 
 test('a lead file is previewed, split into clean and blocked rows, and downloaded', async (tab) => {
   await choose(tab);
-  await rowOf(tab, 'First rows of leads.csv', '2. phone (phone)', '3. mobile (phone)').waitFor();
-  assert.equal(await box(tab, '1. name').isChecked(), false);
+  await sees(tab, 'The scrub checks phone and mobile.');
   await fill(tab, { Brand: 'acme', Campaign: 'spring' });
-  assert.equal((await scrub(tab)).has('csv_column'), false);
+  assert.equal((await scrub(tab)).has('column'), false);
 
   assert.deepEqual([await figure(tab, 'Clean rows'), await figure(tab, 'Blocked rows')], ['1', '2']);
   await rowOf(tab, 'Blocked rows by reason', 'On the National DNC list', '1').waitFor();
@@ -74,50 +73,33 @@ test('blocked numbers can be blanked, or marked in verdict columns', async (tab)
 
 test('selected columns are sent as 1-based positions, and do not carry over to the next file', async (tab) => {
   await choose(tab);
-  await box(tab, '2. phone').uncheck();
+  await column(tab, 'phone').selectOption('ignore');
   await sees(tab, 'The numbers in phone will not be checked');
-  assert.equal((await scrub(tab)).get('csv_column'), '3');
+  assert.equal((await scrub(tab)).get('column'), 'ignore=#2');
 
-  await box(tab, '3. mobile').uncheck();
-  await press(tab, 'Scrub');
-  await sees(tab, 'Select at least one phone column');
+  await column(tab, 'mobile').selectOption('ignore');
+  await sees(tab, 'Use the menu above the column');
+  assert.equal(await tab.getByRole('button', { name: 'Scrub', exact: true }).count(), 0);
   await choose(tab, LEADS, 'next.csv');
-  assert.equal((await scrub(tab)).has('csv_column'), false);
+  assert.equal((await scrub(tab)).has('column'), false);
 });
 
-test('selecting a column of one sheet keeps the phone columns of the others', async (tab) => {
-  const sheet = (name, at) => ({ name, columns: ['a', 'b', 'c'], phone_columns: [at], sample: [], rows: 1 });
-  const json = { tables: [sheet('Jan', 1), sheet('Feb', 2)], notes: [] };
-  await tab.route('**/dnc/scrub?*', (route) => route.fulfill({ json }), { times: 1 });
-  await drop(tab, 'leads.csv', LEADS);
-  await box(tab, '1. a').first().check();
-  assert.equal((await scrub(tab)).get('csv_column'), '1,2,3');
+test("the file's own do-not-call column is applied when asked", async (tab) => {
+  await choose(tab, 'phone,DNC\n2015550150,no\n2015550151,yes\n');
+  await sees(tab, 'To block those rows, select');
+  await tab.getByLabel("Apply the file's own do-not-call column").check();
+  await scrub(tab);
+  await rowOf(tab, 'Blocked rows by reason', 'Marked do-not-call in the file', '1').waitFor();
+  assert.equal(await downloaded(tab, 'Download clean.csv'), 'phone,DNC\n2015550150,no\n');
 });
 
 test('a default country needs a new preview, and applies to the scrub', async (tab) => {
   await choose(tab, 'name,phone\nAl,2015550150\n');
-  await tab.getByText('More options').click();
   await fill(tab, { 'Default country code': '+44' });
-  await press(tab, 'Preview');
-  await tab.getByRole('table', { name: 'First rows of leads.csv' }).waitFor();
+  await tab.keyboard.press('Enter');
   assert.equal((await scrub(tab)).get('default_country'), '44');
   assert.equal(await figure(tab, 'Clean rows'), '0');
 });
-
-test(
-  "an unreadable file shows the server's message, and its column can be named",
-  async (tab) => {
-    const json = { title: 'Invalid request', detail: 'no phone column was found' };
-    await tab.route('**/dnc/scrub?*', (route) => route.fulfill({ status: 400, json }), { times: 1 });
-    await drop(tab, 'leads.csv', 'name,reach\nAl,2015550150\n');
-    await sees(tab, 'No phone column was found.');
-    await fill(tab, { 'Phone columns': 'reach' });
-    await press(tab, 'Preview');
-    await rowOf(tab, 'First rows of leads.csv', '2. reach (phone)').waitFor();
-    assert.equal((await scrub(tab)).get('csv_column'), 'reach');
-  },
-  { failing: /400/ },
-);
 
 test('UNKNOWN numbers are blocked, and shown first with their fix', async (tab) => {
   await choose(tab, `${HEADER}Di,2125550100,2125550101\n`);
@@ -125,6 +107,7 @@ test('UNKNOWN numbers are blocked, and shown first with their fix', async (tab) 
   await sees(tab.locator('.title + .note.warn'), 'Do not call 2 numbers that could not be verified');
   await sees(tab.locator('.title + .note.warn'), 'Go to DNC lists');
   await rowOf(tab, 'Blocked rows by reason', 'a required DNC list is missing').waitFor();
+  await sees(tab, 'Area codes that had no list: 212 (2 numbers).');
 });
 
 test('the progress bar follows the upload, then is indeterminate', async (tab) => {
@@ -148,7 +131,7 @@ test('results are removed when the file, a column or an option changes', async (
     () => fill(tab, { Brand: 'acme' }),
     () => fill(tab, { Campaign: 'spring' }),
     () => tab.getByLabel(MODE).selectOption('annotate'),
-    () => box(tab, '3. mobile').uncheck(),
+    () => column(tab, 'mobile').selectOption('ignore'),
     () => drop(tab, 'next.csv', LEADS),
   ]) {
     await scrub(tab);

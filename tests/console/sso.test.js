@@ -16,7 +16,15 @@ const GROUPS = {
   admin: 'whole-cluster:admin',
 };
 const READING = ['Overview', 'DNC lists', 'Rules', 'Calling hours'];
-const RECORDS = ['Internal DNC list', 'Exemptions and consent', 'Text replies', 'Evidence', 'Report', 'Webhooks'];
+const RECORDS = [
+  'Internal DNC list',
+  'Exemptions and consent',
+  'Text replies',
+  'History',
+  'Evidence',
+  'Report',
+  'Webhooks',
+];
 const WORKING = ['Get started', 'Look up a number', 'Scrub leads', 'Call logs', 'Integrations'];
 const SERVERS = ['Tenants', 'Backups', 'Operations'];
 const PAGES = {

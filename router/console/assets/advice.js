@@ -6,12 +6,10 @@ import { listName, sentence } from './words.js';
 /** @typedef {Partial<Record<Reason, string | ((params: Record<string, any>) => string)>>} Wordings */
 
 const phoneColumns = 'Use “Phone columns”. Every row is then read, whatever a flag or status column says.';
-const ignoredColumns = 'Use “Columns to ignore” under More options.';
-const chooseMeanings = 'Choose the meaning of each column under “More options”, and select Preview.';
 const forceExemption = 'Ask the person who runs dnc to force this exemption.';
 
-/** Advice that names an optional field of the form. @type {Wordings} */
-const OPTIONS = {
+/** Sentences that follow the message. Those for the preview grid are in upload/advice.js. @type {Wordings} */
+const ADVICE = {
   unknown_format: phoneColumns,
   unclear_rows: phoneColumns,
   phone_column_not_found: phoneColumns,
@@ -22,22 +20,6 @@ const OPTIONS = {
   coverage_missing: 'To do so, enter them in “Area codes covered”, or select “Covers all area codes”.',
   area_codes_required: 'Enter them in “Area codes covered”.',
   invalid_default_country: 'Correct “Default country code”.',
-  invalid_column_mapping: 'Correct the column name under More options.',
-  column_missing: ({ field }) => `To do so, enter ${field}=NAME in “Column meanings” under More options.`,
-  brand_column_unused: ({ column }) => `To do so, enter brand=${column} in “Column meanings” under More options.`,
-  date_column_unused: ({ column }) => `To do so, enter ${column} in “Request date column” under More options.`,
-  ignored_column_not_found: ignoredColumns,
-  several_brand_columns: ignoredColumns,
-  unknown_columns: chooseMeanings,
-  unknown_columns_without_brand: `${chooseMeanings} If a column names the seller, choose “Brand” for it.`,
-  basis_missing: 'Choose the basis in “Dates in the file are”.',
-  date_column_missing: 'Choose the basis in “Dates in the file are”.',
-  basis_without_date_column: 'Set “Dates in the file are” to “As the columns say”, and delete any basis column.',
-};
-
-/** Sentences that follow the message. @type {Wordings} */
-const ADVICE = {
-  ...OPTIONS,
   exemption_before_opt_out: forceExemption,
   exemption_before_revocation: forceExemption,
   exemption_withdrawn: forceExemption,
@@ -48,6 +30,7 @@ const ADVICE = {
   area_codes_unconfirmed: 'The person who runs dnc can force it.',
   additions_lost: 'Upload them with “Add to the current list”.',
   subscription_undecided: 'To subscribe it, select Lists.',
+  results_not_kept: 'Scrub the file again for new results.',
   legal_hold: 'The hold is in the settings of the audit log.',
 };
 
@@ -72,15 +55,14 @@ const FIELDS = {
   added_by: 'Your name',
 };
 
-/** The same for the fields under More options. @type {Record<string, string>} */
+/** The same for the optional fields. @type {Record<string, string>} */
 const OPTIONAL_FIELDS = {
   list_date: '“List date”',
   covers: '“Area codes covered”',
   everywhere: '“Covers all area codes”',
   default_country: '“Default country code”',
   csv_column: '“Phone columns”',
-  column: '“Column meanings”',
-  ignore_column: '“Columns to ignore”',
+  header_row: '“Header row”',
 };
 
 /** @param {Wordings} wordings @param {unknown} code @param {Diagnostic['params']} params */
@@ -95,20 +77,24 @@ const codesOf = ({ code, params }) => [params?.causes, params?.cause, code].flat
 /** Whether a diagnostic or a cause has one of these codes. @param {Partial<Diagnostic>} it @param {Reason[]} codes */
 export const is = (it, ...codes) => codes.some((code) => codesOf(it).includes(code));
 
-/** A diagnostic in full sentences, with advice. @param {Diagnostic} it */
-export const explained = (it) =>
-  [
-    wording(MESSAGES, it.code, it.params) || sentence(it.message.replace(/^WARNING: /, '')),
-    ...new Set(codesOf(it).map((code) => wording(ADVICE, code, it.params))),
-  ]
-    .filter(Boolean)
-    .join(' ');
+/**
+ * A diagnostic in full sentences, with advice.
+ * @param {Diagnostic} it @param {Wordings} own a page's own advice @param {string} otherwise for a code that has none
+ */
+export function explainedWith(it, own = {}, otherwise = '') {
+  const message = wording(MESSAGES, it.code, it.params) || sentence(it.message.replace(/^WARNING: /, ''));
+  const advice = codesOf(it).map((code) => wording(own, code, it.params) || wording(ADVICE, code, it.params));
+  return `${message} ${[...new Set(advice)].filter(Boolean).join(' ') || otherwise}`.trim();
+}
 
-/** The same for a rejected row. @param {{ diagnostic?: Diagnostic | null, reason?: string, error: string }} row */
-export function rowProblem({ diagnostic, reason, error }) {
-  if (!diagnostic) return explained({ code: reason, message: error });
+/** The same with only the common advice. @param {Diagnostic} it */
+export const explained = (it) => explainedWith(it);
+
+/** The same for a rejected row. @param {{ diagnostic?: Diagnostic | null, reason?: string, error: string }} row @param {Wordings} [own] */
+export function rowProblem({ diagnostic, reason, error }, own) {
+  if (!diagnostic) return explainedWith({ code: reason, message: error }, own);
   const field = String(diagnostic.params?.field);
-  return explained({ ...diagnostic, message: diagnostic.message.replace(field, FIELDS[field] ?? field) });
+  return explainedWith({ ...diagnostic, message: diagnostic.message.replace(field, FIELDS[field] ?? field) }, own);
 }
 
 /**
@@ -124,7 +110,3 @@ export function diagnosticOf({ reason, params, message, detail, errors, status }
   const text = label && errors?.length === 1 ? `${label}: ${errors[0].detail}` : (message ?? detail);
   return { code: reason, params, message: text ?? `the server returned status ${status}` };
 }
-
-/** Whether an error is resolved under More options. @param {Partial<Api.Problem>} problem */
-export const namesOption = ({ reason, params }) =>
-  codesOf({ code: reason, params }).some((code) => code in OPTIONS) || String(params?.field) in OPTIONAL_FIELDS;

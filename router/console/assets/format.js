@@ -46,6 +46,9 @@ export const words = (name) =>
     .replace(/dnc_|unknown_/, '')
     .replaceAll('_', ' ');
 
+/** @type {(text: string) => string} */
+export const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
 /** @type {(values: object) => string} */
 export const pairs = (values) =>
   Object.entries(values)

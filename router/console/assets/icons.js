@@ -28,6 +28,7 @@ export const PATHS = {
   send: 'M21 3 3 10l7.5 3.5L14 21zM21 3 10.5 13.5',
   shield: 'm12 3 8 3v6c0 4.5-3.5 7.5-8 9-4.5-1.5-8-4.5-8-9V6zM9 12l2 2 4-4',
   sliders: 'M4 7h16M4 17h16M9 4v6M15 14v6',
+  undo: 'M8 4 3 9l5 5M3 9h12a5.5 5.5 0 0 1 0 11h-4',
   upload: 'M12 16V4M7 9l5-5 5 5M4 16v4h16v-4',
 };
 

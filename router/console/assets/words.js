@@ -1,6 +1,6 @@
 // The API's names and messages, in a call center's words.
 
-import { timeText } from './format.js';
+import { capitalized, timeText } from './format.js';
 import { placeName, stateName, US_STATES } from './places.js';
 
 /** @type {Record<string, { name: string, about: string }>} */
@@ -30,6 +30,8 @@ export const REASONS = {
   outside_hours: 'Outside calling hours',
   no_consent: 'No consent on record for this kind of call',
   invalid: 'Invalid phone number or unreadable row',
+  marked_do_not_call: 'Marked do-not-call in the file',
+  row_filtered: 'Not one of the rows that you chose',
   no_number: 'No phone number',
 };
 
@@ -94,8 +96,8 @@ export const ruleText = (rule) => sentence(rule.replace(/^[A-Z]{2}(-[A-Z]{2})?\b
 export function sentence(message) {
   const text = message.trim().replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:[\d.]+Z/g, timeText);
   // A leading file name keeps its case.
-  const capitalized = /^\S*\.\w/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
-  return text && !/[.?!]$/.test(text) ? `${capitalized}.` : capitalized;
+  const cased = /^\S*\.\w/.test(text) ? text : capitalized(text);
+  return text && !/[.?!]$/.test(text) ? `${cased}.` : cased;
 }
 
 /** The list of a missing or expired part, and what is wrong with it. @type {Record<string, string>} */

@@ -4,6 +4,7 @@ declare namespace Api {
   interface Answers {
     'DELETE /api/v1/dnc/exemptions/{phone}': RevokedExemptions;
     'DELETE /api/v1/dnc/keys/{id}': ApiKey;
+    'DELETE /api/v1/dnc/layouts/{name}': DeleteLayoutResponse;
     'DELETE /api/v1/dnc/registries/{id}': Registry;
     'DELETE /api/v1/dnc/suppression/rules/{id}': Rule;
     'DELETE /api/v1/dnc/suppression/{phone}': RemovedSuppressions;
@@ -19,8 +20,11 @@ declare namespace Api {
     'GET /api/v1/dnc/coverage': TenantCoverage;
     'GET /api/v1/dnc/exemptions': FoundExemptions;
     'GET /api/v1/dnc/findings': Findings;
+    'GET /api/v1/dnc/history': ListImportRecordsResponse;
+    'GET /api/v1/dnc/history/{id}': ImportRecord;
     'GET /api/v1/dnc/hours/{phone}': CallingHours;
     'GET /api/v1/dnc/keys': Keys;
+    'GET /api/v1/dnc/layouts': ListLayoutsResponse;
     'GET /api/v1/dnc/policies': Policies;
     'GET /api/v1/dnc/registries': Registries;
     'GET /api/v1/dnc/registries/{id}': Registry;
@@ -50,6 +54,8 @@ declare namespace Api {
     'POST /api/v1/dnc/check/bulk': BulkAnswer;
     'POST /api/v1/dnc/exemptions': Exemption;
     'POST /api/v1/dnc/exemptions/upload': UploadResult;
+    'POST /api/v1/dnc/files/inspect': FileInspection;
+    'POST /api/v1/dnc/history/{id}/undo': UndoResult;
     'POST /api/v1/dnc/import': Import;
     'POST /api/v1/dnc/keys': CreatedKey;
     'POST /api/v1/dnc/keys/{id}/rotate': CreatedKey;
@@ -64,6 +70,8 @@ declare namespace Api {
     'POST /api/v1/dnc/suppression/import': ImportedSuppressions;
     'POST /api/v1/dnc/suppression/rules': Rule;
     'POST /api/v1/dnc/suppression/upload': UploadResult;
+    'POST /api/v1/dnc/suppression/upload-removals': UploadResult;
+    'POST /api/v1/dnc/suppression/{phone}/undo': UndoResult;
     'POST /api/v1/dnc/tenants': Tenant;
     'POST /api/v1/dnc/webhooks': CreatedWebhook;
     'POST /api/v1/dnc/webhooks/{name}/resync': Webhook;
@@ -71,6 +79,7 @@ declare namespace Api {
     'POST /api/v1/dnc/webhooks/{name}/test': DeliveryAttempt;
     'POST /api/v1/session/refresh': SessionTokens;
     'POST /api/v1/session/token': SessionTokens;
+    'PUT /api/v1/dnc/layouts/{name}': SavedLayout;
     'PUT /api/v1/dnc/rollout/{name}': RegistryStage;
   }
   type Problem = ImportFaults & {
@@ -101,6 +110,9 @@ declare namespace Api {
     role: string;
     state: string;
     tenant: string | null;
+  }
+  interface DeleteLayoutResponse {
+    deleted: boolean;
   }
   type Registry = RegistrySettings & {
     active_version: number | null;
@@ -216,6 +228,28 @@ declare namespace Api {
     findings: Array<Finding>;
     omitted: number;
   }
+  interface ListImportRecordsResponse {
+    cursor: string | null;
+    records: Array<ImportRecord>;
+  }
+  interface ImportRecord {
+    author: string;
+    counts: Array<ImportCount>;
+    file_name: string;
+    finished_at: string | null;
+    import_id: string;
+    key: string;
+    kind: string;
+    layout?: string;
+    layout_name: string;
+    receipt?: string;
+    replace: boolean;
+    sha256: string;
+    source: string;
+    started_at: string;
+    state: string;
+    undo?: ImportUndo | null;
+  }
   interface CallingHours {
     allowed: boolean;
     mode: string;
@@ -232,6 +266,9 @@ declare namespace Api {
   interface Keys {
     keys: Array<ApiKey>;
     revision: number;
+  }
+  interface ListLayoutsResponse {
+    layouts: Array<SavedLayout>;
   }
   interface Policies {
     closures: Array<Closure>;
@@ -388,6 +425,10 @@ declare namespace Api {
     applied: number;
     columns: Array<UploadColumn>;
     diagnostics?: Array<Diagnostic>;
+    effect?: BulkEffect | null;
+    exemptions_ended?: number;
+    import_id?: string;
+    layout_name?: string;
     lines: Array<UploadLine>;
     notes: Array<string>;
     rejected: number;
@@ -424,6 +465,26 @@ declare namespace Api {
     removal?: Removal | null;
     since?: string;
     source?: string;
+  }
+  interface FileInspection {
+    diagnostics: Array<Diagnostic>;
+    fields: Array<FieldOption>;
+    layout?: Layout | null;
+    layout_name: string;
+    problem?: Diagnostic | null;
+    sample: Array<SampleRow>;
+    sheets: Array<string>;
+  }
+  interface UndoResult {
+    diagnostics?: Array<Diagnostic>;
+    dry_run: boolean;
+    exemptions_not_restored: number;
+    exemptions_restored: number;
+    exemptions_uncertain: number;
+    exemptions_undone: number;
+    opt_outs_kept: number;
+    opt_outs_undone: number;
+    still_opted_out: number;
   }
   interface Import {
     added?: number | null;
@@ -542,6 +603,10 @@ declare namespace Api {
     id_token?: string | null;
     refresh_token?: string | null;
     token: string;
+  }
+  interface SavedLayout {
+    layout?: Layout | null;
+    name: string;
   }
   interface RegistryStage {
     registry: string;
@@ -759,6 +824,16 @@ declare namespace Api {
     state: string;
     type: string;
   }
+  interface ImportCount {
+    count: number;
+    name: string;
+  }
+  interface ImportUndo {
+    key: string;
+    reason: string;
+    started_at: string;
+    undone_by: string;
+  }
   interface Closure {
     end?: string;
     id?: string;
@@ -953,6 +1028,14 @@ declare namespace Api {
     meaning: string;
     name: string;
   }
+  interface BulkEffect {
+    applied: number;
+    exemptions_ended: number;
+    opt_outs_removed: number;
+    rejected: number;
+    superseded: number;
+    unchanged: number;
+  }
   interface UploadLine {
     diagnostic?: Diagnostic | null;
     error: string;
@@ -984,6 +1067,25 @@ declare namespace Api {
     removed_at?: string;
     removed_by?: string;
     request_id?: string | null;
+  }
+  interface FieldOption {
+    field: string;
+    label: string;
+    selectable: boolean;
+  }
+  interface Layout {
+    basis?: string;
+    columns: Array<LayoutColumn>;
+    default_country?: number;
+    dial_prefix?: string;
+    filters?: Array<string>;
+    header_row?: number;
+    kind: string;
+    time_format?: string;
+    time_zone?: string;
+  }
+  interface SampleRow {
+    cells: Array<string>;
   }
   interface AreaChange {
     after: number;
@@ -1023,6 +1125,7 @@ declare namespace Api {
   }
   interface ScrubTablePreview {
     columns: Array<string>;
+    excluded_rows?: number;
     invalid_rows: number;
     name: string;
     numbers: number;
@@ -1181,6 +1284,11 @@ declare namespace Api {
     registry?: string;
     remedy: string;
     type: string;
+  }
+  interface LayoutColumn {
+    field: string;
+    name?: string;
+    phone_column?: number;
   }
   interface PreviewRow {
     action?: string;

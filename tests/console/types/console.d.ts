@@ -78,19 +78,43 @@ interface ListName {
   jurisdiction?: string;
 }
 
+type FileKind = 'opt_outs' | 'removals' | 'exemptions' | 'calls' | 'leads';
+type Reader = import('../../../router/console/assets/upload/reader.js').Reader<unknown>;
+
+/** The router always sends a layout. */
+type Inspection = Api.FileInspection & { layout: Api.Layout; problem?: Api.Diagnostic };
+
+interface RowFilter {
+  values: string[];
+  isNegated: boolean;
+}
+
+/** What the user has said about a file. The maps are by column index. */
+interface LayoutChoices {
+  /** By query parameter. */
+  settings: Fields;
+  fields: Map<number, string>;
+  filters: Map<number, RowFilter>;
+}
+
+/** What a page tells its reader. */
+interface Reading<T> {
+  kind: FileKind;
+  dryRun: (signal: AbortSignal) => Promise<T>;
+  /** Removes the results of the previous file or choices. */
+  discard: () => void;
+  /** Truthy for a file that is read without a layout. */
+  hasOwnFormat?: (file: File) => Promise<unknown>;
+}
+
 /** A kind of file to import. */
-interface Upload {
-  /** What a row is. */
-  noun: string;
+interface Upload extends Pick<Reading<unknown>, 'kind' | 'hasOwnFormat'> {
   accepts: string;
-  fields: () => unknown;
-  send: (file: File, fields: Fields, more: Query, signal: AbortSignal) => Promise<Api.UploadResult>;
+  fields?: () => unknown;
+  /** `request` adds the file and its layout to the page's own parameters. */
+  send: (fields: Fields, request: (query: Query) => RequestOptions) => Promise<Api.UploadResult>;
   /** A link to what comes after the import. */
   next: unknown;
-  /** One invalid row fails the whole file. */
-  isStrict?: boolean;
-  /** How to correct a column that was detected wrongly. */
-  columnHelp?: string;
 }
 
 interface Shown<T> {
@@ -127,10 +151,13 @@ interface ScrubReceipt {
   scrub_id: string;
   mode: 'split' | 'blank_blocked' | 'annotate';
   valid_until: string | null;
+  valid_until_reason?: string | null;
   limits: string;
   input: { name: string };
   tables: { phone_columns: string[] }[];
-  rows: { total: number; clean: number; blocked: number };
+  rows: { total: number; clean: number; blocked: number; excluded?: number };
+  blocked_by_list?: Record<string, number>;
+  uncovered_area_codes?: Record<string, number>;
   blocked_by_reason: Record<string, number>;
   numbers_unknown: number;
   unknown_advice: string | null;

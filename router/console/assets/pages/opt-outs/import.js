@@ -2,8 +2,8 @@
 
 import { call } from '../../api.js';
 import { recordedName } from '../../session.js';
-import { card, field, link, moreOptions, nameField } from '../../ui.js';
-import { fileRequest, importer } from '../../upload.js';
+import { card, field, link, nameField } from '../../ui.js';
+import { importer } from '../../upload/importer.js';
 
 /** The media type of one of the router's own exports; nothing for any other file. @param {File} file */
 async function exportType(file) {
@@ -12,7 +12,7 @@ async function exportType(file) {
   return head.startsWith('{') ? 'application/x-ndjson' : 'text/csv';
 }
 
-/** That route has no dry run. @param {File} body @param {string} type @param {Query} query @returns {Promise<Api.UploadResult>} */
+/** That route has no dry run. @param {File} body @param {string} type @param {Query} [query] @returns {Promise<Api.UploadResult>} */
 async function sendExport(body, type, query) {
   const none = {
     request_id: '',
@@ -25,7 +25,7 @@ async function sendExport(body, type, query) {
     lines: [],
     rejects: '',
   };
-  if (query.dry_run)
+  if (query?.dry_run)
     return {
       ...none,
       valid: NaN,
@@ -51,36 +51,21 @@ export function optOutImporter(page, changed) {
   /** Each preview has its own ID, so that a retry of its import adds nothing twice. */
   let id = '';
   /** @type {Upload['send']} */
-  async function send(file, fields, more, signal) {
+  async function send(fields, request) {
+    const options = request({ reason: fields.reason, added_by: recordedName(fields), partial: true, request_id: id });
+    if (options.query?.dry_run) id = newId();
+    const file = /** @type {File} */ (options.body);
     const type = await exportType(file);
-    if (type) return sendExport(file, type, more);
-    if (more.dry_run) id = newId();
-    const { reason, csv_column, default_country, date_column: date } = fields;
-    const query = {
-      reason,
-      csv_column,
-      default_country,
-      column: date && `requested_at=${date}`,
-      partial: true,
-      request_id: id,
-    };
-    const options = fileRequest(file, { ...query, added_by: recordedName(fields), ...more });
-    return call('POST /api/v1/dnc/suppression/upload', { ...options, signal });
+    return type ? sendExport(file, type, options.query) : call('POST /api/v1/dnc/suppression/upload', options);
   }
+
   const fields = () => [
     field('Reason, for rows without one', 'reason', { value: 'Earlier opt-out', required: true }),
     nameField(),
-    moreOptions(
-      field('Phone columns', 'csv_column', { hint: 'detected' }),
-      field('Request date column', 'date_column', { hint: 'detected' }),
-      field('Default country code', 'default_country', { hint: '1' }),
-    ),
   ];
   const accepts = 'CSV, Excel or a plain list of numbers. You get a preview first.';
-  const columnHelp =
-    'To leave out a phone column, enter the right ones in “Phone columns” under More options. Every row is then imported, whatever a status column says. To leave out any other column, delete it from the file.';
   const next = link('See the list', '#/opt-outs');
-  return importer(page, { noun: 'opt-out', accepts, fields, send, next, columnHelp }, changed);
+  return importer(page, { kind: 'opt_outs', accepts, fields, send, next, hasOwnFormat: exportType }, changed);
 }
 
 /** @param {Page} page */

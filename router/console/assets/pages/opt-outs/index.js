@@ -1,4 +1,4 @@
-// The internal DNC list: search, add, remove and export.
+// The internal DNC list: search, add, remove, undo and export.
 
 import { explained, notesOf } from '../../advice.js';
 import { call } from '../../api.js';
@@ -22,6 +22,7 @@ import {
   shown,
   table,
 } from '../../ui.js';
+import { undoOptOut } from '../../undo.js';
 
 /** @param {Page} page */
 export default function optOuts(page) {
@@ -83,7 +84,7 @@ export default function optOuts(page) {
     change.ask(
       {
         title: `Remove the opt-out for ${phone(number)}?`,
-        text: `This opt-out (${reason}) will no longer block calls. The removal is recorded.`,
+        text: `This opt-out (${reason}) will no longer block calls. The removal is recorded. If the opt-out was a mistake, use Undo instead, which also restores the exemptions that it ended.`,
         action: 'Remove',
         danger: true,
         fields: [field('Reason for removal', 'reason', { required: true }), nameField()],
@@ -96,6 +97,9 @@ export default function optOuts(page) {
         return `${done} Other opt-outs and lists may still apply, so check before you call.`;
       },
     );
+
+  /** @param {Api.Suppression} it */
+  const undo = (it) => (may('dnc:write') ? button('Undo', () => undoOptOut(change, it), phone(it.phone_number)) : '');
 
   const exportAll = () => change.run(() => download(`opt-outs-${day()}.csv`, 'GET /api/v1/dnc/suppression/export', {}));
 
@@ -129,9 +133,12 @@ export default function optOuts(page) {
         ],
         [query.removed ? 'Removed' : 'Actions']: (it) =>
           it.removal
-            ? [time(it.removal.removed_at), hint(`${it.removal.removed_by}: ${it.removal.reason}`)]
+            ? [time(it.removal.removed_at), hint(`${it.removal.removed_by}: ${it.removal.reason}`), undo(it)]
             : may('dnc:write')
-              ? button('Remove', () => remove(it), phone(it.phone_number))
+              ? row(
+                  undo(it),
+                  button('Remove', () => remove(it), phone(it.phone_number)),
+                )
               : '',
       },
       cursor ? hint('No match on this page.') : nothing(),

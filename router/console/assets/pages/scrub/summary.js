@@ -2,7 +2,7 @@
 
 import { is } from '../../advice.js';
 import { call } from '../../api.js';
-import { count, some, time } from '../../format.js';
+import { capitalized, count, listed, some, time } from '../../format.js';
 import { hint, html, link, note, table, tiles } from '../../ui.js';
 import { FAULTS, listName, reasonText, sentence } from '../../words.js';
 
@@ -37,6 +37,10 @@ function remedy(cause) {
 export function summary({ receipt, isUnfiltered }) {
   const { rows, numbers_unknown: unknown, numbers_blanked: blanked, formulas_escaped: escaped } = receipt;
   const reasons = Object.entries(receipt.blocked_by_reason).sort((a, b) => b[1] - a[1]);
+  const lists = Object.entries(receipt.blocked_by_list ?? {}).sort((a, b) => b[1] - a[1]);
+  const uncovered = Object.entries(receipt.uncovered_area_codes ?? {})
+    .sort((a, b) => b[1] - a[1])
+    .map(([area, many]) => `${area} (${some(many, 'number')})`);
   const checked = new Set(receipt.tables.flatMap((it) => it.phone_columns));
   const validity = receipt.valid_until
     ? ['Valid until ', time(receipt.valid_until), '.']
@@ -48,6 +52,8 @@ export function summary({ receipt, isUnfiltered }) {
           html`<b>Do not call ${some(unknown, 'number')} that could not be verified (UNKNOWN).</b><p>${remedy(receipt.unknown_cause ?? { message: receipt.unknown_advice ?? '' })}</p>`,
         )
       : '',
+    uncovered.length ? note('warn', `Area codes that had no list: ${listed(uncovered, 30)}.`) : '',
+    rows.clean ? '' : note('warn', 'No row is clean, so there is nothing to dial.'),
     isUnfiltered
       ? note(
           'warn',
@@ -61,7 +67,9 @@ export function summary({ receipt, isUnfiltered }) {
       Reason: ([reason]) => reasonText(reason),
       Rows: ([, many]) => count(many),
     }),
-    note('info', html`<b>${validity}</b> ${receipt.limits}`),
+    table('Blocked rows by list', lists, { List: ([name]) => capitalized(name), Rows: ([, many]) => count(many) }),
+    rows.excluded ? hint(`The file's own columns excluded ${some(rows.excluded, 'row')} (EXCLUDED).`) : '',
+    note('info', html`<b>${validity}</b> ${sentence(receipt.valid_until_reason ?? '')} ${receipt.limits}`),
     receipt.mode === 'annotate'
       ? note('warn', 'The annotated file includes the blocked rows. Do not dial it as is.')
       : '',

@@ -1,0 +1,84 @@
+// What an import would do, and what it did, in plain words. A result of zero is never green.
+
+import { count, some } from '../format.js';
+import { html, note } from '../ui.js';
+
+/** An opt-out file that ends this many exemptions may be a customer file, so the console asks again. */
+const MANY_EXEMPTIONS = 10;
+
+const SUPERSEDED = 'because of a newer opt-out, revocation or exemption.';
+
+/** @type {Record<string, string>} */
+export const NOUNS = { opt_outs: 'opt-out', removals: 'number', exemptions: 'exemption', calls: 'call' };
+
+/** @param {FileKind} kind */
+export const actionOf = (kind) => (kind === 'removals' ? 'Remove' : 'Import');
+
+/** @param {unknown[]} sentences */
+const joined = (...sentences) => sentences.filter(Boolean).join(' ');
+
+/** @param {FileKind} kind @param {Api.BulkEffect} effect */
+function consequences(
+  kind,
+  { applied, unchanged, superseded, rejected, exemptions_ended: ended, opt_outs_removed: removed },
+) {
+  const change = kind === 'removals' ? `removes ${some(removed, 'opt-out')}` : `adds ${some(applied, NOUNS[kind])}`;
+  return joined(
+    applied || ended ? `This ${change}${ended ? ` and ends ${some(ended, 'exemption')}` : ''}.` : '0 would apply.',
+    unchanged && `${kind === 'removals' ? 'Without an opt-out' : 'Already on record'}: ${count(unchanged)}.`,
+    superseded && `${count(superseded)} would not apply ${SUPERSEDED}`,
+    rejected && `${count(rejected)} would be rejected.`,
+  );
+}
+
+/** @param {FileKind} kind @param {Api.UploadResult} dryRun */
+export function expected(kind, { valid, rejected, removed, effect }) {
+  const isUnknown = !effect && kind !== 'calls';
+  const withdrawn = kind === 'exemptions' && removed;
+  const isDoubtful = effect && (!effect.applied || effect.exemptions_ended || effect.superseded || effect.rejected);
+  const found = Number.isNaN(valid) ? 'Ready' : some(valid, NOUNS[kind]);
+  return note(
+    !valid || rejected || withdrawn || isUnknown || isDoubtful ? 'warn' : 'info',
+    html`<p>${found} to ${actionOf(kind).toLowerCase()}${rejected ? `, ${some(rejected, 'invalid row')}` : ''}.</p>`,
+    html`<p><b>${joined(
+      effect && consequences(kind, effect),
+      isUnknown && 'The effect on your existing opt-outs and exemptions is unknown.',
+      withdrawn && `${some(removed, 'exemption')} will be withdrawn.`,
+    )}</b></p>`,
+    `Nothing changes until you select ${actionOf(kind)}.`,
+  );
+}
+
+/** The question to ask before a risky import. @param {FileKind} kind @param {Api.UploadResult} dryRun @returns {Question | undefined} */
+export function doubt(kind, { effect, valid }) {
+  if (kind === 'removals')
+    return {
+      title: `Remove the opt-outs of ${some(effect?.applied ?? valid, 'number')}?`,
+      text: 'They will no longer block calls. The removal is recorded, and cannot be undone.',
+      action: 'Remove opt-outs',
+    };
+  if (!effect || effect.exemptions_ended < MANY_EXEMPTIONS) return undefined;
+  return {
+    title: `End ${some(effect.exemptions_ended, 'exemption')}?`,
+    text: 'This file has many of your customers or people who gave consent. Continue only if they all asked not to be called. A customer file belongs under Exemptions and consent.',
+    action: 'Import anyway',
+  };
+}
+
+/** @param {FileKind} kind @param {Api.UploadResult} result @param {unknown} next */
+export function achieved(kind, { applied, rejected, superseded, removed, exemptions_ended: ended }, next) {
+  const isRemoval = kind === 'removals';
+  return note(
+    rejected ? 'bad' : !(isRemoval ? removed : applied) || ended || superseded ? 'warn' : 'good',
+    html`<b>${isRemoval ? `Removed ${some(removed, 'opt-out')}` : `Imported ${some(applied, NOUNS[kind])}`}.</b> `,
+    joined(
+      ended && `This ended ${some(ended, 'exemption')}.`,
+      !isRemoval && removed && `Withdrew ${some(removed, 'exemption')}.`,
+      rejected &&
+        `${some(rejected, 'row')} could not be ${isRemoval ? 'applied' : 'imported'}. Correct and upload them separately.`,
+      superseded && `${count(superseded)} did not apply ${SUPERSEDED}`,
+    ),
+    ' ',
+    next,
+  );
+}
