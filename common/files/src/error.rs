@@ -92,7 +92,7 @@ pub enum LineError {
     UnreadNumber,
     #[error("the row is marked do-not-call: delete it, or ignore the column that says so")]
     MarkedDoNotCall,
-    #[error("a yes/no or status column does not clearly approve this removal: delete the row, or ignore that column")]
+    #[error("a yes/no or status column does not clearly approve this row: delete the row, or ignore that column")]
     NotApproved,
     #[error("the row does not pass the row filter")]
     Filtered,

@@ -171,6 +171,11 @@ async fn saved_layout_reads_the_customers_and_their_import_as_opt_outs_can_be_un
     let changed = upload(&cli, &format!("{EXEMPT}&layout=crm"), &file.replace("Owner", "Status"), 400).await?;
     ensure!(changed["reason"] == "layout_mismatch", "{changed}");
 
+    cli.run("exempt export exported.csv")?;
+    ensure!(
+        cli.run("exempt import exported.csv --source shop --granted-by crm --dry-run")?.contains("2 already active")
+    );
+
     let add = "suppress bulk-add file --reason asked --added-by crm";
     let preview = "exempt import file --source shop --granted-by crm --layout crm --dry-run";
     // The same command must add the opt-outs again after an undo.

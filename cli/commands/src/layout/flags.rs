@@ -25,7 +25,7 @@ pub struct LayoutFlags {
     /// Read a column, by name or position, as a field, such as phone_number=Cell or do_not_call=3. Repeatable.
     #[arg(long, value_name = "FIELD=COLUMN", help_heading = "Layout")]
     column: Vec<ColumnMapping>,
-    /// Ignore a column. In an exemption file, `*` ignores all unknown columns except yes/no ones. Repeatable.
+    /// Ignore a column. In an exemption file, `*` ignores the unknown columns that cannot restrict calls. Repeatable.
     #[arg(long, value_name = "NAME", help_heading = "Layout")]
     ignore_column: Vec<String>,
     /// Count only these rows, such as Direction=outbound, "Status=DNC|DNCL" or Type!=Test. Repeatable.

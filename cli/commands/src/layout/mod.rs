@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use clap::builder::PossibleValue;
 use dnc_api::layouts::{kind_name, parse_kind, to_proto};
 use dnc_files::{Field, Layout, NO_SAVED_LAYOUT};
 use dnc_proto::v1;
@@ -50,7 +51,7 @@ struct SaveArgs {
     /// A file with this layout. It is not imported.
     file: PathBuf,
     /// Kind of file.
-    #[arg(long, value_parser = ["opt-outs", "removals", "exemptions", "calls", "leads"])]
+    #[arg(long, value_parser = [PossibleValue::new("opt_outs").alias("opt-outs"), "removals".into(), "exemptions".into(), "calls".into(), "leads".into()])]
     kind: String,
     /// For exemptions: the basis of the dates in a `since` column.
     #[arg(long, value_enum)]
@@ -124,7 +125,7 @@ fn print(layout: Layout, format: OutputFormat) -> Result<()> {
     let formats = layout.formats.clone();
     let fields = [
         ("saved layout", layout.name.clone()),
-        ("kind", kind_name(layout.kind).replace('_', "-")),
+        ("kind", kind_name(layout.kind).to_owned()),
         ("rows", filters(&layout)),
         ("time format", formats.time_format),
         ("time zone", formats.time_zone),
@@ -150,7 +151,7 @@ fn print_list(layouts: Vec<Layout>, format: OutputFormat) -> Result<()> {
     }
     let row = |layout: &Layout| {
         let phones = Vec::from_iter(layout.indexes(Field::PhoneNumber).into_iter().map(|index| layout.label(index)));
-        [&layout.name, &kind_name(layout.kind).replace('_', "-"), &phones.join(", "), &filters(layout)]
+        [&layout.name, &kind_name(layout.kind).to_owned(), &phones.join(", "), &filters(layout)]
             .map(|cell| sanitize(cell))
             .to_vec()
     };

@@ -148,7 +148,11 @@ async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &Ca
         results?.publish(&out).with_context(|| format!("cannot write the results to {}", out.display()))
     };
     let receipt: Receipt = tokio::task::spawn_blocking(work).await??;
-    crate::upload::print_notes(&crate::upload::record(client, receipt.to_record()).await.diagnostics);
+    let record = crate::upload::record(client, receipt.to_record()).await;
+    crate::upload::print_notes(&record.diagnostics);
+    if !record.import_id.is_empty() {
+        crate::output::note(format_args!("to see this receipt again: dnc imports show {}", record.import_id));
+    }
     Ok(receipt)
 }
 

@@ -17,7 +17,7 @@ pub struct LayoutChoices {
     /// The line of the header; 0 if there is none.
     pub header_row: Option<u32>,
     pub columns: Vec<ColumnMapping>,
-    /// Columns to ignore. In an exemption file, `*` means all unknown columns that are not yes/no.
+    /// Columns to ignore. In an exemption file, `*` means all unknown columns that cannot restrict calls.
     pub ignored: Vec<String>,
     pub filters: Vec<RowFilter>,
     pub formats: ValueFormats,

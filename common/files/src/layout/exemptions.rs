@@ -3,6 +3,7 @@
 use dnc_diagnostic::{Diagnostic, reason};
 
 use super::Field::*;
+use super::sample::ColumnSample;
 use super::vocabulary::VOCABULARY;
 use super::{Field, Layout, Proposal, phones};
 use crate::{FileKind, Options};
@@ -20,7 +21,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
             Some(PhoneNumber) if options.csv_column.is_some() => Ignore,
             Some(PhoneNumber) if chosen.has(PhoneNumber) => Undecided,
             Some(field) => field,
-            None if filtered.contains(&index) => Ignore,
+            None if filtered.contains(&index) => Status,
             None if chosen.columns[index].name.is_empty() => Empty,
             None if is_harmless && !sample.is_yes_or_no() => NotPhone,
             None => Undecided,
@@ -50,8 +51,18 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         ))
     });
     if options.layout.ignored.iter().any(|name| name == "*") {
-        let others = proposal.guessed(|field, sample| matches!(field, Undecided | Empty) && !sample.is_yes_or_no());
-        proposal.set_all(&others, NotPhone);
+        let may_restrict = |sample: &ColumnSample| {
+            let terms = [&names.restricting, &names.do_not_call, &names.may_call, &names.objection];
+            terms.into_iter().any(|terms| sample.is_named(terms))
+                || (is_consent && sample.is_named(&names.status))
+                || sample.is_yes_or_no()
+                || sample.any(|cell| cell.len() > 1 && ["yes", "true"].contains(&cell.to_lowercase().as_str()))
+        };
+        // A no or an objection in one of the others still stops its row.
+        proposal.set_all(
+            &proposal.guessed(|field, sample| matches!(field, Undecided | Empty) && !may_restrict(sample)),
+            Unused,
+        );
         proposal.ask(&proposal.layout.indexes(Undecided), phones::yes_or_no_error)?;
     }
     let has_yes_or_no = !proposal.columns(|field, sample| field == Undecided && sample.is_yes_or_no()).is_empty();

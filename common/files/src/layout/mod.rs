@@ -120,7 +120,9 @@ impl Layout {
     pub fn meanings(&self) -> Vec<(String, String)> {
         let filtered = self.filtered_columns();
         let meaning = |index: usize| match (self.kind, self.columns[index].field) {
-            (_, field) if field.is_unused() && filtered.contains(&index) => "selects the rows".into(),
+            (_, field) if (field.is_unused() || field == Field::Status) && filtered.contains(&index) => {
+                "selects the rows".into()
+            }
             (kind, field) if field.is_unused() && kind != FileKind::Exemptions => "not used".into(),
             (FileKind::Calls, field) => field.name(),
             (FileKind::OptOuts, Field::OptOutDate) => "stored as requested_at".into(),

@@ -51,6 +51,12 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
 fn guess(column: &ColumnSample, all: &[ColumnSample], kind: FileKind, has_header: bool) -> Field {
     let (names, values) = (&VOCABULARY.names, &VOCABULARY.values);
     let is = |terms| column.is_named(terms);
+    // Every row of a blocked file counts, whatever its verdict.
+    if is(&names.scrub_output)
+        || (column.name.key == "dncverdict" && all.iter().any(|other| other.name.key == "dncline"))
+    {
+        return Ignore;
+    }
     if has_phone_content(column) {
         return PhoneNumber;
     }
@@ -229,7 +235,8 @@ fn assign_stored_fields(proposal: &mut Proposal) {
 }
 
 fn warn_about_yes_or_no(proposal: &mut Proposal) {
-    let is_open = |field| matches!(field, Unused | NotPhone | Objection | Status);
+    let is_leads = proposal.layout.kind == FileKind::Leads;
+    let is_open = |field| matches!(field, Unused | NotPhone) || (!is_leads && matches!(field, Objection | Status));
     let columns = proposal.guessed(|field, sample| is_open(field) && sample.is_yes_or_no() && sample.has_yes_and_no());
     proposal.warn(&columns, |columns| {
         reason!("yes_no_column_unused", column = columns[0])
@@ -273,9 +280,10 @@ fn finish_list(proposal: &mut Proposal) -> Result<(), Diagnostic> {
 
 fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagnostic> {
     let (names, unused) = (&VOCABULARY.names, if options.csv_column.is_some() { Ignore } else { Unused });
-    let has_marks = |sample: &ColumnSample| sample.any(|cell| VOCABULARY.values.blocks.matches(cell));
+    let has_marks = |sample: &ColumnSample| sample.any(|cell| Phrase::new(cell).objects());
     proposal
         .set_all(&proposal.guessed(|field, sample| field == Action || (field == Status && !has_marks(sample))), unused);
+    proposal.set_all(&proposal.guessed(|field, sample| field == Unused && has_marks(sample)), Status);
     let mut flags = proposal.layout.select(|field| field.is_flag() || matches!(field, Objection | Status));
     if options.layout.applies_flags && flags.is_empty() {
         return Err(
@@ -322,7 +330,7 @@ fn finish_removals(proposal: &mut Proposal) -> Result<(), Diagnostic> {
 
 pub(super) fn yes_or_no_error(columns: Vec<String>) -> Diagnostic {
     reason!("yes_no_column_undecided", column = columns[0]).message(format!(
-        "this file allows calls, and these yes/no columns may say which rows count: {}; for each, choose the value that counts, or ignore the column",
+        "this file allows calls, and these columns may say which rows count: {}; for each, choose the value that counts, or ignore the column",
         some_of(&columns)
     ))
 }

@@ -81,6 +81,12 @@ impl Proposal {
         saved: Option<&Layout>,
     ) -> Result<Self, Diagnostic> {
         let mut layout = base_layout(options, saved.unwrap_or(&Layout::default()));
+        let parser = layout.phone_parser(options)?;
+        if header.names.iter().any(|name| parser.is_phone(name.as_bytes())) {
+            return Err(
+                reason!("header_has_number").message("the chosen header row has a phone number, so it is not a header")
+            );
+        }
         layout.header_row = if header.is_present() { header.lines_above + 1 } else { 0 };
         let column = |(index, name): (usize, &String)| match saved.and_then(|saved| saved.columns.get(index)) {
             // In a lead file, detecting the unused columns again can only block more rows.
@@ -95,7 +101,7 @@ impl Proposal {
         };
         layout.columns = header.names.iter().enumerate().map(column).collect();
         let mut proposal = Self {
-            samples: sample(head, &header, layout.phone_parser(options)?),
+            samples: sample(head, &header, parser),
             is_chosen: layout.columns.iter().map(|column| column.field != Field::Undecided).collect(),
             notes: header.notes.clone(),
             warnings: Vec::new(),

@@ -45,10 +45,10 @@ term_lists! { Names:
     phone maybe_phone about_phone area_code country calling_party called_party customer own_line organization
     do_not_call dnc may_call objection about_flag date not_request_date not_call_start utc text_channel mail_channel
     action status identifier never_called state_or_zip approves asks_approval keeps negation generic callable_sheet
-    harmless company address_state address
+    harmless company restricting scrub_output address_state address
 }
 term_lists! { Values:
-    yes no blocks allows never_opted_out objection approval denial adds deletes placeholder phone_label total
+    yes no blocks allows never_opted_out objection no_consent approval denial adds deletes placeholder phone_label total
     outbound inbound inbound_context
 }
 
@@ -156,6 +156,14 @@ impl Phrase {
             "d" | "c" => Some(self.key == "d"),
             _ => self.yes_or_no().map(|yes| yes == yes_blocks).or_else(status),
         }
+    }
+
+    /// Whether a status or a note suggests that the person must not be called.
+    pub fn objects(&self) -> bool {
+        let Vocabulary { names, values, .. } = &*VOCABULARY;
+        self.has(&values.blocks)
+            || self.has(&values.objection)
+            || self.words.first().is_some_and(|word| names.dnc.words.contains(word))
     }
 
     pub fn either(&self, yes: &Terms, no: &Terms) -> Option<bool> {

@@ -209,12 +209,14 @@ impl RowRules {
     /// In a removal or exemption file, keeps the numbers against which the row says nothing.
     fn select_callable(&self, cells: &Splitter, phones: &mut Vec<LeadPhone>) -> Result<Selection, LineError> {
         let is_removal = self.layout.kind == FileKind::Removals;
+        // Only `COLUMN=VALUE` says that a value counts. `COLUMN!=VALUE` may be incomplete or misspelled.
+        let is_chosen = |index: &usize| {
+            self.layout.filters.iter().zip(&self.filtered).any(|(filter, column)| column == index && !filter.is_negated)
+        };
         if let Some(column) = self.objection(cells) {
             return if is_removal { Err(LineError::MarkedDoNotCall) } else { Ok(Selection::Objected(column)) };
         }
-        for (index, column) in
-            self.layout.columns.iter().enumerate().filter(|(index, _)| !self.filtered.contains(index))
-        {
+        for (index, column) in self.layout.columns.iter().enumerate().filter(|(index, _)| !is_chosen(index)) {
             match column.field {
                 Approved | Keep if cells.phrase(index).approves() != Some(column.field == Approved) => {
                     return Err(LineError::NotApproved);
@@ -286,10 +288,8 @@ impl RowRules {
             match self.layout.columns[index].field {
                 Objection | OptOutDate if phrase.flag_blocks(true).unwrap_or_else(is_date) => true,
                 // The explanation of a removal usually mentions the opt-out.
-                _ => {
-                    phrase.has(&values.blocks)
-                        || (self.layout.kind != FileKind::Removals && phrase.has(&values.objection))
-                }
+                _ if self.layout.kind == FileKind::Removals => phrase.has(&values.blocks),
+                _ => phrase.objects() || (self.layout.kind == FileKind::Exemptions && phrase.has(&values.no_consent)),
             }
         })
     }

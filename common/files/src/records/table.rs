@@ -40,6 +40,7 @@ pub(crate) struct Table {
     statuses: Vec<(usize, Option<bool>)>,
     /// By column, the rows in which it objects to a call.
     objections: BTreeMap<usize, u64>,
+    filtered_objections: u64,
     pub read_as: ReadAs,
 }
 
@@ -92,6 +93,7 @@ impl Table {
             first_width: None,
             statuses: statuses.into_iter().map(|index| (index, None)).collect(),
             objections: BTreeMap::new(),
+            filtered_objections: 0,
             read_as: ReadAs { layout: Arc::clone(&rules.layout), ..read_as },
             rules,
         })
@@ -162,7 +164,11 @@ impl Table {
             Ok(Selection::NoNumber) => self.read_as.blank += 1,
             Ok(Selection::Callable) => self.read_as.callable += 1,
             Ok(Selection::Inbound) => self.read_as.inbound += 1,
-            Ok(Selection::Filtered) => self.read_as.filtered += 1,
+            Ok(Selection::Filtered) => {
+                self.read_as.filtered += 1;
+                self.filtered_objections +=
+                    u64::from(kind == FileKind::OptOuts && self.rules.objection(&self.rows.splitter).is_some());
+            }
         }
         if !matches!(selection, Ok(Selection::Counts | Selection::Overruled(_))) {
             self.phones.clear();
@@ -282,6 +288,15 @@ impl Table {
     }
 
     pub fn finish(mut self) -> ReadAs {
+        if let count @ 1.. = self.filtered_objections {
+            let message = format!("rows that the row filter skips although they say not to call: {count}");
+            self.read_as.warnings.push(reason!("opt_outs_filtered", count).message(message));
+        }
+        if self.read_as.filtered == 0 && self.layout().filters.iter().any(|filter| filter.is_negated) {
+            self.read_as
+                .warnings
+                .push(reason!("filter_unused").message("the row filter skipped no row; check its spelling"));
+        }
         for (index, count) in self.objections {
             let column = self.rules.layout.label(index);
             self.read_as.warnings.push(match self.rules.layout.kind {

@@ -151,6 +151,7 @@ fn a_row_is_callable_only_if_nothing_in_it_objects() {
             ("phone,opt_in,sms_blocked/~1,yes,true/~2,yes,false", "", "0101"),
             ("phone,opted_in,opt_out_date/~1,true,2026-01-01/~2,true,", "", "0101"),
             ("phone,dnc,notes/~1,yes,a,b/~2,no,a,yes", "", "0101 wrong_column_count"),
+            ("Phone,dnc_verdict,dnc_number,dnc_line/~1,LISTED,+1~1,2/~2,UNKNOWN,+1~2,3", "", "0101 0102"),
             ("phone,dnc,Litigator/~1,no,yes", "", "0101"),
             ("phone,opt_in,Last Reply/~1,yes,STOP", "", "0101"),
             ("phone,dnc,notes/~1,no,asked us to stop calling/~2,no,vip", "", "0101"),
@@ -180,6 +181,15 @@ fn unknown_yes_or_no_needs_a_decision_in_a_file_that_allows_calls() {
         &[],
         &[
             (consents, "", "unknown_columns_without_brand"),
+            ("phone,consent_date,Do Not Call/~1,2026-05-01,Unknown", "ignore *", "yes_no_column_undecided"),
+            ("phone,purchase_date,Revoked At/~1,2026-05-01,2026-05-02", "ignore *", "yes_no_column_undecided"),
+            (
+                "phone,consent_date,Check/~1,2026-05-01,No/~2,2026-05-01,ok",
+                "ignore *",
+                "removal_not_approved 0102:consent:2026-05-01",
+            ),
+            ("phone,consent_date,Stage/~1,2026-05-01,Cancelled", "where Stage!=Canceled", "removal_not_approved"),
+            ("phone,consent_date,notes/~1,2026-05-01,consent withdrawn/~2,2026-05-01,did not consent", "", ""),
             (consents, "ignore *", "yes_no_column_undecided"),
             (consents, "where Agreed=Yes", "0101:consent:2026-05-01"),
         ],
@@ -197,6 +207,8 @@ fn leads_are_checked_by_phone_words_and_excluded_on_request() {
             ("Phone,DNC/~1,yes/~2,/~3,maybe", "apply all", "removal_not_approved 0102 removal_not_approved"),
             ("Phone,Stage/~1,new/~2,lost", "where Stage!=lost", "0101 row_filtered"),
             ("Phone,Number with area code/~1,~2", "", "0101+0102"),
+            ("Phone,Stage/~1,DNC - by letter/~2,new", "apply all", "removal_not_approved 0102"),
+            ("A,~1/B,~2", "header 1", "header_has_number"),
             ("Phone,Stage/~1,new", "apply all", "column_missing"),
         ],
     );
