@@ -390,6 +390,7 @@ mod tests {
         let db = Db::open(dir.path(), &StoreOptions::default()).expect("open");
         let family = db.family(Family::Data);
         let cached = || db.raw().property_int_value_cf(family, "rocksdb.block-cache-usage").unwrap().unwrap();
+        let empty = cached();
         for _ in 0..2 {
             (0..100_u8).for_each(|key| db.raw().put_cf(family, [key], [key; 10_000]).expect("put"));
             db.raw().flush_cf(family).expect("flush");
@@ -398,7 +399,7 @@ mod tests {
         assert!(cached() > 2_000_000);
         db.raw().compact_range_cf(family, None::<&[u8]>, None::<&[u8]>);
         db.raw().wait_for_compact(&rocksdb::WaitForCompactOptions::default()).expect("wait");
-        assert!(cached() < 100_000, "{} bytes", cached());
+        assert!(cached() < empty + 100_000, "{} bytes", cached());
     }
 
     /// Simulates a crash by copying the files of an open database. `pick_torn_wal` may choose a WAL file to truncate.

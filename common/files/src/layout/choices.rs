@@ -53,13 +53,22 @@ pub(super) fn position(column: &str) -> Option<usize> {
     column.trim().trim_start_matches('#').parse::<usize>().ok()?.checked_sub(1)
 }
 
+impl LayoutChoices {
+    fn columns(&self) -> impl Iterator<Item = &str> {
+        let mapped = self.columns.iter().map(|mapping| &mapping.column);
+        mapped.chain(self.filters.iter().map(|filter| &filter.column)).chain(&self.ignored).map(String::as_str)
+    }
+
+    pub(crate) fn has_positions(&self) -> bool {
+        self.columns().any(|column| position(column).is_some())
+    }
+}
+
 impl crate::Options {
     /// The names and positions of all columns that the user referred to.
     pub(crate) fn chosen_columns(&self) -> impl Iterator<Item = &str> {
-        let LayoutChoices { columns, ignored, filters, .. } = &self.layout;
-        let others = columns.iter().map(|mapping| &mapping.column).chain(filters.iter().map(|filter| &filter.column));
         let phones = self.csv_column.iter().flat_map(|list| list.split(',').chain([list.as_str()]));
-        phones.chain(others.chain(ignored).map(String::as_str))
+        phones.chain(self.layout.columns())
     }
 }
 

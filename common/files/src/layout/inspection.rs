@@ -7,7 +7,7 @@ use dnc_diagnostic::Diagnostic;
 use super::{Layout, Proposal, propose};
 use crate::container::walk;
 use crate::name::{printable, printable_name};
-use crate::{ListFileError, Options, format, header};
+use crate::{Format, ListFileError, Options, format, header};
 
 const SAMPLE_ROWS: usize = 8;
 const MAX_CELL_CHARS: usize = 64;
@@ -35,6 +35,18 @@ pub fn inspect<R: Read + Seek>(name: &str, mut input: R, options: &Options) -> R
         }
         format::reject_messages(input)?;
         let head = input.whole_lines();
+        if let Ok((Format::FtcFlat | Format::Digits | Format::Vcard, None)) = format::detect(input, options)
+            && !head.trim_ascii().is_empty()
+        {
+            let sample = crate::text_of(head)
+                .lines()
+                .take(SAMPLE_ROWS)
+                .map(|line| vec![printable(line, MAX_CELL_CHARS)])
+                .collect();
+            (found, is_final) =
+                (Some(Inspection { layout: Layout::of_lines(options), sample, ..Inspection::default() }), true);
+            return Ok(());
+        }
         let fallback = || header::first_row(head).map(|header| Proposal::new(head, header, options, None));
         let Some(proposal) = propose(head, options).transpose().or_else(fallback).transpose()? else { return Ok(()) };
         is_final = proposal.samples.iter().any(|sample| sample.phones > 0);

@@ -133,9 +133,11 @@ fn has_phone_content(column: &ColumnSample) -> bool {
 
 /// Whether a column such as `Phone Attempts` has counts, words or dates, and another one has the numbers.
 fn is_other_data(column: &ColumnSample, all: &[ColumnSample]) -> bool {
+    let is_plain_name = FileKind::Exemptions.field_named(&column.name) == Some(PhoneNumber);
     let is_empty = column.all(|cell| cell == "0" || VOCABULARY.values.placeholder.matches(cell));
     let is_short = column.all(|cell| count_digits(cell) <= 2 || (cell.len() <= 4 && count_digits(cell) <= 3));
-    all.iter().any(ColumnSample::is_phones) && (column.is_dates() || (is_short && !is_empty) || column.is_yes_or_no())
+    all.iter().any(ColumnSample::is_phones)
+        && (column.is_dates() || (is_short && !is_empty && !is_plain_name) || column.is_yes_or_no())
 }
 
 /// With `csv_column`, every row is read, and no other column is a phone column or a flag.

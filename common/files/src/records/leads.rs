@@ -94,7 +94,7 @@ pub fn leads<R: Read + Seek>(
         tables.push(read_table(part, input, options, sink)?);
         Ok(())
     })?;
-    ReadAs::check_filters(&tables)?;
+    ReadAs::check_choices(&tables, &options.layout)?;
     if tables.is_empty() {
         return Err(ListFileError::Empty { file: printable_name(name) });
     }

@@ -69,7 +69,7 @@ pub fn records(
         tables.push(table.finish());
         Ok(())
     })?;
-    ReadAs::check_filters(&tables)?;
+    ReadAs::check_choices(&tables, &options.layout)?;
     tables
         .first_mut()
         .ok_or_else(|| ListFileError::Empty { file: printable_name(name) })?

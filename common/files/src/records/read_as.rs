@@ -37,8 +37,16 @@ impl ReadAs {
         [crate::reading_notes(Some(summary).filter(|text| !text.is_empty())), self.warnings.clone()].concat()
     }
 
-    /// Fails if the filters skipped every row, which usually means that a value is misspelled.
-    pub(super) fn check_filters(tables: &[Self]) -> Result<(), Diagnostic> {
+    /// Fails if the user's choices cannot be what they meant: a position in tables with different columns, or filters that
+    /// skip every row.
+    pub(super) fn check_choices(tables: &[Self], choices: &crate::LayoutChoices) -> Result<(), Diagnostic> {
+        let names =
+            |table: &Self| Vec::from_iter(table.layout.columns.iter().map(|column| crate::plain_name(&column.name)));
+        if choices.has_positions() && tables.iter().any(|table| names(table) != names(&tables[0])) {
+            return Err(reason!("several_tables").message(
+                "the sheets have different columns, so a choice by position does not fit all; read one sheet at a time",
+            ));
+        }
         let Some(table) = tables.iter().find(|table| table.filtered > 0) else { return Ok(()) };
         let columns = table.layout.labels(&table.layout.filtered_columns());
         let message = format!("no row has the chosen value in {}; check its spelling", columns.join(" and "));

@@ -215,6 +215,17 @@ fn leads_are_checked_by_phone_words_and_excluded_on_request() {
 }
 
 #[test]
+fn position_does_not_apply_to_a_table_with_other_columns() {
+    let files = super::archive::zip_of(&[
+        ("a.csv", "Phone,Age\n2015550101,3\n"),
+        ("b.csv", "Phone,Cell\n2015550102,2015550103\n"),
+    ]);
+    for kind in [OptOuts, Leads] {
+        assert_eq!(outcome(&files, &options(kind, "ignore #2")), "several_tables");
+    }
+}
+
+#[test]
 fn dial_prefix_is_named_and_then_removed() {
     let log = "dst,Started,Type/91~1,2026-05-01 10:00,user_out/91~2,2026-05-01 10:00,Missed";
 
