@@ -33,9 +33,9 @@ enum Command {
     /// Import soon after the calls: a call cannot be determined once the list versions of its time are deleted.
     /// Importing a file again counts no call twice. Exit codes: 0 on success, 1 if some rows were rejected, 2 on
     /// failure.
-    Import(ImportArgs),
+    Import(Box<ImportArgs>),
     /// List the violations of a period, oldest first, or export all of them as CSV.
-    Violations(ViolationsArgs),
+    Violations(Box<ViolationsArgs>),
 }
 
 #[derive(clap::Args)]

@@ -94,6 +94,8 @@ pub enum LineError {
     MarkedDoNotCall,
     #[error("a yes/no or status column does not clearly approve this row: delete the row, or ignore that column")]
     NotApproved,
+    #[error("a heading above this row suggests that it does not count: delete the row or the heading")]
+    SetApart,
     #[error("the row does not pass the row filter")]
     Filtered,
     #[error("a value is in a column that has no header")]
@@ -213,7 +215,7 @@ pub enum ListFileError {
     CpuLimit { file: String, seconds: u64 },
     #[error("{file}: the process that unpacks it {cause}; send the file again")]
     Interrupted { file: String, cause: String },
-    #[error("{file}: it has more than the limit of {max} columns; delete unused columns or sheets")]
+    #[error("{file}: it has more than {max} columns; delete unused columns or sheets")]
     TooManyColumns { file: String, max: usize },
     #[error("{file}: more than {max} files or sheets in the archive; split it into smaller archives")]
     TooManyFiles { file: String, max: usize },

@@ -88,7 +88,7 @@ fn by_name(head: &[u8], options: &Options, parser: PhoneParser) -> Option<Header
             let starts_with_number = data.iter().any(|row| is_number(&row.names[0]));
             match &found {
                 Some(header) if header.names.len() > 1 || is_plain || starts_with_number => break,
-                None if is_plain || is_change(line.text, parser) => return None,
+                None if is_plain || is_change(line.text, options.kind, parser) => return None,
                 _ => (found, data_above) = (None, data_above.or(widest(data))),
             }
             continue;
@@ -103,7 +103,7 @@ fn by_name(head: &[u8], options: &Options, parser: PhoneParser) -> Option<Header
         };
         found = widest(texts.into_iter().filter(is_better).collect()).or(found);
     }
-    let mut header = found?;
+    let header = found?;
     if let Some(above) = data_above {
         // A row such as `Bo,,mobile` only looks like a header.
         let fits = |row: &[String]| header.names.iter().zip(row).any(|(name, cell)| is_known(name) && is_number(cell));
@@ -111,7 +111,6 @@ fn by_name(head: &[u8], options: &Options, parser: PhoneParser) -> Option<Header
         if is_row || !header.rows_below(head).take(MAX_LINES).any(|row| fits(&row)) {
             return None;
         }
-        header.notes.push(format!("the phone number on line {}, above the header, is not read", above.lines_above + 1));
     }
     Some(header)
 }
@@ -119,7 +118,7 @@ fn by_name(head: &[u8], options: &Options, parser: PhoneParser) -> Option<Header
 /// Finds a table of several columns that has no header, or one without a known name.
 fn by_content(head: &[u8], kind: FileKind, parser: PhoneParser) -> Option<Header> {
     let lines = || lines(head).take(MAX_LINES);
-    if !kind.needs_table() && lines().any(|line| is_change(line.text, parser)) {
+    if lines().any(|line| is_change(line.text, kind, parser)) {
         return None;
     }
     let has_phone = |row: &Header| row.names.len() > 1 && row.names.iter().any(|cell| parser.is_phone(cell.as_bytes()));
@@ -171,7 +170,14 @@ fn is_plain_line(line: &[u8], parser: PhoneParser) -> bool {
 }
 
 /// Whether a line belongs to a change list. A second phone number can look like its timestamp.
-fn is_change(line: &[u8], parser: PhoneParser) -> bool {
+fn is_change(line: &[u8], kind: FileKind, parser: PhoneParser) -> bool {
+    // In other kinds of file, a number, a date and a word are an ordinary row.
+    let is_action =
+        |cell: &[u8]| Phrase::new(&text_of(cell)).either(&VOCABULARY.values.adds, &VOCABULARY.values.deletes).is_some();
+    let has_action = || !kind.needs_table() && line.split(|byte| DELIMITERS.contains(byte)).any(is_action);
+    if !matches!(kind, FileKind::List | FileKind::ListRemoval) && !has_action() {
+        return false;
+    }
     let is_formatted_phone =
         |cell: &[u8]| cell.iter().any(|byte| b"-(".contains(byte)) && parser.is_phone(cell.trim_ascii());
     !line.split(|byte| DELIMITERS.contains(byte)).nth(1).is_some_and(is_formatted_phone) && looks_like_change(line)

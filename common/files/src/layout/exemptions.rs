@@ -82,7 +82,7 @@ fn unknown_columns(columns: &[String], has_brand: bool, has_yes_or_no: bool) -> 
     let (columns, message) = (
         columns.to_vec(),
         format!(
-            "unknown column {names}: every row in the file gets an exemption{rows}. Choose the rows that count, or ignore each of these columns"
+            "unknown column {names}: every row in the file gets an exemption{rows}. Say what each means (such as the purchase date), choose the rows that count, or ignore each of these columns"
         ),
     );
     match has_brand {

@@ -109,6 +109,11 @@ impl Proposal {
             header,
             layout,
         };
+        let above = head.split(|byte| *byte == b'\n').take(proposal.header.lines_above as usize);
+        if let count @ 1.. = above.filter(|line| parser.mentions_phone(line)).count() {
+            let message = format!("lines above the header that have a phone number and are not read: {count}");
+            proposal.warnings.push(reason!("numbers_above_header", count).message(message));
+        }
         proposal.apply_choices(options)?;
         let result = match options.kind {
             FileKind::Exemptions => exemptions::detect(&mut proposal, options),

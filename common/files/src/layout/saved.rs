@@ -49,8 +49,9 @@ fn named(head: &[u8], options: &Options, layout: &Layout) -> Result<Option<Propo
     let Some(found) = found.filter(|found| found.names.len() > 1 || has_many_digits(head)) else { return Ok(None) };
     let (old, new) = (Vec::from_iter(layout.columns.iter().map(|column| column.name.clone())), found.names);
     let difference = |label: &str, names: &[String], others: &[String]| {
-        let names =
-            Vec::from_iter(names.iter().filter(|name| !others.contains(name) && !has_many_digits(name)).cloned());
+        let names = Vec::from_iter(
+            names.iter().filter(|name| !name.is_empty() && !others.contains(name) && !has_many_digits(name)).cloned(),
+        );
         if names.is_empty() { String::new() } else { format!("; {label}: {}", some_of(&names)) }
     };
     Err(reason!("layout_mismatch", layout = layout.name).message(format!(

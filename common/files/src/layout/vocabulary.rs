@@ -48,7 +48,7 @@ term_lists! { Names:
     harmless company restricting scrub_output address_state address
 }
 term_lists! { Values:
-    yes no blocks allows never_opted_out objection no_consent approval denial adds deletes placeholder phone_label total
+    yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
     outbound inbound inbound_context
 }
 
@@ -164,6 +164,15 @@ impl Phrase {
         self.has(&values.blocks)
             || self.has(&values.objection)
             || self.words.first().is_some_and(|word| names.dnc.words.contains(word))
+    }
+
+    /// Whether the name of a sheet or section suggests that its rows must not become callable.
+    pub fn sets_rows_apart(&self) -> bool {
+        let Vocabulary { names, values, .. } = &*VOCABULARY;
+        self.objects()
+            || [&names.keeps, &names.negation, &values.denial, &values.no_consent]
+                .into_iter()
+                .any(|terms| self.has(terms))
     }
 
     pub fn either(&self, yes: &Terms, no: &Terms) -> Option<bool> {

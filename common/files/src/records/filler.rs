@@ -1,4 +1,4 @@
-//! Recognizes the rows of a table that are not data. It only sees rows without a valid number in a phone column.
+//! Recognizes the rows of a table that are not data.
 
 use super::selection::{RowRules, is_blank};
 use crate::cells::has_many_digits;
@@ -19,6 +19,29 @@ pub(super) enum Filler {
 }
 
 impl RowRules {
+    /// Whether another file was appended to one without a final line ending, so that its header is in this row.
+    pub(super) fn ends_with_other_header(&self, cells: &Splitter) -> bool {
+        if cells.count() <= self.names.len() {
+            return false;
+        }
+        // The first name is joined to the row's last cell.
+        let tail = Vec::from_iter(cells.fields().skip(self.names.len() - 1).map(column_name));
+        let ends_with = |name: &String| !name.is_empty() && plain_name(&tail[0]).ends_with(name);
+        let is_same = ends_with(&self.names[0])
+            && tail[1..].iter().map(|name| plain_name(name)).eq(self.names[1..].iter().cloned());
+        let is_known = |name: &&String| {
+            let (phrase, names) = (Phrase::of_column(name), &VOCABULARY.names);
+            self.names.contains(&plain_name(name))
+                || phrase.has_only(&names.harmless)
+                || [&names.phone, &names.may_call, &names.do_not_call, &names.dnc]
+                    .into_iter()
+                    .any(|terms| phrase.has(terms))
+        };
+        let known = tail[1..].iter().filter(is_known).count() + usize::from(self.names.iter().any(ends_with));
+        !is_same && known >= 2 && tail[1..].iter().all(|name| may_be_name(name))
+    }
+
+    /// Classifies a row that has no valid number in a phone column.
     pub(super) fn filler(&self, cells: &Splitter, follows_filler: bool) -> Option<Filler> {
         let mut filled = cells.fields().filter(|cell| !is_blank(cell));
         let Some(first) = filled.next() else { return Some(Filler::Separator) };

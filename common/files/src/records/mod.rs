@@ -18,9 +18,10 @@ pub use self::read_as::ReadAs;
 pub use self::reject_table::RejectTable;
 use self::table::Table;
 use crate::container::{skipped_note, walk};
-use crate::name::printable_name;
+use crate::layout::vocabulary::{Phrase, VOCABULARY};
+use crate::name::{printable_name, some_of};
 use crate::spreadsheet::original;
-use crate::{Column, Field, Format, Layout, LineError, ListFileError, Options, SinkError, format};
+use crate::{Column, Field, FileKind, Format, Layout, LineError, ListFileError, Options, SinkError, format};
 
 /// A row that counts, or that is invalid.
 pub struct Record {
@@ -42,19 +43,16 @@ pub fn records(
     options: &Options,
     on_record: &mut dyn FnMut(Record) -> Result<(), SinkError>,
 ) -> Result<Vec<ReadAs>, ListFileError> {
-    let (mut tables, mut first_name) = (Vec::new(), None);
+    let (mut tables, mut names) = (Vec::new(), Vec::new());
     let skipped = walk(name, &mut input, options, &mut |_| {}, &mut |part, input| {
         if input.is_at_end() && input.window().trim_ascii().is_empty() {
             return Ok(());
         }
-        let own_name = part.sheet.unwrap_or(part.name);
-        if let Some(first) = first_name.replace(own_name.to_owned()).filter(|_| options.kind.needs_table()) {
-            return Err(ListFileError::SeveralTables {
-                file: printable_name(name),
-                parts: format!("{first}, {own_name}"),
-            });
+        names.push(part.sheet.unwrap_or(part.name).to_owned());
+        if names.len() > 1 && options.kind.needs_table() {
+            return Err(several_tables(name, &names));
         }
-        let (format, proposal) = format::detect(input, options)?;
+        let (format, proposal) = format::detect(input, options).inspect_err(|_| drop(names.pop()))?;
         if matches!(format, Format::Change | Format::Xml | Format::Mapped) {
             return Err(ListFileError::RegistryList { file: part.name.into() });
         }
@@ -69,6 +67,14 @@ pub fn records(
         tables.push(table.finish());
         Ok(())
     })?;
+    if names.len() > 1 && options.kind == FileKind::Removals {
+        let phrases = Vec::from_iter(names.iter().map(|name| Phrase::new(name)));
+        let approving = phrases.iter().filter(|name| name.has(&VOCABULARY.names.approves)).count();
+        if phrases.iter().any(Phrase::sets_rows_apart) || (1..names.len()).contains(&approving) {
+            return Err(several_tables(name, &names));
+        }
+        tables[0].notes.push(format!("removals come from all of these tables: {}", some_of(&names)));
+    }
     ReadAs::check_choices(&tables, &options.layout)?;
     tables
         .first_mut()
@@ -76,6 +82,10 @@ pub fn records(
         .notes
         .extend(skipped_note(&skipped));
     Ok(tables)
+}
+
+fn several_tables(file: &str, names: &[String]) -> ListFileError {
+    ListFileError::SeveralTables { file: printable_name(file), parts: some_of(names) }
 }
 
 impl Record {

@@ -224,6 +224,11 @@ impl RowRules {
                 Unused | FreeText | Status if cells.phrase(index).has(&VOCABULARY.values.denial) => {
                     return Err(LineError::NotApproved);
                 }
+                Unused | FreeText | Status | NotPhone
+                    if is_removal && cells.phrase(index).has(&VOCABULARY.values.keep) =>
+                {
+                    return Err(LineError::NotApproved);
+                }
                 Empty if !cells.cell(index).is_empty() => return Err(LineError::NoHeader),
                 _ => {}
             }

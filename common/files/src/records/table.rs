@@ -13,6 +13,7 @@ use crate::container::Part;
 use crate::container::input::Input;
 use crate::header::Header;
 use crate::layout::Proposal;
+use crate::layout::vocabulary::Phrase;
 use crate::lists::lines::is_title;
 use crate::rows::split::{Splitter, without_end};
 use crate::rows::{RowPosition, RowReader};
@@ -34,6 +35,8 @@ pub(crate) struct Table {
     /// The length of the previous row's last phone cell.
     previous_length: usize,
     follows_filler: bool,
+    /// Whether a heading such as `Do not remove:` precedes the row, in a file that allows calls.
+    is_set_apart: bool,
     /// The cell count of the first data row.
     first_width: Option<usize>,
     /// For each status column of a file in which all rows count: whether its first value was an opt-out.
@@ -90,6 +93,7 @@ impl Table {
             numbers: Vec::new(),
             previous_length: 0,
             follows_filler: false,
+            is_set_apart: false,
             first_width: None,
             statuses: statuses.into_iter().map(|index| (index, None)).collect(),
             objections: BTreeMap::new(),
@@ -137,7 +141,18 @@ impl Table {
         let filler = if has_number { None } else { self.rules.filler(cells, self.follows_filler) };
         let followed_filler = std::mem::replace(&mut self.follows_filler, filler.is_some());
         let is_in_header = self.is_sheet && self.first_width.is_none();
-        if filler == Some(Filler::OtherHeader) || (filler == Some(Filler::Subheader) && !is_in_header) {
+        let mut filled = cells.fields().filter(|cell| !is_blank(cell));
+        if !has_number
+            && kind.allows_calls()
+            && let (Some(heading), None) = (filled.next(), filled.next())
+        {
+            self.is_set_apart |= Phrase::new(&text_of(heading)).sets_rows_apart();
+        }
+        drop(filled);
+        if self.rules.ends_with_other_header(cells)
+            || filler == Some(Filler::OtherHeader)
+            || (filler == Some(Filler::Subheader) && !is_in_header)
+        {
             return Err(ListFileError::SecondHeader { file: file.into(), line: self.line });
         }
         if filler.is_some() {
@@ -152,6 +167,10 @@ impl Table {
         if self.is_cut_off(row) || is_shifted {
             self.phones.retain(|_| is_leads);
             return Ok(Some(if is_shifted { LineError::Columns } else { LineError::CutOff }));
+        }
+        if self.is_set_apart && has_number {
+            self.phones.clear();
+            return Ok(Some(LineError::SetApart));
         }
         let selection = self.rules.select(&self.rows.splitter, &mut self.phones);
         self.read_as.selected += u64::from(selection != Ok(Selection::Filtered));

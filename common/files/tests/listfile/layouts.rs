@@ -123,6 +123,8 @@ fn only_a_different_second_header_stops_the_read() {
             ("Name,Phone,Notes/A,~1,/Mobile,Email,City/~2,,", "", "second_header"),
             ("Name,Phone,Notes/A,~1,/Name,Phone,Cell/B,~2,~3", "header 3", "0102 0103"),
             ("Name,Phone,Notes/A,~1,/name,phone,notes/B,~2/Total,2,//Made on 2026-12-28 09:41", "", "0101 0102"),
+            ("Phone,DNC,Name/~1,Yes,APhone,OK to Call,Name/~2,No,B", "", "second_header"),
+            ("Phone,Name/~1,APhone,Name/~2,B", "", "0101 0102"),
             ("Phone,Name/~1,A//Copyright 2000-2026 Example/Confidential", "", "0101"),
             ("Name,Phone/Total Plumbing,20155501/~2/B,~3", "", "too_few_digits wrong_column_count 0103"),
         ],
@@ -169,6 +171,9 @@ fn unknown_yes_or_no_needs_a_decision_in_a_file_that_allows_calls() {
         Removals,
         &[],
         &[
+            ("Phone,Status/~1,Removed/~2,Active", "", "0101 removal_not_approved"),
+            ("Phone,Notes/~1,opted out by mistake/~2,do not remove", "", "0101 removal_not_approved"),
+            ("Name,Phone/A,~1//Keep these:,/B,~2", "", "0101 row_set_apart"),
             ("phone,Verified/~1,no/~2,no", "", "yes_no_column_undecided"),
             ("phone,Verified/~1,Y/~2,N", "where Verified=yes", "0101"),
             ("Line,DNC/~1,no/~2,yes", "column phone_number=Line", "0101 removal_not_approved"),
@@ -223,6 +228,15 @@ fn position_does_not_apply_to_a_table_with_other_columns() {
     for kind in [OptOuts, Leads] {
         assert_eq!(outcome(&files, &options(kind, "ignore #2")), "several_tables");
     }
+}
+
+#[test]
+fn removal_needs_a_choice_of_sheet_if_the_names_differ_in_meaning() {
+    let read = |names: [&str; 2]| {
+        outcome(super::archive::zip_of(&names.map(|name| (name, "2015550101\n"))), &options(Removals, ""))
+    };
+    assert_eq!([read(["remove", "do not remove"]), read(["remove", "others"])], ["several_tables"; 2]);
+    assert_eq!(read(["may", "june"]), "0101 0101");
 }
 
 #[test]
