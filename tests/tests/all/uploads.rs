@@ -181,7 +181,8 @@ async fn saved_layout_reads_the_customers_and_their_import_as_opt_outs_can_be_un
     // The same command must add the opt-outs again after an undo.
     for _ in 0..2 {
         ensure!(cli.run(&format!("{add} --dry-run"))?.contains("would add 2 opt-outs and end 2 exemptions"));
-        let added: Value = serde_json::from_str(&cli.run(&format!("{add} -o json"))?)?;
+        let output = cli.run(&format!("{add} -o json"))?;
+        let added: Value = serde_json::from_str(output.lines().next().unwrap_or_default())?;
         ensure!(added["exemptions_ended"] == 2 && stored_opt_outs(&cli, 620)?.len() == 2, "{added}");
         ensure!(cli.run(preview)?.contains("2 would not apply"));
         cli.run(&format!("imports undo {} --reason mistake", added["import_id"].as_str().unwrap_or_default()))?;

@@ -40,6 +40,8 @@ const MAX_DELETED_ROWS: u64 = 10;
 
 /// Exchanges are assigned from this range.
 const EXCHANGES: Range<u64> = 200..1_000;
+/// A list that ends here has too few exchanges for [`MAX_CHANCE`], but looks like the start of a download.
+const FIRST_EXCHANGES: Range<u64> = 200..210;
 /// A complete list may end anywhere from this exchange on, because many of the last ones are reserved.
 const FINAL_EXCHANGE: u64 = 950;
 /// A list ends early if exchanges that were picked at random would end as early with less than this probability.
@@ -173,11 +175,11 @@ fn area_ends(blocks: &[(BlockId, Block)]) -> impl Iterator<Item = AreaEnd> {
 }
 
 impl AreaEnd {
-    /// Whether the list has too many exchanges to end this early by chance.
+    /// Whether the list ends in the first exchanges, or has too many exchanges to end this early by chance.
     fn is_far_short(&self) -> bool {
         let last = self.block.0 % 1_000;
         let share = (last + 1).saturating_sub(EXCHANGES.start) as f64 / (EXCHANGES.end - EXCHANGES.start) as f64;
-        last < FINAL_EXCHANGE && share.powf(self.exchanges as f64) < MAX_CHANCE
+        FIRST_EXCHANGES.contains(&last) || (last < FINAL_EXCHANGE && share.powf(self.exchanges as f64) < MAX_CHANCE)
     }
 
     /// Counts the numbers in `blocks` that follow this one within its area code.
@@ -211,6 +213,17 @@ mod tests {
             assert!(is_found(limit, limit) && is_found(limit, limit - 30));
             assert!(is_found(limit - 3, limit - 3) && is_found(limit + 2, limit));
             assert!(!is_found(limit + 1, limit + 1) && !is_found(limit - 11, limit - 11));
+        }
+    }
+
+    #[test]
+    fn list_that_is_cut_in_its_first_exchanges_ends_early() {
+        for (first, count, is_held) in [(2_000_000, 1_000, true), (2_000_000, 8_334, true), (5_550_000, 3_000, false)] {
+            let mut blocks = BlockSetBuilder::new();
+            for index in 0..count {
+                blocks.insert(PhoneNumber::from_u64(12_010_000_000 + first + index * 3).unwrap()).unwrap();
+            }
+            assert_eq!(first_lists_ending_early(&blocks.into_sorted(), &AreaCounts::new()).is_some(), is_held);
         }
     }
 

@@ -83,7 +83,7 @@ async fn multi_area_file_that_is_cut_early_in_an_area_code_is_held() {
 
 #[tokio::test]
 async fn sample_lists_are_not_held() {
-    for sample in [list(201, 200..299, 10), list(201, 555..557, 10_000), list(201, 200..201, 5_000)] {
+    for sample in [list(201, 200..299, 10), list(201, 555..557, 10_000)] {
         load(&FakeCluster::at_latest_level(), covering(&[201], 1), &sample).await.expect("imported");
     }
 }
