@@ -96,6 +96,8 @@ pub enum LineError {
     NotApproved,
     #[error("a heading above this row suggests that it does not count: delete the row or the heading")]
     SetApart,
+    #[error("another row says not to call this number: delete the outdated row, or ignore the column that says so")]
+    Contradicted,
     #[error("the row does not pass the row filter")]
     Filtered,
     #[error("a value is in a column that has no header")]

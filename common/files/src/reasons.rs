@@ -38,6 +38,7 @@ impl Diagnose for LineError {
             Self::UnknownAction => reason!("unknown_action"),
             Self::SkippedNumber => reason!("number_in_skipped_line"),
             Self::Filtered => reason!("row_filtered"),
+            Self::Contradicted => reason!("row_contradicted"),
             Self::SetApart => reason!("row_set_apart"),
             Self::NoHeader => reason!("header_missing"),
             Self::TimeZoneMissing => reason!("time_zone_missing"),

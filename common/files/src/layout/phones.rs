@@ -248,6 +248,17 @@ fn warn_about_yes_or_no(proposal: &mut Proposal) {
 
 /// Finishes a layout whose flags select the numbers that must not be called.
 fn finish_list(proposal: &mut Proposal) -> Result<(), Diagnostic> {
+    if proposal.layout.kind == FileKind::OptOuts {
+        let known = [&VOCABULARY.names.generic, &VOCABULARY.names.own_flag, &VOCABULARY.values.phone_label];
+        let is_known = |word: &String| known.iter().any(|terms| terms.words.contains(word));
+        let mut unclear = proposal.guessed(|field, sample| field.is_flag() && !sample.name.words.iter().all(is_known));
+        unclear.retain(|&index| proposal.layout.columns[index].phone_column.is_none());
+        // Next to a clear flag, an unclear one can only add opt-outs.
+        let flags = proposal.layout.select(Field::is_flag);
+        if flags.iter().all(|flag| unclear.contains(flag)) {
+            proposal.set_all(&unclear, Unused);
+        }
+    }
     warn_about_yes_or_no(proposal);
     // A status is as good as a flag if it has only opt-outs and opt-ins.
     let is_flag = |sample: &ColumnSample| {
@@ -317,7 +328,10 @@ fn finish_removals(proposal: &mut Proposal) -> Result<(), Diagnostic> {
             || sample.any(|cell| !is_note && cell.len() > 2 && Phrase::new(cell).approves() == Some(true))
             || ((keeps || approves) && sample.all(|cell| Phrase::new(cell).approves().is_some()))
             || (sample.cells.is_empty() && sample.is_named(&names.asks_approval));
+        let has_gaps = proposal.samples.iter().any(|other| other.phones > sample.cells.len());
         match (has_answers, keeps != approves) {
+            // An approver or a consent date that only some rows have.
+            (false, _) if approves && !is_note && has_gaps && !sample.cells.is_empty() => unknown.push(index),
             (false, _) => {}
             (true, true) => {
                 proposal.set(index, if approves != sample.is_named(&names.negation) { Approved } else { Keep })

@@ -44,8 +44,8 @@ macro_rules! term_lists {
 term_lists! { Names:
     phone maybe_phone about_phone area_code country calling_party called_party customer own_line organization
     do_not_call dnc may_call objection about_flag date not_request_date not_call_start utc text_channel mail_channel
-    action status identifier never_called state_or_zip approves asks_approval keeps negation generic callable_sheet
-    harmless company restricting scrub_output address_state address
+    action status identifier never_called state_or_zip approves asks_approval keeps negation generic own_flag
+    callable_sheet harmless company restricting scrub_output address_state address
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
@@ -164,6 +164,7 @@ impl Phrase {
         self.has(&values.blocks)
             || self.has(&values.objection)
             || self.words.first().is_some_and(|word| names.dnc.words.contains(word))
+            || (self.has(&names.dnc) && !self.has(&names.negation))
     }
 
     /// Whether the name of a sheet or section suggests that its rows must not become callable.

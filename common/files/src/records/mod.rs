@@ -8,7 +8,8 @@ mod reject_table;
 mod selection;
 pub(crate) mod table;
 
-use std::io::{Read, Seek};
+use std::collections::HashSet;
+use std::io::{Read, Seek, SeekFrom};
 use std::sync::Arc;
 
 use dnc_core::number::PhoneNumber;
@@ -43,6 +44,7 @@ pub fn records(
     options: &Options,
     on_record: &mut dyn FnMut(Record) -> Result<(), SinkError>,
 ) -> Result<Vec<ReadAs>, ListFileError> {
+    let objected = objected_numbers(name, &mut input, options)?;
     let (mut tables, mut names) = (Vec::new(), Vec::new());
     let skipped = walk(name, &mut input, options, &mut |_| {}, &mut |part, input| {
         if input.is_at_end() && input.window().trim_ascii().is_empty() {
@@ -59,8 +61,10 @@ pub fn records(
         let mut table = Table::open(format, proposal, part, input, options)?;
         while let Some(row) = table.next(input)? {
             if row.error.is_some() || !table.numbers().is_empty() {
-                let (numbers, layout) = (table.numbers().into(), Arc::clone(table.layout()));
-                on_record(Record { line: row.line, numbers, error: row.error, layout, cells: table.cells() })
+                let (mut numbers, layout) = (table.numbers().to_vec(), Arc::clone(table.layout()));
+                numbers.retain(|number| !objected.contains(number));
+                let error = row.error.or((numbers.len() < table.numbers().len()).then_some(LineError::Contradicted));
+                on_record(Record { line: row.line, numbers, error, layout, cells: table.cells() })
                     .map_err(ListFileError::Sink)?;
             }
         }
@@ -82,6 +86,30 @@ pub fn records(
         .notes
         .extend(skipped_note(&skipped));
     Ok(tables)
+}
+
+/// In a file that allows calls, finds the numbers that any row says not to call. Restores the position of `input`.
+fn objected_numbers(
+    name: &str,
+    input: &mut (impl Read + Seek),
+    options: &Options,
+) -> Result<HashSet<PhoneNumber>, ListFileError> {
+    let (mut numbers, mut is_done) = (HashSet::new(), false);
+    if !options.kind.allows_calls() {
+        return Ok(numbers);
+    }
+    let read_error = |source| ListFileError::read(&printable_name(name), source);
+    let start = input.stream_position().map_err(read_error)?;
+    walk(name, input, options, &mut |_| {}, &mut |part, input| {
+        if is_done || (input.is_at_end() && input.window().trim_ascii().is_empty()) {
+            return Ok(());
+        }
+        let (format, proposal) = format::detect(input, options)?;
+        is_done = options.kind.needs_table();
+        Table::open(format, proposal, part, input, options)?.collect_objected(input, &mut numbers)
+    })?;
+    input.seek(SeekFrom::Start(start)).map_err(read_error)?;
+    Ok(numbers)
 }
 
 fn several_tables(file: &str, names: &[String]) -> ListFileError {

@@ -61,13 +61,13 @@ impl RowRules {
     pub fn new(layout: Layout, parser: PhoneParser) -> Self {
         let is_text = |field| matches!(field, Unused | FreeText | Objection | Status);
         let is_note = |field| matches!(field, NotPhone | Notes | Reason | OptOutDate);
-        // An export from dnc has only consents that were already accepted.
-        let is_new_consent = layout.may_grant_consent() && !layout.has(ExemptionId);
+        // An export from dnc has only exemptions that were already accepted.
+        let (is_new, is_consent) = (!layout.has(ExemptionId), layout.may_grant_consent());
         let can_object = |field| match layout.kind {
             FileKind::ListRemoval | FileKind::Calls => false,
             FileKind::Leads => matches!(field, Objection | Status),
             FileKind::Removals => is_text(field),
-            FileKind::Exemptions => is_text(field) || (is_note(field) && is_new_consent),
+            FileKind::Exemptions => is_text(field) || (is_new && (field == Notes || (is_note(field) && is_consent))),
             _ => is_text(field) || is_note(field),
         };
         // A file that allows calls or logs them can miss a number without allowing a call to it.
@@ -284,6 +284,21 @@ impl RowRules {
         result
     }
 
+    /// Whether any column can say not to call.
+    pub fn can_object(&self) -> bool {
+        !self.objecting.is_empty() || !self.flags.is_empty()
+    }
+
+    /// The numbers that a row says not to call, even if a filter skips the row.
+    pub fn objected_numbers(&self, cells: &Splitter) -> Vec<dnc_core::number::PhoneNumber> {
+        let (objects, mut phones) = (self.objection(cells).is_some(), Vec::new());
+        if objects || !self.flags.is_empty() {
+            self.parse_phones(cells, &mut phones, &mut Vec::new());
+        }
+        phones.retain(|phone| objects || matches!(self.blocking_flag(phone.column, cells), Ok(Some(_))));
+        phones.iter().filter_map(|phone| phone.number.ok()).collect()
+    }
+
     /// Returns a column that suggests that the row's person must not be called.
     pub fn objection(&self, cells: &Splitter) -> Option<usize> {
         self.objecting.iter().copied().filter(|&index| !cells.cell(index).is_empty()).find(|&index| {
@@ -294,6 +309,8 @@ impl RowRules {
                 Objection | OptOutDate if phrase.flag_blocks(true).unwrap_or_else(is_date) => true,
                 // The explanation of a removal usually mentions the opt-out.
                 _ if self.layout.kind == FileKind::Removals => phrase.has(&values.blocks),
+                // In the notes of a purchase, `declined` is more likely about an offer.
+                Notes if !self.layout.may_grant_consent() => phrase.objects(),
                 _ => phrase.objects() || (self.layout.kind == FileKind::Exemptions && phrase.has(&values.no_consent)),
             }
         })

@@ -1,6 +1,6 @@
 //! Reads the rows of a table, a list with one number per line, or an address book, and counts what it skips.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use dnc_core::number::PhoneNumber;
@@ -114,6 +114,18 @@ impl Table {
         }
         self.line += lines;
         Ok(Some(TableRow { line: self.line - lines, offset, error }))
+    }
+
+    /// Reads all rows, and adds the numbers that they say not to call.
+    pub fn collect_objected(
+        mut self,
+        input: &mut Input<'_, '_>,
+        numbers: &mut HashSet<PhoneNumber>,
+    ) -> Result<(), ListFileError> {
+        while self.rules.can_object() && self.next(input)?.is_some() {
+            numbers.extend(self.rules.objected_numbers(&self.rows.splitter));
+        }
+        Ok(())
     }
 
     fn next_row(&mut self, input: &mut Input<'_, '_>) -> Result<Option<RowPosition>, ListFileError> {

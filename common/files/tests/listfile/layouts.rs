@@ -154,6 +154,11 @@ fn a_row_is_callable_only_if_nothing_in_it_objects() {
             ("phone,opted_in,opt_out_date/~1,true,2026-01-01/~2,true,", "", "0101"),
             ("phone,dnc,notes/~1,yes,a,b/~2,no,a,yes", "", "0101 wrong_column_count"),
             ("Phone,dnc_verdict,dnc_number,dnc_line/~1,LISTED,+1~1,2/~2,UNKNOWN,+1~2,3", "", "0101 0102"),
+            ("Phone,DNC Confirmation Sent/~1,Y/~2,N", "", "0101 0102"),
+            ("Phone,Federal DNC/~1,Y/~2,N", "", "0101 0102"),
+            ("Phone,Federal DNC/~1,Y/~2,N", "column do_not_call=Federal DNC", "0101"),
+            ("Phone,Internal DNC,Federal DNC/~1,Y,N/~2,N,N", "", "0101"),
+            ("Phone,DNC,Notes/~1,N,replied STOP/~2,N,vip;dnc/~3,N,not on DNC", "", "0101 0102"),
             ("phone,dnc,Litigator/~1,no,yes", "", "0101"),
             ("phone,opt_in,Last Reply/~1,yes,STOP", "", "0101"),
             ("phone,dnc,notes/~1,no,asked us to stop calling/~2,no,vip", "", "0101"),
@@ -174,6 +179,8 @@ fn unknown_yes_or_no_needs_a_decision_in_a_file_that_allows_calls() {
             ("Phone,Status/~1,Removed/~2,Active", "", "0101 removal_not_approved"),
             ("Phone,Notes/~1,opted out by mistake/~2,do not remove", "", "0101 removal_not_approved"),
             ("Name,Phone/A,~1//Keep these:,/B,~2", "", "0101 row_set_apart"),
+            ("Phone,Approved By/~1,legal/~2,", "", "yes_no_column_undecided"),
+            ("Phone,Approved By/~1,legal/~2,", "where Approved By!=", "0101"),
             ("phone,Verified/~1,no/~2,no", "", "yes_no_column_undecided"),
             ("phone,Verified/~1,Y/~2,N", "where Verified=yes", "0101"),
             ("Line,DNC/~1,no/~2,yes", "column phone_number=Line", "0101 removal_not_approved"),
@@ -195,9 +202,34 @@ fn unknown_yes_or_no_needs_a_decision_in_a_file_that_allows_calls() {
             ),
             ("phone,consent_date,Stage/~1,2026-05-01,Cancelled", "where Stage!=Canceled", "removal_not_approved"),
             ("phone,consent_date,notes/~1,2026-05-01,consent withdrawn/~2,2026-05-01,did not consent", "", ""),
+            ("phone,consent_date,Good Through/~1,2026-05-01,2026-06-01", "ignore *", "yes_no_column_undecided"),
+            (
+                "phone,purchase_date,notes/~1,2026-05-01,do not call/~2,2026-05-01,declined warranty",
+                "",
+                "0102:purchase:2026-05-01",
+            ),
             (consents, "ignore *", "yes_no_column_undecided"),
             (consents, "where Agreed=Yes", "0101:consent:2026-05-01"),
         ],
+    );
+}
+
+#[test]
+fn row_that_says_not_to_call_protects_its_number_in_the_whole_file() {
+    let replies = "Phone,Message/~1,START/~1,STOP/~2,START";
+    check(
+        Removals,
+        &[],
+        &[
+            (replies, "where Message=START", "row_contradicted 0102"),
+            (replies, "where Message=START;ignore Message", "0101 0102"),
+            ("Phone,Do Not Call/~1,No/~1,Yes", "", "row_contradicted removal_not_approved"),
+        ],
+    );
+    check(
+        Exemptions,
+        &[],
+        &[("phone,consent_date,notes/~1,2026-05-01,web/~1,2026-06-01,revoked", "", "row_contradicted")],
     );
 }
 
