@@ -180,6 +180,9 @@ def filter_failure(ctx, failure, case, response):
     if case.body == [] and isinstance(failure, AcceptedNegativeData) and accepts_empty_object(case):
         # Every release reads [] as {}, which is how PHP encodes an empty map.
         return False
+    if isinstance(failure, AcceptedNegativeData) and "/preview/" in case.operation.path:
+        # A preview rejects an invalid item by counting it.
+        return response.json()["rejected"] == 0
     if isinstance(failure, UseAfterFree) and case.method == "GET" and "/registries/{id}" in case.operation.path:
         # DELETE retires a registry. It stays readable, because past results refer to it.
         return False
@@ -299,12 +302,15 @@ def body(path, fields):
         return without(fields, "keep_expiry")
     if path.endswith("/rules"):
         return {**fields, "pattern": RULES[fields["type"]]}
+    if path.endswith("/layouts/{name}"):
+        # The fields that a layout needs depend on its kind.
+        return {"layout": {"kind": "leads", "header_row": 1, "columns": [{"name": "Line", "field": "phone_number"}]}}
     if path.endswith("/undo"):
         # Only a dry run may omit the reason.
         return {**fields, "reason": "a mistake"}
-    if path.endswith("/suppression/bulk"):
+    if path.endswith(("/suppression/bulk", "/preview/suppressions")):
         return {**fields, "items": [item(fields) for fields in fields["items"]]}
-    if path.endswith(("/exemptions/bulk", "/exemptions/bulk-revoke")):
+    if path.endswith(("/exemptions/bulk", "/exemptions/bulk-revoke", "/preview/exemptions")):
         return {**without(fields, "import_id"), "items": [exemption(fields) for fields in fields["items"]]}
     if path.endswith("/dnc/calls"):
         return {**fields, "calls": [{**with_real_address(call), "called_at": datetime.now(timezone.utc).isoformat()} for call in fields["calls"]]}

@@ -137,6 +137,10 @@ fn property(field: &FieldDescriptor, usage: Usage) -> String {
     match (usage.input, options.flag("required")) {
         (true, false) => serde += "default, ",
         (false, true) => schema += "required, nullable = false, ",
+        // prost makes every message field optional.
+        (true, true) if field.kind().as_message().is_some() && !field.is_list() && !field.is_map() => {
+            schema += "required, nullable = false, "
+        }
         _ => {}
     }
     let empty = options.variant("empty");

@@ -80,6 +80,9 @@ pub async fn name_and_options(call: &Call, header: v1::InspectFileHeader) -> Res
         InvalidField::check_len(field, list, MAX_LIST_BYTES)?;
     }
     let v1::InspectFileHeader { time_format, time_zone, dial_prefix, ground: basis, header_row, .. } = header;
+    if header_row.is_some_and(|row| i32::try_from(row).is_err()) {
+        return Err(InvalidField::new("header_row", "is too large").into());
+    }
     let layout = LayoutChoices {
         saved: saved_layouts(call, &header.layout).await?,
         name: header.layout,

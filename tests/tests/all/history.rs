@@ -73,8 +73,13 @@ async fn a_mistaken_import_is_undone_after_a_restore_and_can_be_imported_again()
     run_cli(&cluster, &["suppress", "verify", &verified.to_string()]).await?;
     replace_customers(&admin, &all[1..]).await?;
     let phone_numbers = all.iter().map(PhoneNumber::to_string).collect();
-    let effect =
-        admin.preview_removals(v1::BulkRemoveSuppressionsRequest { phone_numbers, ..Default::default() }).await?;
+    let effect = admin
+        .preview_removals(v1::BulkRemoveSuppressionsRequest {
+            phone_numbers,
+            reason: "consent".into(),
+            ..Default::default()
+        })
+        .await?;
     ensure!((effect.applied, effect.opt_outs_removed) == (450, 451), "{effect:?}");
     let (_, records) = run_cli(&cluster, &["imports", "list"]).await?;
     ensure!(

@@ -10,6 +10,7 @@ use dnc_proto::v1::{BulkEffect, BulkGrantExemptionsRequest};
 
 use super::Exemptions;
 use super::bulk::{is_outdated, parse_item};
+use crate::history::History;
 use crate::suppress::bulk::check_count;
 use crate::suppress::{Error, ids, request_id_or_new};
 
@@ -20,6 +21,7 @@ impl Exemptions {
         tenant: TenantId,
         request: BulkGrantExemptionsRequest,
     ) -> Result<BulkEffect, Error> {
+        History::check_preview_ids(&request.request_id, &request.import_id)?;
         let BulkGrantExemptionsRequest { items, source, restore_withdrawn, .. } = request;
         InvalidField::require("source", &source, MAX_TEXT_BYTES)?;
         check_count("items", items.len())?;

@@ -129,6 +129,16 @@ impl History {
         Ok(self.cluster.wait_for_level(LEVEL_6).await.then_some(id))
     }
 
+    /// A preview does not use these IDs, but rejects malformed ones, as the write would.
+    pub(crate) fn check_preview_ids(request_id: &str, import_id: &str) -> Result<(), Error> {
+        for (field, id) in [("request_id", request_id), ("import_id", import_id)] {
+            if !id.is_empty() {
+                parse_id(field, id)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Validates the `import_id` of a bulk write of exemptions: the import must be running, and `fits` must accept it.
     pub(crate) async fn exemption_import(
         &self,

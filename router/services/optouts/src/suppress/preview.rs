@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_clock::now_ms;
 use dnc_core::command::{ShardCommand, ShardReply};
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::{ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::number_history::HistoryQuery;
 use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_proto::v1::BulkEffect;
 use tokio::time::Instant;
 
@@ -15,12 +17,14 @@ use super::bulk::{check_count, parse_item};
 use super::remove::removal_cutoff;
 use super::target::{internal_registry, name_or_default, shard_for};
 use super::{Bulk, BulkRemoval, Error, Suppressions, entry, new_request_id, scopes};
+use crate::history::History;
 
 impl Suppressions {
     /// Counts the valid opt-outs of a request, and the exemptions that they would end.
     pub async fn preview_additions(&self, tenant: TenantId, request: Bulk) -> Result<BulkEffect, Error> {
         let (count, id, now) = (request.items.len(), new_request_id(), now_ms());
         check_count("items", count)?;
+        History::check_preview_ids(&request.request_id, &request.import_id)?;
         let snapshot = self.await_registries(&[]).await?;
         let mut additions: Vec<_> =
             request.items.into_iter().filter_map(|item| parse_item(&snapshot, tenant, item, id, now).ok()).collect();
@@ -38,6 +42,8 @@ impl Suppressions {
     /// Counts the opt-outs that a request would remove.
     pub async fn preview_removals(&self, tenant: TenantId, request: BulkRemoval) -> Result<BulkEffect, Error> {
         check_count("phone_numbers", request.phone_numbers.len())?;
+        InvalidField::require("reason", &request.reason, MAX_TEXT_BYTES)?;
+        InvalidField::check_len("removed_by", &request.removed_by, MAX_ID_BYTES)?;
         self.history().require_ready().await?;
         let (name, deadline) = (name_or_default(&request.registry), Instant::now() + self.timeout);
         let snapshot = self.await_registries(&[name]).await?;
