@@ -76,6 +76,11 @@ fn rest_calls(number: PhoneNumber, text: &str) -> Vec<(&'static str, Value)> {
         ("POST dnc/internal", opt_out),
         ("POST dnc/suppression/{phone}/verify", json!({})),
         ("POST dnc/suppression/{phone}/undo", json!({ "reason": text, "dry_run": true })),
+        // The first number got this ID from the imported file.
+        (
+            "POST dnc/suppression/{phone}/undo",
+            json!({ "suppression_id": format!("{:032x}", 1), "reason": text, "dry_run": true }),
+        ),
         ("DELETE dnc/internal/{phone}?reason={phone}&removed_by={phone}", Value::Null),
         ("POST dnc/suppression/rules", rule(text)),
         ("POST dnc/suppression/rules", rule(&number.to_string()[2..8])),
