@@ -31,7 +31,9 @@ fn read(cli: &DevCli, name: &str) -> Result<String> {
 async fn a_scrub_applies_opt_outs_and_exemptions_and_can_be_traced_in_the_audit_log() -> Result<()> {
     let cli = DevCli::start().await?;
     cli.write("leads.csv", LEADS)?;
-    let receipt: Value = serde_json::from_str(&cli.run("scrub leads.csv --out out -o json")?)?;
+    // Notes on stderr follow the receipt.
+    let output = cli.run("scrub leads.csv --out out -o json")?;
+    let receipt: Value = serde_json::from_str(output.lines().next().unwrap_or_default())?;
     ensure!(read(&cli, "out/clean.csv")? == CLEAN);
     // The list is 20 days old, and is valid through its 31st day.
     ensure!(
@@ -67,7 +69,9 @@ async fn a_placeholder_number_with_many_opt_outs_does_not_make_its_shard_unavail
     cli.write("opt-outs.csv", &format!("phone,scope\n{opt_outs}"))?;
     cli.run("suppress bulk-add opt-outs.csv --reason asked --added-by agent")?;
     cli.write("leads.csv", &format!("Phone\n3125550100\n{}3125559001\n", "3125559002\n".repeat(9_000)))?;
-    let receipt: Value = serde_json::from_str(&cli.run("scrub leads.csv --out out -o json")?)?;
+    // Notes on stderr follow the receipt.
+    let output = cli.run("scrub leads.csv --out out -o json")?;
+    let receipt: Value = serde_json::from_str(output.lines().next().unwrap_or_default())?;
     ensure!(receipt["numbers_unknown"] == 0 && receipt["numbers_checked"] == 9_002, "{receipt}");
     ensure!(read(&cli, "out/clean.csv")? == "Phone\n3125559001\n");
     cli.dev.stop().await
