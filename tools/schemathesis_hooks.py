@@ -180,9 +180,6 @@ def filter_failure(ctx, failure, case, response):
     if case.body == [] and isinstance(failure, AcceptedNegativeData) and accepts_empty_object(case):
         # Every release reads [] as {}, which is how PHP encodes an empty map.
         return False
-    if isinstance(failure, AcceptedNegativeData) and "/preview/" in case.operation.path:
-        # A preview rejects an invalid item by counting it.
-        return response.json()["rejected"] == 0
     if isinstance(failure, UseAfterFree) and case.method == "GET" and "/registries/{id}" in case.operation.path:
         # DELETE retires a registry. It stays readable, because past results refer to it.
         return False
