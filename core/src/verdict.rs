@@ -6,6 +6,7 @@
 //! or a rule. LISTED takes precedence over UNKNOWN. Any other number is CLEAR only if every list that must cover the
 //! number does so and is current. If that cannot be established, it is UNKNOWN.
 
+mod exemptions;
 mod missing;
 
 use std::collections::BTreeSet;
@@ -15,14 +16,13 @@ use dnc_diagnostic::Diagnostic;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use self::exemptions::{active_relationship, apply_exemptions, consent};
 use self::missing::CoverageCheck;
 pub use self::missing::{ListFault, MissingList};
-use crate::exemption::{Basis, Exemption, RelationshipMonths};
+use crate::exemption::{Basis, Exemption};
 use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
 use crate::number::PhoneNumber;
-use crate::policy::{
-    ActiveRelationship, Consent, ConsentPlace, LineType, PolicyMode, Purpose, StateFacts, StateRulesResult, StateSet,
-};
+use crate::policy::{Consent, ConsentPlace, LineType, PolicyMode, Purpose, StateFacts, StateRulesResult, StateSet};
 use crate::registry::{RegistryKind, SourceFile};
 use crate::suppression::{Origin, Scope, Suppression};
 use crate::tenant::Tenant;
@@ -278,34 +278,6 @@ pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &Ca
     finish(Evaluation { verdict, evidence, missing, notes, valid_until_ms, ..base })
 }
 
-fn active_relationship(exemption: &Exemption, tenant: &Tenant, now: CheckTime) -> Option<ActiveRelationship> {
-    let (kind, since) = (exemption.relationship()?, exemption.since);
-    let until_ms = exempt_until_ms(exemption, RelationshipMonths::default(), tenant, now)?;
-    (since <= now.today && now.ms < until_ms).then_some(ActiveRelationship { kind, since, until_ms })
-}
-
-/// Returns the strongest consent among a call's exemptions, and when it expires.
-fn consent(
-    exemptions: &[&Exemption],
-    is_informational: bool,
-    tenant: &Tenant,
-    now: CheckTime,
-) -> (Consent, Option<u64>) {
-    let is_valid = |exemption: &&&Exemption| {
-        exemption.basis.is_consent()
-            && exemption.is_informational() == is_informational
-            && exemption.since <= now.today
-            && !exemption.basis.is_placeholder(exemption.since)
-            && tenant.options.overdue_source(exemption, now.today).is_none()
-    };
-    let level = |exemption: &&Exemption| {
-        let source_expiry = tenant.options.source_expiry(exemption).map(|day| now.start_ms(day));
-        (exemption.basis.consent(), earlier(exemption.expires_ms, source_expiry).unwrap_or(u64::MAX))
-    };
-    let (consent, end_ms) = exemptions.iter().filter(is_valid).map(level).max().unwrap_or((Consent::None, u64::MAX));
-    (consent, Some(end_ms).filter(|end| *end < u64::MAX))
-}
-
 /// Returns the tenant's opt-outs that apply to this call.
 fn opt_out_listings(findings: &Findings, view: &View, tenant: &Tenant, call: &CallScope) -> Vec<(Reason, Evidence)> {
     let (brand, campaign) = (call.brand.as_deref(), call.campaign.as_deref());
@@ -336,48 +308,6 @@ fn rule_listings(number: PhoneNumber, view: &View, call: &CallScope) -> Vec<(Rea
             (Reason::MatchedSuppressionRule, Evidence { listed: true, rule: details, ..Evidence::new(String::new()) })
         })
         .collect()
-}
-
-/// Marks the listings that `exemptions` override. Returns the first exemption used, and the earliest time at which an
-/// overridden listing applies again.
-fn apply_exemptions(
-    listings: &mut [(Reason, Evidence)],
-    exemptions: &[&Exemption],
-    view: &View,
-    tenant: &Tenant,
-    now: CheckTime,
-    notes: &mut Vec<Diagnostic>,
-) -> (Option<(RequestId, Basis)>, Option<u64>) {
-    let (mut used, mut until_ms) = (None, None);
-    for (_, evidence) in listings.iter_mut().filter(|(_, evidence)| evidence.version.is_some()) {
-        let Some(registry) = view.registries.iter().find(|r| r.name == evidence.registry) else {
-            continue;
-        };
-        let mut overriding =
-            exemptions.iter().filter(|e| e.overrides(registry.kind, registry.exemption_months, now.today));
-        let overdue = |exemption: &&Exemption| tenant.options.overdue_source(exemption, now.today);
-        if let Some(exemption) = overriding.clone().find(|exemption| overdue(exemption).is_none()) {
-            evidence.overridden = true;
-            used = used.or(Some((exemption.id, exemption.basis)));
-            // The listing stays overridden until the last of its exemptions expires.
-            let expiries = overriding.map(|exemption| {
-                exempt_until_ms(exemption, registry.exemption_months, tenant, now).unwrap_or(u64::MAX)
-            });
-            until_ms = earlier(until_ms, expiries.max().filter(|end| *end < u64::MAX));
-        } else if let Some(source) = overriding.find_map(overdue).filter(|_| notes.is_empty()) {
-            notes.push(dnc_diagnostic::reason!("exemption_source_overdue").message(format!(
-                "an exemption does not apply because its source, {source}, is past its maximum age: import it again"
-            )));
-        }
-    }
-    (used, until_ms)
-}
-
-/// Returns when an exemption stops overriding a registry's listings: the earliest of its own expiry, the end of the
-/// registry's business relationship period, and its source's expiry.
-fn exempt_until_ms(exemption: &Exemption, months: RelationshipMonths, tenant: &Tenant, now: CheckTime) -> Option<u64> {
-    let expiry_date = earlier(exemption.ebr_end_date(months), tenant.options.source_expiry(exemption));
-    earlier(exemption.expires_ms, expiry_date.map(|day| now.start_ms(day)))
 }
 
 fn earlier<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
