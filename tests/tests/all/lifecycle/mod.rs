@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use dnc_core::record::Table;
 use dnc_core::suppression::REVIEW_REASON;
 use dnc_proto::v1;
-use dnc_tests::cluster::{Cluster, ClusterSize, Loopback, WithAuditLog, WithBackup};
+use dnc_tests::cluster::{Cluster, ClusterSize, WithAuditLog, WithBackup};
 use dnc_tests::http;
 use serde_json::Value;
 
@@ -16,6 +16,7 @@ use self::records::PERSONAL;
 use crate::audit::expect_cli;
 use crate::backup::{backup_command, client, expect_success};
 use crate::continuous_backup::restart_empty;
+use crate::events::WebhookEnv;
 
 /// Numbers whose entries stay active, end, and end and are erased.
 const OPTED_OUT: [&str; 3] = ["2015550100", "2015550101", "2015550102"];
@@ -92,7 +93,17 @@ async fn entries(cluster: &Cluster, route: &str, tenant: &str) -> Result<Vec<Val
 async fn everything(cluster: &Cluster) -> Result<Vec<Value>> {
     let catalog = &["policies", "suppression/rules", "layouts", "keys", "settings"];
     let routes = Table::ALL.into_iter().flat_map(routes).chain(catalog);
-    futures::future::try_join_all(routes.map(|route| get(cluster, route, "default"))).await
+    let mut all = futures::future::try_join_all(routes.map(|route| get(cluster, route, "default"))).await?;
+    all.push(get(cluster, "settings", "idle").await?);
+    for name in ["tx", "own"] {
+        all.push(get(cluster, &format!("registries/{name}"), "default").await?);
+    }
+    for webhook in client(cluster, "idle")?.webhooks().await?.webhooks {
+        // A restore pauses outbound webhooks.
+        let [state, problem, problem_code] = Default::default();
+        all.push(format!("{:?}", v1::Webhook { state, problem, problem_code, ..webhook }).into());
+    }
+    Ok(all)
 }
 
 async fn run(cluster: &Cluster, line: &str) -> Result<()> {
@@ -113,7 +124,10 @@ async fn populate(cluster: &Cluster) -> Result<()> {
     records::add_opt_out(&admin, UNDER_REVIEW, REVIEW_REASON).await?;
     records::add_job(&admin).await?;
     records::add_rule_and_key(&admin).await?;
-    records::set_tenant_settings(&admin).await?;
+    records::add_registries(&admin).await?;
+    run(cluster, "tenant create idle").await?;
+    records::add_webhooks(&client(cluster, "idle")?).await?;
+    records::set_tenant_settings(&client(cluster, "idle")?).await?;
     records::set_policies(&admin).await?;
     std::fs::write(cluster.dir().join("dialer.csv"), "Cell,Result\n92015550100,DNC\n")?;
     run(cluster, "layout save dialer dialer.csv --kind opt_outs --where Result=DNC --dial-prefix 9").await
@@ -163,7 +177,7 @@ impl EntryKind {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_field_of_every_record_survives_unless_it_is_erased() -> Result<()> {
     let size = ClusterSize { meta: 1, nodes: 3, routers: 1 };
-    let mut cluster = Cluster::start_in(size, &mut WithBackup(WithAuditLog(Loopback, 1))).await?;
+    let mut cluster = Cluster::start_in(size, &mut WithBackup(WithAuditLog(WebhookEnv, 1))).await?;
     // The only full backup is empty, so the first restore takes everything from the change log.
     cluster.wait_backed_up().await?;
     populate(&cluster).await?;
@@ -196,7 +210,9 @@ async fn every_field_of_every_record_survives_unless_it_is_erased() -> Result<()
         expect_success(backup_command(&cluster, &["restore", &location, "--latest", "--replaces", "--with-keys"]))
             .await?;
         expect_success(backup_command(&cluster, &["confirm"])).await?;
-        everything(&cluster).await?.iter().zip(&expected).for_each(|(actual, expected)| assert_eq!(actual, expected));
+        let actual = everything(&cluster).await?;
+        actual.iter().zip(&expected).for_each(|(actual, expected)| assert_eq!(actual, expected));
+        assert_eq!(actual.len(), expected.len());
     }
     cluster.passed()
 }

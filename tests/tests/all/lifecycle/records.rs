@@ -161,7 +161,9 @@ pub async fn set_policies(client: &Client) -> Result<()> {
     Ok(client.patch_policies(patch).await.map(drop)?)
 }
 
+/// Suspends the tenant, and places a legal hold.
 pub async fn set_tenant_settings(client: &Client) -> Result<()> {
+    let areas = vec![v1::RegistryAreas { registry: "federal".into(), all: false, areas: vec!["201".into()] }];
     let patch = v1::TenantSettingsPatch {
         rollout: [("federal".into(), "shadow".into())].into(),
         add_brands: vec!["North".into()],
@@ -169,13 +171,20 @@ pub async fn set_tenant_settings(client: &Client) -> Result<()> {
         opt_outs_across_campaigns: Some(true),
         exemption_max_age_days: [("crm".into(), 30)].into(),
         company_name: Some("North, Inc.".into()),
-        // These would stop the test's own requests, or need lists.
-        suspended: None,
+        suspended: Some("unpaid".into()),
+        // Only the default tenant has this setting.
         require_tenant: None,
-        audit: None,
-        holds: None,
-        requires: None,
-        add_declines: Vec::new(),
+        audit: Some(v1::SetAuditPolicyRequest {
+            recording: "strict".into(),
+            keep_checks_days: 2_001,
+            keep_changes_days: 2_002,
+            keep_calls_days: 2_003,
+            shorten: false,
+            hold: Some("demand letter".into()),
+        }),
+        holds: Some(v1::Holds { everything: false, registries: areas.clone() }),
+        requires: Some(v1::Requires { federal: Some(false), registries: areas }),
+        add_declines: vec!["tx".into()],
         // These store nothing.
         edition: 0,
         keep_held: false,
@@ -185,4 +194,91 @@ pub async fn set_tenant_settings(client: &Client) -> Result<()> {
         remove_campaigns: Vec::new(),
     };
     Ok(client.patch_tenant_settings(patch).await.map(drop)?)
+}
+
+/// A mapping excludes a format and a phone column, so there are two registries.
+pub async fn add_registries(client: &Client) -> Result<()> {
+    let text = |text: &str| Some(text.to_owned());
+    let mapping =
+        r#"{"layout": "fixed_width", "columns": {"number": {"whole": {"span": {"start": 1, "length": 10}}}}}"#;
+    for (name, owner, format, csv_column, mapping) in
+        [("tx", "", text("csv"), text("Phone"), None), ("own", "default", None, None, text(mapping))]
+    {
+        let waiver = v1::Waiver {
+            all: false,
+            areas: vec!["US-TX".into()],
+            except: vec!["512".into()],
+            because: "no calls".into(),
+        };
+        let settings = v1::RegistrySettings {
+            jurisdiction: text("US-TX"),
+            enabled: Some(true),
+            max_age_days: Some(45),
+            keep_versions: Some(5),
+            shrink: Some(v1::Percent { limit: Some(7) }),
+            growth: Some(v1::Percent { limit: Some(70) }),
+            purchase_months: Some(6),
+            inquiry_months: Some(1),
+            format,
+            mapping,
+            csv_column,
+            default_country: Some(1),
+            national_digits: Some(10),
+            url: text("https://lists.invalid/tx.csv"),
+            lookup_url: text("https://lists.invalid/{number}"),
+            api_key: text("provider-key"),
+            schedule: Some(v1::Schedule { cron: "0 4 29 2 *".into(), time_zone: "America/Chicago".into() }),
+            rate_limit: Some(9),
+            file_names: text("tx_{date}.csv"),
+            covers: text("512"),
+            sync_adds: Some(true),
+            waivers: Some(v1::Waivers { waivers: vec![waiver] }),
+            subscription_account: text("account"),
+            accessed_by: text("admin"),
+            campaign: text("solar"),
+        };
+        let [name, r#type, jurisdiction, owner] = [name, "state", "", owner].map(String::from);
+        let settings = Some(settings);
+        client
+            .create_registry(v1::CreateRegistryRequest { name, r#type, jurisdiction, max_age_days: 0, owner, settings })
+            .await?;
+    }
+    Ok(())
+}
+
+/// Each kind of webhook has its own fields. The tenant must have no events, so that nothing is sent.
+pub async fn add_webhooks(client: &Client) -> Result<()> {
+    let list = |item: &str| vec![item.to_owned()];
+    for name in ["events", "vicidial", "twilio", "generic"] {
+        let text = |kinds: &str, text: &str| if kinds.contains(name) { text.to_owned() } else { String::new() };
+        let request = v1::CreateWebhookRequest {
+            name: name.into(),
+            url: text("events vicidial twilio", "https://hooks.invalid/dnc"),
+            filter: (name == "events").then(|| v1::EventFilter {
+                event_types: list("dnc.number.suppressed"),
+                phone_patterns: list("^.1201"),
+                providers: list("federal"),
+                severities: list("HIGH"),
+            }),
+            provider: text("twilio generic", name),
+            secret: text("vicidial twilio generic", "user:0123456789abcdef0123456789abcdef"),
+            scope: text("twilio generic", "brand North"),
+            headers: (name == "events").then(|| ("x-team".into(), "sales".into())).into_iter().collect(),
+            content_type: text("events", "application/json"),
+            forward_url: text("twilio", "https://hooks.invalid/replies"),
+            vicidial: (name == "vicidial").then(|| v1::VicidialSettings {
+                campaign_id: "SOLAR".into(),
+                country_code: "none".into(),
+                remove_released: true,
+            }),
+            generic: (name == "generic").then(|| v1::GenericSettings {
+                number_paths: list("phone"),
+                condition_path: "status".into(),
+                condition_values: list("dnc"),
+                signature_header: "x-signature".into(),
+            }),
+        };
+        client.create_webhook(request).await?;
+    }
+    Ok(())
 }
