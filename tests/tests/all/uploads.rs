@@ -213,6 +213,9 @@ async fn opt_in_removes_only_earlier_opt_outs_and_a_list_can_select_its_rows() -
     upload(&cli, REMOVE, "3126300101\n", 200).await?;
     cli.run("suppress add 3126300101 --reason again --added-by kim")?;
     upload(&cli, REMOVE, "3126300101\n", 207).await?;
+    // A sheet of opt-ins that grows.
+    upload(&cli, REMOVE, "3126300103\n3126300101\n3126300104\n", 207).await?;
+    cli.check("3126300101", "listed")?;
     cli.check("3126300101", "listed")?;
 
     cli.write("list", "Phone,Status\n3126400101,\"DNC, by letter\"\n3126400102,Clean\n")?;

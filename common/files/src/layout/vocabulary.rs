@@ -52,7 +52,7 @@ term_lists! { Names:
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
-    outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword
+    outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword complaint restriction contact disclosure
 }
 
 #[derive(Default, Deserialize)]
@@ -194,6 +194,13 @@ impl Phrase {
             || self.has(&values.objection)
             || self.words.first().is_some_and(|word| names.dnc.words.contains(word))
             || (self.has(&names.dnc) && !self.has(&names.negation))
+    }
+
+    /// Whether a note casts doubt on a consent, even if it does not clearly withdraw it.
+    pub fn doubts_consent(&self) -> bool {
+        let values = &VOCABULARY.values;
+        self.has(&values.complaint)
+            || (self.has(&values.restriction) && self.has(&values.contact) && !self.has(&values.disclosure))
     }
 
     /// Whether the name of a sheet or section suggests that its rows must not become callable.

@@ -30,6 +30,8 @@ pub(super) struct RowRules {
     messages: Vec<usize>,
     /// In an exemption file, the filtered columns that ask for consent.
     pub answers: Vec<usize>,
+    /// In a consent file, the columns with remarks about the person.
+    pub remarks: Vec<usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,6 +43,8 @@ pub(super) enum Selection {
     Callable,
     /// The row grants no exemption because of this column.
     Objected(usize),
+    /// The row grants no consent, because its note in this column may object.
+    Doubtful(usize),
     Inbound,
     Filtered,
 }
@@ -83,7 +87,13 @@ impl RowRules {
             };
             Vec::from_iter(layout.select(field).into_iter().filter(is_named))
         };
+        let mut remarks =
+            layout.select(|field| layout.kind == FileKind::Exemptions && is_new && is_consent && can_object(field));
+        remarks.retain(|&index| {
+            layout.columns[index].field == Notes || VOCABULARY.names.remark.matches(&layout.columns[index].name)
+        });
         Self {
+            remarks,
             messages: named(&can_object, &VOCABULARY.names.message),
             answers: layout.consent_answers(),
             names: layout.columns.iter().map(|column| plain_name(&column.name)).collect(),
@@ -256,6 +266,9 @@ impl RowRules {
                 Empty if !cells.cell(index).is_empty() => return Err(LineError::NoHeader),
                 _ => {}
             }
+        }
+        if let Some(&column) = self.remarks.iter().find(|&&index| cells.phrase(index).doubts_consent()) {
+            return Ok(Selection::Doubtful(column));
         }
         let mut objected = None;
         phones.retain_mut(|phone| {

@@ -45,6 +45,10 @@ pub(crate) struct Table {
     objections: BTreeMap<usize, u64>,
     filtered_objections: u64,
     unclear_answers: u64,
+    /// By column, the first line and the count of the rows whose note may object to their consent.
+    doubts: BTreeMap<usize, (u64, u64)>,
+    /// The count of rows that grant consent and have a note.
+    annotated_consents: u64,
     /// Whether the file may end just before the flag that would have made its last row count.
     may_lack_flag: bool,
     /// By column, the first line and the count of the opt-outs whose text there mentions another number.
@@ -106,6 +110,8 @@ impl Table {
             objections: BTreeMap::new(),
             filtered_objections: 0,
             unclear_answers: 0,
+            doubts: BTreeMap::new(),
+            annotated_consents: 0,
             may_lack_flag: false,
             refusal: None,
             mentions: BTreeMap::new(),
@@ -209,7 +215,12 @@ impl Table {
             && self.rows.splitter.fields().last().is_some_and(is_blank);
         match selection {
             Err(error) => return Ok(Some(error)),
-            Ok(Selection::Counts) => self.check_statuses(file)?,
+            Ok(Selection::Counts) => {
+                let has_note = self.rules.remarks.iter().any(|&index| !is_blank(self.rows.splitter.cell(index)));
+                self.annotated_consents += u64::from(has_note);
+                self.check_statuses(file)?
+            }
+            Ok(Selection::Doubtful(column)) => self.doubts.entry(column).or_insert((self.line, 0)).1 += 1,
             Ok(Selection::Overruled(column) | Selection::Objected(column)) => {
                 *self.objections.entry(column).or_default() += 1
             }
@@ -357,6 +368,17 @@ impl Table {
         if let count @ 1.. = self.unclear_answers {
             self.read_as.warnings.push(reason!("consent_answer_unclear", count).message(format!(
                 "skipped rows whose answer is neither yes nor no: {count}; they end no consent, so write No where they mean that"
+            )));
+        }
+        for (&index, &(line, count)) in &self.doubts {
+            let column = self.rules.layout.label(index);
+            self.read_as.warnings.push(reason!("consent_notes_doubtful", column, count, line).message(format!(
+                "rows that grant no consent, because their note in {column:?} may object: {count}, from line {line}; read them, then revoke their consent, or edit the note or ignore the column"
+            )));
+        }
+        if let count @ 1.. = self.annotated_consents {
+            self.read_as.warnings.push(reason!("consent_notes_unread", count).message(format!(
+                "rows that grant consent and have a note: {count}; only common wording of a refusal is recognized, so read the notes"
             )));
         }
         self.read_as.warnings.extend(self.may_lack_flag.then(|| {

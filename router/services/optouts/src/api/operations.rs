@@ -92,11 +92,13 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::RevokeExemptionRequest,
     ) -> Result<v1::RevokeExemptionResponse> {
+        let has_ids = !request.exemption_ids.is_empty();
         let revoked = self.exemptions.revoke(tenant, call.with_author(request)).await?;
         let mut notes = Vec::new();
+        let is_active = |exemption: &v1::Exemption| exemption.removal.is_none();
         if revoked.revoked == 0
-            && let Ok((_, all)) = self.exemptions.list(tenant, &revoked.number.to_string()).await
-            && all.iter().any(|exemption| exemption.removal.is_none())
+            && has_ids
+            && self.exemptions.list(tenant, &revoked.number.to_string()).await?.1.iter().any(is_active)
         {
             notes.push(reason!("exemption_still_active").message(
                 "nothing was revoked, and this number still has an active exemption; check the ID, or omit it to revoke all",

@@ -10,7 +10,7 @@ use dnc_core::command;
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::LEVEL_6;
+use dnc_core::release::{LEVEL_5, LEVEL_6};
 use dnc_diagnostic::{Diagnose, Diagnostic};
 use dnc_meta_client::CatalogSnapshot;
 use futures::StreamExt;
@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::batch::PendingEntry;
 use super::remove::{EntrySelector, RemovalReason};
+use super::reused_file::{date_old_rows, is_undated_file};
 use super::target::{RequestTarget, internal_registry, name_or_default, shard_for, writable_registry};
 use super::{Addition, Bulk, BulkItemOutcome, BulkRemoval, Error, ItemError, Suppressions, entry, ids, scopes};
 use crate::{history, telemetry};
@@ -138,7 +139,7 @@ impl Suppressions {
     /// Removes the entries of many numbers.
     pub async fn remove_bulk(&self, tenant: TenantId, request: BulkRemoval) -> Result<BulkWriteResult, Error> {
         let deadline = Instant::now() + self.timeout;
-        let numbers = parse_removals(&request)?;
+        let (mut numbers, is_undated) = (parse_removals(&request)?, is_undated_file(&request));
         let reason = RemovalReason::new(request.reason, request.removed_by)?;
         let request_id = entry::request_id_or_new(&request.request_id)?;
         let filter = self.removal_filter(tenant, &request.request_id, &request.scope)?;
@@ -148,6 +149,10 @@ impl Suppressions {
         let registry = internal_registry(&snapshot, tenant, name)?;
 
         check_items(&numbers, request.partial)?;
+        if is_undated && snapshot.catalog.level >= LEVEL_5 {
+            let histories = self.opt_out_histories((tenant, registry.id), &numbers, deadline).await?;
+            date_old_rows(&mut numbers, &histories);
+        }
         let removals = numbers.into_iter().enumerate().map(|(position, item)| {
             let selector = EntrySelector::Matching(filter.with_opt_in(item.as_ref().ok().and_then(|(_, ms)| *ms)));
             let target = item.map(|(number, _)| RequestTarget {
@@ -251,7 +256,7 @@ pub(super) fn parse_item(
 }
 
 /// A number, and the time of its opt-in in Unix milliseconds.
-type RemovalItem = Result<(PhoneNumber, Option<u64>), InvalidField>;
+pub(super) type RemovalItem = Result<(PhoneNumber, Option<u64>), InvalidField>;
 
 pub(super) fn parse_removals(request: &BulkRemoval) -> Result<Vec<RemovalItem>, InvalidField> {
     let BulkRemoval { phone_numbers, opted_in_at, .. } = request;

@@ -40,7 +40,7 @@ pub enum Error {
     )]
     SeveralScopes(Vec<String>),
     #[error(
-        "not removed: the opt-in, or the first use of this file, on {opted_in} is not later than the opt-out of {opted_out}"
+        "not removed: the opt-in or first removal on {opted_in} is not later than the opt-out of {opted_out}; for a new opt-in, remove this number separately"
     )]
     OptedOutSince { opted_out: String, opted_in: String },
     #[error(transparent)]

@@ -31,6 +31,7 @@ mod preview;
 mod records;
 mod remove;
 pub mod repeated;
+mod reused_file;
 mod scopes;
 mod search;
 mod target;

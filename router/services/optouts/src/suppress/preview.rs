@@ -1,19 +1,17 @@
 //! The effect that a bulk addition or removal of opt-outs would have.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_clock::now_ms;
 use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::ids::{ShardId, TenantId};
-use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::HistoryQuery;
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::ids::TenantId;
 use dnc_proto::v1::BulkEffect;
 use tokio::time::Instant;
 
 use super::bulk::{check_count, check_items, parse_item, parse_removals};
 use super::remove::RemovalReason;
-use super::target::{internal_registry, name_or_default, shard_for};
+use super::reused_file::{date_old_rows, is_undated_file};
+use super::target::{internal_registry, name_or_default};
 use super::{Bulk, BulkRemoval, Error, Suppressions, new_request_id};
 use crate::history::History;
 
@@ -40,7 +38,7 @@ impl Suppressions {
 
     /// Counts the opt-outs that a request would remove.
     pub async fn preview_removals(&self, tenant: TenantId, request: BulkRemoval) -> Result<BulkEffect, Error> {
-        let items = parse_removals(&request)?;
+        let (mut items, is_undated) = (parse_removals(&request)?, is_undated_file(&request));
         check_items(&items, request.partial)?;
         RemovalReason::new(request.reason, request.removed_by)?;
         self.history().require_ready().await?;
@@ -49,34 +47,21 @@ impl Suppressions {
         let registry = internal_registry(&snapshot, tenant, name)?.id;
         let filter = self.removal_filter(tenant, &request.request_id, &request.scope)?;
         let filter = filter.with_opt_in(self.history().first_removal_ms(tenant, &request.file_sha256).await?);
-        let (mut effect, mut by_shard) = (BulkEffect::default(), BTreeMap::<ShardId, BTreeMap<PhoneNumber, _>>::new());
-        for item in items {
-            match item {
-                Ok((number, opted_in_ms)) => {
-                    let latest = by_shard.entry(shard_for(&snapshot, number)).or_default().entry(number).or_default();
-                    *latest = opted_in_ms.max(*latest);
+        let histories = self.opt_out_histories((tenant, registry), &items, deadline).await?;
+        if is_undated {
+            date_old_rows(&mut items, &histories);
+        }
+        let rejected = items.iter().filter(|item| item.is_err()).count() as u64;
+        // A number's latest opt-in decides.
+        let opt_ins = BTreeMap::from_iter(BTreeSet::from_iter(items.into_iter().flatten()));
+        let mut effect = BulkEffect { rejected, ..BulkEffect::default() };
+        for (number, history) in histories {
+            match filter.with_opt_in(opt_ins[&number]).select(history.active) {
+                Ok((ids, _)) => {
+                    effect.applied += u64::from(!ids.is_empty());
+                    effect.opt_outs_removed += ids.len() as u64;
                 }
                 Err(_) => effect.rejected += 1,
-            }
-        }
-        for (shard, mut pending) in by_shard {
-            while !pending.is_empty() {
-                let query = HistoryQuery { tenant, numbers: pending.keys().copied().collect(), versions: Vec::new() };
-                let histories = match self.cluster.query(shard, &ShardQuery::NumberHistory(query), deadline).await? {
-                    QueryResponse::NumberHistory(page) if !page.numbers.is_empty() => page.numbers,
-                    _ => return Err(Error::Unexpected),
-                };
-                for history in histories {
-                    let filter = filter.with_opt_in(pending.pop_first().and_then(|(_, opted_in_ms)| opted_in_ms));
-                    let active = history.opt_outs.into_iter().filter(|(id, _, end)| *id == registry && end.is_none());
-                    match filter.select(active.map(|(_, opt_out, _)| opt_out).collect()) {
-                        Ok((ids, _)) => {
-                            effect.applied += u64::from(!ids.is_empty());
-                            effect.opt_outs_removed += ids.len() as u64;
-                        }
-                        Err(_) => effect.rejected += 1,
-                    }
-                }
             }
         }
         effect.unchanged = request.phone_numbers.len() as u64 - effect.applied - effect.rejected;

@@ -1,0 +1,71 @@
+//! Recognizes an undated removal file that repeats earlier removals, such as a growing sheet of opt-ins. Its old rows must
+//! not remove the opt-outs that people have requested since.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dnc_core::ids::{RegistryId, ShardId, TenantId};
+use dnc_core::number::PhoneNumber;
+use dnc_core::number_history::HistoryQuery;
+use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::suppression::Suppression;
+use tokio::time::Instant;
+
+use super::bulk::RemovalItem;
+use super::target::shard_for;
+use super::{BulkRemoval, Error, Suppressions};
+
+/// A number's opt-outs in one registry.
+#[derive(Default)]
+pub(super) struct OptOutHistory {
+    pub active: Vec<Suppression>,
+    /// The time of the first removal that a client requested.
+    first_removal_ms: Option<u64>,
+}
+
+pub(super) fn is_undated_file(request: &BulkRemoval) -> bool {
+    !request.file_sha256.is_empty() && request.opted_in_at.is_empty()
+}
+
+/// If an earlier removal already cleared one of the numbers, dates each opt-in at its number's first removal.
+pub(super) fn date_old_rows(items: &mut [RemovalItem], histories: &BTreeMap<PhoneNumber, OptOutHistory>) {
+    if histories.values().any(|history| history.active.is_empty() && history.first_removal_ms.is_some()) {
+        for (number, opted_in_ms) in items.iter_mut().flatten() {
+            *opted_in_ms = histories.get(number).and_then(|history| history.first_removal_ms);
+        }
+    }
+}
+
+impl Suppressions {
+    /// Needs feature level 5.
+    pub(super) async fn opt_out_histories(
+        &self,
+        (tenant, registry): (TenantId, RegistryId),
+        items: &[RemovalItem],
+        deadline: Instant,
+    ) -> Result<BTreeMap<PhoneNumber, OptOutHistory>, Error> {
+        let (snapshot, mut by_shard) = (self.cluster.snapshot(), BTreeMap::<ShardId, BTreeSet<_>>::new());
+        for &(number, _) in items.iter().flatten() {
+            by_shard.entry(shard_for(&snapshot, number)).or_default().insert(number);
+        }
+        let mut histories = BTreeMap::<_, OptOutHistory>::new();
+        for (shard, mut pending) in by_shard {
+            while !pending.is_empty() {
+                let query = HistoryQuery { tenant, numbers: pending.iter().copied().collect(), versions: Vec::new() };
+                let page = match self.cluster.query(shard, &ShardQuery::NumberHistory(query), deadline).await? {
+                    QueryResponse::NumberHistory(page) if !page.numbers.is_empty() => page.numbers,
+                    _ => return Err(Error::Unexpected),
+                };
+                for stored in page {
+                    let history = histories.entry(pending.pop_first().ok_or(Error::Unexpected)?).or_default();
+                    for (_, opt_out, removal) in stored.opt_outs.into_iter().filter(|(id, ..)| *id == registry) {
+                        history.active.extend(removal.is_none().then_some(opt_out));
+                        let requested = removal.filter(|removal| removal.request.is_some() && !removal.is_undone());
+                        let times = requested.map(|removal| removal.removed_ms).into_iter();
+                        history.first_removal_ms = times.chain(history.first_removal_ms).min();
+                    }
+                }
+            }
+        }
+        Ok(histories)
+    }
+}
