@@ -304,7 +304,7 @@ def body(path, fields):
     if path.endswith("/layouts/{name}"):
         # The fields that a layout needs depend on its kind.
         return {"layout": {"kind": "leads", "header_row": 1, "columns": [{"name": "Line", "field": "phone_number"}]}}
-    if path.endswith("/undo"):
+    if path.endswith(("/undo", "/dismiss")):
         # Only a dry run may omit the reason.
         return {**fields, "reason": "a mistake"}
     if path.endswith(("/suppression/bulk", "/preview/suppressions")):
@@ -313,7 +313,8 @@ def body(path, fields):
         return {**without(fields, "import_id"), "items": [exemption(fields) for fields in fields["items"]]}
     if fields.get("opted_in_at"):
         return entry({**fields, "opted_in_at": ["2020-03-04"] * len(fields["phone_numbers"])})
-    if path.endswith("/dnc/calls"):
+    if path.endswith(("/dnc/calls", "/dnc/calls/rows")):
+        fields = {"calls": [], **without(fields, "import_id", "unread_rows")}
         return {**fields, "calls": [{**with_real_address(call), "called_at": datetime.now(timezone.utc).isoformat()} for call in fields["calls"]]}
     if path.endswith(("/check", "/check/bulk")):
         return with_real_address(fields)

@@ -98,9 +98,15 @@ struct CheckDetails {
     open_contract: bool,
 }
 
+const SERVICE_WORDS: &str = "billing payment payments invoice invoices collections delivery shipping tracking order orders status \
+    support care service servicing account appointment appointments scheduling confirmation confirmations verification authentication \
+    fa mfa otp passcode login password survey surveys feedback fraud outage emergency prescription refill refills info information";
+const FILLER_WORDS: &str = "and or for about my only customer technical two factor code codes reset debt security update updates \
+    call calls text texts sms message messages questions related";
+
 /// Whether the free text of a consent's purpose names only other calls than marketing. Replicas store results that depend
 /// on this, so changing it needs a feature level.
-fn excludes_marketing(purpose: &str) -> bool {
+pub fn excludes_marketing(purpose: &str) -> bool {
     let purpose = purpose.to_ascii_lowercase();
     let words = Vec::from_iter(purpose.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty()));
     let has = |words: &[&str], list: &str| words.iter().any(|word| list.split(' ').any(|known| known == *word));
@@ -109,7 +115,13 @@ fn excludes_marketing(purpose: &str) -> bool {
         .position(|word| has(&[word], "marketing telemarketing promotional promotions sales offers advertising"))
     {
         Some(index) => has(&words[index.saturating_sub(2)..index], "no non not without except excluding"),
-        None => has(&words, "informational transactional nonmarketing reminder reminders alerts notifications notices"),
+        None => {
+            // These words can also name goods, as in "medical billing software".
+            let is_service = |word: &&str| has(&[word], SERVICE_WORDS);
+            has(&words, "informational transactional nonmarketing reminder reminders alerts notifications notices")
+                || (words.iter().any(is_service)
+                    && words.iter().all(|word| is_service(word) || has(&[word], FILLER_WORDS)))
+        }
     }
 }
 

@@ -100,12 +100,13 @@ impl Services {
             Arc::new(EventsApi {
                 events: events.clone(),
                 webhooks: webhooks.clone(),
-                reviews: Reviews::new(suppressions),
+                reviews: Reviews::new(suppressions.clone()),
             }),
             Arc::new(AuditApi { audit: audit.clone() }),
             Arc::new(ComplianceApi {
                 compliance: ComplianceService::new(cluster.clone(), audit.clone(), &options.spool_dir),
                 reports: reports.clone(),
+                suppressions: suppressions.clone(),
             }),
             Arc::new(ReportsApi { reports }),
             Arc::new(BackupApi { backups: backups.clone(), location: options.backup.place.clone() }),

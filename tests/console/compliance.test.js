@@ -255,6 +255,12 @@ test(
     await sees(tab.locator('.figures li', { hasText: 'Violations' }), /^2$/);
     await go(tab, 'Report');
     await rowOf(tab, 'Violations', '(201) 555-0161', 'Not scrubbed before the call').waitFor();
+    await rowOf(tab, 'Violations', '(201) 555-0160', 'Called after an opt-out').waitFor();
+    await press(rowOf(tab, 'Call logs', 'cdr.csv', '1 rejected row'), /^Dismiss/);
+    await tab.getByRole('dialog').getByLabel('Reason').fill('a test call');
+    await tab.getByRole('dialog').getByLabel('Your name').fill('Kim');
+    await press(tab.getByRole('dialog'), 'Dismiss');
+    await rowOf(tab, 'Call logs', '1 dismissed row', 'a test call').waitFor();
     assert.match(await downloaded(tab, 'Download the full report'), /^<!doctype html>/i);
     assert.match(await downloaded(tab, 'Export all violations'), /\+12015550161,unchecked/);
 

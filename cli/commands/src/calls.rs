@@ -5,15 +5,17 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use dnc_compliance::CallLog;
+use dnc_client::Client;
+use dnc_compliance::{CallDestination, CallLog};
 use dnc_files::FileKind;
-use dnc_proto::v1::{ExportViolationsRequest, ListViolationsRequest, Violation};
+use dnc_proto::v1::{self, ExportViolationsRequest, ListViolationsRequest, Violation};
+use futures::future::BoxFuture;
 
 use super::audit::omissions::OmissionWarnings;
 use super::encryption::EncryptionArgs;
 use super::report::PeriodArgs;
 use super::suppress::EXIT_PARTIAL;
-use super::upload::BATCH_RETRY_TIMEOUT;
+use super::upload::{BATCH_RETRY_TIMEOUT, or_default_if_unimplemented};
 use super::{connect, rejects, sanitize, user_error};
 use crate::args::{ClientArgs, OutputFormat};
 use crate::layout::LayoutFlags;
@@ -47,7 +49,12 @@ struct ImportArgs {
     /// A value for the rows that have none, such as telemarketer=Acme or prerecorded=no. Repeatable.
     #[arg(long, value_name = "FIELD=VALUE")]
     set: Vec<String>,
-
+    /// Withdraw this earlier import once the file is recorded. Needs dnc:write.
+    #[arg(long, value_name = "ID", requires = "reason")]
+    replace: Option<String>,
+    /// Why that import is replaced, for the report and the evidence.
+    #[arg(long, requires = "replace")]
+    reason: Option<String>,
     /// Write the invalid rows to this file, with the reason in the last column.
     #[arg(long, value_name = "FILE")]
     rejects: Option<PathBuf>,
@@ -77,7 +84,7 @@ struct ViolationsArgs {
     /// Continue from the cursor that the previous page printed.
     #[arg(long, value_name = "CURSOR", default_value = "", conflicts_with = "file")]
     cursor: String,
-    /// Fail if records have expired, were erased, fall into a gap or are not archived yet.
+    /// Fail if the audit log does not cover the period, records are missing, or a call log has rejected rows.
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
@@ -95,6 +102,51 @@ pub fn run(args: CallsArgs) -> crate::CommandFuture {
     })
 }
 
+struct RemoteDestination(Client);
+
+fn user_name() -> String {
+    std::env::var("USER").unwrap_or_default()
+}
+
+impl CallDestination for RemoteDestination {
+    type Error = anyhow::Error;
+
+    fn start(&self, request: v1::StartImportRecordRequest) -> BoxFuture<'_, Result<v1::StartImportRecordResponse>> {
+        let request = v1::StartImportRecordRequest { author: user_name(), ..request };
+        Box::pin(async { or_default_if_unimplemented(self.0.start_import_record(request).await).map_err(user_error) })
+    }
+
+    fn send(&self, request: v1::ReportCallLogRequest) -> BoxFuture<'_, Result<v1::ReportCallsResponse>> {
+        Box::pin(async {
+            // A router of an earlier release keeps no history, and accepts only the calls.
+            let calls = request.import_id.is_empty().then(|| request.calls.clone());
+            let sent = self.0.report_call_log(request).await;
+            let sent = match calls {
+                None => sent,
+                Some(calls) => match or_default_if_unimplemented(sent) {
+                    Ok(response) if response.recorded == 0 && !calls.is_empty() => {
+                        self.0.report_calls(v1::ReportCallsRequest { calls }).await
+                    }
+                    sent => sent,
+                },
+            };
+            sent.map_err(user_error)
+                .context("the import did not finish; run the same command again (no call counts twice)")
+        })
+    }
+
+    fn finish(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.0.finish_import_record(request).await.is_ok() })
+    }
+
+    fn undo(&self, request: v1::UndoImportRequest) -> BoxFuture<'_, Result<v1::UndoResult>> {
+        let request = v1::UndoImportRequest { undone_by: user_name(), ..request };
+        Box::pin(async {
+            self.0.undo_import(request).await.map_err(user_error).context("failed to withdraw the replaced import")
+        })
+    }
+}
+
 impl ImportArgs {
     async fn run(self) -> Result<ExitCode> {
         if let Some(path) = &self.rejects {
@@ -107,19 +159,10 @@ impl ImportArgs {
             defaults: self.set,
             dry_run: self.dry_run,
             max_reject_bytes: rejects::max_bytes(self.rejects.as_deref()),
+            replaces: self.replace.unwrap_or_default(),
+            reason: self.reason.unwrap_or_default(),
         };
-        let send = |calls| async {
-            let sent = client.report_calls(calls).await.map_err(user_error);
-            sent.context("the import did not finish; run the same command again (no call counts twice)")
-        };
-        let (mut result, job) = log.import(send).await?;
-        if let Some((mut start, finish)) = job {
-            start.author = std::env::var("USER").unwrap_or_default();
-            let record = super::upload::record(&client, (start, finish)).await;
-            result.import_id = record.import_id;
-            result.notes.extend(dnc_diagnostic::messages(&record.diagnostics));
-            result.diagnostics.extend(record.diagnostics);
-        }
+        let mut result = log.import(&RemoteDestination(client)).await?;
         let rows = std::mem::take(&mut result.rejects);
         if let Some(path) = self.rejects.filter(|_| !rows.is_empty()) {
             std::io::Write::write_all(&mut rejects::create(&path)?, rows.as_bytes())
@@ -137,6 +180,9 @@ impl ImportArgs {
             let error = item.diagnostic.as_ref().map_or(item.error.clone(), crate::advice::render);
             output::line(format_args!("line {}: {error}", item.line))?;
         }
+        if !result.import_id.is_empty() {
+            output::note(format_args!("import ID: {}", result.import_id));
+        }
         let (count, action) =
             if self.dry_run { (result.valid, "that would be recorded") } else { (result.applied, "recorded") };
         output::line(format_args!(
@@ -152,10 +198,17 @@ impl ViolationsArgs {
     async fn run(self) -> Result<()> {
         let ((start_date, end_date), undetermined, policy_warnings) =
             (self.period.dates()?, self.undetermined, self.policy_warnings);
+        let default_start = self.period.has_default_start();
         let (client, omissions) = (connect(&self.client_args)?, OmissionWarnings::default());
         if let Some(file) = self.file {
             let stream = client
-                .export_violations(ExportViolationsRequest { start_date, end_date, undetermined, policy_warnings })
+                .export_violations(ExportViolationsRequest {
+                    start_date,
+                    end_date,
+                    default_start,
+                    undetermined,
+                    policy_warnings,
+                })
                 .await;
             let stream = stream.map_err(user_error).context("failed to export the violations")?;
             return omissions
@@ -172,10 +225,11 @@ impl ViolationsArgs {
             end_date,
             undetermined,
             policy_warnings,
+            default_start,
             limit: self.limit,
             cursor: self.cursor,
         };
-        let mut violations = Vec::new();
+        let (mut violations, mut has_undetermined) = (Vec::new(), false);
         loop {
             let page = client
                 .list_violations(request.clone())
@@ -184,6 +238,7 @@ impl ViolationsArgs {
                 .context("failed to list the violations")?;
             page.omissions.into_iter().for_each(|omission| omissions.add(omission));
             (request.cursor, request.limit) = (page.cursor, request.limit.saturating_sub(page.violations.len() as u32));
+            has_undetermined |= page.undetermined > 0;
             violations.extend(page.violations);
             if request.cursor.is_empty() || request.limit == 0 {
                 break;
@@ -199,6 +254,9 @@ impl ViolationsArgs {
                 &violations,
             ),
         }?;
+        if has_undetermined && !undetermined {
+            output::note("some calls cannot be determined; list them with --undetermined");
+        }
         if let Some(cursor) = cursor.filter(|_| self.client_args.output != OutputFormat::Json) {
             output::note(format_args!(
                 "there may be more; continue with --cursor {cursor}, or name a file to export all"

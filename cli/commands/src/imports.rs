@@ -28,10 +28,12 @@ enum ImportsCommand {
     Show(ImportsShowArgs),
     /// Download the results of an uploaded scrub again, as a zip file.
     Download(ImportsDownloadArgs),
-    /// Undo an opt-out or exemption import, and restore the exemptions that it alone ended.
+    /// Undo an opt-out or exemption import, and restore the exemptions that it alone ended; or withdraw a call log.
     ///
     /// Other opt-outs and revocations stay. To resume an interrupted undo, run the command again.
     Undo(undo::UndoImportArgs),
+    /// Declare that the rejected and skipped rows of a call log were not outbound calls.
+    Dismiss(undo::DismissRowsArgs),
 }
 
 #[derive(clap::Args)]
@@ -75,6 +77,7 @@ pub fn run(args: ImportsArgs) -> crate::CommandFuture {
             ImportsCommand::List(args) => list(args).await.map(|()| ExitCode::SUCCESS),
             ImportsCommand::Show(args) => show(args).await.map(|()| ExitCode::SUCCESS),
             ImportsCommand::Download(args) => download(args).await.map(|()| ExitCode::SUCCESS),
+            ImportsCommand::Dismiss(args) => args.run().await,
             ImportsCommand::Undo(args) => args.run().await,
         }
     })

@@ -31,6 +31,10 @@ pub struct PeriodArgs {
 }
 
 impl PeriodArgs {
+    pub fn has_default_start(&self) -> bool {
+        self.start_date.is_none()
+    }
+
     /// Returns the first and last day as YYYY-MM-DD, with the defaults applied.
     pub fn dates(&self) -> Result<(String, String)> {
         let last = self.end_date.unwrap_or_else(|| Timestamp::now().to_zoned(TimeZone::UTC).date());
@@ -53,7 +57,7 @@ pub struct ReportArgs {
     /// Time limit for reading the audit log, in seconds.
     #[arg(long = "audit-timeout", visible_alias = "audit-time-s", value_name = "SECONDS", default_value_t = 3_600)]
     audit_time_s: u32,
-    /// Fail if records have expired, were erased, fall into a gap or are not archived yet, or if there is no audit log.
+    /// Fail if no audit log covers the period, records are missing, or a call log has rejected rows.
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
@@ -74,8 +78,13 @@ pub struct StatsArgs {
 pub fn report(args: ReportArgs) -> crate::CommandFuture {
     Box::pin(async move {
         let (start_date, end_date) = args.period.dates()?;
-        let request =
-            ComplianceRequest { start_date, end_date, all_tenants: args.all_tenants, audit_time_s: args.audit_time_s };
+        let request = ComplianceRequest {
+            start_date,
+            end_date,
+            default_start: args.period.has_default_start(),
+            all_tenants: args.all_tenants,
+            audit_time_s: args.audit_time_s,
+        };
         let report = super::connect(&args.client_args)?
             .compliance(request)
             .await

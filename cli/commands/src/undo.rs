@@ -1,10 +1,11 @@
-//! `dnc imports undo` and `dnc suppress undo`: take back an import or one opt-out.
+//! `dnc imports undo` and `dnc suppress undo`: take back an import or one opt-out. `dnc imports dismiss`: set aside a
+//! call log's unread rows.
 
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use dnc_core::digits::thousands;
-use dnc_proto::v1::{UndoImportRequest, UndoResult, UndoSuppressionRequest};
+use dnc_proto::v1::{DismissCallRowsRequest, UndoImportRequest, UndoResult, UndoSuppressionRequest};
 
 use crate::args::{ClientArgs, OutputFormat};
 use crate::{connect, output, user_error};
@@ -43,6 +44,34 @@ struct UndoFlags {
     client_args: ClientArgs,
 }
 
+#[derive(clap::Args)]
+pub struct DismissRowsArgs {
+    /// ID of the call log, from `dnc imports list` or the report.
+    id: String,
+    /// Why the rows were not outbound calls, for the report and the evidence.
+    #[arg(long)]
+    reason: String,
+    /// Person or system that dismisses the rows.
+    #[arg(long, value_name = "NAME", default_value = "")]
+    dismissed_by: String,
+    #[command(flatten)]
+    client_args: ClientArgs,
+}
+
+impl DismissRowsArgs {
+    pub async fn run(self) -> Result<ExitCode> {
+        let request =
+            DismissCallRowsRequest { import_id: self.id, reason: self.reason, dismissed_by: self.dismissed_by };
+        let result = connect(&self.client_args)?.dismiss_call_rows(request).await;
+        let result = result.map_err(user_error).context("failed to dismiss the rows")?;
+        match self.client_args.output {
+            OutputFormat::Text => output::line(format_args!("rows dismissed: {}", thousands(result.rows_dismissed)))?,
+            _ => output::json(&result)?,
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
 impl UndoImportArgs {
     pub async fn run(self) -> Result<ExitCode> {
         let UndoFlags { reason, undone_by, dry_run, client_args } = self.flags;
@@ -66,13 +95,16 @@ fn print(result: &UndoResult, format: OutputFormat) -> Result<ExitCode> {
     if !matches!(format, OutputFormat::Text) {
         return output::json(result).map(|()| ExitCode::SUCCESS);
     }
-    let is_empty = result.opt_outs_undone + result.exemptions_undone + result.exemptions_restored == 0;
+    let is_empty = result.opt_outs_undone + result.exemptions_undone + result.exemptions_restored == 0
+        && result.diagnostics.iter().all(|note| note.code != "call_log_withdrawn");
     output::line(match (is_empty, result.dry_run) {
         (true, _) => "there is nothing that can be undone",
         (false, true) => "dry run: nothing was changed. The undo would have this effect:",
         (false, false) => "undone:",
     })?;
     let counts = [
+        ("calls withdrawn", result.calls_withdrawn),
+        ("unread rows dismissed", result.rows_dismissed),
         ("opt-outs taken back", result.opt_outs_undone),
         ("numbers still opted out", result.still_opted_out),
         ("exemptions taken back", result.exemptions_undone),

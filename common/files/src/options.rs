@@ -50,6 +50,9 @@ pub struct Options {
     pub max_reject_bytes: usize,
     /// Accepts a file without numbers. It is a full list, unless `format` or `mapping` makes it a change list.
     pub allow_empty: bool,
+    /// Whether the inbound and filtered rows of a call log are returned too.
+    #[serde(skip)]
+    pub returns_skipped_calls: bool,
 }
 
 /// The use of a file. A wrong guess that only blocks a call in one kind can allow a call in another.
@@ -105,6 +108,7 @@ impl Default for Options {
             max_reported: 20,
             max_reject_bytes: 0,
             allow_empty: false,
+            returns_skipped_calls: false,
         }
     }
 }

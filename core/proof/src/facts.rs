@@ -33,7 +33,7 @@ pub struct RecordContext {
     /// The catalog revision that a check was evaluated at, or that a change produced.
     #[serde(skip_serializing_if = "is_default")]
     pub revision: u64,
-    /// The call details that a dialer reported, such as the duration, by name.
+    /// What the client stated about the call, such as its technology or duration, by name.
     #[serde(skip_serializing_if = "is_default")]
     pub call: BTreeMap<String, String>,
 }

@@ -159,6 +159,12 @@ impl HistoryStep {
 }
 
 impl Timeline {
+    /// The times of the changes after `at_ms`, oldest first.
+    pub fn changes_after(&self, at_ms: u64) -> impl Iterator<Item = u64> {
+        let steps = &self.steps[self.steps.partition_point(|(step_ms, _)| *step_ms <= at_ms)..];
+        self.since_ms.filter(|since| *since > at_ms).into_iter().chain(steps.iter().map(|(step_ms, _)| *step_ms))
+    }
+
     /// The epoch of a time, unless the history does not reach back that far.
     pub fn epoch(&self, at_ms: u64) -> Option<Epoch> {
         let later = self.steps.get(self.steps.partition_point(|(step_ms, _)| *step_ms <= at_ms));

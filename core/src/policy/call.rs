@@ -52,7 +52,7 @@ pub struct CallProfile {
 }
 
 /// A call's profile, and where the called party is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct CallOptions {
     /// The call's channel, purpose and technology.
     pub profile: CallProfile,

@@ -211,6 +211,11 @@ impl Address {
         self.zip.iter().flat_map(|zip| &zip.location().0).map(|(state, _)| *state).chain(self.state).collect()
     }
 
+    /// The stated time zone.
+    pub fn zone(&self) -> Option<Zone> {
+        self.zone
+    }
+
     /// Returns whether there is a state or ZIP code, which overrides the location derived from the number.
     fn has_state_or_zip(&self) -> bool {
         self.state.is_some() || self.zip.is_some()

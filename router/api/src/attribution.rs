@@ -48,6 +48,7 @@ attributed!(
     AddRuleRequest.author,
     StartImportRecordRequest.author,
     UndoImportRequest.undone_by,
+    DismissCallRowsRequest.dismissed_by,
     UndoSuppressionRequest.undone_by,
     ResolveReviewsRequest.reviewed_by,
 );

@@ -79,6 +79,31 @@ export const VIOLATIONS = {
   state_rules: 'Against a state rule',
 };
 
+/** Why a call is undetermined. @type {Record<string, string>} */
+export const UNDETERMINED = {
+  list_deleted: 'The list of that time was deleted',
+  before_history: 'The lists of that time are not on record',
+  unavailable: 'A server was unavailable: upload the call again',
+  not_recorded: 'Reported before verdicts were stored',
+  wrong_clock: 'The clock was wrong',
+  same_second: 'Its status changed in the same second',
+  same_minute: 'The time has no seconds',
+  request_time: 'Opted out that day, at an unknown time',
+  consent_withdrawn: 'Consent may have been withdrawn',
+  other_campaign: 'Opted out of another campaign',
+  brand: 'Brand missing or in conflict',
+  campaign: 'Campaign missing or in conflict',
+  technology: 'Dialing technology missing or in conflict',
+  purpose: 'Purpose missing or in conflict',
+  channel: 'Not known whether it was a call or a text',
+  address: 'State or time zone missing or in conflict',
+  line_type: 'Not known whether it is a cell phone',
+  state_list: 'A state’s list or rule was not checked',
+  call_id: 'Call ID missing',
+  checks_expired: 'The scrubs of that time were deleted',
+  check_not_logged: 'The audit log lacks scrubs of that time',
+};
+
 /** @type {Record<string, string>} */
 export const LIST_TYPES = {
   federal: 'National list',

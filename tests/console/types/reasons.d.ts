@@ -77,6 +77,8 @@ type Reason =
   | 'replacement_suspicious'
   | 'restore_unconfirmed'
   | 'results_not_kept'
+  | 'call_log_times_differ'
+  | 'calls_changed'
   | 'rows_marked_do_not_call'
   | 'second_header'
   | 'several_brand_columns'

@@ -10,6 +10,7 @@ mod backup;
 mod backup_damage;
 mod bad_input;
 mod bulk_writes;
+mod call_facts;
 mod calls;
 mod cli_mistakes;
 mod cli_usability;

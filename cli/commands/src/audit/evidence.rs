@@ -29,7 +29,7 @@ pub struct EvidenceArgs {
     /// Directory for the two files: evidence-NUMBER.html and evidence-NUMBER.proof.json. They replace earlier ones.
     #[arg(long, value_name = "DIR", default_value = ".")]
     out: PathBuf,
-    /// Fail if records of the range have expired, were erased, fall into a gap or are not archived yet.
+    /// Fail if the audit log does not cover the range, records are missing, or a rejected row may be a call to the number.
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
@@ -71,13 +71,14 @@ impl EvidenceArgs {
             return output::json(&json!({
                 "html": html.display().to_string(), "proof": proof.display().to_string(), "calls": calls,
                 "violations": violations, "undetermined": undetermined, "omissions": evidence.omissions,
-                "proof_has_other_numbers": evidence.proof_has_other_numbers,
+                "proof_has_other_numbers": evidence.proof_has_other_numbers, "log_started_at": evidence.log_started_at,
             }));
         }
         output::fields([
             ("calls", calls.to_string()),
             ("violations", violations.to_string()),
             ("cannot be determined", undetermined.to_string()),
+            ("audit log starts", evidence.log_started_at),
             ("page", html.display().to_string()),
             ("proof", proof.display().to_string()),
         ])

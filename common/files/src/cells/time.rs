@@ -142,6 +142,14 @@ impl TimeParser {
         }
     }
 
+    /// Whether the text of a time of day has seconds. Unix time does.
+    pub fn has_seconds(&self, text: &str) -> bool {
+        match &self.pattern {
+            Some(pattern) if pattern.read(text.as_bytes()).is_some() => pattern.has_seconds(),
+            _ => text.find(':').is_none_or(|colon| text.as_bytes().get(colon + 3) == Some(&b':')),
+        }
+    }
+
     /// Parses a time of a change list, in UTC if it has a zone. Here, `20260829` is a date.
     pub(crate) fn list_time(&self, text: &[u8]) -> Result<(DateTime, Precision), LineError> {
         let mut text = text_of(text);

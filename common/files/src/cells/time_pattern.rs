@@ -48,6 +48,10 @@ impl Pattern {
         Ok(Self { items })
     }
 
+    pub fn has_seconds(&self) -> bool {
+        self.items.contains(&Item::Directive(b'S'))
+    }
+
     /// Parses a text that matches the whole format.
     pub fn read(&self, text: &[u8]) -> Option<(DateTime, Precision)> {
         let (mut scan, mut parts) = (Scanner { rest: text }, TimeParts::default());

@@ -46,6 +46,7 @@ pub enum Field {
     // Calls.
     CalledAt, Date, CallId, Direction, Context, Campaign, CallingNumber, DurationS, Disposition, Subject, Script,
     Prerecorded, CalledParty, CallerIdName, CallerIdProof, TransferredTo, Channel, Purpose, Technology, State, Zip, TimeZone,
+    Agent,
 }
 
 impl Field {

@@ -53,6 +53,7 @@ term_lists! { Names:
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
     outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword complaint restriction contact disclosure
+    unwilling calling removal_reason renewed_objection
 }
 
 #[derive(Default, Deserialize)]
@@ -192,6 +193,7 @@ impl Phrase {
         let Vocabulary { names, values, .. } = &*VOCABULARY;
         self.has(&values.blocks)
             || self.has(&values.objection)
+            || (self.has(&values.unwilling) && self.has(&values.calling))
             || self.words.first().is_some_and(|word| names.dnc.words.contains(word))
             || (self.has(&names.dnc) && !self.has(&names.negation))
     }

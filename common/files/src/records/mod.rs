@@ -26,7 +26,15 @@ use crate::name::{printable_name, some_of};
 use crate::spreadsheet::original;
 use crate::{Column, Field, FileKind, Format, Layout, LineError, ListFileError, Options, SinkError, format};
 
-/// A row that counts, is invalid, or refuses consent.
+/// Why a row of a call log is not read as a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SkipReason {
+    /// An inbound or internal call.
+    Inbound,
+    Filtered,
+}
+
+/// A row that counts, is invalid, refuses consent, or is a skipped call.
 pub struct Record {
     /// The row's first line, counted from 1.
     pub line: u64,
@@ -34,6 +42,8 @@ pub struct Record {
     /// A row with an error can still have valid numbers in other cells.
     pub error: Option<LineError>,
     pub refusal: Option<RowRefusal>,
+    /// Set only with [`Options::returns_skipped_calls`].
+    pub skipped: Option<SkipReason>,
     pub layout: Arc<Layout>,
     /// One cell for each column. A row that does not fit them is whole in its first phone column.
     pub cells: Vec<String>,
@@ -63,13 +73,14 @@ pub fn records(
         }
         let mut table = Table::open(format, proposal, part, input, options)?;
         while let Some(row) = table.next(input)? {
-            let refusal = table.refusal.take();
-            if row.error.is_some() || refusal.is_some() || !table.numbers().is_empty() {
+            let (refusal, skipped) =
+                (table.refusal.take(), table.skipped.take().filter(|_| options.returns_skipped_calls));
+            if row.error.is_some() || refusal.is_some() || skipped.is_some() || !table.numbers().is_empty() {
                 let (mut numbers, layout) = (table.numbers().to_vec(), Arc::clone(table.layout()));
                 numbers.retain(|number| !objected.contains(number));
                 let error = row.error.or((numbers.len() < table.numbers().len()).then_some(LineError::Contradicted));
                 let error = error.or(refusal.as_ref().and_then(|refusal| refusal.error));
-                on_record(Record { line: row.line, numbers, error, refusal, layout, cells: table.cells() })
+                on_record(Record { line: row.line, numbers, error, refusal, skipped, layout, cells: table.cells() })
                     .map_err(ListFileError::Sink)?;
             }
         }
@@ -155,6 +166,20 @@ impl Record {
             Some(..=2) => format!("{date} {time}"),
             _ => time.into(),
         }
+    }
+
+    /// The number that an invalid or skipped row seems to have, even behind a dial prefix.
+    pub fn likely_number(&self) -> Option<PhoneNumber> {
+        let (cell, parser) = (
+            &self.cells[self.layout.position(Field::PhoneNumber)?],
+            self.layout.phone_parser(&Options::default()).ok()?,
+        );
+        let digits = String::from_iter(cell.chars().filter(char::is_ascii_digit));
+        let without_prefix = || {
+            parser.parse_one(&digits.as_bytes()[(11..=14).contains(&digits.len()).then(|| digits.len() - 10)?..]).ok()
+        };
+        let parsed = self.numbers.first().copied().or_else(|| parser.parse_one(cell.as_bytes()).ok());
+        parsed.or_else(|| parser.mentioned(cell).last().copied()).or_else(without_prefix)
     }
 
     /// Each column's name with its cell.

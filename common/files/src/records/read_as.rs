@@ -11,6 +11,8 @@ use crate::{Encoding, Layout};
 pub struct ReadAs {
     pub layout: Arc<Layout>,
     pub encoding: Encoding,
+    /// Whether the table is in a workbook.
+    pub is_sheet: bool,
     pub delimiter: Option<char>,
     /// Counted from 1; 0 if there is no header.
     pub header_line: u64,

@@ -30,7 +30,7 @@ pub(super) struct RowRules {
     messages: Vec<usize>,
     /// In an exemption file, the filtered columns that ask for consent.
     pub answers: Vec<usize>,
-    /// In a consent file, the columns with remarks about the person.
+    /// The columns with remarks about the person.
     pub remarks: Vec<usize>,
 }
 
@@ -88,7 +88,7 @@ impl RowRules {
             Vec::from_iter(layout.select(field).into_iter().filter(is_named))
         };
         let mut remarks =
-            layout.select(|field| layout.kind == FileKind::Exemptions && is_new && is_consent && can_object(field));
+            layout.select(|field| is_new && layout.kind != FileKind::Calls && (is_text(field) || is_note(field)));
         remarks.retain(|&index| {
             layout.columns[index].field == Notes || VOCABULARY.names.remark.matches(&layout.columns[index].name)
         });
@@ -267,7 +267,9 @@ impl RowRules {
                 _ => {}
             }
         }
-        if let Some(&column) = self.remarks.iter().find(|&&index| cells.phrase(index).doubts_consent()) {
+        if let Some(&column) =
+            self.remarks.iter().find(|&&index| self.layout.may_grant_consent() && cells.phrase(index).doubts_consent())
+        {
             return Ok(Selection::Doubtful(column));
         }
         let mut objected = None;
@@ -364,8 +366,9 @@ impl RowRules {
                     phrase.objects() || phrase.words.iter().any(|word| word == "stop")
                 }
                 _ if self.answers.contains(&index) && phrase.declines() && !self.is_chosen_value(index, cells) => true,
-                // The explanation of a removal usually mentions the opt-out.
-                _ if self.layout.kind == FileKind::Removals => phrase.has(&values.blocks),
+                _ if self.layout.kind == FileKind::Removals => {
+                    phrase.objects() && (!phrase.has(&values.removal_reason) || phrase.has(&values.renewed_objection))
+                }
                 // In the notes of a purchase, `declined` is more likely about an offer.
                 Notes if !self.layout.may_grant_consent() => phrase.objects(),
                 _ => phrase.objects() || (self.layout.kind == FileKind::Exemptions && phrase.has(&values.no_consent)),
@@ -395,6 +398,18 @@ impl RowRules {
             |index: &usize| *index > last || (*index == last && text.is_empty() && self.layout.kind == FileKind::Leads);
         self.flags.iter().chain(&self.filtered).any(is_missing)
             || self.layout.filters.iter().zip(&self.filtered).any(is_cut_value)
+    }
+
+    pub fn skip_reason(&self, cells: &Splitter) -> super::SkipReason {
+        let says_inbound = |&index: &usize| {
+            ["in", "inbound", "incoming", "internal"].contains(&&*cells.phrase(index).key)
+                && self.layout.columns[index].field.is_unused()
+        };
+        if self.is_inbound(cells) || self.filtered.iter().any(says_inbound) {
+            super::SkipReason::Inbound
+        } else {
+            super::SkipReason::Filtered
+        }
     }
 
     /// Whether a call is inbound or internal. An unknown direction counts as outbound.

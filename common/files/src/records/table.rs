@@ -25,7 +25,6 @@ pub(crate) struct Table {
     /// The next line, counted from 1.
     pub line: u64,
     is_vcard: bool,
-    is_sheet: bool,
     rules: RowRules,
     rows: RowReader,
     /// Splits lines that are read ahead.
@@ -47,14 +46,15 @@ pub(crate) struct Table {
     unclear_answers: u64,
     /// By column, the first line and the count of the rows whose note may object to their consent.
     doubts: BTreeMap<usize, (u64, u64)>,
-    /// The count of rows that grant consent and have a note.
-    annotated_consents: u64,
+    /// The count of rows that allow calls and have a note.
+    unread_notes: u64,
     /// Whether the file may end just before the flag that would have made its last row count.
     may_lack_flag: bool,
     /// By column, the first line and the count of the opt-outs whose text there mentions another number.
     mentions: BTreeMap<usize, (u64, u64)>,
     /// In an exemption file, what the current row refuses.
     pub refusal: Option<super::RowRefusal>,
+    pub skipped: Option<super::SkipReason>,
     pub read_as: ReadAs,
 }
 
@@ -73,7 +73,8 @@ impl Table {
         input: &mut Input<'_, '_>,
         options: &Options,
     ) -> Result<Self, ListFileError> {
-        let (mut read_as, mut line) = (ReadAs { encoding: part.encoding, ..ReadAs::default() }, 1);
+        let (mut read_as, mut line) =
+            (ReadAs { encoding: part.encoding, is_sheet: part.sheet.is_some(), ..ReadAs::default() }, 1);
         let (header, layout) = match proposal {
             Some(Proposal { header, layout, notes, warnings, .. }) => {
                 input.add_columns(header.names.len())?;
@@ -97,7 +98,6 @@ impl Table {
             header,
             line,
             is_vcard: format == Format::Vcard,
-            is_sheet: part.sheet.is_some(),
             rows: RowReader::new(delimiter),
             lookahead: Splitter::new(delimiter, true),
             phones: Vec::new(),
@@ -111,9 +111,10 @@ impl Table {
             filtered_objections: 0,
             unclear_answers: 0,
             doubts: BTreeMap::new(),
-            annotated_consents: 0,
+            unread_notes: 0,
             may_lack_flag: false,
             refusal: None,
+            skipped: None,
             mentions: BTreeMap::new(),
             read_as: ReadAs { layout: Arc::clone(&rules.layout), ..read_as },
             rules,
@@ -169,7 +170,7 @@ impl Table {
         let has_number = self.phones.iter().any(|phone| phone.number.is_ok());
         let filler = if has_number { None } else { self.rules.filler(cells, self.follows_filler) };
         let followed_filler = std::mem::replace(&mut self.follows_filler, filler.is_some());
-        let is_in_header = self.is_sheet && self.first_width.is_none();
+        let is_in_header = self.read_as.is_sheet && self.first_width.is_none();
         let mut filled = cells.fields().filter(|cell| !is_blank(cell));
         if !has_number
             && kind.allows_calls()
@@ -210,16 +211,19 @@ impl Table {
         {
             self.mentions.entry(column).or_insert((self.line, 0)).1 += 1;
         }
+        if kind == FileKind::Calls && matches!(selection, Ok(Selection::Inbound | Selection::Filtered)) {
+            self.skipped = Some(self.rules.skip_reason(&self.rows.splitter));
+        }
+        let allows_calls = selection == Ok(if kind.allows_calls() { Selection::Counts } else { Selection::Callable });
+        self.unread_notes += u64::from(
+            allows_calls && self.rules.remarks.iter().any(|&index| !is_blank(self.rows.splitter.cell(index))),
+        );
         self.may_lack_flag = !row.ended
             && matches!(selection, Ok(Selection::Callable | Selection::Filtered))
             && self.rows.splitter.fields().last().is_some_and(is_blank);
         match selection {
             Err(error) => return Ok(Some(error)),
-            Ok(Selection::Counts) => {
-                let has_note = self.rules.remarks.iter().any(|&index| !is_blank(self.rows.splitter.cell(index)));
-                self.annotated_consents += u64::from(has_note);
-                self.check_statuses(file)?
-            }
+            Ok(Selection::Counts) => self.check_statuses(file)?,
             Ok(Selection::Doubtful(column)) => self.doubts.entry(column).or_insert((self.line, 0)).1 += 1,
             Ok(Selection::Overruled(column) | Selection::Objected(column)) => {
                 *self.objections.entry(column).or_default() += 1
@@ -376,9 +380,9 @@ impl Table {
                 "rows that grant no consent, because their note in {column:?} may object: {count}, from line {line}; read them, then revoke their consent, or edit the note or ignore the column"
             )));
         }
-        if let count @ 1.. = self.annotated_consents {
-            self.read_as.warnings.push(reason!("consent_notes_unread", count).message(format!(
-                "rows that grant consent and have a note: {count}; only common wording of a refusal is recognized, so read the notes"
+        if let count @ 1.. = self.unread_notes {
+            self.read_as.warnings.push(reason!("notes_unread", count).message(format!(
+                "rows that allow calls and have a note: {count}; only common wording of an objection is recognized, so read the notes"
             )));
         }
         self.read_as.warnings.extend(self.may_lack_flag.then(|| {
@@ -390,7 +394,7 @@ impl Table {
             && self.read_as.warnings.iter().all(|warning| warning.code != "opt_in_date_unused")
         {
             self.read_as.warnings.push(reason!("opt_in_date_missing").message(
-                "this file has no opt-in date, so it also removes the opt-outs of people who have opted out again",
+                "this file has no opt-in date, so it can also remove the opt-outs of people who have opted out again",
             ));
         }
         if self.read_as.filtered == 0 && self.layout().filters.iter().any(|filter| filter.is_negated) {

@@ -159,6 +159,7 @@ fn a_row_is_callable_only_if_nothing_in_it_objects() {
             ("Phone,Federal DNC/~1,Y/~2,N", "column do_not_call=Federal DNC", "0101"),
             ("Phone,Internal DNC,Federal DNC/~1,Y,N/~2,N,N", "", "0101"),
             ("Phone,DNC,Notes/~1,N,replied STOP/~2,N,vip;dnc/~3,N,not on DNC", "", "0101 0102"),
+            ("Phone,DNC,Notes/~1,N,does not want calls/~2,N,does not want a warranty", "", "0101"),
             ("Phone,DNC,Notes/~1,N,take off list", "", "0101"),
             ("phone,dnc,Litigator/~1,no,yes", "", "0101"),
             ("phone,opt_in,Last Reply/~1,yes,STOP", "", "0101"),
@@ -179,6 +180,7 @@ fn unknown_yes_or_no_needs_a_decision_in_a_file_that_allows_calls() {
         &[
             ("Phone,Status/~1,Removed/~2,Active", "", "0101 removal_not_approved"),
             ("Phone,Notes/~1,opted out by mistake/~2,do not remove", "", "0101 removal_not_approved"),
+            ("Phone,Notes/~1,wants calls again/~2,asked us to stop calling", "", "0101 removal_not_approved"),
             ("Phone,Notes/~1,letter/~2,STOP", "", "0101 removal_not_approved"),
             ("Phone,Body/~1,START/~2,HELP", "", "0101 removal_not_approved"),
             ("Phone,Body/~1,call me/~2,Please stop texting me", "", "0101 removal_not_approved"),

@@ -10,6 +10,8 @@ use crate::release::LEVEL_6;
 
 /// The maximum number of unsealed versions per registry.
 const MAX_STAGING_VERSIONS: usize = 8;
+/// The most versions of a registry that legal holds keep beyond its retention.
+const MAX_HELD_VERSIONS: usize = 31;
 
 impl Catalog {
     pub(super) fn begin_version(
@@ -46,10 +48,11 @@ impl Catalog {
             started_ms: now_ms,
             activated_ms: 0,
         };
+        let is_held = self.is_under_legal_hold(id);
         let registry = self.versioned_registry(id)?;
         registry.versions.insert(version, new_version);
         // Keep imports that were held for review and never activated from accumulating.
-        discard_old(registry);
+        discard_old(registry, is_held);
         let revision = self.bump_revision();
         Ok(Decision::Version { id: version, parent, revision })
     }
@@ -82,6 +85,7 @@ impl Catalog {
         expected_active: Option<VersionId>,
         now_ms: u64,
     ) -> Result<Decision, CatalogRejection> {
+        let is_held = self.is_under_legal_hold(registry);
         let registry = self.versioned_registry(registry)?;
         if registry.active == Some(version) {
             return self.success();
@@ -99,7 +103,7 @@ impl Catalog {
         registry.previous = registry.active;
         registry.active = Some(version);
         registry.preloading = None;
-        discard_old(registry);
+        discard_old(registry, is_held);
         self.bump_view_revision();
         self.success()
     }
@@ -173,6 +177,16 @@ impl Catalog {
         self.success()
     }
 
+    /// Whether a tenant that can use a registry has a legal hold. That keeps list versions from feature level 6.
+    pub fn is_under_legal_hold(&self, registry: RegistryId) -> bool {
+        let owner = self.registries.get(&registry).and_then(|registry| registry.owner);
+        self.level >= crate::release::LEVEL_6
+            && self
+                .tenants
+                .values()
+                .any(|tenant| tenant.audit.hold.is_some() && owner.is_none_or(|owner| owner == tenant.id))
+    }
+
     fn versioned_registry(&mut self, registry: RegistryId) -> Result<&mut Registry, CatalogRejection> {
         let registry = self.registries.get_mut(&registry).ok_or(CatalogRejection::UnknownRegistry)?;
         if registry.kind.is_internal() {
@@ -183,9 +197,12 @@ impl Catalog {
     }
 }
 
-/// Discards the sealed versions that exceed the registry's retention.
-fn discard_old(registry: &mut Registry) {
-    for id in registry.obsolete_versions() {
+/// Discards the sealed versions that exceed the registry's retention. A legal hold keeps the oldest that were active,
+/// because a claim is about calls from before the hold.
+fn discard_old(registry: &mut Registry, is_held: bool) {
+    let (held, others): (Vec<_>, Vec<_>) =
+        registry.obsolete_versions().into_iter().partition(|id| is_held && registry.versions[id].activated_ms > 0);
+    for id in held.into_iter().skip(MAX_HELD_VERSIONS).chain(others) {
         registry.discard_version(id);
     }
 }

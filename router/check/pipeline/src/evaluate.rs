@@ -144,6 +144,8 @@ async fn write_audit_record(
         let record = crate::CheckRecord {
             scope: &context.scope,
             ids: if lookup.ids.is_empty() { &context_ids } else { lookup.ids },
+            options: context.options,
+            addresses: lookup.addresses,
             api: context.ticket.0.api.as_str(),
             numbers: lookup.numbers,
             evaluations: &evaluations,

@@ -8,6 +8,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::feed::Violation;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::policy::{Address, CallOptions};
 use dnc_core::verdict::{CallScope, Evaluation};
 use dnc_proof::facts::RecordOutcome;
 use dnc_read::route::Evaluations;
@@ -87,6 +88,10 @@ pub struct CheckRecord<'a> {
     pub scope: &'a CallScope,
     /// One entry for all numbers, or one for each.
     pub ids: &'a [AuditIds<'a>],
+    /// What the client stated about the calls, without defaults.
+    pub options: CallOptions,
+    /// Each number's own address, or none.
+    pub addresses: &'a [Address],
     /// The API that was called.
     pub api: &'static str,
     pub numbers: &'a [PhoneNumber],

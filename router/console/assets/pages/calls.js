@@ -19,7 +19,7 @@ export default function calls(page) {
     card(
       'Upload a call log',
       hint(
-        'The file needs the number and the time of each call. Uploading it again with the same time zone counts no call twice.',
+        'The file needs the number and the time of each call. Uploading it again counts no call twice. To correct a log, undo it in History and upload it again.',
       ),
       view(),
     ),

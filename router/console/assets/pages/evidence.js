@@ -103,8 +103,9 @@ export default function evidence(page) {
         it.violations || it.undetermined || it.omissions.length ? 'warn' : 'info',
         it.calls
           ? html`<b>${some(it.calls, 'call')}, ${some(it.violations, 'violation')}${it.undetermined ? `, ${it.undetermined} undetermined` : ''}.</b> `
-          : html`<b>No calls to this number were reported in this period.</b> Violations can be found only in
+          : html`<b>No calls to this number ${it.omissions.length ? 'are on record' : 'were reported'} in this period.</b> Violations can be found only in
           reported calls. ${link('Upload a call log', '#/calls')} `,
+        it.log_started_at ? `The audit log starts on ${time(it.log_started_at)}, and cannot show earlier calls. ` : '',
         it.omissions.map(sentence).join(' '),
       ),
       it.proof_has_other_numbers

@@ -3,7 +3,7 @@
 import { call } from '../api.js';
 import { changes } from '../changes.js';
 import { download } from '../files.js';
-import { count, date, day, phone, time } from '../format.js';
+import { count, date, day, time } from '../format.js';
 import { may } from '../session.js';
 import {
   badge,
@@ -22,13 +22,14 @@ import {
   table,
   tiles,
 } from '../ui.js';
-import { sentence, VIOLATIONS } from '../words.js';
+import { sentence } from '../words.js';
 import { auditStatus, auditWarnings } from './audit.js';
+import { callLogs, callTable, otherCalls } from './report-calls.js';
 
 const ROUTE = 'GET /api/v1/dnc/reports/compliance';
 
 /** @type {Record<string, [Tone, string]>} */
-const STATES = { met: ['good', 'Met'], not_met: ['bad', 'Not met'], no_evidence: ['', 'No evidence'] };
+const STATES = { met: ['good', 'Met'], not_met: ['bad', 'Not met'], no_evidence: ['warn', 'Cannot be determined'] };
 
 const asking = (/** @type {Query} */ query) => ({ query: { ...query, audit_time_s: 600 }, seconds: 630 });
 
@@ -42,28 +43,23 @@ const safeHarbor = (audit) =>
       Status: (it) => badge(...STATES[it.state]),
       Evidence: (it) => sentence(it.evidence),
     }),
-    audit.omissions.map((it) => note('warn', `This report may be incomplete: ${it}.`)),
     audit.gaps.slice(0, 20).map((gap) => hint(sentence(gap.message))),
   );
 
 /** @param {Api.AuditReport} audit */
 const violations = (audit) =>
-  table(
+  callTable(
     'Violations',
     audit.first_violations,
-    {
-      Number: (it) => link(phone(it.phone_number), '#/evidence', { handover: it.phone_number }),
-      Called: (it) => time(it.called_at),
-      Problem: (it) => VIOLATIONS[it.kind] ?? it.kind,
-      'Call ID': (it) => it.call_id,
-    },
     audit.calls
       ? empty(
           'No violations found',
-          audit.undetermined ? 'Some calls could not be determined.' : 'Every reported call was scrubbed first.',
+          audit.undetermined || audit.omissions.length
+            ? 'Some calls could not be determined, or may be missing.'
+            : 'Every reported call was scrubbed first.',
         )
       : empty(
-          'No calls were reported',
+          audit.omissions.length ? 'No calls are on record' : 'No calls were reported',
           'Without a call log, violations cannot be found.',
           link('Upload a call log', '#/calls', { style: 'button' }),
         ),
@@ -73,7 +69,7 @@ const violations = (audit) =>
 export default function report(page) {
   const log = auditStatus(page);
   /** @type {Query} */
-  let period = { start_date: day(30), end_date: day() };
+  let period = { start_date: day(30), end_date: day(), default_start: true };
   const made = page.load((signal) => call(ROUTE, { ...asking(period), signal }));
   const change = changes(page, () => {});
   const span = () => `${period.start_date}-${period.end_date}`;
@@ -108,15 +104,23 @@ export default function report(page) {
         'Not verified': count(it.unknown),
         'Calls reported': count(audit?.calls),
         Violations: count(audit?.violations),
+        'Broke a policy that warns': count(audit && (audit.policy_breaches ?? 0)),
         Undetermined: count(audit?.undetermined),
       }),
       audit
         ? [
+            audit.omissions.map((it) => note('warn', `This report may be incomplete: ${it}.`)),
+            hint(
+              audit.log_started_at &&
+                `The audit log covers ${time(audit.log_started_at)} until now, and cannot show earlier calls or scrubs.`,
+            ),
             cardWith(
               'Violations',
               audit.violations ? button('Export all violations', exportAll) : '',
               violations(audit),
             ),
+            otherCalls(audit),
+            callLogs(audit.call_logs ?? [], change, () => made.refresh()),
             safeHarbor(audit),
           ]
         : note('warn', `Violations could not be determined: ${it.audit?.note || 'there is no audit log'}.`),

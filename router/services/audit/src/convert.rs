@@ -47,6 +47,8 @@ pub const ROUTER_RESUMED: &str = "router_resumed";
 pub const VALID_UNTIL: &str = "valid_until";
 /// The detail that lists the fields of 16 CFR 310.5 that a record lacks, or says `none`. Release 0.2 did not record it.
 pub const MISSING_FIELDS: &str = "missing_fields";
+/// Set if an opt-out names a brand or campaign that its tenant had not declared, and so applied to all calls.
+pub const UNDECLARED_SCOPE: &str = "scope_undeclared";
 
 /// Formats the value of [`MISSING_FIELDS`].
 pub fn missing_fields(names: impl IntoIterator<Item = impl ToString>) -> String {
@@ -126,12 +128,13 @@ pub fn check_outcome(shared: &SharedEvaluation) -> RecordOutcome {
 }
 
 /// Describes a change to an opt-out or an exemption.
-pub fn event_outcome(event: &JournalEvent, catalog: &Catalog) -> RecordOutcome {
+pub fn event_outcome(event: &JournalEvent, tenant: TenantId, catalog: &Catalog) -> RecordOutcome {
     let removal_outcome = |name, removal: &Removal| {
         RecordOutcome::new(name).with("reason", &removal.reason).with("removed_by", &removal.removed_by)
     };
     match event {
         JournalEvent::Suppressed { registry, scope, origin, added_ms, requested_ms, expires_ms, added_by, missing } => {
+            let is_undeclared = catalog.tenants.get(&tenant).is_some_and(|tenant| !tenant.options.recognizes(scope));
             let scope = match scope {
                 Scope::Tenant => "tenant".to_owned(),
                 Scope::Brand(name) => format!("brand {name}"),
@@ -140,6 +143,7 @@ pub fn event_outcome(event: &JournalEvent, catalog: &Catalog) -> RecordOutcome {
             let outcome = RecordOutcome::new(OPT_OUT_ADDED)
                 .with("registry", registry_name(catalog, *registry))
                 .with("scope", scope)
+                .with(UNDECLARED_SCOPE, or_empty(is_undeclared.then_some(true)))
                 .with("origin", origin.as_str())
                 .with("added_at", format_rfc3339(*added_ms))
                 .with("expires_at", or_empty(expires_ms.map(format_rfc3339)))

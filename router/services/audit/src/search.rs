@@ -102,12 +102,10 @@ pub fn record_to_proto(
             lifted: overridden,
         }
     };
+    let outcome = context.call.iter().fold(outcome, |outcome, (name, value)| outcome.with(name, value));
     let (outcome, call_id) = match kind {
         RecordKind::Changes => (outcome.with("entry_id", record.id), ""),
-        RecordKind::Checks => (outcome, record.id),
-        RecordKind::Calls => {
-            (context.call.iter().fold(outcome, |outcome, (name, value)| outcome.with(name, value)), record.id)
-        }
+        RecordKind::Checks | RecordKind::Calls => (outcome, record.id),
     };
     v1::AuditRecord {
         id: RecordId(position.0, position.1 as usize).to_string(),

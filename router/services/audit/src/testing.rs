@@ -47,6 +47,8 @@ pub async fn record_checks_at(audit: &Audit, tenant: TenantId, at_ms: u64, numbe
     let numbers: Vec<_> = numbers.iter().map(|text| number(text)).collect();
     let receipt = audit.recorder().record_checks(&CheckRecord {
         scope: &CallScope::tenant(tenant),
+        options: Default::default(),
+        addresses: &[],
         ids: &[AuditIds { key: "dialer", call_id: "call-1", checked_by: "agent" }],
         api: "grpc",
         call_later: false,

@@ -16,6 +16,17 @@ pub enum Error {
     /// A call log cannot be read.
     #[error("{0}")]
     File(Diagnostic),
+    /// The import history cannot be read or changed.
+    #[error(transparent)]
+    History(#[from] dnc_optouts::suppress::Error),
+    #[error("this import is not a call log")]
+    NotCallLog,
+}
+
+impl From<tokio::task::JoinError> for Error {
+    fn from(error: tokio::task::JoinError) -> Self {
+        Self::Audit(error.into())
+    }
 }
 
 impl Failure for Error {
@@ -24,7 +35,16 @@ impl Failure for Error {
             Error::Invalid(_) => FailureKind::Invalid,
             Error::File(error) => dnc_files::failure_kind(&error.code),
             Error::Audit(error) => error.kind(),
-            Error::TooManyRecords(_) => FailureKind::Precondition,
+            Error::History(error) => error.kind(),
+            Error::TooManyRecords(_) | Error::NotCallLog => FailureKind::Precondition,
+        }
+    }
+
+    fn retry_after(&self) -> Option<std::time::Duration> {
+        match self {
+            Error::Audit(error) => error.retry_after(),
+            Error::History(error) => error.retry_after(),
+            _ => None,
         }
     }
 
@@ -32,7 +52,8 @@ impl Failure for Error {
         match self {
             Error::Invalid(error) => Some(error),
             Error::Audit(error) => error.invalid_field(),
-            Error::TooManyRecords(_) | Error::File(_) => None,
+            Error::History(error) => error.invalid_field(),
+            Error::TooManyRecords(_) | Error::File(_) | Error::NotCallLog => None,
         }
     }
 }
@@ -44,6 +65,8 @@ impl Diagnose for Error {
             Self::Audit(error) => error.reason(),
             Self::TooManyRecords(limit) => reason!("range_too_large", limit),
             Self::File(error) => error.reason(),
+            Self::History(error) => error.reason(),
+            Self::NotCallLog => reason!("not_a_call_log"),
         }
     }
 }

@@ -46,6 +46,10 @@ pub fn call_counts(calls: u64, violations: u64, undetermined: u64) -> String {
     )
 }
 
+pub fn log_coverage(start: &str, end: &str) -> String {
+    format!("The audit log covers {start} to {end}. It cannot show what was called or checked before that.")
+}
+
 /// A reason for LISTED or a cause of UNKNOWN, as a clause about the number.
 pub fn describe_reason(name: &str) -> &str {
     match name {

@@ -1,14 +1,16 @@
 //! Call compliance, based on the audit log: reported calls and their verdicts ([`calls`]), the compliance report
 //! ([`report`]), and the evidence for one number ([`evidence`]).
 //!
-//! This crate stores nothing outside the audit log. `report/findings.rs` defines what counts as a violation. Start at
+//! This crate stores nothing outside the audit log. [`findings`] defines what counts as a violation. Start at
 //! [`ComplianceService`].
 
 mod api;
 mod calls;
 mod error;
 mod evidence;
+mod findings;
 mod html;
+mod period;
 mod report;
 #[cfg(test)]
 mod tests;
@@ -20,9 +22,9 @@ use dnc_audit::Audit;
 use dnc_cluster::SharedCluster;
 
 pub use self::api::ComplianceApi;
-pub use self::calls::import::CallLog;
+pub use self::calls::import::{CallDestination, CallLog};
 pub use self::error::Error;
-use self::report::findings::Selection;
+use self::findings::Selection;
 pub use self::report::page as report_page;
 
 /// Records calls, and reports on them.
@@ -31,11 +33,22 @@ pub struct ComplianceService {
     cluster: SharedCluster,
     audit: Audit,
     spool_dir: Arc<Path>,
+    known: Arc<parking_lot::Mutex<calls::known::KnownCalls>>,
+    /// Tests write past records to a new log, so they set what it covers.
+    #[cfg(test)]
+    coverage: Option<period::LogCoverage>,
 }
 
 impl ComplianceService {
     /// Reports sort their records in temporary files in `spool_dir`.
     pub fn new(cluster: SharedCluster, audit: Audit, spool_dir: &Path) -> Self {
-        Self { cluster, audit, spool_dir: spool_dir.into() }
+        Self {
+            cluster,
+            audit,
+            spool_dir: spool_dir.into(),
+            known: Arc::default(),
+            #[cfg(test)]
+            coverage: None,
+        }
     }
 }

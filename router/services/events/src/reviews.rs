@@ -133,7 +133,7 @@ fn confirmed_opt_out(entry: &v1::Suppression, reviewed_by: &str) -> Result<Addit
         source: entry.source.clone(),
         notes: entry.notes.clone(),
         scope: entry.scope.clone(),
-        requested_at: entry.added_at.clone(),
+        requested_at: if entry.requested_at.is_empty() { &entry.added_at } else { &entry.requested_at }.clone(),
         ..Addition::default()
     })
 }

@@ -10,4 +10,4 @@ pub mod suppress;
 pub mod sweep;
 pub mod telemetry;
 
-pub use self::api::{ErasableFiles, OptOutsApi};
+pub use self::api::{ErasableFiles, OptOutsApi, require_write};

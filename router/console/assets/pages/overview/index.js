@@ -25,7 +25,7 @@ function compliance(page) {
   // This reads the audit archive, so it is not repeated.
   const violations = page.load(async (signal) => {
     const { open, has_archive: hasArchive } = await call('GET /api/v1/dnc/audit', { signal });
-    const query = { start_date: day(7), end_date: day(), limit: MAX_COUNTED };
+    const query = { start_date: day(7), end_date: day(), default_start: true, limit: MAX_COUNTED };
     return open && hasArchive ? call('GET /api/v1/dnc/reports/violations', { query, signal, seconds: 120 }) : null;
   });
   const missing = (/** @type {Shown<unknown>} */ task) => (task.error ? 'Unavailable' : '…');
@@ -37,14 +37,19 @@ function compliance(page) {
       : found === null
         ? 'Not recorded'
         : missing(violations);
+    const isIncomplete = found?.undetermined || found?.omissions.length;
     return card(
       'Compliance',
       html`<ul class="figures">
         ${figure('Text replies to review', waiting ? counted(waiting.reviews, waiting.cursor) : missing(reviews), waiting?.reviews.length ? 'warn' : '', '#/replies')}
-        ${figure('Violations in the last 7 days', violationCount, found?.violations.length ? 'bad' : '', '#/report')}
+        ${figure('Violations in the last 7 days', violationCount, found?.violations.length ? 'bad' : isIncomplete ? 'warn' : '', '#/report')}
         ${figure('Opt-outs on your internal DNC list', count(optOuts), '', '#/opt-outs')}
       </ul>`,
-      hint('Violations are found in the call logs that you upload.'),
+      hint(
+        isIncomplete
+          ? 'Some calls are undetermined or missing, so there may be more violations. See the report.'
+          : 'Violations are found in the call logs that you upload.',
+      ),
     );
   };
 }

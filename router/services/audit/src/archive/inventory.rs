@@ -27,8 +27,9 @@ pub struct Inventory {
     tags: Vec<u64>,
     /// By tenant and day.
     blocks: HashMap<String, BTreeMap<Date, Vec<BlockInfo>>>,
-    /// The cluster that opened the log last.
-    cluster: String,
+    openings: Vec<LogOpening>,
+    /// The time of the last entry.
+    last_at: Option<Timestamp>,
     /// The index of the last expiry or erasure.
     last_removal: u64,
     /// The log index of each partition's last expiry entry, which applies to the blocks before it.
@@ -37,6 +38,15 @@ pub struct Inventory {
     erased: HashMap<u64, u64>,
     /// Each gap, with the latest time that it can cover.
     gaps: Vec<(Gap, Timestamp)>,
+}
+
+/// A cluster's start of writing to the log.
+#[derive(Clone, Debug)]
+pub struct LogOpening {
+    pub cluster: String,
+    pub at: Timestamp,
+    /// The time of the preceding entry, if there is one.
+    pub previous_at: Option<Timestamp>,
 }
 
 /// A block's log index, record count and kind. The map that contains it gives its tenant and day.
@@ -76,6 +86,7 @@ impl Inventory {
     fn push(&mut self, leaf: &Hash, entry: Entry) {
         let index = self.tags.len() as u64;
         self.tags.push(tag(leaf));
+        let previous_at = self.last_at.replace(entry.at);
         match entry.event {
             LogEvent::Block(block) => {
                 let Partition { tenant, day, kind } = block.partition;
@@ -96,14 +107,19 @@ impl Inventory {
                 self.gaps.push((gap, until));
             }
             LogEvent::Resumed { run } => self.gaps.retain(|(gap, _)| gap.cause != GapCause::Silent || gap.run != run),
-            LogEvent::Opened { cluster } => self.cluster = cluster,
+            LogEvent::Opened { cluster } => self.openings.push(LogOpening { cluster, at: entry.at, previous_at }),
             LogEvent::Other => {}
         }
     }
 
     /// The cluster that opened the log last.
     pub fn cluster(&self) -> &str {
-        &self.cluster
+        self.openings.last().map_or("", |opening| &opening.cluster)
+    }
+
+    /// Each time that the log was opened, oldest first.
+    pub fn openings(&self) -> &[LogOpening] {
+        &self.openings
     }
 
     /// Returns each tenant with a version number that changes whenever its blocks may have changed.

@@ -28,7 +28,7 @@ use dnc_proof::block::Block;
 use dnc_remote::SyncOptions;
 use jiff::civil::Date;
 
-pub use self::inventory::{BlockInfo, Inventory};
+pub use self::inventory::{BlockInfo, Inventory, LogOpening};
 use self::keys::KeyStore;
 pub use self::log::Log;
 use self::name::{BLOCKS_DIR, BlockName, day_dir};

@@ -71,8 +71,7 @@ impl Omissions {
         }
         if self.recording_off {
             notes.push(
-                reason!("recording_off")
-                    .message("recording was off for a part of the range, so checked calls may appear as unchecked"),
+                reason!("recording_off").message("recording was off for a part of the range, so checks may be missing"),
             );
         }
         notes

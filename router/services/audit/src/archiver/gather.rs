@@ -201,7 +201,7 @@ impl BlockGrouper<'_> {
     fn add_changes(&mut self, actor: &Actor, changes: &[EventGroup]) -> Result<(), Error> {
         let context = &convert::actor_context(actor).encode();
         for EventGroup { tenant, event, entries } in changes {
-            let outcome = &convert::event_outcome(event, self.catalog).encode();
+            let outcome = &convert::event_outcome(event, *tenant, self.catalog).encode();
             self.add_to_block(Some(*tenant), RecordKind::Changes, actor.at_ms, |block| {
                 for (number, id) in entries {
                     let id = &id.map(|id| id.to_string()).unwrap_or_default();

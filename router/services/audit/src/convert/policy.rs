@@ -1,7 +1,9 @@
 //! The policy details in the audit records of checks and calls. The constants are the stored names
 //! of those details.
 
-use dnc_core::policy::{Compliance, StateRulesResult};
+use std::collections::BTreeMap;
+
+use dnc_core::policy::{CallOptions, Compliance, StateRulesResult};
 use dnc_core::tenant::TenantOptions;
 use dnc_proof::facts::RecordOutcome;
 use dnc_read::policy::PolicyResults;
@@ -37,6 +39,20 @@ pub const RULES_VERSION: &str = "rules_version";
 /// Joins a call's channel, purpose and technology, omitting empty ones.
 pub fn format_profile(names: [&str; 3]) -> String {
     comma_list(names.into_iter().filter(|name| !name.is_empty()))
+}
+
+/// What a client stated about a call, for the context of a record. A ZIP code is stored as its state.
+pub fn stated_facts(CallOptions { profile, address }: CallOptions) -> BTreeMap<String, String> {
+    let ([channel, purpose, technology], state) = (profile.names(), comma_list(address.states().iter()));
+    let zone = address.zone().map_or("", |zone| zone.name());
+    let facts = [
+        ("channel", channel),
+        ("purpose", purpose),
+        ("technology", technology),
+        ("state", &state),
+        ("time_zone", zone),
+    ];
+    facts.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name.into(), value.into())).collect()
 }
 
 pub(super) fn with_state_rules(outcome: RecordOutcome, result: &StateRulesResult) -> RecordOutcome {

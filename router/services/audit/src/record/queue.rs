@@ -7,6 +7,7 @@ use std::sync::Arc;
 use dnc_clock::now_ms;
 use dnc_cluster::actor;
 use dnc_core::ids::TenantId;
+use dnc_core::policy::{Address, CallOptions};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, RecordContext};
@@ -52,8 +53,8 @@ pub struct BatchBuilder {
 #[derive(Default)]
 struct TenantChecks {
     records: Records,
-    /// Context indexes, keyed by the concatenated fields of the context.
-    contexts: HashMap<Vec<u8>, u32>,
+    /// Context indexes, keyed by the concatenated texts of the context, and then by the stated facts.
+    contexts: HashMap<Vec<u8>, HashMap<CallOptions, u32>>,
     key_buffer: Vec<u8>,
     evaluations: Vec<(Arc<SharedEvaluation>, PolicyResults)>,
     /// Outcome indexes, keyed by `Arc` addresses. An address cannot be reused while `evaluations` holds its `Arc`.
@@ -147,9 +148,10 @@ impl BatchBuilder {
                 continue;
             }
             let outcome = checks.intern_outcome(&distinct[index], hours, policies.consent(index), &mut bytes);
-            if ids_per_number || !has_head {
+            if ids_per_number || !has_head || !record.addresses.is_empty() {
                 let ids = &record.ids[if ids_per_number { next - 1 } else { 0 }];
-                let context = checks.intern_context(record, ids, &mut bytes);
+                let address = record.addresses.get(next - 1).unwrap_or(&record.options.address);
+                let context = checks.intern_context(record, ids, address, &mut bytes);
                 checks.records.start_head(record.at_ms, record.micros, context, ids.call_id);
                 (has_head, bytes) = (true, bytes + HEAD_BYTES + ids.call_id.len());
             }
@@ -212,7 +214,13 @@ impl TenantChecks {
         })
     }
 
-    fn intern_context(&mut self, record: &CheckRecord<'_>, ids: &AuditIds<'_>, bytes: &mut usize) -> u32 {
+    fn intern_context(
+        &mut self,
+        record: &CheckRecord<'_>,
+        ids: &AuditIds<'_>,
+        address: &Address,
+        bytes: &mut usize,
+    ) -> u32 {
         let [brand, campaign] =
             [&record.scope.brand, &record.scope.campaign].map(|value| value.as_deref().unwrap_or(""));
         self.key_buffer.clear();
@@ -224,7 +232,8 @@ impl TenantChecks {
                 self.key_buffer.extend_from_slice(field.as_bytes());
             }
         }
-        if let Some(index) = self.contexts.get(&self.key_buffer) {
+        let options = CallOptions { address: *address, ..record.options };
+        if let Some(index) = self.contexts.get(&self.key_buffer).and_then(|all| all.get(&options)) {
             return *index;
         }
         let context = RecordContext {
@@ -235,11 +244,11 @@ impl TenantChecks {
             router: actor::router_name().into(),
             api: record.api.into(),
             revision: record.revision,
-            ..RecordContext::default()
+            call: convert::policy::stated_facts(options),
         };
         *bytes += TEXT_BYTES + self.key_buffer.len();
         let index = self.records.add_context(context.encode());
-        self.contexts.insert(self.key_buffer.clone(), index);
+        self.contexts.entry(self.key_buffer.clone()).or_default().insert(options, index);
         index
     }
 }

@@ -21,6 +21,8 @@ pub struct ComplianceApi {
     pub compliance: ComplianceService,
     /// Provides the check counts that a report starts from.
     pub reports: Reports,
+    /// Undoes the imports that are not call logs.
+    pub suppressions: dnc_optouts::suppress::Suppressions,
 }
 
 impl Service for ComplianceApi {

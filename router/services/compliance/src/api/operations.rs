@@ -5,13 +5,14 @@ use dnc_api::grpc::{Requests, Responses};
 use dnc_api::upload::{SpooledFile, UploadedFile, split_items};
 use dnc_api::{Call, Result, header_and_file};
 use dnc_audit::Export;
+use dnc_cluster::actor;
 use dnc_core::ids::TenantId;
 use dnc_optouts::history::History;
 use dnc_proto::v1;
 use dnc_reports::{Period, ReportScope};
-use futures::TryFutureExt;
+use futures::future::BoxFuture;
 
-use crate::{CallLog, ComplianceApi, ComplianceService};
+use crate::{CallDestination, CallLog, ComplianceApi, ComplianceService};
 
 impl ComplianceApi {
     pub(crate) async fn get_evidence(
@@ -32,6 +33,37 @@ impl ComplianceApi {
         Ok(self.compliance.report_calls(tenant, request, call.settings.write_timeout).await?)
     }
 
+    pub(crate) async fn report_call_log(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::ReportCallLogRequest,
+    ) -> Result<v1::ReportCallsResponse> {
+        Ok(self.compliance.report_call_log(actor::current(), tenant, request, call.settings.write_timeout).await?)
+    }
+
+    pub(crate) async fn undo_import(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::UndoImportRequest,
+    ) -> Result<v1::UndoResult> {
+        let (_slot, history) = (self.suppressions.stream_slot(tenant)?, self.suppressions.history());
+        Ok(self
+            .compliance
+            .undo_import(tenant, &history, call.with_author(request), call.settings.write_timeout)
+            .await?)
+    }
+
+    pub(crate) async fn dismiss_call_rows(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::DismissCallRowsRequest,
+    ) -> Result<v1::UndoResult> {
+        Ok(self.compliance.dismiss_rows(tenant, call.with_author(request), call.settings.write_timeout).await?)
+    }
+
     pub(crate) async fn get_compliance(
         &self,
         call: &Call,
@@ -46,7 +78,7 @@ impl ComplianceApi {
             let snapshot = call.cluster.snapshot();
             report.company_name =
                 snapshot.view.tenant(tenant).map(|tenant| tenant.options.company_name.clone()).unwrap_or_default();
-            report.audit = self.compliance.report(tenant, &report, timeout).await;
+            report.audit = self.compliance.report(tenant, &report, request.default_start, timeout).await;
         }
         Ok(report)
     }
@@ -73,6 +105,7 @@ impl ComplianceApi {
             .export_violations(
                 tenant,
                 period.first()..=period.last(),
+                request.default_start,
                 crate::Selection::from_flags(request.undetermined, request.policy_warnings)?,
             )
             .await?)
@@ -106,16 +139,50 @@ pub async fn record_calls(
     header: v1::UploadCallsHeader,
     file: UploadedFile<SpooledFile>,
 ) -> Result<v1::UploadResult> {
-    let log = CallLog { file, defaults: split_items(&header.set), dry_run: header.dry_run, max_reject_bytes: 1 << 20 };
-    let (mut result, job) = log
-        .import(|calls| compliance.report_calls(tenant, calls, call.settings.write_timeout).err_into::<crate::Error>())
-        .await?;
-    if let Some((start, finish)) = job {
-        let history = History::new(call.cluster.clone(), call.settings.write_timeout);
-        let record = history.record(tenant, (call.with_author(start), finish)).await;
-        result.import_id = record.import_id;
-        result.notes.extend(dnc_diagnostic::messages(&record.diagnostics));
-        result.diagnostics.extend(record.diagnostics);
+    if !header.replace.is_empty() {
+        dnc_optouts::require_write(call)?;
     }
-    Ok(result)
+    let v1::UploadCallsHeader { set, dry_run, replace: replaces, reason, .. } = header;
+    let log = CallLog { file, defaults: split_items(&set), dry_run, max_reject_bytes: 1 << 20, replaces, reason };
+    let history = History::new(call.cluster.clone(), call.settings.write_timeout);
+    Ok(log.import(&LocalDestination { compliance, call, tenant, history }).await?)
+}
+
+struct LocalDestination<'a> {
+    compliance: &'a ComplianceService,
+    call: &'a Call,
+    tenant: TenantId,
+    history: History,
+}
+
+type Pending<'a, T> = BoxFuture<'a, std::result::Result<T, crate::Error>>;
+
+impl CallDestination for LocalDestination<'_> {
+    type Error = crate::Error;
+
+    fn start(&self, request: v1::StartImportRecordRequest) -> Pending<'_, v1::StartImportRecordResponse> {
+        Box::pin(async { Ok(self.history.start(self.tenant, self.call.with_author(request)).await?) })
+    }
+
+    fn send(&self, request: v1::ReportCallLogRequest) -> Pending<'_, v1::ReportCallsResponse> {
+        Box::pin(self.compliance.report_call_log(
+            actor::current(),
+            self.tenant,
+            request,
+            self.call.settings.write_timeout,
+        ))
+    }
+
+    fn finish(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.history.finish(self.tenant, request).await.is_ok() })
+    }
+
+    fn undo(&self, request: v1::UndoImportRequest) -> Pending<'_, v1::UndoResult> {
+        Box::pin(self.compliance.undo_import(
+            self.tenant,
+            &self.history,
+            self.call.with_author(request),
+            self.call.settings.write_timeout,
+        ))
+    }
 }

@@ -40,6 +40,9 @@ pub struct ComplianceParams {
     #[serde(default)]
     #[param(maximum = 3600)]
     audit_time_s: u32,
+    /// Set if the user chose no start. The time before a new cluster existed then does not count as an omission.
+    #[serde(default)]
+    default_start: bool,
     /// `json` (the default), or `html` for a printable page.
     #[serde(default)]
     #[param(pattern = "^(json|html)?$")]
@@ -68,12 +71,12 @@ pub async fn compliance(
     call: Call,
     Params(params): Params<ComplianceParams>,
 ) -> Result<Response, Problem> {
-    let ComplianceParams { start_date, end_date, all_tenants, audit_time_s, format } = params;
+    let ComplianceParams { start_date, end_date, all_tenants, default_start, audit_time_s, format } = params;
     if !["", "json", "html"].contains(&format.as_str()) {
         return Err(Problem::field("format", &InvalidField::new("format", "must be json or html")));
     }
     let tenant = call.tenant_or_all(all_tenants).map_err(parameter_problem)?;
-    let request = v1::ComplianceRequest { start_date, end_date, all_tenants, audit_time_s };
+    let request = v1::ComplianceRequest { start_date, end_date, all_tenants, default_start, audit_time_s };
     let report = api.get_compliance(&call, tenant, request).await.map_err(parameter_problem)?;
     if format != "html" {
         return Ok(Json(report).into_response());
@@ -95,6 +98,7 @@ pub async fn compliance(
         ("end_date" = String, Query, format = Date, description = "The last day of the period. A period can have at most 400 days."),
         ("undetermined" = Option<bool>, Query, nullable = false, description = "Exports the calls that cannot be determined, instead of the violations."),
         ("policy_warnings" = Option<bool>, Query, nullable = false, description = "Exports the calls that were or may have been outside calling hours or without consent, instead of the violations."),
+        ("default_start" = Option<bool>, Query, nullable = false, description = "Set if the user chose no start. The time before a new cluster existed then does not count as an omission."),
         TenantHeader
     ),
     responses(
@@ -126,7 +130,7 @@ async fn export_violations(
     responses(
         (status = 200, description = "The calls were recorded, or the result of a dry run.", body = v1::UploadResult),
         (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),
-        (status = 409, description = "No audit log is open."),
+        (status = 409, description = "No audit log is open, or the replaced import is not a call log."),
     )
 )]
 pub async fn upload_calls(

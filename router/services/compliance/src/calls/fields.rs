@@ -27,6 +27,7 @@ pub fn set_default(call: &mut MadeCall, setting: &str) -> Result<(), Diagnostic>
 pub fn set_field(call: &mut MadeCall, field: Field, cell: &str) -> bool {
     let target = match field {
         Field::CallId => &mut call.call_id,
+        Field::Agent => &mut call.agent,
         Field::Brand => &mut call.brand,
         Field::Campaign => &mut call.campaign,
         Field::CallingNumber => &mut call.calling_number,

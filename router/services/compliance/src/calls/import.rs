@@ -1,29 +1,31 @@
-//! Imports a dialer's call log, for the command line and for uploads. Valid rows are recorded, and invalid ones are
-//! returned. Importing a file again does not count any call twice.
+//! Imports a dialer's call log, for the command line and for uploads. Valid rows are recorded as calls. The others are
+//! recorded as unread, and the invalid ones are also returned. Importing a file again does not count any call twice.
 
-use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
 use dnc_api::upload::UploadedFile;
-use dnc_core::failure::MAX_ID_BYTES;
-use dnc_diagnostic::{Diagnose, Diagnostic, reason};
-use dnc_files::{Field, LineError, ListFileError, ReadAs, Record, RejectTable, TimeParser};
+use dnc_core::failure::InvalidField;
+use dnc_core::ids::RequestId;
+use dnc_diagnostic::{Diagnostic, reason};
+use dnc_files::{ReadAs, RejectTable, SkipReason};
 use dnc_optouts::file::upload::describe;
-use dnc_optouts::history::CompletedJob;
-use dnc_proto::v1::{self, MadeCall, ReportCallsRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
-use jiff::Timestamp;
-
+use dnc_proto::v1::{self, ReportCallLogRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
+use futures::future::BoxFuture;
 use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+use xxhash_rust::xxh3::xxh3_128;
 
-use super::ReportedCall;
-use super::fields;
-use super::verdict::UndeterminedCause;
+use super::RowKind;
+use super::log_reader::{RowReader, for_each_record};
 use crate::Error;
+use crate::findings::UndeterminedCause;
 
-/// Calls per request. Even with all fields at their limits, a request stays below gRPC's 4 MiB.
+/// Rows per request. Even with all fields at their limits, a request stays below gRPC's 4 MiB.
 const BATCH_SIZE: usize = 1_800;
 /// Limits the invalid lines that the result lists individually.
 const MAX_LISTED_ERRORS: usize = 20;
+/// Leaves space for the ID of the replacing import.
+const MAX_REASON_BYTES: usize = 800;
 
 /// A call log, and how to read it.
 pub struct CallLog<R> {
@@ -34,98 +36,160 @@ pub struct CallLog<R> {
     pub dry_run: bool,
     /// The size limit for the rejected rows in the result.
     pub max_reject_bytes: usize,
+    /// The ID of an import to withdraw afterward, and why. Both may be empty.
+    pub replaces: String,
+    pub reason: String,
 }
 
-/// Turns rows into calls.
-#[derive(Default)]
-struct RowReader {
-    times: TimeParser,
+/// The cluster, as a client or a router reaches it.
+pub trait CallDestination {
+    type Error: From<Error>;
 
-    defaults: MadeCall,
-    now_ms: u64,
-    /// The times of the earliest and the latest valid call.
-    span: Option<(Timestamp, Timestamp)>,
-    inbound: u64,
-    ambiguous_times: u64,
-    /// By field, the number of cells that were truncated or dropped.
-    truncated: BTreeMap<Field, u64>,
+    fn start(
+        &self,
+        request: v1::StartImportRecordRequest,
+    ) -> BoxFuture<'_, Result<v1::StartImportRecordResponse, Self::Error>>;
+    fn send(&self, request: ReportCallLogRequest) -> BoxFuture<'_, Result<ReportCallsResponse, Self::Error>>;
+    /// Returns whether the result was stored.
+    fn finish(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, bool>;
+    fn undo(&self, request: v1::UndoImportRequest) -> BoxFuture<'_, Result<v1::UndoResult, Self::Error>>;
 }
 
 impl<R: Read + Seek + Send + 'static> CallLog<R> {
-    /// Reads the file, and passes its calls to `send` in batches. Also returns the history record, except in a dry run.
-    pub async fn import<E, F>(
-        self,
-        send: impl Fn(ReportCallsRequest) -> F,
-    ) -> Result<(UploadResult, Option<CompletedJob>), E>
-    where
-        E: From<Error>,
-        F: Future<Output = Result<ReportCallsResponse, E>>,
-    {
-        let (sender, mut batches) = mpsc::channel(1);
-        let reader = tokio::task::spawn_blocking(move || self.read(&sender));
-        let mut total = ReportCallsResponse::default();
-        while let Some(calls) = batches.recv().await {
-            let response = send(ReportCallsRequest { calls }).await?;
-            (total.recorded, total.listed) = (total.recorded + response.recorded, total.listed + response.listed);
-            response
-                .undetermined
-                .into_iter()
-                .for_each(|(cause, count)| *total.undetermined.entry(cause).or_default() += count);
+    /// A replaced import is withdrawn last, so that a failure leaves no call out.
+    pub async fn import<D: CallDestination>(self, cluster: &D) -> Result<UploadResult, D::Error> {
+        let (withdrawal, dry_run) = (self.withdrawal().map_err(Error::from)?, self.dry_run);
+        if let Some(request) = withdrawal.clone() {
+            let notes = cluster.undo(v1::UndoImportRequest { dry_run: true, ..request }).await?.diagnostics;
+            notes.iter().find(|note| note.code == "call_log_withdrawn").ok_or(Error::NotCallLog)?;
         }
-        let (mut result, start) = reader.await.map_err(|error| Error::Audit(error.into()))??;
-        result.applied = total.recorded;
-        result.diagnostics.extend((total.listed > 0).then(|| {
-            reason!("calls_to_listed_numbers", count = total.listed)
-                .message(format!("calls to a number that was LISTED at the time: {}", total.listed))
-        }));
-        for (cause, count) in total.undetermined {
-            let reason = UndeterminedCause::parse(&cause).map_or(cause.as_str(), |parsed| parsed.explanation());
+        let (log, reader, table, start) = spawn_blocking(|| self.prepare()).await.map_err(Error::from)??;
+        let v1::StartImportRecordResponse { import_id, diagnostics } =
+            if dry_run { Default::default() } else { cluster.start(start).await? };
+        if let Some(error) = diagnostics.iter().find(|note| note.code == "call_log_times_differ") {
+            return Err(Error::File(error.clone()).into());
+        }
+        let (sender, mut batches) = mpsc::channel(1);
+        let reader = spawn_blocking(move || log.read(reader, &table, &sender));
+        let (mut total, mut unread) = (ReportCallsResponse::default(), 0);
+        while let Some(batch) = batches.recv().await {
+            unread += batch.unread_rows.len() as u64;
+            add(&mut total, cluster.send(ReportCallLogRequest { import_id: import_id.clone(), ..batch }).await?);
+        }
+        let mut result = UploadResult { applied: total.recorded, import_id, ..reader.await.map_err(Error::from)?? };
+        if withdrawal.is_some() {
+            (total.repeated, total.changed) = (0, 0);
+        }
+        result.diagnostics.extend(diagnostics.into_iter().chain(notes(&total, unread)));
+        let skipped = unread.saturating_sub(result.rejected);
+        let counts = [
+            ("applied", result.applied),
+            ("rejected", result.rejected),
+            ("listed", total.listed),
+            ("skipped", skipped),
+        ];
+        let counts = counts.map(|(name, count)| v1::ImportCount { name: name.into(), count }).into();
+        let finish =
+            v1::FinishImportRecordRequest { import_id: result.import_id.clone(), counts, ..Default::default() };
+        if !result.import_id.is_empty() && !cluster.finish(finish).await {
             result.diagnostics.push(
-                reason!("calls_undetermined", count, doubt = cause)
-                    .message(format!("calls that cannot be determined, because {reason}: {count}")),
+                reason!("import_not_recorded")
+                    .message("this import is complete, but its history record may be unfinished"),
             );
         }
-        let counts = [("applied", result.applied), ("rejected", result.rejected), ("listed", total.listed)];
-        let counts = counts.map(|(name, count)| v1::ImportCount { name: name.into(), count }).into();
-        let job = start.map(|start| (start, v1::FinishImportRecordRequest { counts, ..Default::default() }));
-        Ok((UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result }, job))
+        if let Some(request) = withdrawal.filter(|_| !dry_run) {
+            if result.applied == 0 {
+                return Err(Error::File(
+                    reason!("nothing_applied").message("the file has no valid outbound calls, so it replaces nothing"),
+                )
+                .into());
+            }
+            let (id, reason) =
+                (request.import_id.clone(), format!("{} (replaced by import {})", request.reason, result.import_id));
+            cluster.undo(v1::UndoImportRequest { reason, ..request }).await?;
+            result.diagnostics.push(
+                reason!("call_log_replaced", id)
+                    .message(format!("import {id} is withdrawn; its calls stay in the audit log and the evidence")),
+            );
+        }
+        Ok(UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result })
+    }
+
+    fn withdrawal(&self) -> Result<Option<v1::UndoImportRequest>, InvalidField> {
+        if !self.replaces.is_empty() && !self.dry_run {
+            InvalidField::require("reason", &self.reason, MAX_REASON_BYTES)?;
+        }
+        let request = v1::UndoImportRequest {
+            import_id: self.replaces.clone(),
+            reason: self.reason.clone(),
+            ..Default::default()
+        };
+        Ok(Some(request).filter(|request| !request.import_id.is_empty()))
+    }
+
+    fn prepare(mut self) -> Result<(Self, RowReader, ReadAs, v1::StartImportRecordRequest), Error> {
+        let (reader, table) = RowReader::scan(&mut self.file, &self.defaults)?;
+        let mut start = describe(&mut self.file, &table.layout).map_err(dnc_audit::Error::from)?;
+        // The same file with the same options resumes its record, so that one withdrawal covers all of its runs.
+        let options = format!("{} {:?} {}", start.layout, self.defaults, self.replaces);
+        start.request_id = RequestId(xxh3_128(options.as_bytes())).to_string();
+        (start.source, start.replace) = (reader.first_time.clone(), !self.replaces.is_empty());
+        Ok((self, reader, table, start))
     }
 
     fn read(
         mut self,
-        batches: &mpsc::Sender<Vec<MadeCall>>,
-    ) -> Result<(UploadResult, Option<v1::StartImportRecordRequest>), Error> {
-        let (mut reader, table) = self.scan()?;
+        mut reader: RowReader,
+        table: &ReadAs,
+        batches: &mpsc::Sender<ReportCallLogRequest>,
+    ) -> Result<UploadResult, Error> {
         // The result lists all columns, so the summary need not name the called number's.
         let diagnostics = ReadAs { columns: Vec::new(), ..table.clone() }.diagnostics();
         let mut result =
             UploadResult { diagnostics, layout_name: table.layout.name.clone(), ..UploadResult::default() };
-        let (mut rejects, mut batch) = (RejectTable::new(self.max_reject_bytes), Vec::new());
-        let dry_run = self.dry_run;
-        let send = |batch: Vec<MadeCall>| _ = (!dry_run && !batch.is_empty()).then(|| batches.blocking_send(batch));
-        self.for_each_record(&mut |record| {
-            if batches.is_closed() {
-                return;
+        let (mut rejects, mut batch, mut undated) =
+            (RejectTable::new(self.max_reject_bytes), ReportCallLogRequest::default(), Vec::new());
+        let send = |batch| {
+            _ = (!self.dry_run && batch != ReportCallLogRequest::default())
+                .then(|| batches.blocking_send(batch).is_ok())
+        };
+        let send_undated = |rows: &mut Vec<_>, reader: &RowReader, is_last| {
+            let unread_rows = rows.drain(..).map(|row| reader.with_any_time(row, is_last)).collect();
+            send(ReportCallLogRequest { unread_rows, ..Default::default() });
+        };
+        for_each_record(&mut self.file, &mut |record| {
+            let unread = match record.skipped {
+                _ if batches.is_closed() => return,
+                Some(SkipReason::Inbound) => Some(reader.unread_row(&record, RowKind::Inbound, "")),
+                Some(SkipReason::Filtered) => Some(reader.unread_row(&record, RowKind::Filtered, "")),
+                None => match reader.parse(&record) {
+                    Ok((call, line)) => {
+                        result.valid += 1;
+                        batch.calls.push(call);
+                        batch.lines.push(line);
+                        None
+                    }
+                    Err(error) => {
+                        let (line, row) = (record.line, reader.unread_row(&record, RowKind::Rejected, &error.code));
+                        rejects.add(record.named_cells(), &format!("line {}: {error}", row.line));
+                        let item = UploadLine { line, error: error.to_string(), diagnostic: Some(error) };
+                        result.lines.extend((result.lines.len() < MAX_LISTED_ERRORS).then_some(item));
+                        Some(row)
+                    }
+                },
+            };
+            match unread {
+                Some(row) if row.earliest.is_empty() => undated.push(row),
+                row => batch.unread_rows.extend(row),
             }
-            match reader.parse(&record) {
-                Ok(call) => {
-                    result.valid += 1;
-                    batch.push(call);
-                }
-                Err(error) => {
-                    let line = record.line;
-                    rejects.add(record.named_cells(), &format!("line {line}: {error}"));
-                    result.lines.extend((result.lines.len() < MAX_LISTED_ERRORS).then_some(UploadLine {
-                        line,
-                        error: error.to_string(),
-                        diagnostic: Some(error),
-                    }));
-                }
+            if undated.len() == BATCH_SIZE {
+                send_undated(&mut undated, &reader, false);
             }
-            if batch.len() == BATCH_SIZE {
+            if batch.calls.len() + batch.unread_rows.len() == BATCH_SIZE {
                 send(std::mem::take(&mut batch));
             }
         })?;
+        send_undated(&mut undated, &reader, true);
         send(batch);
         result.diagnostics.extend(reader.notes());
         result.diagnostics.extend(
@@ -135,12 +199,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         result.diagnostics.extend(
             (result.valid == 0).then(|| reason!("nothing_applied").message("the file has no valid outbound calls")),
         );
-        let start = (!dry_run).then(|| describe(&mut self.file, &table.layout)).transpose().unwrap_or_else(|error| {
-            let message = format!("this import is not in the history: {error}");
-            result.diagnostics.push(reason!("import_not_recorded").message(message));
-            None
-        });
-        let result = UploadResult {
+        Ok(UploadResult {
             columns: table
                 .layout
                 .meanings()
@@ -150,108 +209,56 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             rejected: rejects.rows,
             rejects: String::from_utf8_lossy(&rejects.take()).into_owned(),
             ..result
-        };
-        Ok((result, start))
-    }
-
-    /// The first pass: infers the date format. A corrupt file fails here, before anything is recorded.
-    fn scan(&mut self) -> Result<(RowReader, ReadAs), Error> {
-        let (mut defaults, mut times, mut samples) = (MadeCall::default(), None, BTreeMap::new());
-        self.defaults
-            .iter()
-            .try_for_each(|setting| fields::set_default(&mut defaults, setting))
-            .map_err(Error::File)?;
-        let mut table = self.for_each_record(&mut |record| {
-            let time = record.call_time();
-            times.get_or_insert_with(|| record.layout.time_parser()).observe(&time);
-            // Times with and without a zone differ in length.
-            samples.entry(time.len().min(MAX_ID_BYTES)).or_insert(time);
-        })?;
-        let mut times = times.unwrap_or_default();
-        if table.layout.default_country == 1 && times.prefer_month_first() {
-            table.warnings.push(reason!("month_first").message("dates are read with the month first, as in the US"));
-        }
-        if samples.values().any(|time| times.instant(time) == Err(LineError::TimeZoneMissing)) {
-            return Err(Error::File(LineError::TimeZoneMissing.diagnostic()));
-        }
-        Ok((
-            RowReader { times, defaults, now_ms: dnc_clock::now_ms(), inbound: table.inbound, ..RowReader::default() },
-            table,
-        ))
-    }
-
-    fn for_each_record(&mut self, on_record: &mut dyn FnMut(Record)) -> Result<ReadAs, Error> {
-        let UploadedFile { name, content, read_options } = &mut self.file;
-        let mut on_record = |record| {
-            on_record(record);
-            Ok(())
-        };
-        match dnc_files::records(name, content, read_options, &mut on_record) {
-            Ok(mut tables) => Ok(tables.remove(0)),
-            Err(ListFileError::Read { file, source }) => {
-                Err(Error::File(reason!("file_unreadable", file).message(format!("cannot read {file}: {source}"))))
-            }
-            Err(error) => Err(Error::File(error.diagnostic())),
-        }
+        })
     }
 }
 
-impl RowReader {
-    fn parse(&mut self, record: &Record) -> Result<MadeCall, Diagnostic> {
-        let number = match (record.numbers.first(), record.error) {
-            (Some(number), None) => number,
-            (
-                _,
-                Some(
-                    error @ (LineError::Columns | LineError::OpenQuote | LineError::CutOff | LineError::CarriageReturn),
-                ),
-            ) => return Err(error.diagnostic()),
-            _ => return Err(reason!("invalid_number").message("the called number is missing or invalid")),
-        };
-        let (time, is_ambiguous) = self.times.instant(&record.call_time()).map_err(|error| error.diagnostic())?;
-        let mut call =
-            MadeCall { phone_number: number.to_string(), called_at: time.to_string(), ..self.defaults.clone() };
-        for (column, cell) in record.values() {
-            if !fields::set_field(&mut call, column.field, cell) {
-                *self.truncated.entry(column.field).or_default() += 1;
-            }
-        }
-        ReportedCall::parse(call.clone(), self.now_ms).map_err(|error| error.diagnostic())?;
-        self.span = Some(self.span.map_or((time, time), |(first, last)| (first.min(time), last.max(time))));
-        self.ambiguous_times += u64::from(is_ambiguous);
-        Ok(call)
-    }
+fn add(total: &mut ReportCallsResponse, more: ReportCallsResponse) {
+    total.recorded += more.recorded;
+    total.listed += more.listed;
+    total.repeated += more.repeated;
+    total.changed += more.changed;
+    total.not_compared += more.not_compared;
+    total.unread_rows += more.unread_rows;
+    more.undetermined.into_iter().for_each(|(cause, count)| *total.undetermined.entry(cause).or_default() += count);
+}
 
-    fn notes(&self) -> Vec<Diagnostic> {
-        let counts = [
-            (
-                self.inbound,
-                reason!("calls_skipped", count = self.inbound).message("inbound and internal calls skipped"),
-            ),
-            (
-                self.ambiguous_times,
-                reason!("ambiguous_times", count = self.ambiguous_times)
-                    .message("times in the hour that repeats when clocks are set back, read as the first"),
-            ),
-        ];
-        let truncated = self.truncated.iter().map(|(field, count)| {
-            let field = field.name();
-            (
-                *count,
-                reason!("values_shortened", count, field)
-                    .message(format!("{field} values that are too long or not understood, so shortened or omitted")),
-            )
-        });
-        let span = self.span.map(|(first, last)| {
-            reason!("call_period", first = first.to_string(), last = last.to_string())
-                .message(format!("the calls are from {first} to {last}"))
-        });
-        counts
-            .into_iter()
-            .chain(truncated)
-            .filter(|(count, _)| *count > 0)
-            .map(|(count, note)| note.reason().message(format!("{note}: {count}")))
-            .chain(span)
-            .collect()
-    }
+/// Describes the cluster's response to a log that has `unread` rejected and skipped rows.
+fn notes(total: &ReportCallsResponse, unread: u64) -> Vec<Diagnostic> {
+    let (&ReportCallsResponse { listed, repeated, changed, not_compared, unread_rows, .. }, lost) =
+        (total, unread.saturating_sub(total.unread_rows));
+    let counts = [
+        (listed, reason!("calls_to_listed_numbers", count = listed), "calls to a number that was LISTED at the time"),
+        (repeated, reason!("calls_repeated", count = repeated), "calls that were already reported, and count once"),
+        (
+            changed,
+            reason!("calls_changed", count = changed),
+            "calls that were already reported with other facts (both reports are kept, and count until an import is withdrawn)",
+        ),
+        (
+            not_compared,
+            reason!("calls_not_compared", count = not_compared),
+            "calls that only the report will compare with earlier imports",
+        ),
+        (
+            unread_rows,
+            reason!("call_rows_unread", count = unread_rows),
+            "rejected and skipped rows, which the report counts until they are fixed or dismissed",
+        ),
+        (
+            lost,
+            reason!("call_rows_not_recorded", count = lost),
+            "rejected and skipped rows that the report cannot count, because the cluster's upgrade is not finished",
+        ),
+    ];
+    let counts = counts
+        .into_iter()
+        .filter(|(count, ..)| *count > 0)
+        .map(|(count, reason, text)| reason.message(format!("{text}: {count}")));
+    let undetermined = total.undetermined.iter().map(|(cause, count)| {
+        let reason = UndeterminedCause::parse(cause).map_or(cause.as_str(), |parsed| parsed.explanation());
+        reason!("calls_undetermined", count, doubt = cause)
+            .message(format!("calls that cannot be determined, because {reason}: {count}"))
+    });
+    counts.chain(undetermined).collect()
 }

@@ -1,18 +1,22 @@
 //! Evaluates whether a reported call complied with the calling hours and had the consent that it needed. Does no I/O.
 //!
-//! A call's profile is its channel, purpose and technology. A [`View`] is a snapshot of the registries, tenants and
-//! rules.
+//! A call's profile is its channel, purpose and technology. Only its check may have those, so the results for every
+//! profile are stored too.
 
 use dnc_audit::convert::{self, policy::*};
 use dnc_core::policy::{
-    CallProfile, Compliance, Consent, LineType, Location, LocationId, PolicyMode, Purpose, Rulebook,
+    CallProfile, Compliance, Consent, ConsentPlace, LineType, Location, LocationId, PolicyMode, Purpose, Rulebook,
 };
 use dnc_core::tenant::Tenant;
 use dnc_core::verdict::Evaluation;
 use dnc_core::view::View;
 use dnc_proof::facts::RecordOutcome;
+use foldhash::HashMap;
+use jiff::civil::Date;
 
 use super::ReportedCall;
+use super::details::*;
+use crate::findings::profiles::{ProfileSet, ProfileTable};
 
 /// The policy results of a call. A policy that was off has none, and consent also has none unless the number's state at
 /// the time of the call is known.
@@ -29,7 +33,7 @@ struct HoursFacts {
     mode: PolicyMode,
     location: Location,
     rule: String,
-    has_address: bool,
+    table: ProfileTable,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -42,7 +46,14 @@ struct ConsentFacts {
     rule: String,
     profile: CallProfile,
     has_profile: bool,
+    /// For marketing, and for informational calls.
+    consents: [Consent; 2],
+    /// The actual results, those without the states' rules, and those without consent.
+    tables: [ProfileTable; 3],
 }
+
+/// The inputs of [`ConsentFacts`]: the profile, whether the client stated any of it, and the number's state on a day.
+type ConsentKey = (CallProfile, bool, LineType, ConsentPlace, [Consent; 2], Date);
 
 /// Evaluates one tenant's calls against the policies in one view of the catalog.
 pub struct CallPolicyEvaluator<'a> {
@@ -51,16 +62,17 @@ pub struct CallPolicyEvaluator<'a> {
     rules_version: String,
     /// Whether the view is the one that was in effect when the calls were made. If not, no policy counts as enforced.
     is_view_at_call_time: bool,
+    consents: HashMap<ConsentKey, ConsentFacts>,
 }
 
 impl<'a> CallPolicyEvaluator<'a> {
     pub fn new(view: &'a View, tenant: &'a Tenant, is_view_at_call_time: bool) -> Self {
         let rulebook = Rulebook::for_tenant(view, tenant.id);
-        Self { rulebook, tenant, rules_version: rulebook.version(), is_view_at_call_time }
+        Self { rulebook, tenant, rules_version: rulebook.version(), is_view_at_call_time, consents: HashMap::default() }
     }
 
     /// `evaluation` is the number's evaluation at the time of the call, if known.
-    pub fn evaluate(&self, call: &ReportedCall, evaluation: Option<&Evaluation>) -> CallPolicyResults {
+    pub fn evaluate(&mut self, call: &ReportedCall, evaluation: Option<&Evaluation>) -> CallPolicyResults {
         let (options, at) = (&self.tenant.options, convert::timestamp(call.at_ms));
         let profile =
             options.resolve_profile(call.options.profile, Some(call.campaign.as_str()).filter(|name| !name.is_empty()));
@@ -70,33 +82,51 @@ impl<'a> CallPolicyEvaluator<'a> {
         };
         let hours = effective_mode(options.policies.hours).map(|mode| {
             let location = call.options.address.locate(LocationId::for_number(call.number));
-            let (compliance, restriction) = self.rulebook.hours_compliance(&location, profile, at);
+            let evaluate = |profile| self.rulebook.hours_compliance(&location, profile, at);
+            let table = match evaluate(CallProfile::default()).0 {
+                Compliance::Indeterminate => ProfileTable::from_fn(|profile| evaluate(profile).0),
+                for_all => ProfileTable::default().with(ProfileSet::ANY, for_all),
+            };
+            let (compliance, restriction) = match table.result(ProfileSet::ANY) {
+                Compliance::Compliant => (Compliance::Compliant, None),
+                _ => evaluate(profile),
+            };
             let rule = restriction.map(|restriction| restriction.to_string()).unwrap_or_default();
-            HoursFacts { compliance, mode, location, rule, has_address: !call.options.address.is_empty() }
+            HoursFacts { compliance, mode, location, rule, table }
         });
-        let consent = effective_mode(options.policies.consent)
-            .zip(evaluation.filter(|_| self.is_view_at_call_time))
-            .map(|(mode, evaluation)| {
-                let (recorded, line_type) = (evaluation.consent_for(profile.purpose), evaluation.line_type);
-                let requirement =
-                    self.rulebook.consent(profile, line_type, evaluation.consent_place, convert::utc_date(call.at_ms));
-                let best_case =
-                    requirement.compliance(evaluation.consent_for(profile.purpose.or(Some(Purpose::Informational))));
-                let compliance = requirement.compliance(recorded).min(best_case.max(Compliance::Indeterminate));
-                let has_profile = call.options.profile != CallProfile::default();
-                let rule = if compliance == Compliance::Compliant { "" } else { requirement.citation }.into();
-                ConsentFacts {
-                    compliance,
-                    mode,
-                    required: requirement.required,
-                    recorded,
-                    line_type,
-                    rule,
-                    profile,
-                    has_profile,
-                }
-            });
+        let consent = effective_mode(options.policies.consent).zip(evaluation.filter(|_| self.is_view_at_call_time));
+        let consent = consent.map(|(mode, evaluation)| {
+            let consents = [None, Some(Purpose::Informational)].map(|purpose| evaluation.consent_for(purpose));
+            let (has_profile, day) = (call.options.profile != CallProfile::default(), convert::utc_date(call.at_ms));
+            let key = (profile, has_profile, evaluation.line_type, evaluation.consent_place, consents, day);
+            self.consents.entry(key).or_insert_with(|| ConsentFacts::new(self.rulebook, mode, key)).clone()
+        });
         CallPolicyResults { hours, consent, rules_version: self.rules_version.clone() }
+    }
+}
+
+impl ConsentFacts {
+    fn new(
+        rulebook: Rulebook<'_>,
+        mode: PolicyMode,
+        (profile, has_profile, line_type, place, consents, day): ConsentKey,
+    ) -> Self {
+        let index = |profile: CallProfile| usize::from(profile.purpose == Some(Purpose::Informational));
+        let table = |place, consents: [Consent; 2]| {
+            ProfileTable::from_fn(|profile| {
+                rulebook.consent(profile, line_type, place, day).compliance(consents[index(profile)])
+            })
+        };
+        let own = table(place, consents);
+        let variant = |other: (ConsentPlace, [Consent; 2])| {
+            if other == (place, consents) { own } else { table(other.0, other.1) }
+        };
+        let tables = [own, variant((ConsentPlace::default(), consents)), variant((place, [Consent::None; 2]))];
+        let (compliance, requirement) =
+            (own.result(ProfileSet::with_values(profile.names())), rulebook.consent(profile, line_type, place, day));
+        let rule = if compliance == Compliance::Compliant { "" } else { requirement.citation }.into();
+        let (required, recorded) = (requirement.required, consents[index(profile)]);
+        Self { compliance, mode, required, recorded, line_type, rule, profile, has_profile, consents, tables }
     }
 }
 
@@ -104,7 +134,6 @@ impl CallPolicyResults {
     /// Adds the results to the details of the call's audit record. The `*_PROVIDED` details say what the client
     /// supplied.
     pub fn add_to(&self, mut outcome: RecordOutcome) -> RecordOutcome {
-        let flag = |is_set| if is_set { "true" } else { "" };
         if let Some(hours) = &self.hours {
             outcome = outcome
                 .with(HOURS, hours.compliance.as_str())
@@ -112,11 +141,16 @@ impl CallPolicyResults {
                 .with(HOURS_RULE, &hours.rule)
                 .with(JURISDICTIONS, convert::comma_list(hours.location.jurisdictions()))
                 .with(TIME_ZONES, convert::comma_list(hours.location.zones().iter().map(|zone| zone.name())))
-                .with(ADDRESS_PROVIDED, flag(hours.has_address))
+                .with(HOURS_TABLE, hours.table)
                 .with(RULES_VERSION, &self.rules_version);
         }
         if let Some(consent) = &self.consent {
+            let variant = |index: usize| Some(consent.tables[index]).filter(|table| *table != consent.tables[0]);
             outcome = outcome
+                .with(CONSENT_TABLE, consent.tables[0])
+                .with(FEDERAL_CONSENT_TABLE, convert::comma_list(variant(1)))
+                .with(NO_CONSENT_TABLE, convert::comma_list(variant(2)))
+                .with(CONSENTS, convert::comma_list(consent.consents.map(Consent::as_str)))
                 .with(CONSENT, consent.compliance.as_str())
                 .with(CONSENT_MODE, consent.mode.as_str())
                 .with(CONSENT_REQUIRED, consent.required.as_str())

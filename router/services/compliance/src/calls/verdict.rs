@@ -1,311 +1,360 @@
 //! Determines a reported call's verdict: runs [`evaluate`] on the settings, lists, opt-outs and exemptions that were in
 //! effect at the time of the call.
 //!
-//! An epoch is a period in which the tenant's view (its settings and active list versions) did not change. This history
-//! is kept only from feature level 5.
-//!
-//! The *feature level* is the set of features that all cluster members support.
+//! The call's check may have a brand or campaign that its report lacks, and its time may be imprecise. So the verdict has
+//! a *case* for each name and moment that can make a difference, and `findings` later selects among them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use dnc_audit::convert;
-use dnc_cluster::SharedCluster;
-use dnc_core::catalog::history::{Epoch, MAX_SKEW_MS, PastView};
-use dnc_core::ids::{RequestId, ShardId, TenantId, VersionId};
-use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::{HistoryPage, HistoryQuery, NumberHistory};
-use dnc_core::policy::LineType;
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_audit::convert::{self, policy};
+use dnc_core::catalog::history::{Epoch, MAX_SKEW_MS, PastView, Timeline};
+use dnc_core::ids::RequestId;
+use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::number_history::NumberHistory;
+use dnc_core::policy::{CallProfile, LineType, StateSet};
+use dnc_core::registry::RegistryKind;
 use dnc_core::release::LEVEL_5;
-use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Findings, Verdict, evaluate};
-use dnc_meta_client::CatalogSnapshot;
-use dnc_proof::facts::RecordOutcome;
-use foldhash::HashMap;
-use futures::{StreamExt, stream};
-use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use dnc_core::scope_name;
+use dnc_core::suppression::{Origin, Scope};
+use dnc_core::tenant::TenantOptions;
+use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Findings, OptOutFinding, Verdict, evaluate};
+use dnc_proof::facts::{Fact, RecordOutcome};
+use foldhash::HashSet;
+use jiff::civil::Date;
+use smallvec::SmallVec;
 
 use super::ReportedCall;
+use super::details::*;
+use super::history::CallHistory;
 use super::policy::{CallPolicyEvaluator, CallPolicyResults};
+use crate::findings::UndeterminedCause;
 
-/// The key of the verdict in the details of a call's audit record.
-pub const VERDICT: &str = "verdict_at_call";
-/// The detail key for the cause of an UNKNOWN or undetermined verdict.
-pub const CAUSE: &str = "cause";
-/// The detail key for an opt-out that had been requested, but not yet entered, at the time of the call.
-pub const PENDING_OPT_OUT: &str = "requested_opt_out";
-/// The verdict recorded for a call that cannot be evaluated.
-pub const UNDETERMINED: &str = "UNDETERMINED";
-const MAX_CONCURRENT_QUERIES: usize = 16;
-
-/// The reason why a call cannot be evaluated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum UndeterminedCause {
-    ListDeleted,
-    BeforeHistory,
-    SameSecond,
-    Unavailable,
-    NotRecorded,
-    ChecksExpired,
-    WrongClock,
-    ConsentWithdrawn,
-}
+/// Limits the brands, and the campaigns, that get a case of their own. The result for further ones is undetermined.
+const MAX_NAMES: usize = 5;
+/// The same for the changes of a number within a call's minute.
+const MAX_CHANGES: usize = 3;
+/// The details that a case omits, because only pages show them.
+const EXPLANATIONS: [&str; 8] = [
+    policy::HOURS_RULE,
+    policy::CONSENT_RULE,
+    policy::STATE_FINDINGS,
+    policy::JURISDICTIONS,
+    policy::TIME_ZONES,
+    policy::RULES_VERSION,
+    "missing",
+    convert::VALID_UNTIL,
+];
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct CallVerdict {
+struct CaseVerdict {
+    /// The brand and the campaign. Empty stands for all that have no case of their own.
+    names: [String; 2],
     evaluation: Result<Evaluation, UndeterminedCause>,
+    federal_list: Option<Date>,
     pending_opt_out: Option<RequestId>,
+    has_other_campaign_opt_out: bool,
     policy: CallPolicyResults,
 }
 
-/// The cluster's history of the numbers in a batch of calls.
-pub struct CallHistory {
-    tenant: TenantId,
-    snapshot: Arc<CatalogSnapshot>,
-    /// Omits the numbers whose shard did not respond.
-    numbers: HashMap<PhoneNumber, NumberHistory>,
-    /// Versions that a shard has deleted since the catalog was read.
-    deleted: BTreeSet<VersionId>,
-    /// The time when the shard queries finished.
-    read_ms: u64,
+/// The results at one moment.
+#[derive(PartialEq, Eq, Hash)]
+struct MomentVerdict {
+    /// By the call's own report, as a check with the same fields would have it.
+    own: CaseVerdict,
+    /// Empty if no name makes a difference.
+    cases: Vec<CaseVerdict>,
+    defaults: CallProfile,
+    states: StateSet,
+    is_undeclared: [bool; 2],
+    opt_outs_across_campaigns: bool,
+    has_address: bool,
+    lacks_seconds: bool,
 }
 
-impl UndeterminedCause {
-    pub const ALL: [UndeterminedCause; 8] = [
-        Self::ListDeleted,
-        Self::BeforeHistory,
-        Self::SameSecond,
-        Self::Unavailable,
-        Self::NotRecorded,
-        Self::ChecksExpired,
-        Self::WrongClock,
-        Self::ConsentWithdrawn,
-    ];
+/// The results at each moment at which a call may have started, oldest first. Equal ones are shared between calls.
+#[derive(Clone, Default)]
+pub struct CallVerdict(SmallVec<[Arc<MomentVerdict>; 1]>);
 
-    pub fn parse(name: &str) -> Option<UndeterminedCause> {
-        Self::ALL.into_iter().find(|cause| cause.as_str() == name)
-    }
-
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::ListDeleted => "list_deleted",
-            Self::BeforeHistory => "before_history",
-            Self::SameSecond => "same_second",
-            Self::Unavailable => "unavailable",
-            Self::NotRecorded => "not_recorded",
-            Self::ChecksExpired => "checks_expired",
-            Self::WrongClock => "wrong_clock",
-            Self::ConsentWithdrawn => "consent_withdrawn",
-        }
-    }
-
-    /// A clause that follows "because".
-    pub fn explanation(self) -> &'static str {
-        match self {
-            Self::ListDeleted => "a list version in force at that time had been deleted when the call was reported",
-            Self::BeforeHistory => "the system has no record of the lists and settings of that time",
-            Self::SameSecond => {
-                "the number stopped being CLEAR within the second of the call, whose time has no milliseconds"
-            }
-            Self::Unavailable => "a part of the system was unavailable when the call was reported",
-            Self::NotRecorded => "the call was reported to a release that stored no verdict",
-            Self::ChecksExpired => "checks from the 31 days before the call are past their retention period",
-            Self::WrongClock => "an opt-out or exemption of the number was changed while the system's clock was ahead",
-            Self::ConsentWithdrawn => {
-                "the call relied on a consent that had been withdrawn, which was entered only later"
-            }
-        }
-    }
-
-    /// Whether the opt-outs at the time of the call are still known.
-    pub fn knows_opt_outs(self) -> bool {
-        matches!(self, Self::ListDeleted | Self::ChecksExpired | Self::ConsentWithdrawn)
-    }
+/// Evaluates calls in one epoch: a period in which the tenant's settings and active list versions did not change.
+struct EpochEvaluator<'a> {
+    history: &'a CallHistory,
+    past: &'a PastView,
+    options: &'a TenantOptions,
+    policies: Option<CallPolicyEvaluator<'a>>,
+    /// If not, the view is the current one, and only opt-outs count.
+    is_view_at_call_time: bool,
 }
 
-impl CallVerdict {
-    fn from_cause(cause: UndeterminedCause) -> Self {
-        Self { evaluation: Err(cause), pending_opt_out: None, policy: CallPolicyResults::default() }
+impl CaseVerdict {
+    fn verdict(&self) -> Result<Verdict, UndeterminedCause> {
+        self.evaluation.as_ref().map(|evaluation| evaluation.verdict).map_err(|cause| *cause)
     }
 
-    /// Whether this has the same verdict as `other`, but stronger consent on record.
-    fn has_more_consent_than(&self, other: &Self) -> bool {
-        matches!((&self.evaluation, &other.evaluation), (Ok(own), Ok(other)) if own.verdict == other.verdict && own.consent > other.consent)
-    }
-
-    pub fn is_listed(&self) -> bool {
-        self.evaluation.as_ref().is_ok_and(|evaluation| evaluation.verdict == Verdict::Listed)
-    }
-
-    fn is_clear(&self) -> bool {
-        self.evaluation.as_ref().is_ok_and(|evaluation| evaluation.verdict == Verdict::Clear)
-    }
-
-    pub fn undetermined_cause(&self) -> Option<UndeterminedCause> {
-        self.evaluation.as_ref().err().copied()
-    }
-
-    /// The outcome of the call's record. `verdict` stays empty, because clients use it to recognize checks.
-    pub fn outcome(&self) -> RecordOutcome {
+    /// `verdict` stays empty, because clients use it to recognize checks.
+    fn outcome(&self) -> RecordOutcome {
         let outcome = match &self.evaluation {
             Ok(evaluation) => {
                 let RecordOutcome { verdict, cause, reasons, evidence, details, .. } =
                     convert::check_outcome(&evaluation.clone().into());
-                RecordOutcome { reasons, evidence, details, ..RecordOutcome::new("call") }
+                RecordOutcome { reasons, evidence, details, ..RecordOutcome::new(CALL) }
                     .with(VERDICT, verdict)
                     .with(CAUSE, cause)
             }
-            Err(cause) => RecordOutcome::new("call").with(VERDICT, UNDETERMINED).with(CAUSE, cause.as_str()),
+            Err(cause) => RecordOutcome::new(CALL).with(VERDICT, UNDETERMINED).with(CAUSE, cause.as_str()),
         };
-        self.pending_opt_out.iter().fold(self.policy.add_to(outcome), |outcome, id| outcome.with(PENDING_OPT_OUT, id))
+        self.policy
+            .add_to(outcome)
+            .with(CASE_NAMES[0], &self.names[0])
+            .with(CASE_NAMES[1], &self.names[1])
+            .with(FEDERAL_LIST_DATE, convert::comma_list(self.federal_list))
+            .with(PENDING_OPT_OUT, convert::comma_list(self.pending_opt_out))
+            .with(OTHER_CAMPAIGN_OPT_OUT, flag(self.has_other_campaign_opt_out))
+    }
+}
+
+impl MomentVerdict {
+    fn cases(&self) -> &[CaseVerdict] {
+        if self.cases.is_empty() { std::slice::from_ref(&self.own) } else { &self.cases }
+    }
+
+    /// Higher if more calls are allowed.
+    fn permissiveness(&self) -> (usize, usize) {
+        let evaluations = self.cases().iter().flat_map(|case| &case.evaluation);
+        let clear = evaluations.clone().filter(|evaluation| evaluation.verdict == Verdict::Clear);
+        (clear.count(), evaluations.map(|evaluation| evaluation.consent as usize).sum())
+    }
+}
+
+impl CallVerdict {
+    /// Equal for verdicts that share their results.
+    pub fn identity(&self) -> SmallVec<[usize; 2]> {
+        self.0.iter().map(|moment| Arc::as_ptr(moment).addr()).collect()
+    }
+
+    /// Whether the number was LISTED, whichever brand and campaign the call's check has.
+    pub fn is_listed(&self, call: &ReportedCall) -> bool {
+        let is_other = |case: &CaseVerdict, part: usize, own: &String| {
+            case.names[part] != *own && !own.is_empty() && self.0[0].cases[0].names[part] == *own
+        };
+        let fits = |case: &&CaseVerdict| !is_other(case, 0, &call.brand) && !is_other(case, 1, &call.campaign);
+        let mut cases = self.0.iter().flat_map(|moment| moment.cases.iter().filter(fits).chain([&moment.own]));
+        cases.all(|case| case.verdict() == Ok(Verdict::Listed))
+    }
+
+    pub fn undetermined_cause(&self) -> Option<UndeterminedCause> {
+        let (first, is_clear) = (&self.0[0], |moment: &MomentVerdict| moment.own.verdict() == Ok(Verdict::Clear));
+        let changes =
+            first.own.pending_opt_out.is_none() && self.0.iter().any(|moment| is_clear(moment) != is_clear(first));
+        let cause = if first.lacks_seconds { UndeterminedCause::SameMinute } else { UndeterminedCause::SameSecond };
+        first.own.verdict().err().or(changes.then_some(cause))
+    }
+
+    pub fn outcome(&self) -> RecordOutcome {
+        let first = &self.0[0];
+        let mut outcome = first.own.outcome();
+        if let Some(cause) = self.undetermined_cause() {
+            outcome = outcome.with(VERDICT, UNDETERMINED).with(CAUSE, cause.as_str());
+        }
+        if self.0.len() > 1 || !first.cases.is_empty() {
+            let cases = self.0.iter().flat_map(|moment| moment.cases()).map(CaseVerdict::outcome).map(|mut case| {
+                case.details.retain(|name, _| !EXPLANATIONS.contains(&name.as_str()));
+                RecordOutcome { evidence: Vec::new(), ..case }
+            });
+            outcome = outcome.with(CASES, Cases(cases.collect()).encode());
+        }
+        outcome
+            .with(TIME_PRECISION, if first.lacks_seconds { MINUTE } else { "second" })
+            .with(DEFAULT_PROFILE, policy::format_profile(first.defaults.names()))
+            .with(STATES, convert::comma_list(first.states.iter()))
+            .with(policy::ADDRESS_PROVIDED, flag(first.has_address))
+            .with(UNDECLARED_NAMES[0], flag(first.is_undeclared[0]))
+            .with(UNDECLARED_NAMES[1], flag(first.is_undeclared[1]))
+            .with(ACROSS_CAMPAIGNS, flag(first.opt_outs_across_campaigns))
     }
 }
 
 impl CallHistory {
-    /// Queries the shards. A router whose catalog is behind theirs waits for the newer one.
-    pub async fn fetch(
-        cluster: &SharedCluster,
-        tenant: TenantId,
-        calls: &[ReportedCall],
-        deadline: Instant,
-    ) -> CallHistory {
-        loop {
-            let (numbers, deleted) = Default::default();
-            let mut history = CallHistory { tenant, snapshot: cluster.snapshot(), numbers, deleted, read_ms: 0 };
-            let revision = history.query(cluster, calls, deadline).await;
-            history.read_ms = dnc_clock::now_ms();
-            if revision <= history.snapshot.catalog.revision {
-                return history;
-            }
-            let remaining = deadline.saturating_duration_since(Instant::now());
-            if remaining.is_zero() || cluster.wait_for(remaining, |catalog| catalog.revision >= revision).await.is_err()
-            {
-                return CallHistory { numbers: HashMap::default(), ..history };
-            }
-        }
-    }
-
-    /// Queries the shards, and returns the newest catalog revision that any of them knows.
-    async fn query(&mut self, cluster: &SharedCluster, calls: &[ReportedCall], deadline: Instant) -> u64 {
-        let (catalog, tenant) = (&self.snapshot.catalog, self.tenant);
-        if catalog.level < LEVEL_5 {
-            return 0;
-        }
-        let timeline = catalog.history.timeline(tenant);
-        let epochs =
-            calls.iter().flat_map(|call| [call.at_ms, latest_start_ms(call)]).filter_map(|at_ms| timeline.epoch(at_ms));
-        let versions = epochs.min().map(|oldest| catalog.versions_since(tenant, oldest)).unwrap_or_default();
-        let mut by_shard: BTreeMap<ShardId, BTreeSet<PhoneNumber>> = BTreeMap::new();
-        for call in calls {
-            by_shard
-                .entry(ShardId(call.number.block().shard(catalog.shard_map.shards())))
-                .or_default()
-                .insert(call.number);
-        }
-        let queries = by_shard.into_iter().map(|(shard, numbers)| {
-            let query = HistoryQuery { tenant, numbers: numbers.into_iter().collect(), versions: versions.clone() };
-            query_history(cluster, shard, query, deadline)
-        });
-        let (mut pages, mut revision) =
-            (stream::iter(queries.collect::<Vec<_>>()).buffer_unordered(MAX_CONCURRENT_QUERIES), 0);
-        while let Some((numbers, page)) = pages.next().await {
-            self.numbers.extend(numbers.into_iter().zip(page.numbers));
-            self.deleted.extend(page.deleted);
-            revision = revision.max(page.revision);
-        }
-        revision
-    }
-
-    /// The tenant's company name; empty if it has none.
-    pub fn company_name(&self) -> &str {
-        self.snapshot.view.tenant(self.tenant).map_or("", |tenant| &tenant.options.company_name)
-    }
-
-    /// The verdict of each call. Equal verdicts are shared.
-    pub fn evaluate(&self, calls: &[ReportedCall]) -> Vec<Arc<CallVerdict>> {
-        let at_start = self.evaluate_at(calls, |call| Some(call.at_ms));
-        let at_end = self.evaluate_at(calls, |call| Some(latest_start_ms(call)).filter(|end| *end > call.at_ms));
-        let combined = at_start.into_iter().zip(at_end).filter_map(|(start, end)| {
-            Some(match (start?, end) {
-                // For example, a consumer consents in a web form and is dialed within the same second.
-                (start, Some(end)) if (!start.is_clear() && end.is_clear()) || end.has_more_consent_than(&start) => end,
-                (start, Some(end)) if start.is_clear() && !end.is_clear() && start.pending_opt_out.is_none() => {
-                    Arc::new(CallVerdict {
-                        policy: start.policy.clone(),
-                        ..CallVerdict::from_cause(UndeterminedCause::SameSecond)
-                    })
-                }
-                (start, _) => start,
-            })
-        });
-        combined.collect()
-    }
-
-    /// Evaluates each call for which `time` returns a value, building one past view at a time.
-    fn evaluate_at(
-        &self,
-        calls: &[ReportedCall],
-        time: impl Fn(&ReportedCall) -> Option<u64>,
-    ) -> Vec<Option<Arc<CallVerdict>>> {
+    /// The verdict of each call. One past view is built at a time.
+    pub fn evaluate(&self, calls: &[ReportedCall]) -> Vec<CallVerdict> {
         let (catalog, mut by_epoch) = (&self.snapshot.catalog, BTreeMap::<_, Vec<_>>::new());
-        let timeline = catalog.history.timeline(self.tenant);
-        for (position, at_ms) in calls.iter().enumerate().filter_map(|(position, call)| Some((position, time(call)?))) {
-            by_epoch.entry(timeline.epoch(at_ms)).or_default().push((position, at_ms));
+        let (timeline, no_options) = (catalog.history.timeline(self.tenant), TenantOptions::default());
+        for (position, call) in calls.iter().enumerate() {
+            for (index, at_ms) in self.moments(call, &timeline).into_iter().enumerate() {
+                by_epoch.entry(timeline.epoch(at_ms)).or_default().push((position, at_ms, index > MAX_CHANGES));
+            }
         }
-        let (mut verdicts, mut distinct) = (vec![None; calls.len()], HashMap::default());
+        let (mut verdicts, mut distinct) =
+            (vec![CallVerdict::default(); calls.len()], HashSet::<Arc<MomentVerdict>>::default());
         for (epoch, times) in by_epoch {
             let mut past = catalog.past_view(self.tenant, epoch.unwrap_or(Epoch::CURRENT), &self.snapshot.view);
             past.deleted.extend(past.view.versions().filter(|(_, version)| self.deleted.contains(version)));
-            let policies = past
-                .view
-                .tenant(self.tenant)
-                .map(|tenant| CallPolicyEvaluator::new(&past.view, tenant, epoch.is_some()));
-            for (position, at_ms) in times {
-                let mut verdict = self.evaluate_one(&calls[position], at_ms, &past, epoch.is_some());
-                if let Some(policies) = &policies {
-                    verdict.policy = policies.evaluate(&calls[position], verdict.evaluation.as_ref().ok());
+            let (tenant, is_view_at_call_time) = (past.view.tenant(self.tenant), epoch.is_some());
+            let policies = tenant.map(|tenant| CallPolicyEvaluator::new(&past.view, tenant, is_view_at_call_time));
+            let options = tenant.map_or(&no_options, |tenant| &tenant.options);
+            let mut evaluator = EpochEvaluator { history: self, past: &past, options, policies, is_view_at_call_time };
+            for (position, at_ms, is_beyond_limit) in times {
+                let (call, moments) = (&calls[position], &mut verdicts[position].0);
+                let moment = evaluator.moment(call, at_ms, is_beyond_limit && call.lacks_seconds);
+                // For example, a consumer consents in a web form and is dialed within the same second.
+                moments.retain(|earlier| call.lacks_seconds || earlier.permissiveness() >= moment.permissiveness());
+                if moments.last().is_none_or(|last| **last != moment) {
+                    moments.push(distinct.get(&moment).cloned().unwrap_or_else(|| {
+                        let moment = Arc::new(moment);
+                        distinct.insert(Arc::clone(&moment));
+                        moment
+                    }));
                 }
-                verdicts[position] =
-                    Some(Arc::clone(distinct.entry(verdict).or_insert_with_key(|verdict| Arc::new(verdict.clone()))));
             }
         }
         verdicts
     }
 
-    /// If `is_view_at_call_time` is false, the view is the current one, and only opt-outs count.
-    fn evaluate_one(
+    /// The start of a call's second or minute, and each change within it.
+    fn moments(&self, call: &ReportedCall, timeline: &Timeline) -> SmallVec<[u64; 2]> {
+        let (history, end_ms) = (self.numbers.get(&call.number).into_iter(), call.end_ms());
+        let opt_outs = history
+            .clone()
+            .flat_map(|history| &history.opt_outs)
+            .map(|(_, entry, end)| (entry.added_ms, entry.expires_ms, end));
+        let exemptions = history
+            .flat_map(|history| &history.exemptions)
+            .map(|(entry, end)| (entry.granted_ms, entry.expires_ms, end));
+        let changes = opt_outs
+            .chain(exemptions)
+            .flat_map(|(start, expiry, end)| [Some(start), expiry, end.as_ref().map(|end| end.removed_ms)]);
+        let changes = changes.flatten().chain(timeline.changes_after(call.at_ms).take(MAX_CHANGES + 1));
+        let mut moments =
+            SmallVec::from_iter(changes.chain([call.at_ms]).filter(|at_ms| (call.at_ms..=end_ms).contains(at_ms)));
+        moments.sort_unstable();
+        moments.dedup();
+        if moments.len() > MAX_CHANGES + 1 {
+            moments.truncate(MAX_CHANGES + 1);
+            moments.push(end_ms);
+        }
+        moments
+    }
+}
+
+impl EpochEvaluator<'_> {
+    fn moment(&mut self, call: &ReportedCall, at_ms: u64, is_beyond_limit: bool) -> MomentVerdict {
+        let (history, options) = (self.history, self.options);
+        let known = history.numbers.get(&call.number);
+        let number = match known {
+            None if history.snapshot.catalog.level < LEVEL_5 => Err(UndeterminedCause::NotRecorded),
+            None => Err(UndeterminedCause::Unavailable),
+            // The change has been made, but whether before or after the call is unknown.
+            Some(number) if number.last_changed_ms() > history.read_ms + MAX_SKEW_MS => {
+                Err(UndeterminedCause::WrongClock)
+            }
+            Some(_) if is_beyond_limit => Err(UndeterminedCause::SameMinute),
+            Some(number) => Ok(number),
+        };
+        let mut cases = Vec::new();
+        if let Some([brands, campaigns]) = known.and_then(|number| relevant_names(number, call)) {
+            let choices = |names: &[String], cause| {
+                let others = (String::new(), if names.len() > MAX_NAMES { Err(cause) } else { Ok(()) });
+                Vec::from_iter(names.iter().take(MAX_NAMES).map(|name| (name.clone(), Ok(()))).chain([others]))
+            };
+            for (brand, brand_limit) in choices(&brands, UndeterminedCause::Brand) {
+                for (campaign, campaign_limit) in choices(&campaigns, UndeterminedCause::Campaign) {
+                    cases.push(self.case(
+                        call,
+                        at_ms,
+                        brand_limit.and(campaign_limit).and(number),
+                        Some([brand.clone(), campaign]),
+                    ));
+                }
+            }
+        }
+        let names = [(&call.brand, &options.brands), (&call.campaign, &options.campaigns)];
+        let area_states = || Jurisdiction::for_area(call.number.area()).iter().copied().collect();
+        MomentVerdict {
+            own: self.case(call, at_ms, number, None),
+            cases,
+            defaults: options.resolve_profile(CallProfile::default(), non_empty(&call.campaign)),
+            states: Some(call.options.address.states()).filter(|states| !states.is_empty()).unwrap_or_else(area_states),
+            is_undeclared: names.map(|(name, declared)| {
+                declared.spellings().len() > 0 && declared.resolve(name).is_none() && scope_name::key(name).is_some()
+            }),
+            opt_outs_across_campaigns: options.opt_outs_across_campaigns,
+            has_address: !call.options.address.is_empty(),
+            lacks_seconds: call.lacks_seconds,
+        }
+    }
+
+    /// Evaluates a call for the brand and campaign in `names`, or else for its own.
+    fn case(
+        &mut self,
+        call: &ReportedCall,
+        at_ms: u64,
+        number: Result<&NumberHistory, UndeterminedCause>,
+        names: Option<[String; 2]>,
+    ) -> CaseVerdict {
+        let (view, options) = (&self.past.view, self.options);
+        let [brand, campaign] =
+            names.as_ref().map_or([&call.brand, &call.campaign], |names| names.each_ref()).map(|name| non_empty(name));
+        let applies = |OptOutFinding { scope, origin, .. }: &OptOutFinding| {
+            let is_for_other_name = match scope {
+                Scope::Tenant => false,
+                Scope::Brand(_) => brand.is_none(),
+                Scope::Campaign(_) => {
+                    campaign.is_none() && !(*origin == Origin::Consumer && options.opt_outs_across_campaigns)
+                }
+            };
+            options.opt_out_applies(scope, *origin, brand, campaign)
+                && !(names.is_some() && is_for_other_name && options.recognizes(scope))
+        };
+        let mut findings = number.map(|number| number.findings(at_ms, view.versions())).unwrap_or_default();
+        let has_other_campaign_opt_out = findings.opt_outs.iter().any(|opt_out| {
+            matches!((&opt_out.scope, opt_out.origin), (Scope::Campaign(_), Origin::Consumer)) && !applies(opt_out)
+        });
+        findings.opt_outs.retain(applies);
+        let scope = CallScope {
+            tenant: self.history.tenant,
+            brand: brand.map(String::from),
+            campaign: campaign.map(String::from),
+        };
+        let evaluation = number.and_then(|_| self.evaluation(call, at_ms, findings, &scope));
+        let tenant = view.tenant(scope.tenant).filter(|_| self.is_view_at_call_time);
+        let federal = view.registries.iter().filter(|registry| {
+            registry.kind == RegistryKind::Federal
+                && tenant.is_some_and(|tenant| registry.applies_to(tenant, call.number))
+        });
+        CaseVerdict {
+            federal_list: federal.filter_map(|registry| Some(registry.source(call.number)?.list_date)).min(),
+            pending_opt_out: number
+                .iter()
+                .flat_map(|number| number.pending_opt_outs(at_ms))
+                .find(applies)
+                .map(|opt_out| opt_out.id),
+            has_other_campaign_opt_out,
+            policy: self
+                .policies
+                .as_mut()
+                .map(|policies| policies.evaluate(call, evaluation.as_ref().ok()))
+                .unwrap_or_default(),
+            evaluation,
+            names: names.unwrap_or_default(),
+        }
+    }
+
+    fn evaluation(
         &self,
         call: &ReportedCall,
         at_ms: u64,
-        PastView { view, deleted }: &PastView,
-        is_view_at_call_time: bool,
-    ) -> CallVerdict {
-        let Some(history) = self.numbers.get(&call.number) else {
-            let cause = if self.snapshot.catalog.level < LEVEL_5 {
-                UndeterminedCause::NotRecorded
-            } else {
-                UndeterminedCause::Unavailable
-            };
-            return CallVerdict::from_cause(cause);
-        };
-        if history.last_changed_ms() > self.read_ms + MAX_SKEW_MS {
-            // The change has been made, but whether before or after the call is unknown.
-            return CallVerdict::from_cause(UndeterminedCause::WrongClock);
-        }
-        let non_empty = |name: &String| Some(name.clone()).filter(|name| !name.is_empty());
-        let scope =
-            CallScope { tenant: self.tenant, brand: non_empty(&call.brand), campaign: non_empty(&call.campaign) };
-        let now = CheckTime { today: convert::utc_date(at_ms), ms: at_ms };
-        let mut findings = history.findings(at_ms, view.versions());
-        if !is_view_at_call_time {
+        mut findings: Findings,
+        scope: &CallScope,
+    ) -> Result<Evaluation, UndeterminedCause> {
+        let (PastView { view, deleted }, now) = (self.past, CheckTime { today: convert::utc_date(at_ms), ms: at_ms });
+        if !self.is_view_at_call_time {
             findings = Findings { opt_outs: findings.opt_outs, ..Findings::default() };
         }
-        let mut evaluation = evaluate(call.number, &findings, view, &scope, now);
+        let mut evaluation = evaluate(call.number, &findings, view, scope, now);
         if deleted.iter().any(|(id, _)| view.registry(*id).is_some_and(|registry| registry.kind.is_line_type())) {
             evaluation.line_type = LineType::Unknown;
         }
-        let tenant = view.tenant(self.tenant);
+        let tenant = view.tenant(scope.tenant);
         if let Some(tenant) = tenant.filter(|_| !call.options.address.is_empty()) {
             evaluation = evaluation.with_state_rules(call.options.address.states(), view, tenant, now);
         }
@@ -316,7 +365,7 @@ impl CallHistory {
                 registry.applies_to(tenant, call.number) || registry.is_undecided_by(tenant)
             })
         };
-        let evaluation = if !is_view_at_call_time {
+        if !self.is_view_at_call_time {
             evaluation.evidence.retain(|evidence| evidence.suppression.is_some());
             evaluation.reasons.retain(|reason| is_opt_out(reason.as_str()));
             Some(evaluation)
@@ -326,54 +375,40 @@ impl CallHistory {
             Err(UndeterminedCause::ListDeleted)
         } else {
             Ok(evaluation)
-        };
-        let options = tenant.map(|tenant| &tenant.options);
-        let applies = |opt_out: &dnc_core::verdict::OptOutFinding| {
-            options.is_none_or(|options| {
-                options.opt_out_applies(
-                    &opt_out.scope,
-                    opt_out.origin,
-                    scope.brand.as_deref(),
-                    scope.campaign.as_deref(),
-                )
-            })
-        };
-        CallVerdict {
-            evaluation,
-            pending_opt_out: history.pending_opt_outs(call.at_ms).into_iter().find(applies).map(|opt_out| opt_out.id),
-            policy: CallPolicyResults::default(),
         }
     }
+}
+
+/// The brands and the campaigns that a number's opt-outs and exemptions name, if any. The call's own come first.
+fn relevant_names(number: &NumberHistory, call: &ReportedCall) -> Option<[Vec<String>; 2]> {
+    let has_not_ended =
+        |end: &Option<dnc_core::suppression::Removal>| end.as_ref().is_none_or(|end| end.removed_ms > call.at_ms);
+    let exemptions = number.exemptions.iter().filter(|(_, end)| has_not_ended(end));
+    let mut names = [
+        Vec::from_iter(exemptions.map(|(exemption, _)| exemption.brand()).filter(|name| !name.is_empty())),
+        Vec::new(),
+    ];
+    for (_, opt_out, _) in number.opt_outs.iter().filter(|(.., end)| has_not_ended(end)) {
+        match &opt_out.scope {
+            Scope::Tenant => {}
+            Scope::Brand(name) => names[0].push(name.clone()),
+            Scope::Campaign(name) => names[1].push(name.clone()),
+        }
+    }
+    names.iter().find(|names| !names.is_empty())?;
+    for (names, own) in names.iter_mut().zip([&call.brand, &call.campaign]).filter(|(names, _)| !names.is_empty()) {
+        let mut keys = HashSet::default();
+        names.insert(0, own.clone());
+        names.retain(|name| scope_name::key(name).is_some_and(|key| keys.insert(key)));
+    }
+    Some(names)
+}
+
+fn non_empty(name: &str) -> Option<&str> {
+    Some(name).filter(|name| !name.is_empty())
 }
 
 /// Whether a reason is an entry of the internal DNC list.
 pub fn is_opt_out(reason: &str) -> bool {
     matches!(reason, "consumer_opt_out" | "internal_suppression")
-}
-
-/// The last millisecond in which a call can have started. Most dialers log whole seconds.
-fn latest_start_ms(call: &ReportedCall) -> u64 {
-    call.at_ms + if call.at_ms.is_multiple_of(1_000) { 999 } else { 0 }
-}
-
-/// Returns the query's numbers, and the history of as many of them as the shard returns before the deadline.
-pub async fn query_history(
-    cluster: &SharedCluster,
-    shard: ShardId,
-    query: HistoryQuery,
-    deadline: Instant,
-) -> (Vec<PhoneNumber>, HistoryPage) {
-    let mut merged = HistoryPage::default();
-    while let Some(rest) = query.numbers.get(merged.numbers.len()..).filter(|rest| !rest.is_empty()) {
-        let next = HistoryQuery { tenant: query.tenant, numbers: rest.to_vec(), versions: query.versions.clone() };
-        match cluster.query(shard, &ShardQuery::NumberHistory(next), deadline).await {
-            Ok(QueryResponse::NumberHistory(page)) if !page.numbers.is_empty() => {
-                merged.numbers.extend(page.numbers);
-                merged.deleted.extend(page.deleted);
-                merged.revision = merged.revision.max(page.revision);
-            }
-            _ => break,
-        }
-    }
-    (query.numbers, merged)
 }

@@ -3,22 +3,23 @@
 //!
 //! The *feature level* is the set of features that all cluster members support.
 
+mod calls;
 mod page;
 mod policy;
 mod sentences;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use dnc_audit::archive::name::RecordId;
-use dnc_audit::archive::{Omissions, ScanScope};
+use dnc_audit::archive::{Log, ScanScope};
 use dnc_audit::filter::{self, Filter};
 use dnc_audit::search::{CATCH_UP_TIMEOUT, matching_records};
 use dnc_audit::{JOB_TIMEOUT, convert};
 use dnc_cluster::shares::Account;
 use dnc_core::failure::InvalidField;
-use dnc_core::ids::{ShardId, TenantId};
+use dnc_core::ids::{RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::number_history::{HistoryQuery, NumberHistory};
 use dnc_core::release::LEVEL_5;
@@ -33,10 +34,13 @@ use jiff::tz::TimeZone;
 use tokio::time::Instant;
 
 use self::sentences::SentenceWriter;
-use crate::calls::verdict::query_history;
-use crate::report::events::{self, EventReader};
-use crate::report::findings::{CHECK_VALIDITY_DAYS, CHECK_VALIDITY_MS, CallFinding, Conclusion, Matcher};
-use crate::report::recording::RecordingTimeline;
+use crate::calls::details::{IMPORT_WITHDRAWN, ROLLOUT_PASS, ROWS_DISMISSED};
+use crate::calls::history::query_history;
+use crate::findings::corrections::UnreadRow;
+use crate::findings::events::{self, EventReader, ReportEvent};
+use crate::findings::matcher::Matcher;
+use crate::findings::{CHECK_VALIDITY_DAYS, CallFinding, Conclusion, Finding};
+use crate::period::{Period, unread_note};
 use crate::{ComplianceService, Error};
 
 const MAX_RECORDS_READ: usize = 100_000;
@@ -59,9 +63,13 @@ struct Dossier {
     number: PhoneNumber,
     company: String,
     zone: TimeZone,
-    times: RangeInclusive<u64>,
+    period: Period,
     /// The calls of the range, oldest first.
     findings: Vec<CallFinding>,
+    /// The calls of withdrawn imports.
+    withdrawn: Vec<(CallFinding, RequestId)>,
+    /// The rejected and skipped rows that have this number.
+    rows: Vec<UnreadRow>,
     /// Those calls, their checks, the range's other checks, and all opt-outs and exemptions.
     records: BTreeMap<RecordId, v1::AuditRecord>,
     /// The number's opt-outs and exemptions in the shards, which include those from before the audit log. Reading them
@@ -82,84 +90,46 @@ impl ComplianceService {
             filter::parse_time_zone("time_zone", &request.time_zone)?
         };
         let times = filter::parse_time_range(&request.from, &request.until, &zone)?;
+        let chosen_start = filter::parse_time_range(&request.from, &request.from, &zone)?;
+        let chosen_start_ms = (!request.from.is_empty()).then(|| *chosen_start.end());
         let work = async {
             let snapshot = self.cluster.snapshot();
             let dir = convert::archive_dir(&snapshot.catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "evidence", Instant::now() + CATCH_UP_TIMEOUT).await?;
-            let by_number =
-                Filter { number: Some(number.to_u64()), times: 0..=u64::MAX, call_id: None, verdict: None, kind: None };
-            let (first, last) = (
-                convert::utc_date(*times.start()),
-                convert::utc_date(*times.end()).saturating_add(Span::new().days(1)),
-            );
-            let (reader, mut omissions) =
-                (EventReader::new(&snapshot.catalog), Omissions { behind, ..Omissions::default() });
-            let (mut events, mut records) = (Vec::new(), BTreeMap::new());
-            for (kind, days) in [
-                (RecordKind::Calls, first..=last),
-                (RecordKind::Checks, first.saturating_sub(Span::new().days(CHECK_VALIDITY_DAYS))..=last),
-                (RecordKind::Changes, Date::MIN..=Date::MAX),
-            ] {
-                let mut scan = self
-                    .audit
-                    .scan(&log, ScanScope { number: by_number.number, ..ScanScope::new(&dir, days, Some(kind)) })
-                    .await?;
-                while let Some((name, block)) = scan.next().await? {
-                    let Some(block) = block else { continue };
-                    let wanted = |other, _| other == number.to_u64();
-                    let keep = |event| {
-                        events.push(event);
-                        Ok::<_, Infallible>(())
-                    };
-                    let Ok(()) = reader.read((&name, &block), &events::decode_outcomes(&block), wanted, keep);
-                    records.extend(matching_records(&name, &block, &by_number, 0).filter(|(_, record)| {
-                        kind != RecordKind::Changes || RELEVANT_EVENTS.contains(&record.event.as_str())
-                    }));
-                    if records.len() > MAX_RECORDS_READ {
-                        return Err(Error::TooManyRecords(MAX_RECORDS_READ));
-                    }
-                }
-                let gaps = if kind == RecordKind::Changes { Vec::new() } else { scan.omissions().gaps.clone() };
-                omissions.merge(&Omissions { gaps, ..scan.omissions().clone() });
-            }
-            let mut recording = RecordingTimeline::default();
-            // The record of an audit policy change has no phone number, so the index cannot find it.
-            let mut scan =
-                self.audit.scan(&log, ScanScope::new(&dir, Date::MIN..=last, Some(RecordKind::Changes))).await?;
-            while let Some((_, block)) = scan.next().await? {
-                block.iter().for_each(|block| recording.add_block(block, &events::decode_outcomes(block)));
-            }
-            omissions.recording_off = recording.was_off(times.start().saturating_sub(CHECK_VALIDITY_MS)..=*times.end());
-            let mut matcher = Matcher::new(
-                omissions.expired.iter().filter(|(_, kind)| *kind == RecordKind::Checks).map(|(day, _)| *day).collect(),
-            );
-            events.sort_unstable();
-            events.into_iter().for_each(|event| _ = matcher.push(event));
-            matcher.finish();
-            let findings: Vec<CallFinding> =
-                matcher.drain_findings().filter(|finding| times.contains(&finding.at_ms)).collect();
-            let mut notes = omissions.notes_with_gaps();
-            notes.extend(retain_shown(&mut records, &findings, &times)?);
-            let stored = self.stored_history(tenant, number).await.unwrap_or_else(|| {
-                notes.push(
+            let mut period = self.start_period((&log, behind), times, chosen_start_ms).await?;
+            let mut reader = EventReader::new(&snapshot.catalog);
+            let (events, records) = self.read_number(&log, &dir, number, &mut period, &mut reader).await?;
+            let (checkpoint, missing_witnesses) = self.audit.archiver()?.cosign(&log).await;
+            let company = snapshot.view.tenant(tenant).map(|tenant| tenant.options.company_name.clone());
+            let company = company.filter(|name| !name.is_empty()).unwrap_or_else(|| format!("tenant {dir}"));
+            let (period, (findings, withdrawn, rows, stored, omissions)) =
+                (self.finish_period(&log, &dir, period).await?, Default::default());
+            let mut dossier = Dossier {
+                number,
+                company,
+                zone,
+                period,
+                findings,
+                withdrawn,
+                rows,
+                records,
+                stored,
+                omissions,
+                checkpoint: checkpoint.to_string(),
+            };
+            dossier.evaluate(events, &reader);
+            dossier.retain_shown()?;
+            match self.stored_history(tenant, number).await {
+                Some(stored) => dossier.stored = stored,
+                None => dossier.omissions.push(
                     reason!("earlier_entries_unavailable")
                         .message("opt-outs and exemptions from before the audit log could not be read"),
-                );
-                NumberHistory::default()
-            });
-            let (checkpoint, missing_witnesses) = self.audit.archiver()?.cosign(&log).await;
+                ),
+            }
             let mut proofs = Vec::new();
-            for id in records.keys() {
+            for id in dossier.records.keys() {
                 proofs.push(self.audit.build_proof(&log, checkpoint.clone(), &dir, *id).await?);
             }
-            let company = snapshot
-                .view
-                .tenant(tenant)
-                .map(|tenant| tenant.options.company_name.clone())
-                .filter(|name| !name.is_empty());
-            let (company, checkpoint) = (company.unwrap_or_else(|| format!("tenant {dir}")), checkpoint.to_string());
-            let dossier =
-                Dossier { number, company, zone, times, findings, records, stored, omissions: notes, checkpoint };
             let proof = Proof::encode_all(proofs);
             let (violations, undetermined) = dossier.counts();
             Ok(v1::NumberEvidence {
@@ -172,9 +142,71 @@ impl ComplianceService {
                 omissions: dnc_diagnostic::messages(&dossier.omissions),
                 diagnostics: dossier.omissions,
                 missing_witnesses,
+                log_started_at: dossier.period.coverage.started_at(),
             })
         };
         self.audit.run_job(self.audit.acquire_slot(Account::Tenant(tenant))?, JOB_TIMEOUT, work).await
+    }
+
+    /// Reads the number's records, and the corrections of all call logs.
+    async fn read_number(
+        &self,
+        log: &Arc<Log>,
+        dir: &str,
+        number: PhoneNumber,
+        period: &mut Period,
+        reader: &mut EventReader,
+    ) -> Result<(Vec<ReportEvent>, BTreeMap<RecordId, v1::AuditRecord>), Error> {
+        let by_number =
+            |number| Filter { number: Some(number), times: 0..=u64::MAX, call_id: None, verdict: None, kind: None };
+        let [first, last] = [*period.times.start(), *period.times.end()].map(convert::utc_date);
+        let (number, last, mut events, mut records) =
+            (number.to_u64(), last.saturating_add(Span::new().days(1)), Vec::new(), BTreeMap::new());
+        for (kind, days) in [
+            (RecordKind::Calls, first..=last),
+            (RecordKind::Checks, first.saturating_sub(Span::new().days(CHECK_VALIDITY_DAYS))..=last),
+            (RecordKind::Changes, Date::MIN..=Date::MAX),
+        ] {
+            // Corrections and changes of the audit policy have no phone number, so the index cannot find them.
+            let scope = ScanScope {
+                number: (kind != RecordKind::Changes).then_some(number),
+                ..ScanScope::new(dir, days, Some(kind))
+            };
+            let mut scan = self.audit.scan(log, scope).await?;
+            while let Some((name, block)) = scan.next().await? {
+                let Some(block) = block else { continue };
+                let (outcomes, mut has_number) = (events::decode_outcomes(&block), false);
+                let wanted = |other, _| {
+                    has_number |= other == number;
+                    other == number
+                };
+                let keep = |event| {
+                    events.push(event);
+                    Ok::<_, Infallible>(())
+                };
+                let Ok(()) = reader.read((&name, &block), &outcomes, wanted, keep);
+                if has_number {
+                    records.extend(
+                        matching_records(&name, &block, &by_number(number), 0)
+                            .filter(|(_, record)| record.event != "call_stopped"),
+                    );
+                }
+                if outcomes.iter().any(|outcome| is_correction(&outcome.event)) {
+                    records.extend(
+                        matching_records(&name, &block, &by_number(0), 0)
+                            .filter(|(_, record)| is_correction(&record.event)),
+                    );
+                }
+                if kind == RecordKind::Changes {
+                    period.add_changes((&name, &block), &outcomes);
+                }
+                if records.len() > MAX_RECORDS_READ {
+                    return Err(Error::TooManyRecords(MAX_RECORDS_READ));
+                }
+            }
+            period.add_omissions(kind, scan.omissions());
+        }
+        Ok((events, records))
     }
 
     async fn stored_history(&self, tenant: TenantId, number: PhoneNumber) -> Option<NumberHistory> {
@@ -185,33 +217,8 @@ impl ComplianceService {
     }
 }
 
-/// Keeps the records to show. Returns a note if checks that no call relied on were left out.
-fn retain_shown(
-    records: &mut BTreeMap<RecordId, v1::AuditRecord>,
-    findings: &[CallFinding],
-    times: &RangeInclusive<u64>,
-) -> Result<Option<Diagnostic>, Error> {
-    let needed: BTreeSet<RecordId> =
-        findings.iter().flat_map(|finding| [Some(finding.record), finding.check]).flatten().collect();
-    let is_needed = |id: &RecordId, record: &v1::AuditRecord| {
-        needed.contains(id) || RELEVANT_EVENTS.contains(&record.event.as_str())
-    };
-    let count = records.iter().filter(|(id, record)| is_needed(id, record)).count();
-    let mut remaining = MAX_RECORDS_SHOWN.checked_sub(count).ok_or(Error::TooManyRecords(MAX_RECORDS_SHOWN))?;
-    let mut omitted = 0;
-    records.retain(|id, record| {
-        if is_needed(id, record) {
-            return true;
-        }
-        let is_other_check = record.event == "check" && times.contains(&record_time_ms(record));
-        let fits = is_other_check && remaining > 0;
-        (remaining, omitted) = (remaining - usize::from(fits), omitted + usize::from(is_other_check && !fits));
-        fits
-    });
-    Ok((omitted > 0).then(|| {
-        reason!("checks_omitted", count = omitted)
-            .message(format!("{omitted} later checks that no call relied on are not shown; request a shorter range"))
-    }))
+fn is_correction(event: &str) -> bool {
+    [IMPORT_WITHDRAWN, ROWS_DISMISSED].contains(&event)
 }
 
 fn record_time_ms(record: &v1::AuditRecord) -> u64 {
@@ -219,6 +226,68 @@ fn record_time_ms(record: &v1::AuditRecord) -> u64 {
 }
 
 impl Dossier {
+    fn evaluate(&mut self, mut events: Vec<ReportEvent>, reader: &EventReader) {
+        let period = &self.period;
+        let mut matcher = Matcher::new(&reader.dictionary, &period.corrections, period.check_gaps());
+        events.sort_unstable();
+        events.into_iter().for_each(|event| matcher.push(event));
+        matcher.finish();
+        for finding in matcher.drain_findings().filter(|finding| period.times.contains(&finding.at_ms())) {
+            match finding {
+                Finding::Call(call) => self.findings.push(call),
+                Finding::Withdrawn(call, import) => self.withdrawn.push((call, import)),
+                Finding::Skipped(row) => self.rows.push(row),
+                Finding::ClearAfterOptOut { .. } => {}
+            }
+        }
+        self.rows
+            .extend(period.corrections.rows().map(|(row, _)| row).filter(|row| row.number == self.number.to_u64()));
+        self.rows.sort();
+        self.omissions = [period.omissions.notes_with_gaps(), period.coverage_notes()].concat();
+        self.omissions.extend(unread_note(self.rows.iter().filter(|row| row.may_be_call()).count() as u64));
+    }
+
+    /// Keeps the records to show, and notes if checks that no call relied on are left out.
+    fn retain_shown(&mut self) -> Result<(), Error> {
+        let calls = self.findings.iter().chain(self.withdrawn.iter().map(|(call, _)| call));
+        let imports =
+            self.withdrawn.iter().map(|(_, import)| import).chain(self.rows.iter().flat_map(|row| &row.import));
+        let needed: BTreeSet<RecordId> = calls
+            .flat_map(|call| {
+                call.other_reports
+                    .iter()
+                    .copied()
+                    .chain([call.record])
+                    .chain(call.result.check)
+                    .chain(call.result.facts_check)
+            })
+            .chain(self.rows.iter().map(|row| row.record))
+            .chain(imports.filter_map(|import| Some(self.period.corrections.by_import.get(import)?.record)))
+            .collect();
+        let is_in_period = |record: &v1::AuditRecord, event| {
+            record.event == event && self.period.times.contains(&record_time_ms(record))
+        };
+        let is_needed = |id: &RecordId, record: &v1::AuditRecord| {
+            needed.contains(id)
+                || RELEVANT_EVENTS.contains(&record.event.as_str())
+                || is_in_period(record, ROLLOUT_PASS)
+        };
+        let count = self.records.iter().filter(|(id, record)| is_needed(id, record)).count();
+        let (space, mut checks) =
+            (MAX_RECORDS_SHOWN.checked_sub(count).ok_or(Error::TooManyRecords(MAX_RECORDS_SHOWN))?, 0);
+        self.records.retain(|id, record| {
+            let is_other_check = !is_needed(id, record) && is_in_period(record, "check");
+            checks += usize::from(is_other_check);
+            is_needed(id, record) || (is_other_check && checks <= space)
+        });
+        if let count @ 1.. = checks.saturating_sub(space) {
+            self.omissions.push(reason!("checks_omitted", count).message(format!(
+                "{count} later checks that no call relied on are not shown; request a shorter range"
+            )));
+        }
+        Ok(())
+    }
+
     /// Whether any record's free text contains digits that the page redacts. A proof cannot omit them.
     fn has_other_numbers(&self) -> bool {
         let writer = SentenceWriter { zone: &self.zone, number: self.number };
@@ -228,7 +297,7 @@ impl Dossier {
     /// The counts of violations and of undetermined calls.
     fn counts(&self) -> (u64, u64) {
         let count = |predicate: fn(Conclusion) -> bool| {
-            self.findings.iter().filter(|finding| predicate(finding.conclusion)).count() as u64
+            self.findings.iter().filter(|finding| predicate(finding.result.conclusion())).count() as u64
         };
         (
             count(|conclusion| matches!(conclusion, Conclusion::Violation(_))),

@@ -8,15 +8,15 @@ use dnc_audit::convert;
 use dnc_core::exemption::REFUSED_REASON;
 use dnc_core::hex;
 use dnc_core::ids::RequestId;
-use dnc_core::policy::Compliance;
 use dnc_core::policy::Relationship;
 use dnc_proof::merkle::sha256;
 
+use super::calls::{CallBox, call_boxes, unread_rows};
 use super::sentences::{SentenceWriter, describe_basis, detail, format_number};
-use super::{Dossier, record_time_ms};
-use crate::html::{Summary, Table, call_counts};
-use crate::report::events::StoredVerdict;
-use crate::report::findings::{CallFinding, Conclusion, OptOutStatus, ViolationKind};
+use super::{Dossier, RELEVANT_EVENTS, record_time_ms};
+use crate::calls::details::ROLLOUT_PASS;
+use crate::findings::assessment::Assessment;
+use crate::html::{Summary, Table, call_counts, log_coverage};
 
 #[derive(Template)]
 #[template(path = "evidence.html")]
@@ -33,20 +33,11 @@ struct EvidencePage<'a> {
     proof_sha256: String,
 }
 
-struct CallBox {
-    class: &'static str,
-    time: String,
-    status: String,
-    record: String,
-    lines: Vec<String>,
-    lists: Vec<String>,
-}
-
 /// Renders the page as HTML. `proof` is the accompanying proof file, whose hash the page shows.
 pub fn render(dossier: &Dossier, proof: &str) -> String {
     let writer = SentenceWriter { zone: &dossier.zone, number: dossier.number };
     let title = format!("Do Not Call records for {}", format_number(dossier.number));
-    let range = match (*dossier.times.start(), *dossier.times.end()) {
+    let range = match (*dossier.period.times.start(), *dossier.period.times.end()) {
         (0, u64::MAX) => "all records".into(),
         (0, until) => format!("until {}", writer.time(until)),
         (from, u64::MAX) => format!("from {}", writer.time(from)),
@@ -60,10 +51,12 @@ pub fn render(dossier: &Dossier, proof: &str) -> String {
             .map(|record| vec![writer.time(record_time_ms(record)), writer.describe_event(record), record.id.clone()])
             .collect::<Vec<_>>()
     };
-    let (changes, head) = (rows(&|event| event != "check" && event != "call"), &["Time", "What happened", "Record"]);
+    let (changes, head) = (rows(&|event| RELEVANT_EVENTS.contains(&event)), &["Time", "What happened", "Record"]);
     let unlogged = unlogged_rows(dossier, &writer);
     let has_entries = !changes.is_empty() || !unlogged.is_empty();
     let tables = [
+        Table { title: "Call log rows that were not evaluated", head, rows: unread_rows(dossier, &writer) },
+        Table { title: "Calls that a rollout allowed", head, rows: rows(&|event| event == ROLLOUT_PASS) },
         Table { title: "Opt-outs, consents and business relationships, of any date", head, rows: changes },
         Table {
             title: "Entries that the system has, but that are not in the audit log and have no proof",
@@ -77,8 +70,8 @@ pub fn render(dossier: &Dossier, proof: &str) -> String {
         title,
         range,
         generated: writer.time(dnc_clock::now_ms()),
-        summary: summary(dossier),
-        calls: dossier.findings.iter().map(|finding| call_box(dossier, finding, &writer)).collect(),
+        summary: summary(dossier, &writer),
+        calls: call_boxes(dossier, &writer),
         has_entries,
         tables: tables.into_iter().filter(|table| !table.rows.is_empty()).collect(),
         proof_sha256: hex(&sha256(proof.as_bytes())),
@@ -86,106 +79,52 @@ pub fn render(dossier: &Dossier, proof: &str) -> String {
     .to_string()
 }
 
-fn summary(dossier: &Dossier) -> Summary {
+fn summary(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Summary {
     let (calls, (violations, undetermined)) = (dossier.findings.len() as u64, dossier.counts());
-    let mut lines = vec![match calls {
-        0 if dossier.omissions.is_empty() => "No call to this number was reported for this period.".into(),
-        0 => "The available records have no call to this number in this period.".into(),
+    let count =
+        |test: &dyn Fn(&Assessment) -> bool| dossier.findings.iter().filter(|call| test(&call.result)).count() as u64;
+    let warned = |name| count(&|result| result.warnings().any(|warning| warning == name));
+    let without_number = dossier.period.corrections.rows().filter(|(row, _)| row.number == 0 && row.may_be_call());
+    let counts = [
+        ("Calls outside the calling hours", warned("outside_hours")),
+        ("Calls that may have been outside the calling hours", warned("possibly_outside_hours")),
+        ("Calls without the needed consent", warned("no_consent")),
+        ("Calls that may have lacked the needed consent", warned("possibly_no_consent")),
+        ("Calls that broke state rules, or may have", warned("state_rules") + warned("possibly_state_rules")),
+        (
+            "Calls that a rollout allowed although the number was not CLEAR",
+            dossier.records.values().filter(|record| record.event == ROLLOUT_PASS).count() as u64,
+        ),
+        ("Calls whose records disagree about a fact", count(&|result| result.facts.has_conflict())),
+        ("Calls that were withdrawn or replaced with their import", dossier.withdrawn.len() as u64),
+        (
+            "Call log rows with this number that were skipped as inbound, or dismissed",
+            dossier.rows.iter().filter(|row| !row.may_be_call()).count() as u64,
+        ),
+        (
+            "Rejected call log rows of this period whose number cannot be read",
+            without_number.map(|(_, count)| count).sum(),
+        ),
+    ];
+    let counts = counts.into_iter().filter(|(_, count)| *count > 0).map(|(text, count)| format!("{text}: {count}."));
+    let doubts =
+        Vec::from_iter(counts.chain(dossier.omissions.iter().map(|omission| format!("Incomplete: {omission}."))));
+    let start_ms = dossier.period.coverage.start_ms;
+    let totals = match calls {
+        0 if !doubts.is_empty() => "The available records have no evaluated call to this number in this period.".into(),
+        0 if *dossier.period.times.start() < start_ms => {
+            "No call to this number was reported for the part of this period that the audit log covers.".into()
+        }
+        0 => "No call to this number was reported for this period.".into(),
         _ => call_counts(calls, violations, undetermined),
-    }];
-    let count = |name| {
-        dossier.findings.iter().filter(|finding| finding.policy.warnings().any(|warning| warning == name)).count()
     };
-    let (outside_hours, no_consent) = (count("outside_hours"), count("no_consent"));
-    lines.extend((outside_hours + no_consent > 0).then(|| {
-        format!("Calls outside the calling hours: {outside_hours}. Calls without the needed consent: {no_consent}.")
-    }));
-    let state_rules = count("state_rules") + count("possibly_state_rules");
-    lines.extend((state_rules > 0).then(|| format!("Calls that broke state rules, or may have: {state_rules}.")));
-    lines.extend(dossier.omissions.iter().map(|omission| format!("Incomplete: {omission}.")));
     let class = match () {
         () if violations > 0 => "bad",
-        () if undetermined > 0 || outside_hours + no_consent + state_rules > 0 || !dossier.omissions.is_empty() => {
-            "doubt"
-        }
+        () if undetermined > 0 || !doubts.is_empty() => "doubt",
         () => "",
     };
-    Summary { class, lines }
-}
-
-fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_>) -> CallBox {
-    let record = &dossier.records[&finding.record];
-    let (class, status, conclusion) = match finding.conclusion {
-        Conclusion::Compliant => ("", "CLEAR and scrubbed", None),
-        Conclusion::Violation(kind) => {
-            ("bad", "VIOLATION", Some(format!("This call is a violation: {}.", explanation(kind, finding.verdict))))
-        }
-        Conclusion::Undetermined(cause) => (
-            "doubt",
-            "cannot be determined",
-            Some(format!("Whether this call was allowed cannot be determined, because {}.", cause.explanation())),
-        ),
-    };
-    let mut lines: Vec<String> = conclusion.into_iter().collect();
-    if class != "doubt" || finding.check.is_none() {
-        lines.push(writer.describe_call_verdict(record));
-    }
-    let opt_out = match finding.opt_out {
-        OptOutStatus::None => None,
-        OptOutStatus::Requested => Some(ViolationKind::AfterRequest),
-        OptOutStatus::InForce => Some(ViolationKind::OptedOut).filter(|_| !finding.verdict.is_opted_out()),
-    };
-    lines.extend(
-        opt_out
-            .filter(|kind| finding.conclusion != Conclusion::Violation(*kind))
-            .map(|kind| format!("Also, {}.", kind.explanation())),
-    );
-    lines.extend(finding.amendment.map(|(at_ms, id)| {
-        format!("Amended on {}: an opt-out from before the call was entered after the call had been reported (record {id}).", writer.time(at_ms))
-    }));
-    lines.extend(writer.describe_call_policy(record, finding.at_ms, finding.policy));
-    let breaches = [
-        (finding.policy.hours, ", outside the calling hours"),
-        (finding.policy.consent, ", without consent"),
-        (finding.policy.state_rules, ", against state rules"),
-    ];
-    let breaches: String = breaches
-        .into_iter()
-        .filter(|(compliance, _)| *compliance == Some(Compliance::Violated))
-        .map(|(_, text)| text)
-        .chain(
-            (finding.policy.state_rules == Some(Compliance::Indeterminate)).then_some(", possibly against state rules"),
-        )
-        .collect();
-    let (class, status) =
-        (if class.is_empty() && !breaches.is_empty() { "doubt" } else { class }, format!("{status}{breaches}"));
-    let mut lists = writer.describe_lists(record);
-    if let Some(check) = finding.check.and_then(|id| dossier.records.get(&id)) {
-        lines.push(format!(
-            "The check for this call (record {}) was on {}. {}",
-            check.id,
-            writer.time(record_time_ms(check)),
-            writer.describe_event(check)
-        ));
-        let earlier: Vec<_> =
-            writer.describe_lists(check).into_iter().filter(|sentence| !lists.contains(sentence)).collect();
-        lists.extend(earlier.into_iter().map(|sentence| format!("At the check: {sentence}")));
-    }
-    lines.push(writer.describe_report(record));
-    CallBox { class, time: writer.time(finding.at_ms), status, record: finding.record.to_string(), lines, lists }
-}
-
-/// A clause that says whether the check or the verdict at the call made it a violation.
-fn explanation(kind: ViolationKind, verdict: StoredVerdict) -> &'static str {
-    match (kind, verdict) {
-        (ViolationKind::Listed, StoredVerdict::Listed(_)) => "the number was LISTED at the time of the call",
-        (ViolationKind::Listed, _) => "its check had found the number LISTED",
-        (ViolationKind::Unknown, StoredVerdict::Unknown(_)) => {
-            "the number could not be verified at the time of the call"
-        }
-        (ViolationKind::Unknown, _) => "its check could not verify the number",
-        _ => kind.explanation(),
-    }
+    let coverage = log_coverage(&writer.time(start_ms), &writer.time(dnc_clock::now_ms()));
+    Summary { class, lines: [vec![totals, coverage], doubts].concat() }
 }
 
 /// Returns table rows for the opt-outs and exemptions that predate the audit log, or whose records are gone.

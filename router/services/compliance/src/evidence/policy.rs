@@ -7,19 +7,23 @@ use dnc_proto::v1::AuditRecord;
 use jiff::tz::TimeZone;
 
 use super::sentences::{SentenceWriter, detail};
-use crate::report::policy::PolicyFinding;
+use crate::calls::details::CASES;
+use crate::findings::assessment::Assessment;
+use crate::findings::facts::FactSource;
+use crate::findings::profiles::ProfileSet;
 
 impl SentenceWriter<'_> {
-    /// Describes a call's hours and consent results. A result that differs from the call's record comes from its check.
-    pub fn describe_call_policy(&self, call: &AuditRecord, at_ms: u64, finding: PolicyFinding) -> Vec<String> {
-        let hours = finding.hours.map(|compliance| {
+    /// Describes a call's hours and consent results. The record's details apply only if no other record added a fact.
+    pub fn describe_call_policy(&self, call: &AuditRecord, at_ms: u64, finding: &Assessment) -> Vec<String> {
+        let has_own_address = matches!(finding.facts.sources[5], FactSource::Missing | FactSource::Call);
+        let hours = finding.policies[0].map(|compliance| {
             let start = match compliance {
                 Compliance::Compliant => "The call was within the calling hours",
                 Compliance::Indeterminate => "The call may have been outside the calling hours",
                 Compliance::Violated => "The call was OUTSIDE THE CALLING HOURS",
             };
-            if detail(call, HOURS) != compliance.as_str() {
-                return format!("{start}, by the address or technology of its check.");
+            if detail(call, HOURS) != compliance.as_str() || !has_own_address {
+                return format!("{start}, by these facts.");
             }
             let local = |name| {
                 Some(format!(
@@ -35,22 +39,26 @@ impl SentenceWriter<'_> {
             };
             format!("{start}{}.{times}", self.wrap_detail(call, HOURS_RULE, ": ", ""))
         });
-        let consent = finding.consent.map(|compliance| {
+        let consent = finding.policies[1].map(|compliance| {
             let start = match compliance {
                 Compliance::Compliant => "The call had any consent that this kind of call needs",
                 Compliance::Indeterminate => "The call may have lacked the consent that it needed",
                 Compliance::Violated => "The call LACKED THE CONSENT that it needed",
             };
-            if finding.is_after_refusal {
-                return format!("{start}: the consumer had WITHDRAWN CONSENT, which was entered only after the call.");
+            if finding.is_after_refusal && compliance != Compliance::Compliant {
+                return format!("{start}: a WITHDRAWAL OF CONSENT was entered only after the call.");
             }
-            if detail(call, CONSENT) != compliance.as_str() {
-                return format!("{start}, by the kind of call that its check named.");
+            let has_own_profile =
+                finding.facts.profile == ProfileSet::with_values(detail(call, CALL_PROFILE).split(", "));
+            let has_own_brand = detail(call, CASES).is_empty()
+                || (finding.facts.sources[3] == FactSource::Call && !call.brand.is_empty());
+            if detail(call, CONSENT) != compliance.as_str() || !(has_own_profile && has_own_brand && has_own_address) {
+                return format!("{start}, by these facts.");
             }
-            let profile = Some(detail(call, CALL_PROFILE)).filter(|profile| !profile.is_empty()).unwrap_or("not reported");
-            let [line_type, required, recorded] = [LINE_TYPE, CONSENT_REQUIRED, CONSENT_RECORDED].map(|name| detail(call, name));
+            let [line_type, required, recorded] =
+                [LINE_TYPE, CONSENT_REQUIRED, CONSENT_RECORDED].map(|name| detail(call, name));
             format!(
-                "{start}. Kind of call: {profile}. Line type: {line_type}. Consent needed by the strictest reading: {required}{}. Consent on \
+                "{start}. Line type: {line_type}. Consent needed by the strictest reading: {required}{}. Consent on \
                  record: {recorded}.",
                 self.wrap_detail(call, CONSENT_RULE, " (", ")")
             )

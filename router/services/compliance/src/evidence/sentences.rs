@@ -6,13 +6,19 @@ use dnc_proto::v1::{AuditRecord, Evidence};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::calls::REPORTED_AT;
-use crate::calls::verdict::{CAUSE, UndeterminedCause, VERDICT};
+use crate::calls::details::{CAUSE, FILE, LINE, REPORTED_AT, ROLLOUT_PASS, VERDICT};
+use crate::findings::events::{SCRUB_ID_PREFIX, original_added_ms};
+use crate::findings::stored::StoredVerdict;
 use crate::html::describe_reason;
-use crate::report::events::original_added_ms;
 
 /// The fields of a reported call, with their labels. The caller ID is the company's own number, so it is not redacted.
-const CALL_FIELDS: [(&str, &str); 12] = [
+const CALL_FIELDS: [(&str, &str); 18] = [
+    ("agent", "agent"),
+    ("technology", "technology"),
+    ("purpose", "purpose"),
+    ("channel", "channel"),
+    ("state", "state"),
+    ("time_zone", "time zone"),
     ("calling_number", "caller ID"),
     ("caller_id_name", "caller ID name"),
     ("caller_id_proof", "right to use the caller ID"),
@@ -28,9 +34,7 @@ const CALL_FIELDS: [(&str, &str); 12] = [
 ];
 
 /// The details of a change that contain text entered by a user.
-const FREE_TEXT_DETAILS: [&str; 5] = ["added_by", "removed_by", "granted_by", "reason", "scope"];
-/// The call ID prefix of the checks from a lead file scrub.
-const SCRUB_ID_PREFIX: &str = "scrub";
+const FREE_TEXT_DETAILS: [&str; 7] = [FILE, "call_id", "added_by", "removed_by", "granted_by", "reason", "scope"];
 
 /// Writes sentences about one consumer's number, and redacts other people's numbers.
 pub struct SentenceWriter<'a> {
@@ -64,6 +68,10 @@ pub fn format_number(number: PhoneNumber) -> String {
 impl SentenceWriter<'_> {
     pub fn time(&self, ms: u64) -> String {
         timestamp(ms).to_zoned(self.zone.clone()).strftime("%a %b %-d, %Y, %-I:%M:%S %p %Z").to_string()
+    }
+
+    pub fn minute(&self, ms: u64) -> String {
+        timestamp(ms).to_zoned(self.zone.clone()).strftime("%a %b %-d, %Y, %-I:%M %p %Z (no seconds)").to_string()
     }
 
     fn detail_time(&self, record: &AuditRecord, name: &str) -> Option<String> {
@@ -138,22 +146,27 @@ impl SentenceWriter<'_> {
         record.evidence.iter().filter(|list| list.version > 0).map(sentence).collect()
     }
 
-    /// Describes the stored verdict of a call.
-    pub fn describe_call_verdict(&self, call: &AuditRecord) -> String {
-        match detail(call, VERDICT) {
-            verdict @ ("CLEAR" | "LISTED" | "UNKNOWN") => {
-                format!(
-                    "At the time of the call, the number was {}.",
-                    self.describe_verdict(call, verdict, detail(call, CAUSE))
-                )
+    /// Describes the verdict for a call's merged facts, unless it is undetermined.
+    pub fn describe_call_verdict(&self, call: &AuditRecord, verdict: StoredVerdict) -> Option<String> {
+        let phrase = match (verdict, verdict.as_str()) {
+            (StoredVerdict::Undetermined(_), _) => return None,
+            (StoredVerdict::Clear, name) if name == detail(call, VERDICT) => {
+                self.describe_verdict(call, name, detail(call, CAUSE))
             }
-            _ => {
-                let cause = UndeterminedCause::parse(detail(call, CAUSE)).unwrap_or(UndeterminedCause::NotRecorded);
-                format!(
-                    "The number's status at the time of the call cannot be determined, because {}.",
-                    cause.explanation()
-                )
+            (StoredVerdict::Clear, _) => "CLEAR for the call's brand and campaign".into(),
+            (_, name) => {
+                format!("{name}, because {}", Vec::from_iter(verdict.reasons().map(describe_reason)).join(", and "))
             }
+        };
+        Some(format!("At the time of the call, the number's status on the lists was {phrase}."))
+    }
+
+    /// The words that name a record's place in a call log, if it came from one.
+    pub fn describe_origin(&self, record: &AuditRecord) -> String {
+        match (detail(record, FILE), detail(record, LINE)) {
+            ("", _) => String::new(),
+            (file, "") => format!(" in {}", self.redact(file)),
+            (file, line) => format!(" in {} (line {line})", self.redact(file)),
         }
     }
 
@@ -166,7 +179,8 @@ impl SentenceWriter<'_> {
         };
         let fields: Vec<String> = fields.filter(|(_, text)| !text.is_empty()).map(format_field).collect();
         let field_list = if fields.is_empty() { String::new() } else { format!(", with {}", fields.join("; ")) };
-        format!("The call was reported on {}{field_list}.", self.detail_time(call, REPORTED_AT).unwrap_or_default())
+        let (time, origin) = (self.detail_time(call, REPORTED_AT).unwrap_or_default(), self.describe_origin(call));
+        format!("The call was reported on {time}{origin}{field_list} (record {}).", call.id)
     }
 
     /// Describes a check or a change, without its time.
@@ -196,6 +210,9 @@ impl SentenceWriter<'_> {
                     .filter(|(_, name)| !name.is_empty())
                     .map(|(kind, name)| format!(" for the {kind} {}", self.redact(name)))
                     .collect();
+                let stated = ["technology", "purpose", "channel", "state"].map(|name| detail(record, name));
+                let stated = convert::comma_list(stated.into_iter().filter(|text| !text.is_empty()));
+                let scope = if stated.is_empty() { scope } else { format!("{scope}, stating {stated}") };
                 format!(
                     "The number was {action}{scope}. The result was {verdict}.{}{}",
                     until(convert::VALID_UNTIL),
@@ -203,10 +220,13 @@ impl SentenceWriter<'_> {
                 )
             }
             convert::OPT_OUT_ADDED => {
-                let origin = if detail(record, "origin") == "company" {
-                    "at the company's own decision"
-                } else {
-                    "at the consumer's request"
+                let origin = match detail(record, "origin") {
+                    // A webhook adds no other entry in the company's name.
+                    "company" if detail(record, "added_by").starts_with("webhook ") => {
+                        "because of a reply from the consumer that needed review"
+                    }
+                    "company" => "at the company's own decision",
+                    _ => "at the consumer's request",
                 };
                 let scope = match detail(record, "scope") {
                     "tenant" => "all calls".into(),
@@ -222,6 +242,12 @@ impl SentenceWriter<'_> {
                 format!(
                     "The number was added to the internal DNC list{}, {origin}, for {scope}.{dates}",
                     by("added_by")
+                )
+            }
+            ROLLOUT_PASS => {
+                let reasons = Vec::from_iter(detail(record, "why").split(", ").map(describe_reason)).join(", and ");
+                format!(
+                    "A call to the number was allowed although {reasons}, because that list was not fully enforced."
                 )
             }
             convert::OPT_OUT_REMOVED => {

@@ -19,15 +19,16 @@ use jiff::Span;
 use jiff::civil::Date;
 use tokio_util::sync::CancellationToken;
 
-use super::events::{self, EventReader, ReportEvent, TOLERANCE_MS};
-use super::findings::{CHECK_VALIDITY_DAYS, CallFinding, Matcher, SAME_CALL_MS};
-use super::recording::RecordingTimeline;
 use super::sort::Sorter;
-use super::tally::Tally;
+use super::tally::{Tally, Totals};
 use crate::ComplianceService;
+use crate::findings::events::{self, EventReader, ReportEvent};
+use crate::findings::matcher::Matcher;
+use crate::findings::{CHECK_VALIDITY_DAYS, CallFinding, DAY_MS, Finding, MAX_SPREAD_MS};
+use crate::period::Period;
 
 /// Events that are sorted in memory at a time: 50 to 100 MB.
-pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 500_000 };
+pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 400_000 };
 /// The filter has this many bits for each record.
 const BITS_PER_NUMBER: u64 = 10;
 /// 64 MiB.
@@ -35,15 +36,12 @@ const MAX_FILTER_BITS: u64 = 1 << 29;
 
 /// The records of a period, ready for matching calls with checks and opt-outs.
 pub struct PeriodEvaluation {
-    times: RangeInclusive<u64>,
+    pub period: Period,
     reader: EventReader,
     called_numbers: BloomFilter,
     events: Sorter<ReportEvent>,
-    recording: RecordingTimeline,
     /// The totals of the period.
     pub tally: Tally,
-    /// The known reasons why records may be missing.
-    pub omissions: Omissions,
 }
 
 impl ComplianceService {
@@ -54,6 +52,7 @@ impl ComplianceService {
         (log, behind): (&Arc<Log>, bool),
         dir: &str,
         days: RangeInclusive<Date>,
+        has_default_start: bool,
     ) -> Result<PeriodEvaluation, Error> {
         let (first, last) = (*days.start(), *days.end());
         let padded = |days_before: u16| {
@@ -82,17 +81,19 @@ impl ComplianceService {
         (tally.safe_harbor.lacks_calls, tally.safe_harbor.lacks_opt_outs) =
             (is_incomplete(&call_omissions), is_incomplete(&amendment_omissions));
         let bits = ((calls + changes) * BITS_PER_NUMBER).clamp(1 << 12, MAX_FILTER_BITS);
+        let times = convert::midnight_ms(first)..=convert::midnight_ms(*padded(0).end()) - 1;
+        let chosen_start_ms = (!has_default_start).then(|| times.start() + DAY_MS - 1);
+        let mut period = self.start_period((log, behind), times, chosen_start_ms).await?;
+        period.omissions.merge(&call_omissions);
         let mut evaluation = PeriodEvaluation {
-            times: convert::midnight_ms(first)..=convert::midnight_ms(*padded(0).end()) - 1,
+            period,
             reader: EventReader::new(&self.cluster.snapshot().catalog),
             called_numbers: BloomFilter::with_num_bits(bits as usize).hashes(3),
             events: Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH),
-            recording: RecordingTimeline::default(),
             tally,
-            omissions: Omissions { behind, ..call_omissions },
         };
         let scopes = match calls {
-            0 => vec![(RecordKind::Changes, days.clone()), (RecordKind::Checks, days)],
+            0 => vec![(RecordKind::Changes, first..=Date::MAX), (RecordKind::Checks, days)],
             // A duplicate report of a call can fall on the other side of midnight. An opt-out of any age can be in
             // force, and any later one can be backdated.
             _ => vec![
@@ -108,32 +109,25 @@ impl ComplianceService {
                     tokio::task::spawn_blocking(move || evaluation.add_block(&name, &block).map(|()| evaluation))
                         .await??;
             }
-            let mut omissions = scan.omissions().clone();
-            if kind == RecordKind::Changes {
-                // A change is atomic with its record, so gaps of other years are not relevant.
-                omissions.gaps.clear();
-            }
-            evaluation.omissions.merge(&omissions);
+            evaluation.period.add_omissions(kind, scan.omissions());
         }
-        let (from_ms, until_ms) = (convert::midnight_ms(*padded(CHECK_VALIDITY_DAYS).start()), *evaluation.times.end());
-        evaluation.omissions.recording_off = evaluation.recording.was_off(from_ms..=until_ms);
+        evaluation.period = self.finish_period(log, dir, evaluation.period).await?;
         Ok(evaluation)
     }
 }
 
 impl PeriodEvaluation {
     fn add_block(&mut self, name: &BlockName, block: &Block) -> io::Result<()> {
-        let Self { times, reader, called_numbers, events, recording, tally, .. } = self;
+        let Self { period, reader, called_numbers, events, tally } = self;
         let outcomes = events::decode_outcomes(block);
         tally.add_block(name, block, &outcomes, reader);
         if name.partition.kind == RecordKind::Changes {
-            recording.add_block(block, &outcomes);
+            period.add_changes((name, block), &outcomes);
         }
+        let times = &period.times;
         let wanted = |number: u64, at_ms: u64| match name.partition.kind {
-            RecordKind::Calls if at_ms + SAME_CALL_MS < *times.start() || at_ms > times.end() + SAME_CALL_MS => false,
-            RecordKind::Checks => {
-                at_ms <= times.end() + SAME_CALL_MS + TOLERANCE_MS && called_numbers.contains_hash(mix(number))
-            }
+            RecordKind::Calls if at_ms + MAX_SPREAD_MS < *times.start() || at_ms > times.end() + MAX_SPREAD_MS => false,
+            RecordKind::Checks => at_ms <= times.end() + MAX_SPREAD_MS && called_numbers.contains_hash(mix(number)),
             RecordKind::Changes if !times.contains(&at_ms) => called_numbers.contains_hash(mix(number)),
             // The opt-outs of the period are compared with later checks, whether their numbers were called or not.
             RecordKind::Calls | RecordKind::Changes => {
@@ -150,34 +144,34 @@ impl PeriodEvaluation {
         self,
         mut state: T,
         mut on_finding: impl FnMut(&mut T, CallFinding) -> io::Result<()> + Send + 'static,
-    ) -> Result<(Tally, T), Error> {
-        let Self { times, events, mut tally, omissions, .. } = self;
-        let expired =
-            omissions.expired.iter().filter(|(_, kind)| *kind == RecordKind::Checks).map(|(day, _)| *day).collect();
+    ) -> Result<(Totals, T), Error> {
+        let Self { period, events, mut tally, reader: EventReader { dictionary, .. }, .. } = self;
         let canceled = CancellationToken::new();
         let _cancel_on_drop = canceled.clone().drop_guard();
         let task = tokio::task::spawn_blocking(move || {
-            let (mut events, mut matcher) = (events.finish()?, Matcher::new(expired));
+            let (mut events, mut matcher) =
+                (events.finish()?, Matcher::new(&dictionary, &period.corrections, period.check_gaps()));
             for step in 0_u64.. {
                 if step.is_multiple_of(1 << 16) && canceled.is_cancelled() {
                     return Err(Error::Stopping);
                 }
                 let event = events.next()?;
                 let is_last = event.is_none();
-                match event.map(|event| matcher.push(event)) {
-                    Some(Some((at_ms, delay_ms))) if times.contains(&at_ms) => tally.add_clear_after_opt_out(delay_ms),
-                    Some(_) => {}
+                match event {
+                    Some(event) => matcher.push(event),
                     None => matcher.finish(),
                 }
-                for finding in matcher.drain_findings().filter(|finding| times.contains(&finding.at_ms)) {
-                    tally.add_finding(&finding);
-                    on_finding(&mut state, finding)?;
+                for finding in matcher.drain_findings().filter(|finding| period.times.contains(&finding.at_ms())) {
+                    tally.add_finding(&finding, &dictionary);
+                    if let Finding::Call(call) = finding {
+                        on_finding(&mut state, call)?;
+                    }
                 }
                 if is_last {
                     break;
                 }
             }
-            Ok((tally, state))
+            Ok((tally.finish(period, dictionary), state))
         });
         task.await?
     }

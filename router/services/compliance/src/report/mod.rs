@@ -1,14 +1,11 @@
-//! Builds the audit section of a compliance report. [`evaluation`] reads a period's records as [`events`], [`findings`]
-//! decides which calls are violations, [`tally`] computes the totals, and [`page`] renders them.
+//! Builds the audit section of a compliance report. [`evaluation`] reads a period's records for [`crate::findings`],
+//! [`tally`] computes the totals, and [`page`] renders them.
 
 mod evaluation;
-pub mod events;
-pub mod findings;
 pub mod page;
-pub mod policy;
-pub mod recording;
 mod safe_harbor;
 mod sort;
+mod tables;
 mod tally;
 mod violations;
 
@@ -25,8 +22,9 @@ use dnc_proof::entry::{CLUSTER, RecordKind};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
-use self::findings::Selection;
+use self::violations::{DEFAULT_PAGE_SIZE, Smallest};
 use crate::ComplianceService;
+use crate::findings::{CallFinding, Conclusion, Selection, events};
 
 /// The default time limit for reading records. Clients that predate the audit log wait only 6 seconds for a report.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -49,10 +47,11 @@ impl ComplianceService {
         &self,
         tenant: TenantId,
         base: &v1::ComplianceReport,
+        has_default_start: bool,
         timeout: Duration,
     ) -> Option<v1::AuditReport> {
         self.audit.archiver().ok()?;
-        let work = self.try_report(tenant, base, timeout);
+        let work = self.try_report(tenant, base, has_default_start, timeout);
         let result =
             async { self.audit.run_job(self.audit.acquire_slot(Account::Tenant(tenant))?, timeout, work).await }.await;
         Some(result.unwrap_or_else(|error| {
@@ -71,6 +70,7 @@ impl ComplianceService {
         &self,
         tenant: TenantId,
         base: &v1::ComplianceReport,
+        has_default_start: bool,
         timeout: Duration,
     ) -> Result<v1::AuditReport, Error> {
         let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
@@ -79,7 +79,7 @@ impl ComplianceService {
             (filter::parse_date("start_date", &period.start_date)?, filter::parse_date("end_date", &period.end_date)?);
         let (log, behind) =
             self.audit.prepare_read(&dir, "report", Instant::now() + CATCH_UP_TIMEOUT.min(timeout / 2)).await?;
-        let mut evaluation = self.read_period((&log, behind), &dir, first..=last).await?;
+        let mut evaluation = self.read_period((&log, behind), &dir, first..=last, has_default_start).await?;
         // Include only the shared registries that are visible to the tenant. A retired one appears only in the sync
         // history.
         let is_visible = |registry: &str| {
@@ -94,27 +94,39 @@ impl ComplianceService {
                 }
             }
         }
-        evaluation.omissions.merge(scan.omissions());
+        evaluation.period.omissions.merge(scan.omissions());
+        let keep = |[violations, undetermined, breaches]: &mut [Smallest<(Conclusion, CallFinding)>; 3],
+                    call: CallFinding| {
+            if call.result.is_policy_breach() {
+                breaches.push((Conclusion::Compliant, call.clone()));
+            }
+            match call.result.conclusion() {
+                conclusion @ Conclusion::Violation(_) => violations.push((conclusion, call)),
+                conclusion @ Conclusion::Undetermined(_) => undetermined.push((conclusion, call)),
+                Conclusion::Compliant => {}
+            }
+            Ok(())
+        };
+        let (totals, [violations, undetermined, breaches]) =
+            evaluation.finish([DEFAULT_PAGE_SIZE as usize; 3].map(Smallest::new), keep).await?;
         // The records that were read extend beyond the period, so their gaps can too.
-        let diagnostics = evaluation.omissions.notes_with_gaps();
+        let diagnostics = totals.omissions(totals.period.omissions.notes_with_gaps());
         let omissions = dnc_diagnostic::messages(&diagnostics);
-        let (tally, first_violations) = evaluation
-            .first_findings(violations::DEFAULT_PAGE_SIZE as usize, Default::default(), Selection::Violations)
-            .await?;
-        let (facts, report) = (tally.safe_harbor, tally.finish());
+        let list = |calls: Smallest<(_, CallFinding)>, selection| {
+            calls.finish().into_iter().map(|(_, call)| call.into_proto(selection, &totals.dictionary)).collect()
+        };
         Ok(v1::AuditReport {
-            first_violations: first_violations
-                .into_iter()
-                .map(|finding| finding.into_proto(Selection::Violations))
-                .collect(),
-            safe_harbor: safe_harbor::assess(&report, facts, base.total_checks),
+            first_violations: list(violations, Selection::Violations),
+            first_undetermined: list(undetermined, Selection::Undetermined),
+            first_policy_breaches: list(breaches, Selection::PolicyWarnings),
+            safe_harbor: safe_harbor::assess(&totals, base.total_checks),
             not_assessed: safe_harbor::NOT_ASSESSED.map(String::from).into(),
             checkpoint: log.checkpoint().to_string(),
             generated_at: dnc_clock::format_rfc3339(dnc_clock::now_ms() / 1_000 * 1_000),
             note: omissions.join("; "),
             omissions,
             diagnostics,
-            ..report
+            ..totals.report
         })
     }
 }

@@ -1,15 +1,15 @@
-//! Renders a compliance report as tables, and as a self-contained, printable HTML page.
+//! Renders a compliance report as a self-contained, printable HTML page.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use askama::Template;
 use dnc_core::digits::thousands;
 use dnc_proto::v1;
 
-use super::findings::ViolationKind;
-use crate::calls::verdict::UndeterminedCause;
+pub use super::tables::tables;
+use crate::findings::{UndeterminedCause, ViolationKind};
 pub use crate::html::Table;
-use crate::html::{NOT_MET, Summary, UNDETERMINED, call_counts, describe_reason};
+use crate::html::{NOT_MET, Summary, UNDETERMINED, call_counts, describe_reason, log_coverage};
 
 /// Terms and their meanings, under headings.
 type Legend<'a> = [(&'static str, Vec<(&'a str, String)>); 4];
@@ -33,6 +33,9 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
     }
     let state = |state: &str| audit.safe_harbor.iter().filter(|requirement| requirement.state == state).count();
     let calls = match audit.calls {
+        0 if !audit.omissions.is_empty() || !audit.call_logs.is_empty() => {
+            "The available records have no call that counts in this period.".into()
+        }
         0 => "No calls were reported for this period, so none were evaluated.".into(),
         calls => call_counts(calls, audit.violations, audit.undetermined),
     };
@@ -42,12 +45,23 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
         state("not_met"),
         state("no_evidence")
     );
-    let amended = (audit.amendments > 0).then(|| {
-        format!(
-            "Calls amended by an opt-out that was entered after the call was reported: {}.",
-            thousands(audit.amendments)
-        )
-    });
+    let total = |count: fn(&v1::CallLogStatus) -> u64| audit.call_logs.iter().map(count).sum();
+    let counts = [
+        ("Calls that broke a policy that was not enforced, and are not counted as violations", audit.policy_breaches),
+        ("Calls that a rollout allowed although they were not CLEAR", audit.rollout_passes),
+        ("Calls whose result assumes a default technology, purpose or channel", audit.calls_with_assumptions),
+        ("Calls whose records disagree about a fact", audit.calls_with_conflicts),
+        ("Calls amended by an opt-out or refusal that was entered after the call was reported", audit.amendments),
+        ("Calls that were withdrawn or replaced with their import", total(|log| log.withdrawn_calls)),
+        ("Violations among the withdrawn calls", total(|log| log.withdrawn_violations)),
+        ("Call log rows skipped as inbound or internal", total(|log| log.inbound)),
+        ("Call log rows that were dismissed", total(|log| log.dismissed)),
+    ];
+    let counts = counts
+        .into_iter()
+        .filter(|(_, count)| *count > 0)
+        .map(|(text, count)| format!("{text}: {}.", thousands(count)));
+    let coverage = (!audit.log_started_at.is_empty()).then(|| log_coverage(&audit.log_started_at, &audit.generated_at));
     let omissions = audit.omissions.iter().map(|omission| format!("Incomplete: {omission}."));
     let [outside_hours, maybe_outside_hours, no_consent, maybe_no_consent, state_rules, maybe_state_rules] = [
         "outside_hours",
@@ -66,121 +80,7 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
              type or the kind of call is not known. They can be listed as policy warnings."
         )
     });
-    [calls, safe_harbor].into_iter().chain(policies).chain(amended).chain(omissions).collect()
-}
-
-/// Returns the non-empty tables of the audit section, or none if that section is incomplete.
-pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
-    let row = |label: &str, count: u64| vec![label.to_owned(), thousands(count)];
-    let breakdown = |label: &str, counts: &BTreeMap<String, u64>| {
-        counts.iter().map(|(name, count)| row(&format!("{label}: {name}"), *count)).collect::<Vec<_>>()
-    };
-    let opt_outs = audit.opt_outs.unwrap_or_default();
-    let figures = [
-        vec![row("Checks recorded", audit.checks), row("CLEAR", audit.clear), row("LISTED", audit.listed)],
-        breakdown("LISTED", &audit.listed_by_reason),
-        vec![row("UNKNOWN", audit.unknown)],
-        breakdown("UNKNOWN", &audit.unknown_by_cause),
-        vec![
-            row("Check records erased (not included above)", audit.erased_checks),
-            row("Calls reported", audit.calls),
-            row("Violations", audit.violations),
-        ],
-        breakdown("Violations", &audit.violations_by_kind),
-        vec![row("Calls that cannot be determined", audit.undetermined)],
-        breakdown("Cannot be determined", &audit.undetermined_by_cause),
-        vec![
-            row("Opt-outs added to the internal DNC list", opt_outs.added),
-            row("Opt-outs removed from the internal DNC list", opt_outs.removed),
-        ],
-        vec![row("Reported calls after an opt-out", opt_outs.calls_after)],
-        vec![row("Reported calls between a request and its entry", opt_outs.calls_after_request)],
-        vec![row("Longest delay until an opt-out took effect in checks, in milliseconds", opt_outs.honoured_within_ms)],
-    ];
-    let safeguard = |item: &v1::Safeguard| {
-        let status = match item.state.as_str() {
-            "met" => "met",
-            "not_met" => NOT_MET,
-            _ => UNDETERMINED,
-        };
-        vec![item.requirement.clone(), status.into(), item.evidence.clone()]
-    };
-    let violation = |item: &v1::Violation| {
-        let mut verdict = format!("{} {}", item.verdict, item.reasons.join(", ")).trim_end().to_owned();
-        if !item.amended_at.is_empty() {
-            verdict += &format!("; amended {} by record {}", item.amended_at, item.amendment_record);
-        }
-        [
-            &item.called_at,
-            &item.phone_number,
-            &item.kind,
-            &verdict,
-            &item.call_id,
-            &item.call_record,
-            &item.check_record,
-        ]
-        .map(String::clone)
-        .into()
-    };
-    let missing = |item: &v1::MissingField| {
-        vec![item.record.replace("t_o", "t-o").replace('_', " "), item.field.clone(), thousands(item.missing)]
-    };
-    let list_use = |item: &v1::ListUse| {
-        vec![
-            item.date.clone(),
-            item.registry.clone(),
-            item.version.to_string(),
-            item.list_date.clone(),
-            item.age_days.to_string(),
-        ]
-    };
-    let sync = |item: &v1::SyncShown| {
-        let texts = [&item.started_at, &item.registry, &item.trigger, &item.status].map(String::clone);
-        texts.into_iter().chain([item.added.to_string(), item.removed.to_string(), item.message.clone()]).collect()
-    };
-    let tables = [
-        Table {
-            title: "TSR safe harbor, 16 CFR 310.4(b)(3): what the records show",
-            head: &["Requirement", "Status", "Evidence"],
-            rows: audit.safe_harbor.iter().map(safeguard).collect(),
-        },
-        Table {
-            title: "Safe harbor conditions that these records cannot assess",
-            head: &["Condition"],
-            rows: audit.not_assessed.iter().map(|condition| vec![condition.clone()]).collect(),
-        },
-        Table { title: "Audit log totals", head: &["Item", "Count"], rows: figures.concat() },
-        Table {
-            title: if audit.violations > audit.first_violations.len() as u64 {
-                "The first 1,000 violations (dnc calls violations lists all)"
-            } else {
-                "Violations"
-            },
-            head: &["Called at", "Number", "Type", "At the time of the call", "Call ID", "Call record", "Check record"],
-            rows: audit.first_violations.iter().map(violation).collect(),
-        },
-        Table {
-            title: "Missing records of 16 CFR 310.5",
-            head: &["Record", "Field", "Records without it"],
-            rows: audit.missing_fields.iter().map(missing).collect(),
-        },
-        Table {
-            title: "Known gaps in the audit log",
-            head: &["Missing records"],
-            rows: audit.gaps.iter().map(|gap| vec![gap.message.clone()]).collect(),
-        },
-        Table {
-            title: "Oldest list version used for CLEAR results, by day",
-            head: &["Date", "Registry", "Version", "List date", "Age (days)"],
-            rows: audit.list_ages.iter().map(list_use).collect(),
-        },
-        Table {
-            title: "List updates (syncs and imports)",
-            head: &["Started", "Registry", "Trigger", "Status", "Added", "Removed", "Message"],
-            rows: audit.syncs.iter().map(sync).collect(),
-        },
-    ];
-    tables.into_iter().filter(|table| audit.complete && !table.rows.is_empty()).collect()
+    [calls, safe_harbor].into_iter().chain(coverage).chain(counts).chain(policies).chain(omissions).collect()
 }
 
 pub fn render(report: &v1::ComplianceReport) -> String {
@@ -206,6 +106,9 @@ pub fn render(report: &v1::ComplianceReport) -> String {
     let class = match () {
         () if has_state("not_met") => "bad",
         () if has_state("no_evidence") || !audit.complete || !audit.omissions.is_empty() => "doubt",
+        () if !audit.policy_warnings.is_empty() || audit.call_logs.iter().any(|log| log.withdrawn_violations > 0) => {
+            "doubt"
+        }
         () => "",
     };
     let summary = Summary { class, lines: summary(&audit) };
@@ -228,16 +131,24 @@ fn legend(audit: &v1::AuditReport) -> Legend<'_> {
         (NOT_MET, "The records show at least one failure.".into()),
         (UNDETERMINED, "The records show no failure, but are not enough to rule one out.".into()),
     ];
-    let kinds = ViolationKind::ALL.map(|kind| (kind.as_str(), sentence(kind.explanation())));
-    let causes = UndeterminedCause::ALL.map(|cause| (cause.as_str(), sentence(cause.explanation())));
+    let kinds = ViolationKind::ALL.iter().map(|kind| (kind.as_str(), sentence(kind.explanation())));
+    let causes =
+        audit.first_undetermined.iter().flat_map(|call| &call.reasons).chain(audit.undetermined_by_cause.keys());
+    let causes = BTreeSet::from_iter(causes.filter_map(|code| UndeterminedCause::parse(code)));
+    let causes = causes.into_iter().map(|cause| (cause.as_str(), sentence(cause.explanation())));
     let check_reasons = audit.listed_by_reason.keys().chain(audit.unknown_by_cause.keys());
     let used: BTreeSet<&String> =
         check_reasons.chain(audit.first_violations.iter().flat_map(|violation| &violation.reasons)).collect();
-    let reasons = used.into_iter().map(|name| (name.as_str(), sentence(describe_reason(name))));
+    let reasons = used
+        .into_iter()
+        .filter(|name| {
+            describe_reason(name) != *name && ViolationKind::parse(name).is_none_or(|kind| kind == ViolationKind::Stale)
+        })
+        .map(|name| (name.as_str(), sentence(describe_reason(name))));
     [
         ("Status of a requirement", statuses.into()),
-        ("Types of violation", kinds.into()),
-        ("Why it cannot be determined whether a call was allowed", causes.into()),
+        ("Types of violation", kinds.collect()),
+        ("Why it cannot be determined whether a call was allowed", causes.collect()),
         ("Why a number was not CLEAR", reasons.collect()),
     ]
 }
@@ -256,6 +167,6 @@ mod tests {
         let violation = v1::Violation { call_id: "<script>&".into(), ..v1::Violation::default() };
         let audit = v1::AuditReport { complete: true, first_violations: vec![violation], ..v1::AuditReport::default() };
         let page = render(&v1::ComplianceReport { audit: Some(audit), ..v1::ComplianceReport::default() });
-        assert!(page.contains("<td>&#60;script&#62;&#38;</td>") && !page.contains("<script"), "{page}");
+        assert!(page.contains("<td>ID &#60;script&#62;&#38;</td>") && !page.contains("<script"), "{page}");
     }
 }

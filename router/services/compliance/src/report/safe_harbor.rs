@@ -4,8 +4,7 @@
 use dnc_core::registry::FEDERAL_MAX_AGE_DAYS;
 use dnc_proto::v1;
 
-use super::findings::ViolationKind;
-use super::tally::SafeHarborFacts;
+use super::tally::Totals;
 
 /// The requirements that no record of this system shows.
 pub const NOT_ASSESSED: [&str; 5] = [
@@ -18,76 +17,109 @@ pub const NOT_ASSESSED: [&str; 5] = [
 
 /// Returns each requirement with its status in the report's period. `counted_checks` comes from the check counters, not
 /// from the audit log.
-pub fn assess(report: &v1::AuditReport, facts: SafeHarborFacts, counted_checks: u64) -> Vec<v1::Safeguard> {
+pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counted_checks: u64) -> Vec<v1::Safeguard> {
     let opt_outs = report.opt_outs.unwrap_or_default();
     let (recorded, calls, gaps) = (report.checks + report.erased_checks, report.calls, report.gaps.len());
-    let caveat = |undetermined: u64, subject: &str| match undetermined {
-        _ if facts.lacks_calls => Some("Records of calls in this period may be missing.".to_owned()),
-        1.. => Some(format!("Reported calls whose {subject} unknown: {undetermined}.")),
-        _ => None,
-    };
-    let lost_opt_outs =
-        || facts.lacks_opt_outs.then(|| "Opt-out records of this period or later may be missing.".to_owned());
-    let no_calls = || (calls == 0).then(|| "No calls were reported for this period.".to_owned());
-    let oldest = match facts.oldest_federal_days {
-        Some(days) => format!("The oldest federal list was {days} days old at a reported call or a CLEAR check."),
-        None => "No reported call or recorded CLEAR check used a federal list.".into(),
-    };
-    // The safe harbor is about the DNC lists, not about calling hours or consent.
-    let policy_violations = [ViolationKind::OutsideHours, ViolationKind::NoConsent, ViolationKind::StateRules]
-        .map(|kind| report.violations_by_kind.get(kind.as_str()));
-    let violations = report.violations - policy_violations.into_iter().flatten().sum::<u64>();
-    let state_findings: u64 =
+    let when = |condition: bool, text: &str| condition.then(|| text.to_owned());
+    let counted = |count: u64, text: &str| (count > 0).then(|| format!("{text}: {count}."));
+    let uncovered = when(!period.coverage_notes().is_empty(), "The audit log does not cover the whole period.");
+    let missing_calls = [
+        when(facts.lacks_calls, "Records of calls in this period may be missing."),
+        counted(facts.unread_rows, "Call log rows that were not evaluated"),
+    ];
+    let missing_opt_outs = [
+        when(calls == 0, "No calls were reported for this period."),
+        when(facts.lacks_opt_outs, "Opt-out records of this period or later may be missing."),
+    ];
+    // `caveats` keep a requirement from being met.
+    let safeguard =
+        |requirement: &str, is_violated: bool, evidence: &[Option<String>], caveats: &[&[Option<String>]]| {
+            let caveats = Vec::from_iter(caveats.concat().into_iter().flatten().chain(uncovered.clone()));
+            let state = match () {
+                () if is_violated => "not_met",
+                () if caveats.is_empty() => "met",
+                () => "no_evidence",
+            };
+            let is_partial = state == "met" && *period.times.start() < period.coverage.start_ms;
+            let start =
+                is_partial.then(|| format!("Met only from {}, when the audit log starts.", report.log_started_at));
+            let evidence = Vec::from_iter(evidence.iter().flatten().cloned().chain(caveats).chain(start)).join(" ");
+            v1::Safeguard { requirement: requirement.into(), state: state.into(), evidence }
+        };
+    let state_findings =
         ["state_rules", "possibly_state_rules"].iter().filter_map(|name| report.policy_warnings.get(*name)).sum();
-    let states = match state_findings {
-        0 => String::new(),
-        count => format!(" This federal requirement does not cover state rules, which {count} calls may have broken."),
-    };
     vec![
         safeguard(
             "National DNC Registry version no more than 31 days old (iv)",
-            facts.oldest_federal_days > Some(FEDERAL_MAX_AGE_DAYS.into()),
-            caveat(facts.calls_without_lists, "list versions are")
-                .or(facts.oldest_federal_days.is_none().then(String::new)),
-            oldest,
+            facts.oldest_federal_days > Some(FEDERAL_MAX_AGE_DAYS.into()) || facts.calls_without_federal_list > 0,
+            &[
+                facts.oldest_federal_days.map(|days| {
+                    format!("The oldest federal list was {days} days old at a reported call or a CLEAR check.")
+                }),
+                counted(facts.calls_without_federal_list, "Reported calls without a federal list for their area code"),
+            ],
+            &[
+                &missing_calls,
+                &[
+                    counted(facts.calls_without_lists, "Reported calls whose list versions are unknown"),
+                    when(
+                        facts.oldest_federal_days.is_none(),
+                        "No reported call or recorded CLEAR check used a federal list.",
+                    ),
+                ],
+            ],
         ),
         safeguard(
             "Each reported call was scrubbed and CLEAR (iv)",
-            violations > 0,
-            caveat(report.undetermined, "verdict is").or_else(no_calls).or_else(lost_opt_outs),
-            format!("Reported calls that were not CLEAR or had no valid CLEAR check: {violations} of {calls}.{states}"),
+            report.violations > 0,
+            &[
+                Some(format!(
+                    "Reported calls that were not CLEAR or had no valid CLEAR check: {} of {calls}.",
+                    report.violations
+                )),
+                counted(
+                    report.policy_breaches,
+                    "This requirement does not cover policies that were not enforced. Calls that broke one",
+                ),
+                counted(state_findings, "It does not cover state rules. Calls that may have broken one"),
+            ],
+            &[
+                &missing_calls,
+                &missing_opt_outs,
+                &[
+                    counted(report.undetermined, "Reported calls that cannot be determined"),
+                    counted(report.rollout_passes, "Calls that a rollout allowed although they were not CLEAR"),
+                ],
+            ],
         ),
         safeguard(
             "Internal DNC list maintained and honored (iii)",
             opt_outs.calls_after + opt_outs.calls_after_request > 0,
-            caveat(facts.calls_without_opt_outs, "opt-out status is").or_else(no_calls).or_else(lost_opt_outs),
-            format!(
+            &[Some(format!(
                 "Opt-outs added: {}. Reported calls after an opt-out: {}. Between a request and its entry: {}.",
                 opt_outs.added, opt_outs.calls_after, opt_outs.calls_after_request
-            ),
+            ))],
+            &[
+                &missing_calls,
+                &missing_opt_outs,
+                &[
+                    counted(facts.calls_without_opt_outs, "Reported calls whose opt-out status is unknown"),
+                    counted(opt_outs.calls_in_other_campaign, "Reported calls after an opt-out of another campaign"),
+                    counted(opt_outs.entered_late, "Opt-outs entered more than 14 days after the request"),
+                ],
+            ],
         ),
         safeguard(
             "Records of the scrubbing process maintained (iv)",
-            gaps > 0 || recorded < counted_checks,
-            match (report.erased_checks, recorded + facts.checked_calls) {
-                (0, 0) => Some("No checks were recorded in this period.".into()),
-                (0, _) => None,
-                (erased, _) => Some(format!("Checks that were recorded and then erased on request: {erased}.")),
-            },
-            format!(
+            gaps > 0 || (recorded < counted_checks && uncovered.is_none()),
+            &[Some(format!(
                 "Checks in the audit log: {}. Checks counted by the system: {counted_checks}. Known gaps in the log: {gaps}.",
                 report.checks
-            ),
+            ))],
+            &[&[
+                when(recorded + facts.checked_calls == 0, "No checks were recorded in this period."),
+                counted(report.erased_checks, "Checks that were recorded and then erased on request"),
+            ]],
         ),
     ]
-}
-
-fn safeguard(requirement: &str, is_violated: bool, caveat: Option<String>, evidence: String) -> v1::Safeguard {
-    let state = match caveat {
-        _ if is_violated => "not_met",
-        Some(_) => "no_evidence",
-        None => "met",
-    };
-    let evidence = format!("{evidence} {}", caveat.unwrap_or_default()).trim_end().into();
-    v1::Safeguard { requirement: requirement.into(), state: state.into(), evidence }
 }

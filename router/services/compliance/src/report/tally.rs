@@ -5,18 +5,29 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use dnc_audit::archive::name::BlockName;
+use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert;
+use dnc_clock::format_rfc3339;
+use dnc_core::ids::RequestId;
+use dnc_diagnostic::Diagnostic;
 use dnc_proof::block::Block;
 use dnc_proof::entry::{Gap, RecordKind};
 use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 use jiff::civil::Date;
 
-use super::events::{EventReader, StoredVerdict, list_versions, original_added_ms, timed_outcomes};
-use super::findings::{CallFinding, Conclusion, OptOutStatus};
-use crate::calls::REQUIRED_FIELDS;
+use super::violations::DEFAULT_PAGE_SIZE;
+use crate::calls::details::ROLLOUT_PASS;
+use crate::calls::{REQUIRED_FIELDS, RowKind};
+use crate::findings::assessment::{FederalAge, OptOutStatus};
+use crate::findings::corrections::UnreadRow;
+use crate::findings::events::{Dictionary, EventReader, NameTable, list_versions, original_added_ms, timed_outcomes};
+use crate::findings::facts::TextHash;
+use crate::findings::{CallFinding, Conclusion, DAY_MS, Finding};
+use crate::period::{Period, unread_note};
 
+/// FCC rules allow at most 10 business days to honor a request: 47 CFR 64.1200(d)(3).
+const MAX_ENTRY_DELAY_MS: u64 = 14 * DAY_MS;
 /// The placeholder field name for a record from a release that did not store which fields were missing.
 const UNRECORDED: &str = "(not recorded by the earlier release)";
 
@@ -29,12 +40,23 @@ pub struct Tally {
     lists: BTreeMap<(Date, String), (Date, u64)>,
     conclusions: BTreeMap<Conclusion, u64>,
     policy_warnings: BTreeMap<&'static str, u64>,
+    /// The count of violations by agent, by campaign, and by day since 1970.
+    violations: (BTreeMap<TextHash, u64>, BTreeMap<TextHash, u64>, BTreeMap<u64, u64>),
+    call_logs: BTreeMap<Option<RequestId>, v1::CallLogStatus>,
     /// The count of calls for each set of missing fields.
     calls_missing: BTreeMap<u16, u64>,
     /// The other records' missing fields, by the type of record and the field.
     missing: BTreeMap<(&'static str, String), u64>,
     /// The inputs to the safe harbor assessment that are not among the report's figures.
     pub safe_harbor: SafeHarborFacts,
+}
+
+/// The result of evaluating a period.
+pub struct Totals {
+    pub report: v1::AuditReport,
+    pub safe_harbor: SafeHarborFacts,
+    pub period: Period,
+    pub dictionary: Dictionary,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -45,6 +67,10 @@ pub struct SafeHarborFacts {
     pub checked_calls: u64,
     /// Calls whose lists at the time are not known.
     pub calls_without_lists: u64,
+    /// Calls to a number that no federal list covered.
+    pub calls_without_federal_list: u64,
+    /// Rows of call logs that may be calls, and were not evaluated.
+    pub unread_rows: u64,
     /// Calls whose opt-outs at the time are not known.
     pub calls_without_opt_outs: u64,
     /// Whether calls of the period may be missing.
@@ -57,8 +83,21 @@ impl Tally {
     pub fn new(period: RangeInclusive<Date>, gaps: &[Gap]) -> Tally {
         let report =
             v1::AuditReport { gaps: gaps.iter().map(convert::gap_to_proto).collect(), ..v1::AuditReport::default() };
-        let (opt_outs, lists, conclusions, policy_warnings, calls_missing, missing, safe_harbor) = Default::default();
-        Tally { period, report, opt_outs, lists, conclusions, policy_warnings, calls_missing, missing, safe_harbor }
+        let (opt_outs, lists, conclusions, policy_warnings, violations, call_logs, calls_missing, missing, safe_harbor) =
+            Default::default();
+        Tally {
+            period,
+            report,
+            opt_outs,
+            lists,
+            conclusions,
+            policy_warnings,
+            violations,
+            call_logs,
+            calls_missing,
+            missing,
+            safe_harbor,
+        }
     }
 
     /// Counts the checks or changes of a block, if it is in the period.
@@ -71,7 +110,15 @@ impl Tally {
             let is_new = |(at_ms, outcome): &(u64, &RecordOutcome)| {
                 original_added_ms(outcome.detail("added_at"), *at_ms).is_none()
             };
-            return timed_outcomes(block, outcomes).filter(is_new).for_each(|(_, outcome)| self.add_change(outcome));
+            for (row, (at_ms, outcome)) in
+                timed_outcomes(block, outcomes).enumerate().filter(|(_, change)| is_new(change))
+            {
+                self.add_change(outcome);
+                if outcome.event == ROLLOUT_PASS {
+                    self.add_rollout_pass(RecordId(name.index, row), records.row(row).0, at_ms, outcome);
+                }
+            }
+            return;
         }
         let mut counts = vec![0; outcomes.len()];
         (0..records.len()).for_each(|row| counts[records.row(row).1] += 1);
@@ -82,6 +129,9 @@ impl Tally {
         let record = match outcome.event.as_str() {
             convert::OPT_OUT_ADDED => {
                 self.opt_outs.added += 1;
+                let delay_ms = entry_delay_ms(outcome).unwrap_or(0);
+                self.opt_outs.honoured_within_ms = self.opt_outs.honoured_within_ms.max(delay_ms);
+                self.opt_outs.entered_late += u64::from(delay_ms > MAX_ENTRY_DELAY_MS);
                 Some("opt_out").filter(|_| outcome.detail("origin") != "company")
             }
             convert::OPT_OUT_REMOVED => {
@@ -134,30 +184,111 @@ impl Tally {
         }
     }
 
-    /// Records that a check returned CLEAR `delay_ms` after an opt-out was entered.
-    pub fn add_clear_after_opt_out(&mut self, delay_ms: u64) {
-        self.opt_outs.honoured_within_ms = self.opt_outs.honoured_within_ms.max(delay_ms);
+    fn add_rollout_pass(&mut self, record: RecordId, number: u64, at_ms: u64, outcome: &RecordOutcome) {
+        self.report.rollout_passes += 1;
+        self.report.first_rollout_passes.extend((self.report.rollout_passes <= DEFAULT_PAGE_SIZE.into()).then(|| {
+            let reasons = Vec::from_iter(outcome.detail("why").split(", ").map(String::from));
+            let kind = if reasons.iter().any(|reason| ["stale", "not_covered"].contains(&reason.as_str())) {
+                "unknown"
+            } else {
+                "listed"
+            };
+            v1::Violation {
+                kind: kind.into(),
+                verdict: kind.to_uppercase(),
+                phone_number: format!("+{number}"),
+                called_at: format_rfc3339(at_ms),
+                call_id: outcome.detail("call_id").into(),
+                call_record: record.to_string(),
+                reasons,
+                ..Default::default()
+            }
+        }));
     }
 
-    pub fn add_finding(&mut self, finding: &CallFinding) {
-        *self.conclusions.entry(finding.conclusion).or_default() += 1;
-        *self.calls_missing.entry(finding.missing).or_default() += 1;
-        for warning in finding.policy.warnings() {
-            *self.policy_warnings.entry(warning).or_default() += 1;
-        }
-        self.report.amendments += u64::from(finding.amendment.is_some());
-        self.opt_outs.calls_after += u64::from(finding.opt_out == OptOutStatus::InForce);
-        self.opt_outs.calls_after_request += u64::from(finding.opt_out == OptOutStatus::Requested);
-        self.safe_harbor.oldest_federal_days = self.safe_harbor.oldest_federal_days.max(finding.federal_age_days);
-        self.safe_harbor.checked_calls += u64::from(finding.check.is_some());
-        if let StoredVerdict::Undetermined(cause) = finding.verdict {
-            self.safe_harbor.calls_without_lists += 1;
-            self.safe_harbor.calls_without_opt_outs += u64::from(!cause.knows_opt_outs());
+    pub fn add_finding(&mut self, finding: &Finding, dictionary: &Dictionary) {
+        match finding {
+            Finding::Call(call) => self.add_call(call, dictionary),
+            Finding::Withdrawn(call, import) => {
+                let log = self.call_logs.entry(Some(*import)).or_default();
+                log.withdrawn_calls += 1;
+                log.withdrawn_violations += u64::from(call.result.is_violation());
+            }
+            Finding::Skipped(row) => self.add_rows(*row, 1),
+            Finding::ClearAfterOptOut { delay_ms, .. } => {
+                self.opt_outs.honoured_within_ms = self.opt_outs.honoured_within_ms.max(*delay_ms)
+            }
         }
     }
 
-    pub fn finish(self) -> v1::AuditReport {
-        let Tally { mut report, opt_outs, lists, conclusions, policy_warnings, calls_missing, missing, .. } = self;
+    fn add_rows(&mut self, row: UnreadRow, count: u64) {
+        let log = self.call_logs.entry(row.import).or_default();
+        *match row.kind {
+            _ if row.is_dismissed => &mut log.dismissed,
+            RowKind::Rejected => &mut log.rejected,
+            RowKind::Filtered => &mut log.filtered,
+            RowKind::Inbound => &mut log.inbound,
+        } += count;
+        self.safe_harbor.unread_rows += if row.may_be_call() { count } else { 0 };
+    }
+
+    fn add_call(&mut self, CallFinding { result, missing, agent, at_ms, .. }: &CallFinding, dictionary: &Dictionary) {
+        let (report, facts) = (&mut self.report, &mut self.safe_harbor);
+        *self.conclusions.entry(result.conclusion()).or_default() += 1;
+        *self.calls_missing.entry(*missing).or_default() += 1;
+        result.warnings().for_each(|warning| *self.policy_warnings.entry(warning).or_default() += 1);
+        if result.is_violation() {
+            *self.violations.0.entry(dictionary.agents.key(*agent)).or_default() += 1;
+            *self.violations.1.entry(dictionary.campaigns.key(result.facts.stated.names.campaign())).or_default() += 1;
+            *self.violations.2.entry(at_ms / DAY_MS).or_default() += 1;
+        }
+        report.amendments += u64::from(result.amendment.is_some());
+        report.policy_breaches += u64::from(result.is_policy_breach());
+        report.calls_with_assumptions += u64::from(result.is_assumed);
+        report.calls_with_conflicts += u64::from(result.facts.has_conflict());
+        facts.checked_calls += u64::from(result.check.is_some());
+        match result.opt_out {
+            OptOutStatus::None => {}
+            OptOutStatus::OtherCampaign => self.opt_outs.calls_in_other_campaign += 1,
+            OptOutStatus::Unknown => facts.calls_without_opt_outs += 1,
+            OptOutStatus::Requested => self.opt_outs.calls_after_request += 1,
+            OptOutStatus::InForce => self.opt_outs.calls_after += 1,
+        }
+        match result.federal_age {
+            FederalAge::Days(days) => facts.oldest_federal_days = facts.oldest_federal_days.max(Some(days)),
+            FederalAge::Unknown => facts.calls_without_lists += 1,
+            FederalAge::NoList => facts.calls_without_federal_list += 1,
+        }
+    }
+
+    pub fn finish(mut self, period: Period, dictionary: Dictionary) -> Totals {
+        period.corrections.rows().for_each(|(row, count)| self.add_rows(row, count));
+        let Tally {
+            mut report,
+            opt_outs,
+            lists,
+            conclusions,
+            policy_warnings,
+            violations,
+            mut call_logs,
+            calls_missing,
+            missing,
+            safe_harbor,
+            ..
+        } = self;
+        for (id, log) in call_logs.iter_mut().filter_map(|(id, log)| Some((id.as_ref()?, log))) {
+            log.import_id = id.to_string();
+            log.file_name = period.corrections.files.get(id).or(dictionary.files.get(id)).cloned().unwrap_or_default();
+            if let Some(correction) = period.corrections.by_import.get(id) {
+                log.correction = if correction.is_withdrawal { "withdrawn" } else { "dismissed" }.into();
+                (log.corrected_at, log.correction_record) =
+                    (format_rfc3339(correction.at_ms), correction.record.to_string());
+                (log.corrected_by, log.reason) = (correction.author.clone(), correction.reason.clone());
+            }
+        }
+        let by_name = |counts: BTreeMap<TextHash, u64>, names: &NameTable| {
+            counts.into_iter().map(|(key, count)| (names.get(key).into(), count)).collect()
+        };
         for (conclusion, count) in conclusions {
             report.calls += count;
             match conclusion {
@@ -181,8 +312,17 @@ impl Tally {
             age_days: (day - date).get_days().into(),
         };
         report.syncs.sort_by(|a, b| a.started_at.cmp(&b.started_at));
-        v1::AuditReport {
+        let report = v1::AuditReport {
             complete: true,
+            log_started_at: period.coverage.started_at(),
+            call_logs: call_logs.into_values().collect(),
+            violations_by_agent: by_name(violations.0, &dictionary.agents),
+            violations_by_campaign: by_name(violations.1, &dictionary.campaigns),
+            violations_by_day: violations
+                .2
+                .into_iter()
+                .map(|(day, count)| (convert::utc_date(day * DAY_MS).to_string(), count))
+                .collect(),
             policy_warnings: policy_warnings.into_iter().map(|(name, count)| (name.into(), count)).collect(),
             checks: report.clear + report.listed + report.unknown,
             violations: report.violations_by_kind.values().sum(),
@@ -193,8 +333,28 @@ impl Tally {
             list_ages: lists.into_iter().map(list_use).collect(),
             opt_outs: Some(opt_outs),
             ..report
-        }
+        };
+        Totals { report, safe_harbor, period, dictionary }
     }
+}
+
+impl Totals {
+    /// Every reason why calls may be missing, starting with `archive`: the notes about the archive's own omissions.
+    pub fn omissions(&self, archive: Vec<Diagnostic>) -> Vec<Diagnostic> {
+        archive
+            .into_iter()
+            .chain(self.period.coverage_notes())
+            .chain(unread_note(self.safe_harbor.unread_rows))
+            .collect()
+    }
+}
+
+/// The time from an opt-out's request to its entry, in whole days if the request has only a date.
+fn entry_delay_ms(outcome: &RecordOutcome) -> Option<u64> {
+    let (requested_ms, added_ms) =
+        (convert::detail_ms(outcome, "requested_at")?, convert::detail_ms(outcome, "added_at")?);
+    let delay_ms = added_ms.checked_sub(requested_ms)?;
+    Some(if requested_ms.is_multiple_of(DAY_MS) { delay_ms / DAY_MS * DAY_MS } else { delay_ms })
 }
 
 fn sync_to_proto(outcome: &RecordOutcome) -> v1::SyncShown {

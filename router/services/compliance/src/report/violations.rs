@@ -22,11 +22,11 @@ use jiff::civil::Date;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::evaluation::{PeriodEvaluation, RUN_LENGTH};
-use super::findings::{CallFinding, Selection};
+use super::evaluation::RUN_LENGTH;
 use super::sort::{SortedValues, Sorter};
-use super::tally::Tally;
 use crate::ComplianceService;
+use crate::findings::events::Dictionary;
+use crate::findings::{CallFinding, Selection};
 
 /// The default and the maximum number of violations in a page.
 pub const DEFAULT_PAGE_SIZE: u32 = 1_000;
@@ -35,7 +35,7 @@ const MAX_PAGE_SIZE: u32 = 10_000;
 const CALLS_PER_PAGE: u64 = if cfg!(test) { 10 } else { 1_000_000 };
 /// The approximate size of each chunk of an export.
 const CHUNK_BYTES: usize = 1 << 20;
-const HEADER: [&str; 10] = [
+const HEADER: [&str; 12] = [
     "called_at",
     "phone_number",
     "kind",
@@ -46,31 +46,34 @@ const HEADER: [&str; 10] = [
     "check_record",
     "amended_at",
     "amendment_record",
+    "agent",
+    "campaign",
 ];
 
 /// A call's position in the sort order: its time and record ID.
 type Cursor = (u64, RecordId);
 
-impl PeriodEvaluation {
-    /// Returns the totals, and the first `count` selected findings at or after `from`.
-    pub async fn first_findings(
-        self,
-        count: usize,
-        from: Cursor,
-        selection: Selection,
-    ) -> Result<(Tally, Vec<CallFinding>), Error> {
-        let keep = move |earliest: &mut BinaryHeap<CallFinding>, finding: CallFinding| {
-            if finding.is_in(selection) && (finding.at_ms, finding.record) >= from {
-                if earliest.len() < count {
-                    earliest.push(finding);
-                } else if let Some(mut last) = earliest.peek_mut().filter(|last| finding < **last) {
-                    *last = finding;
-                }
-            }
-            Ok(())
-        };
-        let (tally, earliest) = self.finish(BinaryHeap::new(), keep).await?;
-        Ok((tally, earliest.into_sorted_vec()))
+/// Keeps the smallest of many values.
+pub struct Smallest<T> {
+    values: BinaryHeap<T>,
+    limit: usize,
+}
+
+impl<T: Ord> Smallest<T> {
+    pub fn new(limit: usize) -> Self {
+        Self { values: BinaryHeap::new(), limit }
+    }
+
+    pub fn push(&mut self, value: T) {
+        if self.values.len() < self.limit {
+            self.values.push(value);
+        } else if let Some(mut last) = self.values.peek_mut().filter(|last| value < **last) {
+            *last = value;
+        }
+    }
+
+    pub fn finish(self) -> Vec<T> {
+        self.values.into_sorted_vec()
     }
 }
 
@@ -103,13 +106,24 @@ impl ComplianceService {
                 calls - count >= CALLS_PER_PAGE
             });
             let last = next_page_day.and_then(|(day, _)| day.yesterday().ok()).unwrap_or(*days.end());
-            let evaluation = self.read_period((&log, behind), &dir, convert::utc_date(from.0)..=last).await?;
-            let omissions = evaluation.omissions.notes();
-            let (_, mut findings) = evaluation.first_findings(limit + 1, from, selection).await?;
+            let evaluation =
+                self.read_period((&log, behind), &dir, convert::utc_date(from.0)..=last, request.default_start).await?;
+            let keep = move |earliest: &mut Smallest<CallFinding>, finding: CallFinding| {
+                if finding.is_in(selection) && (finding.at_ms, finding.record) >= from {
+                    earliest.push(finding);
+                }
+                Ok(())
+            };
+            let (totals, earliest) = evaluation.finish(Smallest::new(limit + 1), keep).await?;
+            let (omissions, mut findings) = (totals.omissions(totals.period.omissions.notes()), earliest.finish());
             let next = findings.drain(limit.min(findings.len())..).next().map(|next| (next.at_ms, next.record));
             let next = next.or(next_page_day.map(|(day, _)| (convert::midnight_ms(day), RecordId::default())));
             Ok(v1::ListViolationsResponse {
-                violations: findings.into_iter().map(|finding| finding.into_proto(selection)).collect(),
+                violations: findings
+                    .into_iter()
+                    .map(|finding| finding.into_proto(selection, &totals.dictionary))
+                    .collect(),
+                undetermined: totals.report.undetermined,
                 cursor: next.map(|(at_ms, record)| format!("{at_ms}_{record}")).unwrap_or_default(),
                 omissions: dnc_diagnostic::messages(&omissions),
                 diagnostics: omissions,
@@ -123,24 +137,26 @@ impl ComplianceService {
         &self,
         tenant: TenantId,
         days: RangeInclusive<Date>,
+        has_default_start: bool,
         selection: Selection,
     ) -> Result<Export, Error> {
         let slot = Arc::new(self.audit.acquire_slot(Account::Tenant(tenant))?);
         let work = async {
             let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "violations", Instant::now() + CATCH_UP_TIMEOUT).await?;
-            let evaluation = self.read_period((&log, behind), &dir, days).await?;
-            let (omissions, sorter) =
-                (evaluation.omissions.notes(), Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH));
+            let evaluation = self.read_period((&log, behind), &dir, days, has_default_start).await?;
             let keep = move |sorter: &mut Sorter<CallFinding>, finding: CallFinding| {
                 if finding.is_in(selection) { sorter.push(finding) } else { Ok(()) }
             };
-            Ok::<_, Error>((omissions, evaluation.finish(sorter, keep).await?.1))
+            evaluation.finish(Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH), keep).await
         };
-        let (omissions, sorter) = self.audit.run_job(Arc::clone(&slot), JOB_TIMEOUT, work).await?;
+        let (totals, sorter) = self.audit.run_job(Arc::clone(&slot), JOB_TIMEOUT, work).await?;
+        let (omissions, dictionary) = (totals.omissions(totals.period.omissions.notes()), totals.dictionary);
         let ((sender, mut receiver), audit) = (mpsc::channel(2), self.audit.clone());
         tokio::spawn(async move {
-            if let Err(error) = audit.run_job(slot, JOB_TIMEOUT, write_csv(sorter, selection, &sender)).await {
+            if let Err(error) =
+                audit.run_job(slot, JOB_TIMEOUT, write_csv(sorter, dictionary, selection, &sender)).await
+            {
                 let _ = sender.send(Err(error)).await;
             }
         });
@@ -156,6 +172,7 @@ fn parse_cursor(text: &str, days: &RangeInclusive<Date>) -> Result<Cursor, Inval
 
 async fn write_csv(
     sorter: Sorter<CallFinding>,
+    mut dictionary: Dictionary,
     selection: Selection,
     sender: &mpsc::Sender<Result<Vec<u8>, Error>>,
 ) -> Result<(), Error> {
@@ -163,18 +180,23 @@ async fn write_csv(
         (tokio::task::spawn_blocking(|| sorter.finish()).await??, csv_line(HEADER.into_iter()));
     while !chunk.is_empty() {
         sender.send(Ok(chunk)).await.map_err(|_| Error::Stopping)?;
-        (chunk, sorted) =
-            tokio::task::spawn_blocking(move || next_chunk(&mut sorted, selection).map(|chunk| (chunk, sorted)))
-                .await??;
+        (chunk, sorted, dictionary) = tokio::task::spawn_blocking(move || {
+            next_chunk(&mut sorted, &dictionary, selection).map(|chunk| (chunk, sorted, dictionary))
+        })
+        .await??;
     }
     Ok(())
 }
 
 /// Encodes the next chunk of CSV rows. Returns an empty chunk at the end.
-fn next_chunk(sorted: &mut SortedValues<CallFinding>, selection: Selection) -> io::Result<Vec<u8>> {
+fn next_chunk(
+    sorted: &mut SortedValues<CallFinding>,
+    dictionary: &Dictionary,
+    selection: Selection,
+) -> io::Result<Vec<u8>> {
     let mut chunk = csv::Writer::from_writer(Vec::new());
     while chunk.get_ref().len() < CHUNK_BYTES
-        && let Some(finding) = sorted.next()?.map(|finding| finding.into_proto(selection))
+        && let Some(finding) = sorted.next()?.map(|finding| finding.into_proto(selection, dictionary))
     {
         let (reasons, call_id) = (finding.reasons.join(" "), harmless(&finding.call_id).into_owned());
         chunk.write_record([
@@ -188,6 +210,8 @@ fn next_chunk(sorted: &mut SortedValues<CallFinding>, selection: Selection) -> i
             finding.check_record,
             finding.amended_at,
             finding.amendment_record,
+            harmless(&finding.agent).into_owned(),
+            harmless(&finding.campaign).into_owned(),
         ])?;
     }
     chunk.into_inner().map_err(csv::IntoInnerError::into_error)

@@ -3,11 +3,34 @@
 use std::io::Cursor;
 
 use dnc_clock::today;
+use futures::future::BoxFuture;
 use jiff::civil::Date;
 use parking_lot::Mutex;
 
 use super::*;
-use crate::calls::import::CallLog;
+
+/// Collects the calls of an import.
+impl CallDestination for Mutex<Vec<v1::MadeCall>> {
+    type Error = Error;
+
+    fn start(&self, _: v1::StartImportRecordRequest) -> BoxFuture<'_, Result<v1::StartImportRecordResponse, Error>> {
+        Box::pin(async { Ok(Default::default()) })
+    }
+
+    fn send(&self, request: v1::ReportCallLogRequest) -> BoxFuture<'_, Result<v1::ReportCallsResponse, Error>> {
+        let [recorded, unread_rows] = [request.calls.len(), request.unread_rows.len()].map(|count| count as u64);
+        self.lock().extend(request.calls);
+        Box::pin(async move { Ok(v1::ReportCallsResponse { recorded, unread_rows, ..Default::default() }) })
+    }
+
+    fn finish(&self, _: v1::FinishImportRecordRequest) -> BoxFuture<'_, bool> {
+        unreachable!("the import has no record")
+    }
+
+    fn undo(&self, _: v1::UndoImportRequest) -> BoxFuture<'_, Result<v1::UndoResult, Error>> {
+        unreachable!("the import replaces nothing")
+    }
+}
 
 /// Returns the most recent past date that is Sunday number `week` of `month`. US clocks change on the 2nd Sunday of
 /// March and the 1st of November.
@@ -27,14 +50,11 @@ async fn import(text: String, time_zone: &str) -> Result<(v1::UploadResult, Vec<
         defaults: vec!["telemarketer=Acme".into()],
         dry_run: false,
         max_reject_bytes: 1 << 20,
+        replaces: String::new(),
+        reason: String::new(),
     };
     let calls = Mutex::new(Vec::new());
-    let send = |request: v1::ReportCallsRequest| {
-        let recorded = request.calls.len() as u64;
-        calls.lock().extend(request.calls);
-        std::future::ready(Ok::<_, Error>(v1::ReportCallsResponse { recorded, ..Default::default() }))
-    };
-    Ok((log.import(send).await?.0, calls.into_inner()))
+    Ok((log.import(&calls).await?, calls.into_inner()))
 }
 
 #[tokio::test]
@@ -70,9 +90,9 @@ async fn bad_rows_are_returned_inbound_calls_are_skipped_and_the_rest_is_recorde
          2015550101,{fall} 10:00,inbound\n2015550101,2099-01-01 10:00,out\n2015550101,{fall},out\n"
     );
     let (result, calls) = import(text, "America/New_York").await.expect("read");
-    assert_eq!(calls.iter().map(|it| it.called_at.clone()).collect::<Vec<_>>(), [format!("{fall}T05:30:00Z")]);
+    assert_eq!(calls.iter().map(|it| it.called_at.clone()).collect::<Vec<_>>(), [format!("{fall}T05:30Z")]);
     assert_eq!(result.lines.iter().map(|it| it.line).collect::<Vec<_>>(), [2, 3, 6, 7]);
-    assert_eq!((result.applied, result.rejected, result.rejects.lines().count(), result.notes.len()), (1, 4, 5, 3));
+    assert_eq!((result.applied, result.rejected, result.rejects.lines().count(), result.notes.len()), (1, 4, 5, 5));
 }
 
 #[tokio::test]

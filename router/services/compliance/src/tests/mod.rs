@@ -3,6 +3,7 @@
 
 mod call_logs;
 mod completeness;
+mod missing_facts;
 mod simulated_year;
 mod violations;
 
@@ -48,7 +49,7 @@ trait ComplianceExt {
         let period =
             Some(v1::Period { start_date: days.start().to_string(), end_date: days.end().to_string(), days: 0 });
         let base = v1::ComplianceReport { period, ..v1::ComplianceReport::default() };
-        self.compliance().report(DEFAULT_TENANT_ID, &base, JOB_TIMEOUT).await.expect("the router has an archive")
+        self.compliance().report(DEFAULT_TENANT_ID, &base, false, JOB_TIMEOUT).await.expect("the router has an archive")
     }
 
     async fn evidence(&self, phone_number: &str) -> Result<v1::NumberEvidence, Error> {
@@ -59,6 +60,13 @@ trait ComplianceExt {
 
 impl ComplianceExt for AuditFixture {
     fn compliance(&self) -> ComplianceService {
-        ComplianceService::new(self.fake.shared(), self.audit.clone(), &std::env::temp_dir())
+        let service = ComplianceService::new(self.fake.shared(), self.audit.clone(), &std::env::temp_dir());
+        ComplianceService { coverage: Some(Default::default()), ..service }
+    }
+}
+
+impl ComplianceExt for ComplianceService {
+    fn compliance(&self) -> ComplianceService {
+        self.clone()
     }
 }

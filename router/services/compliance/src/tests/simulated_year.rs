@@ -98,12 +98,12 @@ impl Model {
         let check = self.checks.iter().rfind(|check| check.0 == person && check.1 <= at && at - check.1 <= 31 * DAY_MS);
         let is_requested = |span: &Span| span.person == person && (span.requested..span.from).contains(&at);
         match (check.map(|check| (check.2, check.3)), verdict) {
-            (None, _) => "unchecked",
-            (Some(("opted_out" | "listed", _)), _) => "listed",
-            (Some(("stale", _)), _) => "unknown",
-            (_, "opted_out" | "listed") => verdict,
+            (_, "opted_out") => verdict,
             _ if self.opt_outs.iter().any(is_requested) => "after_request",
+            (Some(("opted_out" | "listed", _)), _) | (_, "listed") => "listed",
+            (Some(("stale", _)), _) => "unknown",
             (Some((_, expiry)), _) if at >= expiry => "stale",
+            (None, _) if verdict != "stale" => "unchecked",
             _ => verdict,
         }
     }

@@ -147,7 +147,7 @@ async fn a_backdated_opt_out_is_a_dated_amendment_in_the_report_the_export_and_t
     assert_eq!((&*violation.verdict, &violation.amended_at), ("CLEAR", &format_rfc3339(actor.at_ms)));
     let export = fixture
         .compliance()
-        .export_violations(DEFAULT_TENANT_ID, day..=day, crate::Selection::Violations)
+        .export_violations(DEFAULT_TENANT_ID, day..=day, false, crate::Selection::Violations)
         .await
         .expect("started");
     let csv =
@@ -267,8 +267,11 @@ async fn report_counts_records_and_lists_calls_without_a_clear_check() {
     let day = convert::utc_date(day_start_ms).to_string();
     let period = Some(v1::Period { start_date: day.clone(), end_date: day, days: 1 });
     let base = v1::ComplianceReport { period, total_checks: 2, ..v1::ComplianceReport::default() };
-    let report =
-        fixture.compliance().report(DEFAULT_TENANT_ID, &base, JOB_TIMEOUT).await.expect("the router has an archive");
+    let report = fixture
+        .compliance()
+        .report(DEFAULT_TENANT_ID, &base, false, JOB_TIMEOUT)
+        .await
+        .expect("the router has an archive");
     assert_eq!((report.complete, report.checks, report.listed, report.calls), (true, 2, 1, 4), "{report:?}");
     let actual: Vec<_> = report.first_violations.iter().map(|item| (&*item.phone_number, &*item.kind)).collect();
     assert_eq!(actual, [(BOB, "listed"), (third, "unknown"), (fourth, "unchecked")]);
@@ -286,4 +289,50 @@ async fn report_counts_records_and_lists_calls_without_a_clear_check() {
         .expect_err("a future call should be rejected");
     assert_eq!(error.to_string(), "calls: call 1: called_at: must not be in the future");
     assert_eq!(dnc_diagnostic::Diagnose::reason(&error).code, "date_in_future");
+}
+
+#[tokio::test]
+async fn a_request_without_a_time_leaves_the_calls_of_its_day_undetermined() {
+    let fixture = fixture_with_history().await;
+    for (phone_number, days) in [(ANN, 1), (BOB, 45)] {
+        record_clear_check(&fixture, phone_number, None).await;
+        let (actor, requested_ms) =
+            (Actor { at_ms: now_ms(), ..Actor::default() }, convert::midnight_ms(today()) - days * DAY_MS);
+        let added = RecordOutcome::new(convert::OPT_OUT_ADDED)
+            .with("requested_at", format_rfc3339(requested_ms))
+            .with("added_at", format_rfc3339(actor.at_ms));
+        fixture.audit.record_action(Some(DEFAULT_TENANT_ID), &actor, Some(number(phone_number)), &added);
+    }
+    let report = report_calls(&fixture, &[ANN]).await;
+    assert_eq!((report.undetermined_by_cause["request_time"], safe_harbor_states(&report)[2]), (1, "no_evidence"));
+    let opt_outs = fixture.report(today()..=today()).await.opt_outs.expect("counted");
+    assert_eq!((opt_outs.honoured_within_ms, opt_outs.entered_late), (45 * DAY_MS, 1));
+}
+
+#[tokio::test]
+async fn a_legal_hold_keeps_the_31_oldest_replaced_list_versions() {
+    let fixture = fixture_with_history().await;
+    let (fake, federal) =
+        (&fixture.fake, || fixture.fake.snapshot().catalog.registry_named("federal").expect("created").clone());
+    for (hold, loads, kept, undetermined) in [(Some("demand letter".into()), 2..40, 34, 0), (None, 40..41, 3, 1)] {
+        let audit = Some(TenantAuditPolicy { hold, ..TenantAuditPolicy::default() });
+        fake.change(Change::PatchTenant(SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into()));
+        for import_id in loads {
+            let (registry, from, now_ms) = (federal().id, federal().active, now_ms());
+            let Decision::Version { id: version, .. } =
+                fake.change(Change::BeginVersion { registry, import_id, now_ms })
+            else {
+                panic!("not started")
+            };
+            fake.change(Change::SealVersion { registry, version, content: list_content(now_ms) });
+            let change = Change::Activate { registry, version, from, now_ms }.into();
+            fake.change(Change::Audited { actor: Actor { at_ms: now_ms, ..Actor::default() }, change });
+        }
+        let called = [ANN, BOB][undetermined];
+        record_clear_check(&fixture, called, None).await;
+        assert_eq!(
+            (federal().retained_versions().len(), report_calls(&fixture, &[called]).await.undetermined),
+            (kept, undetermined as u64)
+        );
+    }
 }

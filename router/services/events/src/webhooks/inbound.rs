@@ -101,6 +101,14 @@ fn classify(message: TextMessage) -> Item {
     Item::Reply(message, intent)
 }
 
+/// The `requested_at` of a reply. It is empty unless the provider's time is within the past 90 days.
+fn request_time(sent_ms: Option<u64>, now_ms: u64) -> String {
+    const DAY_MS: u64 = 86_400_000;
+    let sent_ms = sent_ms.filter(|ms| (now_ms.saturating_sub(90 * DAY_MS)..now_ms).contains(ms));
+    // Midnight would mean that only the date is known.
+    sent_ms.map(|ms| dnc_clock::format_rfc3339(ms + u64::from(ms.is_multiple_of(DAY_MS)))).unwrap_or_default()
+}
+
 impl Webhooks {
     /// The tenant of a request whose headers contain its webhook's secret. A signature needs the body too.
     pub fn tenant_by_headers(&self, tenant: &str, name: &str, headers: &HeaderMap) -> Option<TenantId> {
@@ -228,6 +236,7 @@ impl Webhooks {
                 RequestId(xxh3_128(dedup_key.as_bytes())).to_string()
             },
             phone_number: message.from,
+            requested_at: request_time(message.sent_ms, now_ms()),
             reason: TEXT_OPT_OUT_REASON.into(),
             added_by: format!("webhook {name}"),
             source: format!("{} {}", inbound.provider.as_str(), message.id.chars().take(128).collect::<String>()),
@@ -235,10 +244,19 @@ impl Webhooks {
             scope: inbound.scope.clone(),
             ..Addition::default()
         };
-        let added = match intent {
-            ReplyIntent::OptOut => self.suppressions.add(tenant, addition).await.map(drop),
-            ReplyIntent::Review => Reviews::new(self.suppressions.clone()).add(tenant, addition).await,
-            ReplyIntent::Other => Ok(()),
+        let add = |addition| async move {
+            match intent {
+                ReplyIntent::OptOut => self.suppressions.add(tenant, addition).await.map(drop),
+                ReplyIntent::Review => Reviews::new(self.suppressions.clone()).add(tenant, addition).await,
+                ReplyIntent::Other => Ok(()),
+            }
+        };
+        let added = match add(addition.clone()).await {
+            // The first delivery of this message was stored without a time.
+            Err(suppress::Error::Rejected(ShardRejection::RequestReused)) => {
+                add(Addition { requested_at: String::new(), ..addition }).await
+            }
+            result => result,
         };
         match added {
             Ok(()) | Err(suppress::Error::Rejected(ShardRejection::EntryRemoved)) => Ok(intent),

@@ -39,6 +39,8 @@ pub struct TextMessage {
     pub texts: Vec<String>,
     /// Whether the provider itself classified the message as an opt-out.
     pub is_flagged_opt_out: bool,
+    /// When the provider received it, in Unix milliseconds, if the request says so.
+    pub sent_ms: Option<u64>,
 }
 
 /// The path that a provider calls.
@@ -144,6 +146,10 @@ fn non_blank(texts: impl Iterator<Item = String>) -> Vec<String> {
     texts
 }
 
+fn time_ms(value: &Value) -> Option<u64> {
+    value.as_str()?.parse::<jiff::Timestamp>().ok()?.as_millisecond().try_into().ok()
+}
+
 fn string_or_empty(value: &Value) -> String {
     value.as_str().unwrap_or_default().into()
 }
@@ -243,6 +249,7 @@ impl<'a> InboundRequest<'a> {
                         ["Body", "ButtonText", "ButtonPayload", "ListTitle", "ListId"].into_iter().filter_map(field),
                     ),
                     is_flagged_opt_out: field("OptOutType").is_some_and(|kind| kind.eq_ignore_ascii_case("stop")),
+                    sent_ms: None,
                 };
                 Ok(if is_report { Vec::new() } else { vec![message] })
             }
@@ -259,8 +266,9 @@ impl<'a> InboundRequest<'a> {
                 let texts = non_blank(
                     TELNYX_TEXT_POINTERS.into_iter().filter_map(|path| message.pointer(path)).map(string_or_empty),
                 );
+                let sent_ms = time_ms(&message["received_at"]).or_else(|| time_ms(&json["data"]["occurred_at"]));
                 Ok((kind == "message.received")
-                    .then_some(TextMessage { id, from, texts, is_flagged_opt_out })
+                    .then_some(TextMessage { id, from, texts, is_flagged_opt_out, sent_ms })
                     .into_iter()
                     .collect())
             }
@@ -271,13 +279,14 @@ impl<'a> InboundRequest<'a> {
                     .ok_or_else(invalid)?
                     .iter()
                     .filter(|event| BANDWIDTH_INBOUND_TYPES.iter().any(|kind| event["type"] == *kind));
-                let parse = |message: &Value| TextMessage {
+                let parse = |event: &Value, message: &Value| TextMessage {
                     id: string_or_empty(&message["id"]),
                     from: string_or_empty(&message["from"]),
                     texts: bandwidth_texts(message),
                     is_flagged_opt_out: false,
+                    sent_ms: time_ms(&message["time"]).or_else(|| time_ms(&event["time"])),
                 };
-                Ok(received.map(|event| parse(&event["message"])).collect())
+                Ok(received.map(|event| parse(event, &event["message"])).collect())
             }
             Provider::Generic => Err(invalid()),
         }

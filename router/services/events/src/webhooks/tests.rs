@@ -87,6 +87,7 @@ fn inbound_messages_are_parsed_and_delivery_reports_ignored() {
             from: "+12015550100".into(),
             texts: vec!["no more".into()],
             is_flagged_opt_out,
+            sent_ms: None,
         }])
     };
     let twilio = "MessageSid=m&From=rcs%3A%2B12015550100&Body=no+more&OptOutType=STOP&SmsStatus=received";

@@ -54,16 +54,6 @@ impl OptOutsApi {
         Ok(record_to_proto(self.suppressions.history().get(tenant, &request.import_id).await?))
     }
 
-    pub(crate) async fn undo_import(
-        &self,
-        call: &Call,
-        tenant: TenantId,
-        request: v1::UndoImportRequest,
-    ) -> Result<v1::UndoResult> {
-        let _slot = self.suppressions.stream_slot(tenant)?;
-        Ok(self.suppressions.history().undo_import(tenant, call.with_author(request)).await?)
-    }
-
     pub(crate) async fn undo_suppression(
         &self,
         call: &Call,
@@ -102,7 +92,7 @@ impl OptOutsApi {
 }
 
 /// With only `dnc:check`, a client can record its own scrubs and call logs, and nothing else.
-fn require_write(call: &Call) -> Result<()> {
+pub fn require_write(call: &Call) -> Result<()> {
     let access = Access { permission: Permission::Write, scope: AccessScope::Tenant };
     Ok(call.principal()?.check(access).map_err(AuthError::from)?)
 }

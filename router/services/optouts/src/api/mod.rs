@@ -16,6 +16,7 @@ use dnc_api::{Context, Service, Task};
 use dnc_core::ids::TenantId;
 use futures::future::BoxFuture;
 
+pub use self::history::require_write;
 use crate::exempt::Exemptions;
 use crate::rules::Rules;
 use crate::suppress::Suppressions;

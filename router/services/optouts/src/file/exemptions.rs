@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use dnc_api::upload::UploadedFile;
-use dnc_core::exemption::{Basis, is_same_source};
+use dnc_core::exemption::{Basis, excludes_marketing, is_same_source};
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
@@ -153,6 +153,15 @@ pub fn read(
         );
     }
 
+    let is_unclear = |row: &&ExemptionRow| {
+        let purpose = row.field(|extra| &extra.purpose).to_lowercase();
+        row.basis.is_consent() && !purpose.is_empty() && !purpose.contains("marketing") && !excludes_marketing(&purpose)
+    };
+    if let count @ 1.. = rows.iter().filter(is_unclear).count() {
+        notes.push(reason!("purpose_read_as_marketing", count).message(format!(
+            "consents whose purpose is read as the goods or services that may be marketed: {count}; write informational for those that allow no marketing"
+        )));
+    }
     let unbranded = rows.iter().filter(|row| row.brand().is_empty()).count();
     if unbranded > 0 && unbranded < rows.len() {
         notes.push(

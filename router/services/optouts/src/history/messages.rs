@@ -118,5 +118,6 @@ pub fn undo_result(counts: UndoCounts, dry_run: bool) -> v1::UndoResult {
         exemptions_not_restored: counts.exemptions_not_restored,
         exemptions_uncertain: counts.exemptions_uncertain,
         diagnostics,
+        ..Default::default()
     }
 }

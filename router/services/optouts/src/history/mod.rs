@@ -27,6 +27,7 @@ pub use self::completed::{CompletedJob, RECORD_TIMEOUT, record_completed};
 pub(crate) use self::messages::{parse_kind, record_to_proto};
 pub use self::records::STORED_SCRUB_SOURCE;
 pub(crate) use self::records::entry_namespace;
+pub use self::undo::check_reason;
 use crate::suppress::Error;
 
 const DAY_MS: u64 = 86_400_000;

@@ -42,15 +42,49 @@ impl History {
             let message = format!("this job gets no record and cannot be undone, because {cause}");
             (String::new(), vec![reason!("import_not_recorded").message(message)])
         };
-        let renewal = self.renewal_warning(tenant, &request).await;
+        let warning = match self.repeated_call_log(tenant, &request).await? {
+            Some(error) if error.code == "call_log_times_differ" => {
+                return Ok(v1::StartImportRecordResponse { import_id: String::new(), diagnostics: vec![error] });
+            }
+            None => self.renewal_warning(tenant, &request).await,
+            warning => warning,
+        };
         let (import_id, diagnostics) = match self.try_start(tenant, request).await {
-            Ok(id) => (id.to_string(), Vec::from_iter(renewal)),
+            Ok(id) => (id.to_string(), Vec::from_iter(warning)),
             Err(Error::LevelTooLow(_)) => Default::default(),
             Err(Error::Restoring) => unrecorded("the cluster is not restored yet"),
             Err(Error::Rejected(ShardRejection::HistoryFull)) => unrecorded("the tenant's history is full"),
             Err(error) => return Err(error),
         };
         Ok(v1::StartImportRecordResponse { import_id, diagnostics })
+    }
+
+    /// Recognizes a call log that was imported before. Its `source` is `line N at TIME` for its first call, which shows
+    /// whether its times were read in the same way.
+    async fn repeated_call_log(
+        &self,
+        tenant: TenantId,
+        request: &v1::StartImportRecordRequest,
+    ) -> Result<Option<Diagnostic>, Error> {
+        if request.kind != JobKind::Calls.as_str() || request.replace || request.sha256.is_empty() {
+            return Ok(None);
+        }
+        let is_shifted = |job: &Job| {
+            let both = job.details.source.split_once(" at ").zip(request.source.split_once(" at "));
+            both.is_some_and(|(old, new)| old.0 == new.0 && old.1 != new.1)
+        };
+        let jobs = self.latest(tenant, JobKind::Calls).await?.into_iter();
+        let job = jobs.filter(|job| job.details.sha256 == request.sha256 && job.undo.is_none()).max_by_key(is_shifted);
+        Ok(job.map(|job| {
+            let (id, date) = (job.id.to_string(), &crate::suppress::format_time(job.started_ms)[..10]);
+            match is_shifted(&job) {
+                true => reason!("call_log_times_differ", id, date).message(format!(
+                    "this file was already imported on {date} with another time zone or format, so its calls would count twice; nothing was recorded. To correct the times, replace import {id}"
+                )),
+                false => reason!("call_log_imported_before", id, date)
+                    .message(format!("this file was already imported on {date}, as import {id}; no call counts twice")),
+            }
+        }))
     }
 
     /// Warns if a source that has a maximum age imports a file again, as a job does whose export has stopped.

@@ -94,7 +94,17 @@ impl History {
         if request.dry_run {
             return Ok(seen);
         }
-        let (reason, author) = (request.reason.clone(), request.author.clone());
+        self.mark_undone(seen, request.reason.clone(), request.author.clone(), is_complete).await
+    }
+
+    /// Changes only the record. The caller undoes the job's effect.
+    pub async fn mark_undone(
+        &self,
+        seen: Job,
+        reason: String,
+        author: String,
+        is_complete: bool,
+    ) -> Result<Job, Error> {
         let first = JobUndo { reason, author, key: actor::current().key, started_ms: now_ms(), is_complete };
         let mark = |job: &mut Job| {
             job.undo.get_or_insert_with(|| first.clone()).is_complete =
@@ -178,7 +188,7 @@ impl History {
     }
 }
 
-fn check_reason(reason: &str, author: &str, dry_run: bool) -> Result<(), InvalidField> {
+pub fn check_reason(reason: &str, author: &str, dry_run: bool) -> Result<(), InvalidField> {
     if !dry_run || !reason.is_empty() {
         InvalidField::require("reason", reason, MAX_REASON_BYTES)?;
     }

@@ -119,7 +119,7 @@ impl Suppressions {
     }
 
     /// Acquires a concurrency slot for an export or import, without waiting.
-    pub(crate) fn stream_slot(&self, tenant: TenantId) -> Result<Permit, Error> {
+    pub fn stream_slot(&self, tenant: TenantId) -> Result<Permit, Error> {
         self.streams
             .try_acquire(Account::Tenant(tenant), 1, &self.cluster.snapshot().catalog)
             .map_err(|_| Error::Busy(MAX_STREAMS))

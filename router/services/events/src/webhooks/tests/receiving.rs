@@ -27,6 +27,23 @@ async fn receive(webhooks: &Webhooks, name: &str, request: InboundRequest<'_>) -
 }
 
 #[tokio::test]
+async fn a_late_stop_is_dated_when_it_was_sent_and_any_retry_is_accepted() {
+    let webhooks = with_inbound(&FakeCluster::at_latest_level()).await;
+    let headers = headers(&[("authorization", &format!("Basic {}", STANDARD.encode("user:old")))]);
+    let sent = dnc_clock::format_rfc3339((dnc_clock::now_ms() - 3 * 3_600_000) | 1);
+    for (id, time) in [(1, &*sent), (1, &sent), (2, "2099-01-01T00:00:00Z"), (2, &sent)] {
+        let body = format!(
+            r#"[{{"type":"message-received","message":{{"id":"{id}","time":"{time}","from":"+12015550100","text":"STOP"}}}}]"#
+        );
+        receive(&webhooks, "sms", InboundRequest { headers: &headers, body: body.as_bytes() }).await.expect("accepted");
+    }
+    let query = SearchRequest { number: "+12015550100".into(), ..SearchRequest::default() };
+    let mut entries = webhooks.suppressions.search(DEFAULT_TENANT_ID, &query).await.expect("found").suppressions;
+    entries.sort_by_key(|entry| entry.source.clone());
+    assert_eq!(Vec::from_iter(entries.iter().map(|entry| &*entry.requested_at)), [&*sent, ""]);
+}
+
+#[tokio::test]
 async fn ambiguous_replies_beyond_16_add_a_single_opt_out() {
     let webhooks = with_inbound(&FakeCluster::at_latest_level()).await;
     for id in 0..18 {

@@ -1,0 +1,70 @@
+//! Withdraws the import of a call log, or dismisses its unread rows. Each is a new audit record, and changes no other.
+
+use std::time::Duration;
+
+use dnc_cluster::actor;
+use dnc_core::ids::TenantId;
+use dnc_core::job::{Job, JobKind};
+use dnc_diagnostic::reason;
+use dnc_optouts::history::{History, check_reason};
+use dnc_proof::facts::RecordOutcome;
+use dnc_proto::v1;
+use tokio::time::Instant;
+
+use super::details::{IMPORT_WITHDRAWN, ROWS_DISMISSED};
+use crate::{ComplianceService, Error};
+
+fn count(job: &Job, names: &[&str]) -> u64 {
+    job.details.counts.iter().filter(|(name, _)| names.contains(&name.as_str())).map(|(_, count)| count).sum()
+}
+
+impl ComplianceService {
+    /// Withdraws a call log, or undoes any other import.
+    pub(crate) async fn undo_import(
+        &self,
+        tenant: TenantId,
+        history: &History,
+        request: v1::UndoImportRequest,
+        timeout: Duration,
+    ) -> Result<v1::UndoResult, Error> {
+        check_reason(&request.reason, &request.undone_by, request.dry_run)?;
+        let job = history.get(tenant, &request.import_id).await?;
+        if job.kind != JobKind::Calls {
+            return Ok(history.undo_import(tenant, request).await?);
+        }
+        let v1::UndoImportRequest { reason, undone_by, dry_run, .. } = request;
+        let note = reason!("call_log_withdrawn").message("withdrawn calls no longer count, unless another import has them too; they stay in the audit log and the evidence");
+        let (calls_withdrawn, rows_dismissed) = (count(&job, &["applied"]), count(&job, &["rejected", "skipped"]));
+        if !dry_run && job.undo.as_ref().is_none_or(|undo| !undo.is_complete) {
+            let mut batch = self.start_records(actor::current(), Some(job.clone()))?;
+            batch.add_correction(
+                RecordOutcome::new(IMPORT_WITHDRAWN).with("reason", &reason).with("removed_by", &undone_by),
+            );
+            // Mark the job first, so that it accepts no more calls.
+            let job = history.mark_undone(job, reason.clone(), undone_by.clone(), /* is_complete */ false).await?;
+            self.write_records(tenant, batch, Instant::now() + timeout).await?;
+            history.mark_undone(job, reason, undone_by, /* is_complete */ true).await?;
+        }
+        Ok(v1::UndoResult { dry_run, calls_withdrawn, rows_dismissed, diagnostics: vec![note], ..Default::default() })
+    }
+
+    pub(crate) async fn dismiss_rows(
+        &self,
+        tenant: TenantId,
+        request: v1::DismissCallRowsRequest,
+        timeout: Duration,
+    ) -> Result<v1::UndoResult, Error> {
+        check_reason(&request.reason, &request.dismissed_by, /* dry_run */ false)?;
+        let job = History::new(self.cluster.clone(), timeout).get(tenant, &request.import_id).await?;
+        if job.kind != JobKind::Calls {
+            return Err(Error::NotCallLog);
+        }
+        let (rows_dismissed, mut batch) =
+            (count(&job, &["rejected", "skipped"]), self.start_records(actor::current(), Some(job))?);
+        batch.add_correction(
+            RecordOutcome::new(ROWS_DISMISSED).with("reason", request.reason).with("removed_by", request.dismissed_by),
+        );
+        self.write_records(tenant, batch, Instant::now() + timeout).await?;
+        Ok(v1::UndoResult { rows_dismissed, ..Default::default() })
+    }
+}

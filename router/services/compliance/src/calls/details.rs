@@ -1,0 +1,53 @@
+//! The stored names in the records of calls and call logs. `docs/audit/format.md` describes them.
+
+use dnc_proof::facts::{Fact, RecordOutcome};
+use serde::{Deserialize, Serialize};
+
+// Events.
+pub const CALL: &str = "call";
+pub const IMPORT_WITHDRAWN: &str = "call_import_withdrawn";
+pub const ROWS_DISMISSED: &str = "call_rows_dismissed";
+/// The gate records this.
+pub const ROLLOUT_PASS: &str = "call_let_pass";
+
+// Details of a call.
+pub const REPORTED_AT: &str = "reported_at";
+pub const IMPORT_ID: &str = "import_id";
+pub const FILE: &str = "file";
+pub const LINE: &str = "line";
+pub const TIME_PRECISION: &str = "time_precision";
+pub const MINUTE: &str = "minute";
+pub const DEFAULT_PROFILE: &str = "call_kind_default";
+pub const STATES: &str = "states";
+pub const UNDECLARED_NAMES: [&str; 2] = ["brand_undeclared", "campaign_undeclared"];
+pub const ACROSS_CAMPAIGNS: &str = "opt_outs_across_campaigns";
+pub const CASES: &str = "cases";
+
+// Details of a call, and of each of its cases.
+pub const VERDICT: &str = "verdict_at_call";
+/// The verdict of a call that cannot be evaluated.
+pub const UNDETERMINED: &str = "UNDETERMINED";
+pub const CAUSE: &str = "cause";
+/// An opt-out that had been requested, but not yet entered.
+pub const PENDING_OPT_OUT: &str = "requested_opt_out";
+pub const OTHER_CAMPAIGN_OPT_OUT: &str = "opt_out_in_other_campaign";
+pub const FEDERAL_LIST_DATE: &str = "federal_list_date";
+pub const CASE_NAMES: [&str; 2] = ["for_brand", "for_campaign"];
+pub const HOURS_TABLE: &str = "hours_by_kind";
+pub const CONSENT_TABLE: &str = "consent_by_kind";
+/// This and the next are omitted if they equal [`CONSENT_TABLE`].
+pub const FEDERAL_CONSENT_TABLE: &str = "federal_consent_by_kind";
+pub const NO_CONSENT_TABLE: &str = "no_consent_by_kind";
+/// The consent on record for marketing, and for informational calls.
+pub const CONSENTS: &str = "consents_recorded";
+
+/// The value of [`CASES`]: the results for each brand, campaign and moment that can make a difference.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Cases(pub Vec<RecordOutcome>);
+
+impl Fact for Cases {}
+
+/// The value of a detail that is set or absent.
+pub fn flag(is_set: bool) -> &'static str {
+    if is_set { "true" } else { "" }
+}

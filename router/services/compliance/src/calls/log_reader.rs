@@ -1,0 +1,221 @@
+//! Turns the rows of a call log into calls, or into the records of rows that were rejected or skipped.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{Read, Seek};
+
+use dnc_api::upload::UploadedFile;
+use dnc_audit::convert::{midnight_ms, millis};
+use dnc_clock::format_rfc3339;
+use dnc_core::failure::MAX_ID_BYTES;
+use dnc_diagnostic::{Diagnose, Diagnostic, reason};
+use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, TimeParser};
+use dnc_proto::v1::{MadeCall, UnreadCallRow};
+use jiff::Timestamp;
+
+use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, ReportedCall, RowKind, fields};
+use crate::Error;
+use crate::findings::DAY_MS;
+
+/// A call's line lets it fix a rejected row. Beyond the rows of a spreadsheet, that is not worth the space.
+const MAX_STORED_LINE: u64 = 1 << 20;
+
+#[derive(Default)]
+pub struct RowReader {
+    times: TimeParser,
+    defaults: MadeCall,
+    now_ms: u64,
+    is_sheet: bool,
+    /// Whether all times have 0 seconds, as after a spreadsheet has dropped them.
+    has_whole_minutes: bool,
+    /// `line N at TIME` for the first row that has a time.
+    pub first_time: String,
+    /// The times of the earliest and the latest valid call.
+    span: Option<(Timestamp, Timestamp)>,
+    inbound: u64,
+    ambiguous_times: u64,
+    times_without_seconds: u64,
+    /// By field, the number of cells that were truncated or dropped.
+    truncated: BTreeMap<Field, u64>,
+}
+
+pub fn for_each_record(
+    file: &mut UploadedFile<impl Read + Seek>,
+    on_record: &mut dyn FnMut(Record),
+) -> Result<ReadAs, Error> {
+    let UploadedFile { name, content, read_options } = file;
+    read_options.returns_skipped_calls = true;
+    let mut on_record = |record| {
+        on_record(record);
+        Ok(())
+    };
+    match dnc_files::records(name, content, read_options, &mut on_record) {
+        Ok(mut tables) => Ok(tables.remove(0)),
+        Err(ListFileError::Read { file, source }) => {
+            Err(Error::File(reason!("file_unreadable", file).message(format!("cannot read {file}: {source}"))))
+        }
+        Err(error) => Err(Error::File(error.diagnostic())),
+    }
+}
+
+/// A row's line. In a reject file, that is its line in the original log.
+fn line_of(record: &Record) -> u32 {
+    let reason = record.named_cells().last().filter(|(name, _)| *name == REASON_COLUMN);
+    let original = reason.and_then(|(_, reason)| reason.strip_prefix("line ")?.split(':').next()?.parse().ok());
+    original.unwrap_or(record.line as u32)
+}
+
+impl RowReader {
+    /// The first pass: infers the format of the times. A corrupt file fails here, before anything is recorded.
+    pub fn scan(file: &mut UploadedFile<impl Read + Seek>, settings: &[String]) -> Result<(RowReader, ReadAs), Error> {
+        let (mut defaults, mut times, mut samples) = (MadeCall::default(), None, BTreeMap::new());
+        settings.iter().try_for_each(|setting| fields::set_default(&mut defaults, setting)).map_err(Error::File)?;
+        let (mut has_seconds, mut minutes) = (false, BTreeSet::new());
+        let mut table = for_each_record(file, &mut |record| {
+            let time = record.call_time();
+            times.get_or_insert_with(|| record.layout.time_parser()).observe(&time);
+            if let Some(seconds) =
+                time.find(':').and_then(|colon| time.get(colon + 3..)?.strip_prefix(':')).filter(|_| !has_seconds)
+            {
+                has_seconds = !seconds.starts_with("00") || seconds.starts_with("00.");
+                minutes.extend((minutes.len() < 3).then(|| time.clone()));
+            }
+            // Times with and without a zone differ in length.
+            samples.entry(time.len().min(MAX_ID_BYTES)).or_insert((record.line, time));
+        })?;
+        let mut times = times.unwrap_or_default();
+        if table.layout.default_country == 1 && times.prefer_month_first() {
+            table.warnings.push(reason!("month_first").message("dates are read with the month first, as in the US"));
+        }
+        if samples.values().any(|(_, time)| times.instant(time) == Err(LineError::TimeZoneMissing)) {
+            return Err(Error::File(LineError::TimeZoneMissing.diagnostic()));
+        }
+        let first = samples.values().filter_map(|(line, time)| Some((line, times.instant(time).ok()?.0))).min();
+        let reader = RowReader {
+            first_time: first.map(|(line, time)| format!("line {line} at {time}")).unwrap_or_default(),
+            has_whole_minutes: !has_seconds && minutes.len() >= if table.is_sheet { 1 } else { 3 },
+            is_sheet: table.is_sheet,
+            inbound: table.inbound,
+            now_ms: dnc_clock::now_ms(),
+            times,
+            defaults,
+            ..RowReader::default()
+        };
+        Ok((reader, table))
+    }
+
+    fn instant(&self, text: &str) -> Result<(Timestamp, bool), LineError> {
+        // A workbook stores a bare date as its midnight.
+        if self.is_sheet && text.ends_with("T00:00:00") {
+            Err(LineError::TimeOfDayMissing)
+        } else {
+            self.times.instant(text)
+        }
+    }
+
+    /// Returns the call, and its line if that is to be stored.
+    pub fn parse(&mut self, record: &Record) -> Result<(MadeCall, u32), Diagnostic> {
+        let number = match (record.numbers.first(), record.error) {
+            (Some(number), None) => number,
+            (
+                _,
+                Some(
+                    error @ (LineError::Columns | LineError::OpenQuote | LineError::CutOff | LineError::CarriageReturn),
+                ),
+            ) => return Err(error.diagnostic()),
+            _ => return Err(reason!("invalid_number").message("the called number is missing or invalid")),
+        };
+        let text = record.call_time();
+        let (time, is_ambiguous) = self.instant(&text).map_err(|error| error.diagnostic())?;
+        let lacks_seconds =
+            millis(time).is_multiple_of(60_000) && (self.has_whole_minutes || !self.times.has_seconds(&text));
+        let called_at = if lacks_seconds { time.strftime("%FT%RZ").to_string() } else { time.to_string() };
+        let mut call = MadeCall { phone_number: number.to_string(), called_at, ..self.defaults.clone() };
+        for (column, cell) in record.values() {
+            if !fields::set_field(&mut call, column.field, cell) {
+                *self.truncated.entry(column.field).or_default() += 1;
+            }
+        }
+        ReportedCall::parse(call.clone(), self.now_ms).map_err(|error| error.diagnostic())?;
+        self.span = Some(self.span.map_or((time, time), |(first, last)| (first.min(time), last.max(time))));
+        self.ambiguous_times += u64::from(is_ambiguous);
+        self.times_without_seconds += u64::from(lacks_seconds);
+        Ok((call, if lacks_seconds || record.line <= MAX_STORED_LINE { line_of(record) } else { 0 }))
+    }
+
+    /// Its times are empty if not even its date can be read.
+    pub fn unread_row(&self, record: &Record, kind: RowKind, reason: &str) -> UnreadCallRow {
+        let (text, call_id) = (record.call_time(), record.get(Field::CallId));
+        let day = || {
+            [&text, text.split([' ', 'T']).next()?, record.get(Field::Date)]
+                .into_iter()
+                .find_map(|text| self.times.day(text).ok())
+        };
+        // A local day ends up to 12 hours after the same day in UTC.
+        let times = self
+            .instant(&text)
+            .ok()
+            .map(|(time, _)| [millis(time); 2])
+            .or_else(|| day().map(midnight_ms).map(|ms| [ms, ms + DAY_MS * 3 / 2]));
+        let times = times.and_then(|times| match times[0].saturating_sub(self.now_ms) {
+            ..=MAX_CLOCK_SKEW_MS => Some(times),
+            // The time zone is probably wrong.
+            ahead_ms => (ahead_ms < DAY_MS).then(|| [times[0] - DAY_MS, times[0]]),
+        });
+        let [earliest, latest] = times.map(|times| times.map(format_rfc3339)).unwrap_or_default();
+        UnreadCallRow {
+            kind: kind.as_str().into(),
+            line: line_of(record),
+            phone_number: record.likely_number().map(|number| number.to_string()).unwrap_or_default(),
+            call_id: call_id[..call_id.floor_char_boundary(MAX_ID_BYTES)].into(),
+            earliest,
+            latest,
+            reason: reason.into(),
+        }
+    }
+
+    /// Gives a row without a date the days of the log's calls, or all days if those are not known.
+    pub fn with_any_time(&self, row: UnreadCallRow, is_log_complete: bool) -> UnreadCallRow {
+        let days = self.span.filter(|_| is_log_complete).map(|(first, last)| [first, last].map(millis));
+        let [first, last] = days.unwrap_or([self.now_ms - MAX_AGE_MS, self.now_ms]).map(|ms| ms / DAY_MS * DAY_MS);
+        UnreadCallRow { earliest: format_rfc3339(first), latest: format_rfc3339(last + DAY_MS - 1), ..row }
+    }
+
+    pub fn notes(&self) -> Vec<Diagnostic> {
+        let counts = [
+            (
+                self.inbound,
+                reason!("calls_skipped", count = self.inbound).message("inbound and internal calls skipped"),
+            ),
+            (
+                self.ambiguous_times,
+                reason!("ambiguous_times", count = self.ambiguous_times)
+                    .message("times in the hour that repeats when clocks are set back, read as the first"),
+            ),
+            (
+                self.times_without_seconds,
+                reason!("times_without_seconds", count = self.times_without_seconds).message(
+                    "times without seconds, whose order with a check or opt-out in the same minute is not known",
+                ),
+            ),
+        ];
+        let truncated = self.truncated.iter().map(|(field, count)| {
+            let field = field.name();
+            (
+                *count,
+                reason!("values_shortened", count, field)
+                    .message(format!("{field} values that are too long or not understood, so shortened or omitted")),
+            )
+        });
+        let span = self.span.map(|(first, last)| {
+            reason!("call_period", first = first.to_string(), last = last.to_string())
+                .message(format!("the calls are from {first} to {last}"))
+        });
+        counts
+            .into_iter()
+            .chain(truncated)
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, note)| note.reason().message(format!("{note}: {count}")))
+            .chain(span)
+            .collect()
+    }
+}

@@ -1,0 +1,237 @@
+//! Writes the audit records of calls, and of the rows of a call log that did not become calls.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use dnc_audit::convert;
+use dnc_clock::format_rfc3339;
+use dnc_cluster::actor;
+use dnc_core::audit::Actor;
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::ids::TenantId;
+use dnc_core::job::{Job, JobKind};
+use dnc_core::number::PhoneNumber;
+use dnc_core::release::LEVEL_6;
+use dnc_optouts::history::History;
+use dnc_optouts::suppress;
+use dnc_proof::entry::RecordKind;
+use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
+use dnc_proof::records::{Record, RecordsBuilder};
+use dnc_proto::v1;
+use tokio::time::Instant;
+
+use super::details::{FILE, IMPORT_ID, LINE, REPORTED_AT};
+use super::history::CallHistory;
+use super::known::Fingerprint;
+use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, REQUIRED_FIELDS, ReportedCall, RowKind};
+use crate::{ComplianceService, Error};
+
+/// The maximum number of calls, and of unread rows, in one request.
+const MAX_CALLS: usize = 10_000;
+/// Records are queued in parts of at most this many calls, or about this many bytes of text.
+const MAX_PART_CALLS: usize = 1_000;
+const MAX_PART_BYTES: usize = 256 << 10;
+
+/// The records of one request.
+pub(super) struct RecordBatch {
+    actor: Actor,
+    import: Option<Job>,
+    parts: BTreeMap<RecordKind, Vec<RecordsBuilder>>,
+}
+
+impl ComplianceService {
+    /// Evaluates and records calls, and returns once the records are replicated.
+    pub async fn report_calls(
+        &self,
+        tenant: TenantId,
+        request: v1::ReportCallsRequest,
+        timeout: Duration,
+    ) -> Result<v1::ReportCallsResponse, Error> {
+        self.report_calls_as(actor::current(), tenant, request, timeout).await
+    }
+
+    pub(crate) async fn report_calls_as(
+        &self,
+        actor: Actor,
+        tenant: TenantId,
+        request: v1::ReportCallsRequest,
+        timeout: Duration,
+    ) -> Result<v1::ReportCallsResponse, Error> {
+        if !(1..=MAX_CALLS).contains(&request.calls.len()) {
+            return Err(InvalidField::new("calls", format!("must have 1 to {MAX_CALLS} items")).into());
+        }
+        self.report_call_log(
+            actor,
+            tenant,
+            v1::ReportCallLogRequest { calls: request.calls, ..Default::default() },
+            timeout,
+        )
+        .await
+    }
+
+    pub(crate) async fn report_call_log(
+        &self,
+        actor: Actor,
+        tenant: TenantId,
+        request: v1::ReportCallLogRequest,
+        timeout: Duration,
+    ) -> Result<v1::ReportCallsResponse, Error> {
+        let (v1::ReportCallLogRequest { import_id, calls, lines, mut unread_rows }, deadline) =
+            (request, Instant::now() + timeout);
+        let counts = [("calls", calls.len()), ("lines", lines.len()), ("unread_rows", unread_rows.len())];
+        if let Some((field, _)) = counts.into_iter().find(|(_, count)| *count > MAX_CALLS) {
+            return Err(InvalidField::new(field, format!("must have at most {MAX_CALLS} items")).into());
+        }
+        let parse = |(index, call): (usize, _)| {
+            let mut call = ReportedCall::parse(call, actor.at_ms).map_err(|mut error| {
+                (error.field, error.detail) = ("calls", format!("call {index}: {error}"));
+                error
+            })?;
+            // Only the position tells two calls of one minute apart.
+            let line =
+                lines.get(index).copied().filter(|line| *line > 0).or(call.lacks_seconds.then_some(index as u32 + 1));
+            call.details.extend(line.map(|line| (LINE.into(), line.to_string())));
+            Ok::<_, InvalidField>(call)
+        };
+        let calls: Vec<ReportedCall> = calls.into_iter().enumerate().map(parse).collect::<Result<_, _>>()?;
+        let import = match import_id.as_str() {
+            "" => None,
+            id => Some(History::new(self.cluster.clone(), timeout).get(tenant, id).await?),
+        };
+        if import.as_ref().is_some_and(|job| job.kind != JobKind::Calls || job.undo.is_some()) {
+            return Err(suppress::Error::ImportNotRunning.into());
+        }
+        // Earlier releases would read such a record as a call.
+        if !unread_rows.is_empty() && !self.cluster.wait_for_level(LEVEL_6).await {
+            unread_rows.clear();
+        }
+        let mut batch = self.start_records(actor, import)?;
+        let history = CallHistory::fetch(&self.cluster, tenant, &calls, deadline - timeout / 2).await;
+        let task = tokio::task::spawn_blocking(move || {
+            let mut response = v1::ReportCallsResponse { unread_rows: unread_rows.len() as u64, ..Default::default() };
+            unread_rows.into_iter().try_for_each(|row| batch.add_row(row))?;
+            let fingerprints = batch.add_calls(calls, &history, &mut response);
+            Ok::<_, InvalidField>((response, fingerprints, batch))
+        });
+        let (mut response, fingerprints, batch) = task.await??;
+        self.compare_with_known(tenant, &fingerprints, &mut response, deadline - timeout / 2).await;
+        self.write_records(tenant, batch, deadline).await?;
+        self.remember_calls(tenant, &fingerprints);
+        Ok(response)
+    }
+
+    pub(super) fn start_records(&self, actor: Actor, import: Option<Job>) -> Result<RecordBatch, dnc_audit::Error> {
+        self.cluster.snapshot().catalog.audit.log.as_ref().ok_or(dnc_audit::Error::Closed)?;
+        Ok(RecordBatch { actor, import, parts: BTreeMap::new() })
+    }
+
+    pub(super) async fn write_records(
+        &self,
+        tenant: TenantId,
+        batch: RecordBatch,
+        deadline: Instant,
+    ) -> Result<(), dnc_audit::Error> {
+        let (recorder, mut receipts) = (self.audit.recorder(), Vec::new());
+        for (kind, parts) in batch.parts {
+            receipts.extend(parts.into_iter().map(|part| recorder.record(Some(tenant), kind, part.finish())));
+        }
+        for receipt in receipts {
+            if !recorder.wait_replicated(receipt, deadline).await {
+                return Err(dnc_audit::Error::NotReplicated);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl RecordBatch {
+    fn encode(&self, outcome: RecordOutcome) -> String {
+        let outcome = self
+            .import
+            .iter()
+            .fold(outcome, |outcome, job| outcome.with(IMPORT_ID, job.id).with(FILE, &job.details.file_name));
+        outcome.with(REPORTED_AT, format_rfc3339(self.actor.at_ms)).encode()
+    }
+
+    fn push(&mut self, kind: RecordKind, record: &Record<'_>) {
+        let parts = self.parts.entry(kind).or_default();
+        if parts.last().is_none_or(|part| part.len() >= MAX_PART_CALLS || part.text_bytes() >= MAX_PART_BYTES) {
+            parts.push(RecordsBuilder::default());
+        }
+        parts.last_mut().expect("one was just added").push(record);
+    }
+
+    pub fn add_correction(&mut self, outcome: RecordOutcome) {
+        let (context, outcome) = (&convert::actor_context(&self.actor).encode(), &self.encode(outcome));
+        self.push(RecordKind::Changes, &Record { at_ms: self.actor.at_ms, context, outcome, ..Record::default() });
+    }
+
+    /// Most calls share an outcome, which is encoded only once.
+    fn add_calls(
+        &mut self,
+        calls: Vec<ReportedCall>,
+        history: &CallHistory,
+        response: &mut v1::ReportCallsResponse,
+    ) -> Vec<Fingerprint> {
+        let (verdicts, mut outcomes, mut fingerprints) = (history.evaluate(&calls), BTreeMap::new(), Vec::new());
+        for (mut call, verdict) in calls.into_iter().zip(&verdicts) {
+            response.recorded += 1;
+            response.listed += u64::from(verdict.is_listed(&call));
+            if let Some(cause) = verdict.undetermined_cause() {
+                *response.undetermined.entry(cause.as_str().into()).or_default() += 1;
+            }
+            if !history.company_name().is_empty() {
+                call.details.entry("seller".into()).or_insert_with(|| history.company_name().into());
+            }
+            let is_missing = REQUIRED_FIELDS.map(|field| !call.details.contains_key(field));
+            let outcome = outcomes.entry((verdict.identity(), is_missing)).or_insert_with(|| {
+                let missing = REQUIRED_FIELDS
+                    .iter()
+                    .zip(is_missing)
+                    .filter_map(|(field, is_missing)| is_missing.then_some(field));
+                self.encode(verdict.outcome().with(convert::MISSING_FIELDS, convert::missing_fields(missing)))
+            });
+            let (at_ms, number, id) = (call.at_ms, call.number.to_u64(), &call.id);
+            let context = RecordContext {
+                brand: call.brand,
+                campaign: call.campaign,
+                call: call.details,
+                ..convert::actor_context(&self.actor)
+            };
+            fingerprints.push(Fingerprint::new(number, id, at_ms, &context));
+            self.push(RecordKind::Calls, &Record { at_ms, micros: 0, number, id, context: &context.encode(), outcome });
+        }
+        fingerprints
+    }
+
+    /// A skipped row with a time is stored among the calls of its day. Any other can matter to several days or numbers,
+    /// so it is stored among the changes, which every report reads.
+    fn add_row(&mut self, row: v1::UnreadCallRow) -> Result<(), InvalidField> {
+        let (invalid, now_ms) = (|detail| InvalidField::new("unread_rows", detail), self.actor.at_ms);
+        let kind = RowKind::parse(&row.kind).ok_or_else(|| invalid("kind must be rejected, filtered or inbound"))?;
+        [&row.call_id, &row.reason, &row.phone_number]
+            .into_iter()
+            .try_for_each(|text| InvalidField::check_len("unread_rows", text, MAX_ID_BYTES))?;
+        let parse = |text: &str| {
+            text.parse()
+                .map(convert::millis)
+                .map_err(|_| invalid("earliest and latest must be times with a UTC offset"))
+        };
+        let latest = parse(&row.latest)?.min(now_ms + MAX_CLOCK_SKEW_MS);
+        let earliest = parse(&row.earliest)?.clamp(latest.saturating_sub(MAX_AGE_MS), latest);
+        let is_among_calls = kind != RowKind::Rejected && earliest == latest && latest + MAX_AGE_MS >= now_ms;
+        let times = [("earliest", earliest), ("latest", latest)].into_iter().filter(|_| !is_among_calls);
+        let call = times
+            .map(|(name, ms)| (name.into(), format_rfc3339(ms)))
+            .chain([(LINE.into(), row.line.to_string())])
+            .collect();
+        let context = &RecordContext { call, ..convert::actor_context(&self.actor) }.encode();
+        let outcome = &self
+            .encode(RecordOutcome::new(&[RowKind::EVENT_PREFIX, kind.as_str()].concat()).with("reason", row.reason));
+        let number = PhoneNumber::parse(&row.phone_number).map_or(0, PhoneNumber::to_u64);
+        let (partition, at_ms) =
+            if is_among_calls { (RecordKind::Calls, latest) } else { (RecordKind::Changes, now_ms) };
+        self.push(partition, &Record { at_ms, micros: 0, number, id: &row.call_id, context, outcome });
+        Ok(())
+    }
+}

@@ -1,0 +1,174 @@
+//! Describes a number's calls and unread rows, for the evidence page.
+
+use dnc_core::ids::RequestId;
+use dnc_proto::v1::AuditRecord;
+
+use super::sentences::{SentenceWriter, detail};
+use super::{Dossier, record_time_ms};
+use crate::calls::RowKind;
+use crate::calls::details::{MINUTE, TIME_PRECISION};
+use crate::findings::facts::{CallFacts, FACTS, FactSource};
+use crate::findings::profiles::PROFILE_FIELDS;
+use crate::findings::stored::StoredVerdict;
+use crate::findings::{CallFinding, Conclusion, UndeterminedCause, ViolationKind};
+
+pub struct CallBox {
+    pub class: &'static str,
+    pub time: String,
+    pub status: String,
+    pub record: String,
+    pub lines: Vec<String>,
+    pub lists: Vec<String>,
+}
+
+/// The calls that count, worst first, and then the withdrawn ones.
+pub fn call_boxes(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<CallBox> {
+    let mut calls = Vec::from_iter(&dossier.findings);
+    calls.sort_by_key(|call| call.result.conclusion());
+    let withdrawn = dossier.withdrawn.iter().map(|(call, import)| {
+        let mut original = call_box(dossier, call, writer);
+        original.lines.insert(
+            0,
+            format!("{} This report no longer counts. As it was made:", correction(dossier, Some(*import), writer)),
+        );
+        CallBox { class: "doubt", status: "WITHDRAWN".into(), ..original }
+    });
+    calls.into_iter().map(|call| call_box(dossier, call, writer)).chain(withdrawn).collect()
+}
+
+pub fn unread_rows(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<Vec<String>> {
+    let rows = dossier.rows.iter().map(|row| {
+        let (record, [first, last]) = (&dossier.records[&row.record], row.times.map(|ms| writer.time(ms)));
+        let action = match row.kind {
+            RowKind::Rejected => format!(
+                "rejected ({}), and may be a call to this number",
+                writer.redact(&detail(record, "reason").replace('_', " "))
+            ),
+            RowKind::Filtered => "left out by a row filter, and may be a call to this number".into(),
+            RowKind::Inbound => "skipped as an inbound or internal call".into(),
+        };
+        let correction = correction(dossier, row.import.filter(|_| row.is_dismissed), writer);
+        let time = if first == last { first } else { format!("{first} to {last}") };
+        vec![
+            time,
+            format!("A row{} was {action}. {correction}", writer.describe_origin(record)),
+            row.record.to_string(),
+        ]
+    });
+    rows.collect()
+}
+
+fn correction(dossier: &Dossier, import: Option<RequestId>, writer: &SentenceWriter<'_>) -> String {
+    let Some(correction) = import.and_then(|import| dossier.period.corrections.by_import.get(&import)) else {
+        return String::new();
+    };
+    let action = if correction.is_withdrawal { "Its import was withdrawn" } else { "It was dismissed" };
+    let by =
+        if correction.author.is_empty() { String::new() } else { format!(" by {}", writer.redact(&correction.author)) };
+    format!(
+        "{action} on {}{by} (record {}). The reason given: {}.",
+        writer.time(correction.at_ms),
+        correction.record,
+        writer.redact(&correction.reason)
+    )
+}
+
+fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_>) -> CallBox {
+    let (record, result) = (&dossier.records[&finding.record], &finding.result);
+    let (class, status, conclusion) = match result.conclusion() {
+        Conclusion::Compliant => {
+            (if result.warnings().next().is_some() { "doubt" } else { "" }, "CLEAR and scrubbed", None)
+        }
+        Conclusion::Violation(_) => {
+            let kinds = Vec::from_iter(result.violations.iter().map(|kind| explanation(kind, result.verdict)));
+            ("bad", "VIOLATION", Some(format!("This call is a violation: {}.", kinds.join(". Also, "))))
+        }
+        Conclusion::Undetermined(_) => {
+            let causes = Vec::from_iter(result.doubts.iter().map(UndeterminedCause::explanation)).join(". Also, ");
+            (
+                "doubt",
+                "cannot be determined",
+                Some(format!("Whether this call was allowed cannot be determined, because {causes}.")),
+            )
+        }
+    };
+    let reports = [&finding.record].into_iter().chain(&finding.other_reports).map(|id| &dossier.records[id]);
+    let [source, scrub] = [result.facts_check, result.check].map(|id| dossier.records.get(&id?));
+    let mut lines = Vec::from_iter(conclusion.into_iter().chain(writer.describe_call_verdict(record, result.verdict)));
+    lines.extend(result.amendment.map(|(at_ms, id)| {
+        format!(
+            "Amended on {}: an earlier opt-out or refusal was entered after the call had been reported (record {id}).",
+            writer.time(at_ms)
+        )
+    }));
+    lines.push(describe_facts(result.facts, &Vec::from_iter(reports.clone().chain(source)), writer));
+    lines.extend(writer.describe_call_policy(record, finding.at_ms, result));
+    let mut lists = writer.describe_lists(record);
+    for (label, check) in
+        [("The check for this call", scrub), ("The check that supplied its facts", source.filter(|_| source != scrub))]
+    {
+        let Some(check) = check else { continue };
+        lines.push(format!(
+            "{label} (record {}) was on {}. {}",
+            check.id,
+            writer.time(record_time_ms(check)),
+            writer.describe_event(check)
+        ));
+    }
+    let earlier = Vec::from_iter(
+        scrub.into_iter().flat_map(|check| writer.describe_lists(check)).filter(|sentence| !lists.contains(sentence)),
+    );
+    lists.extend(earlier.into_iter().map(|sentence| format!("At the check: {sentence}")));
+    lines.extend(reports.map(|report| writer.describe_report(report)));
+    let remarks = result.warnings().map(|warning| match warning {
+        "outside_hours" => ", outside the calling hours",
+        "no_consent" => ", without consent",
+        "state_rules" => ", against state rules",
+        "possibly_state_rules" => ", possibly against state rules",
+        _ => "",
+    });
+    let status = [status].into_iter().chain(remarks).chain(result.is_assumed.then_some(", by assumption")).collect();
+    let time = if detail(record, TIME_PRECISION) == MINUTE {
+        writer.minute(finding.at_ms)
+    } else {
+        writer.time(finding.at_ms)
+    };
+    CallBox { class, time, status, record: finding.record.to_string(), lines, lists }
+}
+
+/// Names each fact of a call, and where it came from.
+fn describe_facts(facts: CallFacts, records: &[&AuditRecord], writer: &SentenceWriter<'_>) -> String {
+    let describe = |(index, fact): (usize, UndeterminedCause)| {
+        let stated = records.iter().map(|record| match fact {
+            UndeterminedCause::Brand => &record.brand,
+            UndeterminedCause::Campaign => &record.campaign,
+            _ => detail(record, "state"),
+        });
+        let limit = if facts.sources[index] == FactSource::Conflict { usize::MAX } else { 1 };
+        let stated = || dnc_diagnostic::distinct(stated.filter(|text| !text.is_empty()).take(limit));
+        let values = PROFILE_FIELDS.get(index).map_or_else(stated, |field| facts.profile.names(*field));
+        let (name, value) = (fact.as_str(), writer.redact(&values.join(" or ")));
+        match facts.sources[index] {
+            FactSource::Missing if fact == UndeterminedCause::Address => "state: ASSUMED from the area code".into(),
+            FactSource::Missing => format!("{name}: not known"),
+            FactSource::Default => format!("{name}: {value} (ASSUMED from a default)"),
+            FactSource::Check => format!("{name}: {value} (from its check)"),
+            FactSource::Call => format!("{name}: {value} (as reported)"),
+            FactSource::Conflict => format!("{name}: {value} (the records DISAGREE)"),
+        }
+    };
+    format!("The facts used were {}.", Vec::from_iter(FACTS.into_iter().enumerate().map(describe)).join("; "))
+}
+
+/// A clause that says whether the check or the verdict at the call made it a violation.
+fn explanation(kind: ViolationKind, verdict: StoredVerdict) -> &'static str {
+    match (kind, verdict) {
+        (ViolationKind::Listed, StoredVerdict::Listed(_)) => "the number was LISTED at the time of the call",
+        (ViolationKind::Listed, _) => "its check had found the number LISTED",
+        (ViolationKind::Unknown, StoredVerdict::Unknown(_)) => {
+            "the number could not be verified at the time of the call"
+        }
+        (ViolationKind::Unknown, _) => "its check could not verify the number",
+        _ => kind.explanation(),
+    }
+}

@@ -1,0 +1,86 @@
+//! The types of violation, and the causes of an undetermined call.
+
+/// Declares an enum with an API name and an explanation for each variant, and a set of its values.
+macro_rules! codes {
+    ($(#[$doc:meta])* $name:ident, $set:ident { $($variant:ident = $code:literal, $explanation:literal;)+ }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+        pub enum $name { $($variant),+ }
+
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+        pub struct $set(pub(super) u32);
+
+        impl $name {
+            pub const ALL: &[Self] = &[$(Self::$variant),+];
+
+            pub fn parse(code: &str) -> Option<Self> {
+                Self::ALL.iter().copied().find(|value| value.as_str() == code)
+            }
+
+            pub fn as_str(self) -> &'static str {
+                match self { $(Self::$variant => $code),+ }
+            }
+
+            /// A clause about the call.
+            pub fn explanation(self) -> &'static str {
+                match self { $(Self::$variant => $explanation),+ }
+            }
+        }
+
+        impl $set {
+            pub fn insert(&mut self, value: $name) {
+                self.0 |= 1 << value as u32;
+            }
+
+            pub fn first(self) -> Option<$name> {
+                $name::ALL.get(self.0.trailing_zeros() as usize).copied()
+            }
+
+            pub fn iter(self) -> impl Iterator<Item = $name> {
+                $name::ALL.iter().copied().filter(move |value| self.0 >> *value as u32 & 1 == 1)
+            }
+        }
+    };
+}
+
+codes! {
+    /// Why a call is a violation. The worst comes first.
+    ViolationKind, ViolationKinds {
+        OptedOut = "opted_out", "the number was on the internal DNC list at the time of the call";
+        AfterRequest = "after_request", "the consumer had asked not to be called, and the request had not been entered yet";
+        Listed = "listed", "the number was LISTED when it was checked, or at the time of the call";
+        NoConsent = "no_consent", "the company enforces consent, and the consent on record was not enough for this kind of call";
+        OutsideHours = "outside_hours", "the calling hours, which the company enforces, did not allow the call";
+        StateRules = "state_rules", "the company enforces state rules, and the state did not recognize the business relationship";
+        Unknown = "unknown", "the number could not be verified when it was checked, or at the time of the call";
+        Stale = "stale", "a list or exemption that was relied on had expired by the time of the call";
+        Unchecked = "unchecked", "the 31 days before the call have no check of the number that applies to the call's brand and campaign";
+    }
+}
+
+codes! {
+    /// Why it is not known whether a call was allowed.
+    UndeterminedCause, UndeterminedCauses {
+        ListDeleted = "list_deleted", "a list version in force at that time had been deleted when the call was reported";
+        BeforeHistory = "before_history", "the system has no record of the lists and settings of that time";
+        Unavailable = "unavailable", "a part of the system was unavailable when the call was reported";
+        NotRecorded = "not_recorded", "the call was reported to a release that stored no verdict";
+        WrongClock = "wrong_clock", "an opt-out or exemption of the number was changed while the system's clock was ahead";
+        SameSecond = "same_second", "the number's status changed within the second of the call, whose time has no milliseconds";
+        SameMinute = "same_minute", "the number was checked, or its status changed, within the minute of the call, whose time has no seconds";
+        RequestTime = "request_time", "the consumer asked not to be called on the day of the call, and the time of that request is not known";
+        ConsentWithdrawn = "consent_withdrawn", "the call relied on a consent whose withdrawal was entered only later, and may predate the call";
+        Brand = "brand", "the result depends on the call's brand, which is missing or in conflict";
+        Campaign = "campaign", "the result depends on the call's campaign, which is missing or in conflict";
+        OtherCampaign = "other_campaign", "the consumer had opted out of another campaign, which FCC rules apply to all of a seller's marketing";
+        Technology = "technology", "the result depends on the call's technology (manual, autodialer or prerecorded), which is missing or in conflict";
+        Purpose = "purpose", "the result depends on the call's purpose (marketing or informational), which is missing or in conflict";
+        Channel = "channel", "the result depends on the call's channel (voice or text), which is missing or in conflict";
+        Address = "address", "the result depends on the called party's state or time zone, which the call's record lacks or its check contradicts";
+        LineType = "line_type", "the result depends on the line type (wireless or landline), which is not known";
+        StateList = "state_list", "a state's own list was not checked, or the rules of a state where the called party may be forbid the call";
+        CallId = "call_id", "the number had several checks with different results, and the call has no call ID to identify its own";
+        ChecksExpired = "checks_expired", "checks from the 31 days before the call are past their retention period";
+        CheckNotLogged = "check_not_logged", "no valid check is on record, but the audit log does not have all checks of the 31 days before the call";
+    }
+}

@@ -1,0 +1,195 @@
+//! The unread rows of call logs, and the corrections that withdraw an import or dismiss its rows.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use dnc_audit::archive::name::{BlockName, RecordId};
+use dnc_audit::convert::{self, detail_ms};
+use dnc_core::catalog::history::MAX_SKEW_MS;
+use dnc_core::ids::RequestId;
+use dnc_proof::block::Block;
+use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
+use foldhash::HashMap;
+use jiff::civil::Date;
+
+use super::events::EventContext;
+use super::facts::TextHash;
+use super::{DAY_MS, MAX_SPREAD_MS};
+use crate::calls::RowKind;
+use crate::calls::details::{CALL, FILE, IMPORT_ID, IMPORT_WITHDRAWN, REPORTED_AT, ROWS_DISMISSED};
+
+/// The most rejected rows that a report keeps in memory. Further ones are only counted, so a later import cannot fix them.
+const MAX_ROWS: usize = 200_000;
+
+/// A row of a call log that was rejected or skipped. The first four fields identify it across imports.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct UnreadRow {
+    /// 0 if it cannot be read.
+    pub number: u64,
+    /// The earliest and the latest time of its call.
+    pub times: [u64; 2],
+    pub line: u32,
+    pub call_id: TextHash,
+    pub is_dismissed: bool,
+    pub kind: RowKind,
+    pub record: RecordId,
+    pub import: Option<RequestId>,
+    pub reported_ms: u64,
+}
+
+pub struct Correction {
+    pub is_withdrawal: bool,
+    pub at_ms: u64,
+    pub record: RecordId,
+    pub author: String,
+    pub reason: String,
+}
+
+#[derive(Default)]
+pub struct Corrections {
+    /// Each import's withdrawal, or else its latest dismissal.
+    pub by_import: BTreeMap<RequestId, Correction>,
+    pub files: BTreeMap<RequestId, String>,
+    /// The rows that are stored among the changes: rejected ones, and skipped ones without a time. Fixed ones are `None`.
+    rows: Vec<Option<UnreadRow>>,
+    /// The rows beyond [`MAX_ROWS`]: one for each import and kind, with their count.
+    excess: BTreeMap<(Option<RequestId>, RowKind), (UnreadRow, u64)>,
+    /// The indexes of the rows, by their number and by their time.
+    lookup: HashMap<u64, Vec<usize>>,
+}
+
+impl UnreadRow {
+    /// Whether it may be an outbound call that was not evaluated.
+    pub fn may_be_call(&self) -> bool {
+        !self.is_dismissed && self.kind != RowKind::Inbound
+    }
+}
+
+impl Corrections {
+    /// A restored cluster can use an import's ID again, so a correction applies only to earlier reports.
+    fn get(&self, import: Option<RequestId>, reported_ms: u64) -> Option<&Correction> {
+        self.by_import.get(&import?).filter(|correction| reported_ms <= correction.at_ms + MAX_SKEW_MS)
+    }
+
+    pub fn withdrawal(&self, import: Option<RequestId>, reported_ms: u64) -> Option<RecordId> {
+        self.get(import, reported_ms).filter(|correction| correction.is_withdrawal).map(|correction| correction.record)
+    }
+
+    /// A withdrawal dismisses the rows too.
+    pub fn is_dismissed(&self, import: Option<RequestId>, reported_ms: u64) -> bool {
+        self.get(import, reported_ms).is_some()
+    }
+
+    /// Adds the corrections in a block of changes, and its rows that may be from `times`.
+    pub fn add_changes(
+        &mut self,
+        (name, block): (&BlockName, &Block),
+        outcomes: &[RecordOutcome],
+        times: &RangeInclusive<u64>,
+    ) {
+        let records = block.records();
+        for head in records.heads() {
+            for row in head.rows {
+                let ((number, index), record) = (records.row(row), RecordId(name.index, row));
+                let (outcome, context) = (&outcomes[index], &records.contexts()[head.context]);
+                let import = outcome.details.get(IMPORT_ID).and_then(|id| id.parse().ok());
+                if let Some(import) = import {
+                    self.files.entry(import).or_insert_with(|| outcome.detail(FILE).into());
+                }
+                if let (IMPORT_WITHDRAWN | ROWS_DISMISSED, Some(import)) = (outcome.event.as_str(), import) {
+                    let (is_withdrawal, key) =
+                        (outcome.event == IMPORT_WITHDRAWN, RecordContext::decode(context).unwrap_or_default().key);
+                    let author = outcome.details.get("removed_by").cloned().unwrap_or(key);
+                    if is_withdrawal || self.withdrawal(Some(import), 0).is_none() {
+                        let reason = outcome.detail("reason").into();
+                        self.by_import
+                            .insert(import, Correction { is_withdrawal, at_ms: head.at_ms, record, author, reason });
+                    }
+                }
+                let Some(kind) = RowKind::from_event(&outcome.event) else { continue };
+                let details = EventContext::decode(context).unwrap_or_default().call;
+                let [first, last] =
+                    [&details.earliest, &details.latest].map(|time| time.parse().map_or(head.at_ms, convert::millis));
+                let (line, call_id, reported_ms) = (details.line(), TextHash::new(head.id), head.at_ms);
+                let row = UnreadRow {
+                    number,
+                    times: [first, last],
+                    line,
+                    call_id,
+                    is_dismissed: false,
+                    kind,
+                    record,
+                    import,
+                    reported_ms,
+                };
+                match self.rows.len() {
+                    _ if first > *times.end() || last < *times.start() => {}
+                    ..MAX_ROWS => self.rows.push(Some(row)),
+                    _ => self.excess.entry((import, kind)).or_insert((UnreadRow { number: 0, ..row }, 0)).1 += 1,
+                }
+            }
+        }
+    }
+
+    /// Call this after the last block of changes. Returns the days whose calls can fix a row.
+    pub fn finish_changes(&mut self) -> BTreeSet<Date> {
+        let mut rows = Vec::from_iter(std::mem::take(&mut self.rows).into_iter().flatten());
+        rows.iter_mut().for_each(|row| row.is_dismissed = self.is_dismissed(row.import, row.reported_ms));
+        // A dismissal covers the same row in other imports, but a withdrawal does not.
+        let key = |row: &UnreadRow| (row.number, row.times, row.line, row.call_id);
+        rows.sort_by_key(|row| (key(row), self.withdrawal(row.import, row.reported_ms).is_some(), !row.is_dismissed));
+        rows.dedup_by_key(|row| key(row));
+        let mut spans = BTreeSet::new();
+        for (index, row) in rows.iter().enumerate() {
+            let keys = [
+                Some(row.number).filter(|number| *number > 0),
+                Some(row.times[0]).filter(|first| *first == row.times[1]),
+            ];
+            keys.into_iter().flatten().for_each(|key| self.lookup.entry(key).or_default().push(index));
+            spans.extend((keys != [None; 2]).then(|| row.times.map(|ms| ms / DAY_MS)));
+        }
+        self.rows = rows.into_iter().map(Some).collect();
+        spans.into_iter().flat_map(|[first, last]| first..=last).map(|day| convert::utc_date(day * DAY_MS)).collect()
+    }
+
+    /// Removes the rows that a block's calls fix. A call from another import does if it is within a row's times, and shares
+    /// two of these with it: the number, the time, the call ID and the line.
+    pub fn add_calls(&mut self, block: &Block, outcomes: &[RecordOutcome]) {
+        let records = block.records();
+        for head in records.heads() {
+            for (number, index) in head.rows.map(|row| records.row(row)) {
+                let (outcome, candidates) = (&outcomes[index], [number, head.at_ms].map(|key| self.lookup.get(&key)));
+                if candidates == [None; 2] || outcome.event != CALL {
+                    continue;
+                }
+                let import = outcome.detail(IMPORT_ID).parse().ok();
+                let is_withdrawn = self.withdrawal(import, detail_ms(outcome, REPORTED_AT).unwrap_or(0)).is_some();
+                let line = EventContext::decode(&records.contexts()[head.context]).unwrap_or_default().call.line();
+                let is_fixed = |row: &mut UnreadRow| {
+                    let id = TextHash::new(head.id);
+                    let matches = [
+                        row.number == number,
+                        row.times == [head.at_ms; 2],
+                        !id.is_empty() && row.call_id == id,
+                        line > 0 && row.line == line,
+                    ];
+                    (row.import != import || import.is_none())
+                        && (row.times[0]..row.times[1] + MAX_SPREAD_MS).contains(&head.at_ms)
+                        && row.call_id.matches(id)
+                        && matches.into_iter().filter(|is_same| *is_same).count() >= 2
+                };
+                for &index in candidates.into_iter().flatten().flatten().filter(|_| !is_withdrawn) {
+                    self.rows[index].take_if(is_fixed);
+                }
+            }
+        }
+    }
+
+    /// The rows that are not fixed, each with the count of rows that it stands for.
+    pub fn rows(&self) -> impl Iterator<Item = (UnreadRow, u64)> {
+        let excess = self.excess.values().map(|(row, count)| {
+            (UnreadRow { is_dismissed: self.is_dismissed(row.import, row.reported_ms), ..*row }, *count)
+        });
+        self.rows.iter().flatten().map(|row| (*row, 1)).chain(excess)
+    }
+}

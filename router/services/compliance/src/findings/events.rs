@@ -1,0 +1,335 @@
+//! Reduces audit records to events: the fields needed to evaluate calls, in a compact form that sorts by phone number.
+
+use std::collections::BTreeMap;
+
+use dnc_audit::archive::name::{BlockName, RecordId};
+use dnc_audit::convert::{self, detail_ms};
+use dnc_core::catalog::Catalog;
+use dnc_core::ids::RequestId;
+use dnc_core::number_history::request_effective_ms;
+use dnc_core::registry::RegistryKind;
+use dnc_proof::block::Block;
+use dnc_proof::entry::RecordKind;
+use dnc_proof::facts::{Fact, RecordOutcome};
+use foldhash::HashMap;
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use super::facts::{ScopeHash, StatedFacts, TextHash};
+use super::profiles::ProfileSet;
+use super::stored::{ListDay, StoredCall, StoredCheck};
+use crate::calls::details::{FILE, REPORTED_AT};
+
+/// The call ID prefix of the checks from a lead file scrub.
+pub const SCRUB_ID_PREFIX: &str = "scrub";
+/// The limit on each table of a [`Dictionary`].
+const MAX_SHARED: usize = if cfg!(test) { 16 } else { 20_000 };
+
+/// One audit record, as input to a report. A phone number's opt-outs sort first, and then its checks and calls by time.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ReportEvent {
+    pub number: u64,
+    /// The time of a check or a call; otherwise 0.
+    pub at_ms: u64,
+    pub record: RecordId,
+    pub kind: EventKind,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum EventKind {
+    Check(CheckEvent),
+    Call(CallEvent),
+    OptOut(Box<OptOutEvent>),
+    /// A refusal of consent, for the period in which it had not been entered yet.
+    Refusal(Box<OptOutEvent>),
+    Removal {
+        id: TextHash,
+        at_ms: u64,
+    },
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CheckEvent {
+    /// Empty for a scrub.
+    pub call_id: TextHash,
+    pub facts: StatedFacts,
+    pub stored: StoredCheck,
+}
+
+/// One report of a call, or a skipped row of a call log.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CallEvent {
+    pub call_id: Box<str>,
+    pub facts: StatedFacts,
+    pub agent: TextHash,
+    /// The line in the call log or the position in the request, from 1; 0 if it was not stored.
+    pub line: u32,
+    pub reported_ms: u64,
+    pub stored: StoredCallRef,
+}
+
+/// Most calls share their results, so events refer to them until the [`Dictionary`] is full.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum StoredCallRef {
+    Shared(usize),
+    Own(Box<StoredCall>),
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct OptOutEvent {
+    pub id: TextHash,
+    pub names: ScopeHash,
+    /// Whether its name was not declared when it was entered.
+    pub is_undeclared: bool,
+    pub is_by_consumer: bool,
+    /// When the opt-out was entered into this system.
+    pub entered_ms: u64,
+    /// When it took effect, which is before `entered_ms` for an imported one.
+    pub from_ms: u64,
+    /// The earliest and the latest time of the request. They differ if only its date is known.
+    pub requested_ms: [u64; 2],
+    pub until_ms: u64,
+}
+
+/// The values that events refer to.
+#[derive(Default)]
+pub struct Dictionary {
+    calls: Vec<StoredCall>,
+    call_indexes: HashMap<StoredCall, usize>,
+    pub agents: NameTable,
+    pub campaigns: NameTable,
+    /// The names of the call logs.
+    pub files: BTreeMap<RequestId, String>,
+}
+
+#[derive(Default)]
+pub struct NameTable(HashMap<TextHash, String>);
+
+/// Extracts the events from blocks (files of audit records).
+pub struct EventReader {
+    /// The names of the federal registries. A name never changes its type.
+    federal: Vec<String>,
+    pub dictionary: Dictionary,
+}
+
+/// The part of a context that events need. Calls seldom share a context, so reading the rest would dominate a report.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EventContext {
+    brand: String,
+    campaign: String,
+    pub call: CallDetails,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CallDetails {
+    channel: String,
+    purpose: String,
+    technology: String,
+    prerecorded: String,
+    state: String,
+    agent: String,
+    line: String,
+    /// The times of an unread row.
+    pub earliest: String,
+    pub latest: String,
+}
+
+impl Fact for EventContext {}
+
+impl CallDetails {
+    pub fn line(&self) -> u32 {
+        self.line.parse().unwrap_or(0)
+    }
+}
+
+impl NameTable {
+    fn insert(&mut self, hash: TextHash, name: String) {
+        if !hash.is_empty() && self.0.len() < MAX_SHARED {
+            self.0.entry(hash).or_insert(name);
+        }
+    }
+
+    /// One value for all names that the table had no space for.
+    pub fn key(&self, hash: TextHash) -> TextHash {
+        if hash.is_empty() || self.0.contains_key(&hash) { hash } else { TextHash::OTHER }
+    }
+
+    pub fn get(&self, hash: TextHash) -> &str {
+        if hash.is_empty() { "" } else { self.0.get(&hash).map_or("(others)", String::as_str) }
+    }
+}
+
+impl Dictionary {
+    pub fn stored<'a>(&'a self, call: &'a CallEvent) -> &'a StoredCall {
+        match &call.stored {
+            StoredCallRef::Shared(index) => &self.calls[*index],
+            StoredCallRef::Own(stored) => stored,
+        }
+    }
+
+    fn add_call(&mut self, stored: StoredCall, file: &str) -> StoredCallRef {
+        if let Some(import) = stored.import.filter(|_| self.files.len() < MAX_SHARED) {
+            self.files.entry(import).or_insert_with(|| file.into());
+        }
+        if self.calls.len() < MAX_SHARED && stored.cases.len() <= 4 && !self.call_indexes.contains_key(&stored) {
+            self.call_indexes.insert(stored.clone(), self.calls.len());
+            self.calls.push(stored.clone());
+        }
+        self.call_indexes.get(&stored).copied().map_or_else(|| StoredCallRef::Own(stored.into()), StoredCallRef::Shared)
+    }
+
+    /// Returns the stated facts, the agent and the line.
+    fn add_context(&mut self, text: &str) -> (StatedFacts, TextHash, u32) {
+        let EventContext { brand, campaign, call } = EventContext::decode(text).unwrap_or_default();
+        let (names, agent, line) = (ScopeHash::new(&brand, &campaign), TextHash::new(&call.agent), call.line());
+        let live = if call.prerecorded == "false" { ProfileSet::LIVE } else { ProfileSet::ANY };
+        let profile = ProfileSet::with_values([&*call.channel, &call.purpose, &call.technology]).narrow(live);
+        self.agents.insert(agent, call.agent);
+        self.campaigns.insert(names.campaign(), campaign);
+        (StatedFacts { names, profile, states: TextHash::new(&call.state) }, agent, line)
+    }
+}
+
+impl EventReader {
+    pub fn new(catalog: &Catalog) -> EventReader {
+        let federal = catalog.registries.values().filter(|registry| registry.kind == RegistryKind::Federal);
+        EventReader {
+            federal: federal.map(|registry| registry.name.clone()).collect(),
+            dictionary: Dictionary::default(),
+        }
+    }
+
+    pub fn is_federal(&self, registry: &str) -> bool {
+        self.federal.iter().any(|name| name == registry)
+    }
+
+    /// Calls `on_event` for each of a block's records whose number and time `wanted` accepts.
+    pub fn read<E>(
+        &mut self,
+        (name, block): (&BlockName, &Block),
+        outcomes: &[RecordOutcome],
+        mut wanted: impl FnMut(u64, u64) -> bool,
+        mut on_event: impl FnMut(ReportEvent) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let records = block.records();
+        let (mut contexts, mut checks, mut calls) =
+            (vec![None; records.contexts().len()], vec![None; outcomes.len()], vec![None; outcomes.len()]);
+        for head in records.heads() {
+            for row in head.rows {
+                let ((number, index), record) = (records.row(row), RecordId(name.index, row));
+                let outcome = &outcomes[index];
+                // An erased record has no outcome.
+                if outcome.event.is_empty() || !wanted(number, head.at_ms) {
+                    continue;
+                }
+                if name.partition.kind == RecordKind::Changes {
+                    if let Some(kind) = EventKind::from_change(TextHash::new(head.id), head.at_ms, outcome) {
+                        on_event(ReportEvent { number, at_ms: 0, record, kind })?;
+                    }
+                    continue;
+                }
+                let (mut facts, agent, line) = *contexts[head.context]
+                    .get_or_insert_with(|| self.dictionary.add_context(&records.contexts()[head.context]));
+                let kind = if name.partition.kind == RecordKind::Checks {
+                    let stored = *checks[index]
+                        .get_or_insert_with(|| StoredCheck::from_outcome(outcome, self.federal_list(outcome)));
+                    let call_id = TextHash::new(if head.id.starts_with(SCRUB_ID_PREFIX) { "" } else { head.id });
+                    EventKind::Check(CheckEvent { call_id, facts, stored })
+                } else {
+                    let read = || {
+                        let stored = StoredCall::from_outcome(outcome, self.federal_list(outcome));
+                        let legacy_profile = stored.has_profile.then_some(stored.defaults);
+                        (
+                            self.dictionary.add_call(stored, outcome.detail(FILE)),
+                            detail_ms(outcome, REPORTED_AT).unwrap_or(0),
+                            legacy_profile,
+                        )
+                    };
+                    let (stored, reported_ms, legacy_profile) = calls[index].get_or_insert_with(read).clone();
+                    facts.profile = legacy_profile.unwrap_or(facts.profile);
+                    EventKind::Call(CallEvent { call_id: head.id.into(), facts, agent, line, reported_ms, stored })
+                };
+                on_event(ReportEvent { number, at_ms: head.at_ms, record, kind })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn federal_list(&self, outcome: &RecordOutcome) -> Option<ListDay> {
+        list_versions(outcome)
+            .filter(|(registry, ..)| self.is_federal(registry))
+            .map(|(_, date, _)| ListDay::new(date))
+            .min()
+    }
+}
+
+impl EventKind {
+    fn from_change(id: TextHash, entered_ms: u64, outcome: &RecordOutcome) -> Option<Self> {
+        let request = |names, requested_ms: Option<u64>, until_ms| {
+            let from_ms = detail_ms(outcome, "added_at").unwrap_or(entered_ms).min(entered_ms);
+            Box::new(OptOutEvent {
+                id,
+                names,
+                is_undeclared: !outcome.detail(convert::UNDECLARED_SCOPE).is_empty(),
+                is_by_consumer: outcome.detail("origin") != "company",
+                entered_ms,
+                from_ms,
+                requested_ms: requested_ms
+                    .map_or([from_ms; 2], |ms| [ms, request_effective_ms(ms)].map(|ms| ms.min(from_ms))),
+                until_ms,
+            })
+        };
+        Some(match outcome.event.as_str() {
+            convert::OPT_OUT_ADDED => {
+                let names = match outcome.detail("scope").split_once(' ') {
+                    Some(("brand", name)) => ScopeHash::new(name, ""),
+                    Some(("campaign", name)) => ScopeHash::new("", name),
+                    _ => ScopeHash::default(),
+                };
+                Self::OptOut(request(
+                    names,
+                    detail_ms(outcome, "requested_at"),
+                    detail_ms(outcome, "expires_at").unwrap_or(u64::MAX),
+                ))
+            }
+            convert::CONSENT_REFUSED => Self::Refusal(request(
+                ScopeHash::new(outcome.detail("limited_to_brand"), ""),
+                Some(outcome.detail("since").parse().map_or(0, convert::midnight_ms)),
+                detail_ms(outcome, "renewed_at").unwrap_or(entered_ms),
+            )),
+            convert::OPT_OUT_REMOVED => Self::Removal { id, at_ms: entered_ms },
+            convert::REFUSAL_UNDONE => Self::Removal { id, at_ms: 0 },
+            _ => return None,
+        })
+    }
+}
+
+/// The outcomes of a block. Those of erased records are empty.
+pub fn decode_outcomes(block: &Block) -> Vec<RecordOutcome> {
+    block.records().outcomes().iter().map(|text| RecordOutcome::decode(text).unwrap_or_default()).collect()
+}
+
+/// The time and the outcome of each record of a block.
+pub fn timed_outcomes<'a>(
+    block: &'a Block,
+    outcomes: &'a [RecordOutcome],
+) -> impl Iterator<Item = (u64, &'a RecordOutcome)> {
+    let records = block.records();
+    records.heads().flat_map(move |head| head.rows.map(move |row| (head.at_ms, &outcomes[records.row(row).1])))
+}
+
+/// Returns the original time of an opt-out that was restored or imported at `entered_ms`, or `None` if the two are
+/// within a minute, which means that it was new.
+pub fn original_added_ms(added_at: &str, entered_ms: u64) -> Option<u64> {
+    added_at.parse().ok().map(convert::millis).filter(|added_ms| added_ms + 60_000 < entered_ms)
+}
+
+/// The lists of a verdict: registry, date and version.
+pub fn list_versions(outcome: &RecordOutcome) -> impl Iterator<Item = (&str, Date, u64)> {
+    outcome
+        .evidence
+        .iter()
+        .filter_map(|list| Some((list.registry.as_str(), list.list_date.parse().ok()?, list.version)))
+}

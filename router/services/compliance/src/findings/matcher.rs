@@ -1,0 +1,175 @@
+//! Consumes sorted events, groups the reports of each call, and produces its finding.
+
+use std::collections::VecDeque;
+
+use dnc_audit::archive::name::RecordId;
+use smallvec::SmallVec;
+
+use super::checks::Check;
+use super::corrections::{Corrections, UnreadRow};
+use super::events::{CallEvent, Dictionary, EventKind, ReportEvent};
+use super::facts::TextHash;
+use super::readings::{CallReport, CheckGap, NumberRecords};
+use super::stored::CheckResult;
+use super::{CallFinding, Finding, MAX_SPREAD_MS};
+
+/// Two reports of a call differ by less than this if only one of them has milliseconds.
+const SAME_CALL_MS: u64 = 1_000;
+/// Limits the checks of one number, and the calls to it within a minute, that are kept in memory.
+const MAX_RECENT: usize = 10_000;
+/// Limits the reports of one call, such as from a growing log that is imported hourly. Further ones count as another call.
+const MAX_REPORTS: usize = 10_000;
+
+/// A call that a later report or check can still affect.
+struct OpenCall {
+    reports: SmallVec<[(u64, RecordId, CallEvent); 1]>,
+    withdrawal: Option<RecordId>,
+}
+
+pub struct Matcher<'a> {
+    dictionary: &'a Dictionary,
+    corrections: &'a Corrections,
+    number: u64,
+    records: NumberRecords,
+    open: VecDeque<OpenCall>,
+    finished: Vec<Finding>,
+}
+
+impl<'a> Matcher<'a> {
+    pub fn new(dictionary: &'a Dictionary, corrections: &'a Corrections, gaps: Vec<CheckGap>) -> Self {
+        let records = NumberRecords { gaps, ..NumberRecords::default() };
+        Self { dictionary, corrections, number: 0, records, open: VecDeque::new(), finished: Vec::new() }
+    }
+
+    pub fn push(&mut self, ReportEvent { number, at_ms, record, kind }: ReportEvent) {
+        if number != self.number {
+            self.finish();
+            self.number = number;
+        }
+        self.close_calls(at_ms.saturating_sub(MAX_SPREAD_MS));
+        let records = &mut self.records;
+        match kind {
+            EventKind::OptOut(opt_out) => records.opt_outs.push((record, *opt_out)),
+            EventKind::Refusal(refusal) => records.refusals.push((record, *refusal)),
+            EventKind::Removal { id, at_ms } => records.removals.push((id, at_ms)),
+            EventKind::Call(call) => self.add_report(at_ms, record, call),
+            EventKind::Check(event) => {
+                records.checks.drain(..records.checks.len().saturating_sub(MAX_RECENT - 1));
+                records.checks.push_back(Check { at_ms, record, event });
+                let ignored = records.opt_outs.iter().map(|(_, opt_out)| opt_out).filter(|opt_out| {
+                    matches!(event.stored.result, CheckResult::Clear(_))
+                        && opt_out.names.matches(event.facts.names)
+                        && (opt_out.entered_ms..records.end_ms(opt_out)).contains(&at_ms)
+                });
+                let delay = ignored.map(|opt_out| at_ms - opt_out.requested_ms[1]).max();
+                self.finished.extend(delay.map(|delay_ms| Finding::ClearAfterOptOut { at_ms, delay_ms }));
+            }
+        }
+    }
+
+    /// Finalizes the findings of the current number.
+    pub fn finish(&mut self) {
+        self.close_calls(u64::MAX);
+        self.records.opt_outs.clear();
+        self.records.refusals.clear();
+        self.records.removals.clear();
+        self.records.checks.clear();
+    }
+
+    /// Removes and returns the findings that are final.
+    pub fn drain_findings(&mut self) -> impl Iterator<Item = Finding> {
+        self.finished.drain(..)
+    }
+
+    fn add_report(&mut self, at_ms: u64, record: RecordId, new: CallEvent) {
+        let (dictionary, stored) = (self.dictionary, self.dictionary.stored(&new));
+        let withdrawal = self.corrections.withdrawal(stored.import, new.reported_ms);
+        let is_same = |(old_ms, _, old): &(u64, RecordId, CallEvent)| {
+            let other = dictionary.stored(old);
+            let is_same_source =
+                stored.import == other.import && (stored.import.is_some() || new.reported_ms == old.reported_ms);
+            // Without seconds or a number, two rows of one log can look alike.
+            let is_other_row = is_same_source
+                && new.line != old.line
+                && (stored.lacks_seconds || other.lacks_seconds || self.number == 0);
+            old.call_id == new.call_id
+                && !is_other_row
+                && at_ms - old_ms < if other.lacks_seconds { 60_000 } else { SAME_CALL_MS }
+        };
+        let known = self.open.iter_mut().find(|call| {
+            call.withdrawal == withdrawal && call.reports.len() < MAX_REPORTS && call.reports.iter().all(is_same)
+        });
+        match known {
+            Some(call) => call.reports.push((at_ms, record, new)),
+            None => self.open.push_back(OpenCall { reports: SmallVec::from_buf([(at_ms, record, new)]), withdrawal }),
+        }
+    }
+
+    /// Evaluates the calls from before a time.
+    fn close_calls(&mut self, before_ms: u64) {
+        while self.open.front().is_some_and(|call| call.reports[0].0 < before_ms || self.open.len() >= MAX_RECENT)
+            && let Some(mut call) = self.open.pop_front()
+        {
+            call.reports.sort_unstable_by_key(|(_, record, event)| (event.reported_ms, *record));
+            self.finished.extend(self.evaluate(&call));
+        }
+    }
+
+    fn evaluate(&self, call: &OpenCall) -> Option<Finding> {
+        let all = call.reports.iter().map(|(at_ms, record, event)| CallReport {
+            at_ms: *at_ms,
+            record: *record,
+            event,
+            stored: self.dictionary.stored(event),
+        });
+        let content = |CallReport { event, stored, .. }: &CallReport<'_>| {
+            (
+                event.facts,
+                event.agent,
+                stored.location,
+                stored.missing,
+                stored.lacks_seconds,
+                stored.is_legacy,
+                stored.has_verdict(),
+            )
+        };
+        let mut reports = SmallVec::<[CallReport<'_>; 2]>::new();
+        for report in all.clone().filter(|report| report.stored.skipped.is_none()) {
+            if reports.iter().all(|earlier| content(earlier) != content(&report)) {
+                reports.push(report);
+            }
+        }
+        let Some(main) =
+            reports.iter().min_by_key(|report| (!report.stored.has_verdict(), report.stored.lacks_seconds))
+        else {
+            let is_dismissed =
+                |row: &CallReport<'_>| self.corrections.is_dismissed(row.stored.import, row.event.reported_ms);
+            let row = all.min_by_key(|row| !is_dismissed(row)).filter(|_| call.withdrawal.is_none())?;
+            return Some(Finding::Skipped(UnreadRow {
+                number: self.number,
+                times: [row.at_ms; 2],
+                line: row.event.line,
+                call_id: TextHash::new(&row.event.call_id),
+                kind: row.stored.skipped?,
+                is_dismissed: is_dismissed(&row),
+                record: row.record,
+                import: row.stored.import,
+                reported_ms: row.event.reported_ms,
+            }));
+        };
+        let finding = CallFinding {
+            at_ms: main.at_ms,
+            record: main.record,
+            number: self.number,
+            call_id: main.event.call_id.clone(),
+            result: self.records.assess(&reports),
+            agent: reports.iter().map(|report| report.event.agent).find(|agent| !agent.is_empty()).unwrap_or_default(),
+            other_reports: reports.iter().map(|report| report.record).filter(|record| *record != main.record).collect(),
+            missing: reports.iter().fold(u16::MAX, |missing, report| missing & report.stored.missing),
+        };
+        Some(match main.stored.import.filter(|_| call.withdrawal.is_some()) {
+            Some(import) => Finding::Withdrawn(finding, import),
+            None => Finding::Call(finding),
+        })
+    }
+}

@@ -1,0 +1,149 @@
+//! Decides whether each call is a violation, for both the report and the evidence. Does no I/O.
+//!
+//! [`events`] and [`stored`] parse the audit records, and [`matcher`] groups them by call. [`checks`] finds a call's
+//! checks, and [`facts`] merges what they state. [`readings`] evaluates every reading that those facts allow, and
+//! [`assessment`] keeps what all readings agree on. If they disagree, the call is undetermined.
+
+pub mod assessment;
+mod checks;
+mod codes;
+pub mod corrections;
+pub mod events;
+pub mod facts;
+pub mod matcher;
+mod policy;
+pub mod profiles;
+pub mod readings;
+pub mod stored;
+#[cfg(test)]
+mod tests;
+
+use dnc_audit::archive::name::RecordId;
+use dnc_audit::convert::timestamp;
+use dnc_core::failure::InvalidField;
+use dnc_core::ids::RequestId;
+use dnc_proto::v1;
+use serde::{Deserialize, Serialize};
+
+use self::assessment::Assessment;
+pub use self::assessment::Conclusion;
+pub use self::codes::{UndeterminedCause, ViolationKind};
+use self::corrections::UnreadRow;
+use self::events::Dictionary;
+use self::facts::TextHash;
+
+pub const DAY_MS: u64 = 86_400_000;
+/// How long a check can count: 16 CFR 310.4(b)(3)(iv).
+pub const CHECK_VALIDITY_DAYS: u16 = 31;
+pub const CHECK_VALIDITY_MS: u64 = CHECK_VALIDITY_DAYS as u64 * DAY_MS;
+/// A check up to this long after a call still counts as before it, because dialers log whole seconds and use their own
+/// clocks.
+const TOLERANCE_MS: u64 = 2_000;
+/// The reports and checks of a call are at most this much later than its earliest report, which may have no seconds.
+pub const MAX_SPREAD_MS: u64 = 60_000 + TOLERANCE_MS;
+
+/// Selects which calls to list or export.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Selection {
+    /// Calls that are violations.
+    Violations,
+    /// Calls that cannot be determined.
+    Undetermined,
+    /// Calls with a warning about calling hours or consent.
+    PolicyWarnings,
+}
+
+impl Selection {
+    /// Converts a request's flags, which are mutually exclusive.
+    pub fn from_flags(undetermined: bool, policy_warnings: bool) -> Result<Self, InvalidField> {
+        match (undetermined, policy_warnings) {
+            (false, false) => Ok(Self::Violations),
+            (true, false) => Ok(Self::Undetermined),
+            (false, true) => Ok(Self::PolicyWarnings),
+            (true, true) => Err(InvalidField::new("policy_warnings", "cannot be combined with undetermined")
+                .with_code("conflicting_fields")),
+        }
+    }
+}
+
+pub enum Finding {
+    Call(CallFinding),
+    /// A call of an import that was withdrawn.
+    Withdrawn(CallFinding, RequestId),
+    Skipped(UnreadRow),
+    /// A check was CLEAR this long after the request of an opt-out that was in force.
+    ClearAfterOptOut {
+        at_ms: u64,
+        delay_ms: u64,
+    },
+}
+
+/// The result for one call. Findings sort by time.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CallFinding {
+    pub at_ms: u64,
+    pub record: RecordId,
+    pub number: u64,
+    pub call_id: Box<str>,
+    pub result: Assessment,
+    pub agent: TextHash,
+    /// The call's reports that state something else than `record`.
+    pub other_reports: Box<[RecordId]>,
+    /// A bit for each required field that the call lacks.
+    pub missing: u16,
+}
+
+impl Finding {
+    pub fn at_ms(&self) -> u64 {
+        match self {
+            Self::Call(call) | Self::Withdrawn(call, _) => call.at_ms,
+            Self::Skipped(row) => row.times[0],
+            Self::ClearAfterOptOut { at_ms, .. } => *at_ms,
+        }
+    }
+}
+
+impl CallFinding {
+    /// Whether `selection` includes this call.
+    pub fn is_in(&self, selection: Selection) -> bool {
+        match selection {
+            Selection::Violations => self.result.is_violation(),
+            Selection::Undetermined => matches!(self.result.conclusion(), Conclusion::Undetermined(_)),
+            Selection::PolicyWarnings => self.result.warnings().next().is_some(),
+        }
+    }
+
+    /// Converts the finding to an item of the API's list for `selection`.
+    pub fn into_proto(self, selection: Selection, dictionary: &Dictionary) -> v1::Violation {
+        let result = self.result;
+        let warnings = || result.warnings().map(String::from).collect();
+        let (kind, reasons) = match result.conclusion() {
+            Conclusion::Violation(
+                kind @ (ViolationKind::OutsideHours | ViolationKind::NoConsent | ViolationKind::StateRules),
+            ) => (kind.as_str(), warnings()),
+            _ if selection == Selection::PolicyWarnings => ("policy_warning", warnings()),
+            Conclusion::Violation(kind) => (kind.as_str(), result.verdict.reasons().map(String::from).collect()),
+            Conclusion::Undetermined(_) => {
+                ("undetermined", result.doubts.iter().map(|cause| cause.as_str().into()).collect())
+            }
+            Conclusion::Compliant => ("", Vec::new()),
+        };
+        let (amended_at, amendment_record) =
+            result.amendment.map(|(ms, record)| (timestamp(ms).to_string(), record.to_string())).unwrap_or_default();
+        v1::Violation {
+            kind: kind.into(),
+            kinds: result.violations.iter().map(|kind| kind.as_str().into()).collect(),
+            phone_number: format!("+{}", self.number),
+            called_at: timestamp(self.at_ms).to_string(),
+            call_id: self.call_id.into(),
+            call_record: self.record.to_string(),
+            check_record: result.check.map(|record| record.to_string()).unwrap_or_default(),
+            verdict: result.verdict.as_str().into(),
+            reasons,
+            amended_at,
+            amendment_record,
+            agent: dictionary.agents.get(self.agent).into(),
+            campaign: dictionary.campaigns.get(result.facts.stated.names.campaign()).into(),
+        }
+    }
+}

@@ -1,0 +1,353 @@
+//! Evaluates a call under every reading that its records allow: each moment of an imprecise time, each check that may be
+//! its own, and each brand and campaign that it may have had.
+
+use std::collections::VecDeque;
+
+use dnc_audit::archive::name::RecordId;
+use smallvec::SmallVec;
+
+use super::assessment::{Assessment, FederalAge, OptOutStatus};
+use super::checks::{Check, CheckWindow, Link};
+use super::events::{CallEvent, OptOutEvent};
+use super::facts::{CallFacts, FACTS, FactSource, ScopeHash, TextHash};
+use super::policy::PolicyInputs;
+use super::profiles::ProfileSet;
+use super::stored::{Case, CheckResult, StoredCall, StoredVerdict};
+use super::{CHECK_VALIDITY_MS, UndeterminedCause, ViolationKind};
+use crate::calls::latest_start_ms;
+
+/// Limits the checks and changes within a call's minute that are considered one by one.
+const MAX_MOMENTS: usize = 16;
+
+/// A period whose checks may be missing from the log.
+#[derive(Clone, Copy)]
+pub struct CheckGap {
+    pub from_ms: u64,
+    pub until_ms: u64,
+    pub cause: UndeterminedCause,
+}
+
+/// The log's records of one number.
+#[derive(Default)]
+pub struct NumberRecords {
+    pub opt_outs: Vec<(RecordId, OptOutEvent)>,
+    pub refusals: Vec<(RecordId, OptOutEvent)>,
+    pub removals: Vec<(TextHash, u64)>,
+    pub checks: VecDeque<Check>,
+    /// The same for every number.
+    pub gaps: Vec<CheckGap>,
+}
+
+/// One report of a call.
+#[derive(Clone, Copy)]
+pub struct CallReport<'a> {
+    pub at_ms: u64,
+    pub record: RecordId,
+    pub event: &'a CallEvent,
+    pub stored: &'a StoredCall,
+}
+
+/// A call at one moment, with the stored results of one of its reports.
+struct Reading<'a> {
+    records: &'a NumberRecords,
+    reports: &'a [CallReport<'a>],
+    base: CallReport<'a>,
+    at_ms: u64,
+    window: CheckWindow<'a>,
+}
+
+impl CallReport<'_> {
+    fn time_cause(self) -> UndeterminedCause {
+        if self.stored.lacks_seconds { UndeterminedCause::SameMinute } else { UndeterminedCause::SameSecond }
+    }
+}
+
+impl NumberRecords {
+    /// Evaluates a call from its reports, oldest first. A later report can add facts, but never clears a violation.
+    pub fn assess(&self, reports: &[CallReport<'_>]) -> Assessment {
+        let merged = self.assess_merged(reports);
+        let mut earlier =
+            (1..reports.len()).filter(|_| !merged.is_violation()).map(|count| self.assess_merged(&reports[..count]));
+        earlier.find(Assessment::is_violation).map_or(merged, |mut violation| {
+            for (source, merged) in violation.facts.sources.iter_mut().zip(merged.facts.sources) {
+                *source =
+                    if *source == merged || *source == FactSource::Missing { *source } else { FactSource::Conflict };
+            }
+            violation
+        })
+    }
+
+    fn assess_merged(&self, reports: &[CallReport<'_>]) -> Assessment {
+        let rank = |CallReport { stored, .. }: &CallReport<'_>| {
+            (stored.has_verdict(), stored.has_address, !stored.lacks_seconds, !stored.is_legacy)
+        };
+        let (best, mut bases) = (reports.iter().map(rank).max(), SmallVec::<[CallReport<'_>; 2]>::new());
+        for report in reports.iter().filter(|report| Some(rank(report)) == best) {
+            if bases.iter().all(|base| {
+                (base.stored.states, base.stored.location) != (report.stored.states, report.stored.location)
+            }) {
+                bases.push(*report);
+            }
+        }
+        let facts =
+            reports.iter().fold(CallFacts::default(), |all, report| all.with(report.event.facts, FactSource::Call));
+        let assess = |base: CallReport<'_>| {
+            let at = |at_ms| {
+                // The tolerance for checks covers missing milliseconds.
+                let checked_ms = if base.stored.lacks_seconds { at_ms } else { base.at_ms };
+                let window = CheckWindow {
+                    checks: &self.checks,
+                    at_ms: checked_ms,
+                    call_id: TextHash::new(&base.event.call_id),
+                };
+                Reading { records: self, reports, base, at_ms, window }.assess(facts)
+            };
+            Assessment::of_any(base.time_cause(), self.moments(base).into_iter().map(at))
+        };
+        Assessment::of_any(UndeterminedCause::Address, bases.into_iter().map(assess))
+    }
+
+    /// The times at which a call may have started, as far as the log can tell them apart.
+    fn moments(&self, call: CallReport<'_>) -> SmallVec<[u64; 2]> {
+        let (lacks_seconds, mut moments) = (call.stored.lacks_seconds, smallvec::smallvec![call.at_ms]);
+        let end_ms = latest_start_ms(call.at_ms, lacks_seconds);
+        let changes = self
+            .opt_outs
+            .iter()
+            .flat_map(|(_, opt_out)| [opt_out.requested_ms[1], opt_out.from_ms, self.end_ms(opt_out)]);
+        let checks =
+            self.checks.iter().rev().map(|check| check.at_ms).take_while(|at_ms| lacks_seconds && *at_ms > call.at_ms);
+        let within = changes.chain(checks).filter(|at_ms| call.at_ms < *at_ms && *at_ms <= end_ms);
+        SmallVec::extend(&mut moments, within.take(MAX_MOMENTS).chain(lacks_seconds.then_some(end_ms)));
+        moments
+    }
+
+    pub fn end_ms(&self, request: &OptOutEvent) -> u64 {
+        self.removals
+            .iter()
+            .filter(|(id, _)| *id == request.id)
+            .map(|(_, at_ms)| *at_ms)
+            .fold(request.until_ms, u64::min)
+    }
+}
+
+impl Reading<'_> {
+    fn assess(&self, facts: CallFacts) -> Assessment {
+        let links = self.window.links(facts);
+        let Some((first, others)) = links.split_first() else { return self.assess_link(facts, None) };
+        others.iter().fold(self.assess_link(first.facts, Some(first)), |all, link| {
+            let differences = FACTS.into_iter().zip(link.facts.stated.differences(first.facts.stated));
+            let fact = differences.filter(|(_, differs)| *differs).map(|(fact, _)| fact).next();
+            all.or(self.assess_link(link.facts, Some(link)), fact.unwrap_or(UndeterminedCause::CallId))
+        })
+    }
+
+    fn assess_link(&self, facts: CallFacts, link: Option<&Link<'_>>) -> Assessment {
+        let (source, own) = (link.map(|link| link.check), link.filter(|link| link.is_own).map(|link| link.check));
+        let scrub = self.window.scrub(facts.stated.names, own);
+        let start = Assessment {
+            facts: facts.with_defaults(self.defaults(source)),
+            check: scrub.map(|check| check.record),
+            facts_check: source.map(|check| check.record),
+            ..Assessment::default()
+        };
+        let assess = |names| {
+            let cases = self.base.stored.cases_for(names).map(|case| {
+                let mut result = Assessment { verdict: self.verdict(case, source), ..start };
+                self.apply_lists(&mut result, case, scrub, own.is_some());
+                self.apply_opt_outs(&mut result, case, names);
+                let (refusal, amendment) = self.strictest(&self.records.refusals, names);
+                let checks = [source, scrub].map(|check| Some(&check?.event));
+                let is_in_doubt = result.verdict != case.verdict;
+                let case = &Case { consent: case.consent.filter(|_| !is_in_doubt), ..*case };
+                PolicyInputs { call: self.base.stored, case, at_ms: self.at_ms, checks, refusal }.apply(&mut result);
+                result.amendment = result.amendment.or(amendment.filter(|_| result.is_after_refusal));
+                result
+            });
+            Assessment::of_any(self.base.time_cause(), cases)
+        };
+        let [brands, campaigns] = [0, 1].map(|part| self.possible_names(part, source));
+        let of_brand = |&brand| {
+            Assessment::of_any(
+                UndeterminedCause::Campaign,
+                campaigns.iter().map(|&campaign| assess(ScopeHash([brand, campaign]))),
+            )
+        };
+        Assessment::of_any(UndeterminedCause::Brand, brands.iter().map(of_brand))
+    }
+
+    /// The defaults of each campaign that the call may have had.
+    fn defaults(&self, check: Option<&Check>) -> ProfileSet {
+        let named = self.reports.iter().filter(|report| !report.event.facts.names.campaign().is_empty());
+        let check = check.map(|check| &check.event).filter(|check| check.stored.consent.is_some());
+        let other_campaign = check.filter(|check| {
+            let campaign = check.facts.names.campaign();
+            !campaign.is_empty() && named.clone().all(|report| report.event.facts.names.campaign() != campaign)
+        });
+        let defaults =
+            named.clone().map(|report| report.stored.defaults).chain(other_campaign.map(|check| check.stored.profile));
+        // The checks of earlier releases do not tell stated facts from defaults.
+        let is_same_campaign =
+            |check: &&_| named.clone().next().is_none() || self.base.stored.is_legacy && other_campaign != Some(*check);
+        let defaults = defaults.reduce(ProfileSet::union).unwrap_or(self.base.stored.defaults);
+        check.filter(is_same_campaign).map_or(defaults, |check| defaults.merge(check.stored.profile))
+    }
+
+    /// The stated brands (part 0) or campaigns (part 1). If there are none, each that can make a difference.
+    fn possible_names(&self, part: usize, check: Option<&Check>) -> SmallVec<[TextHash; 4]> {
+        let name = |names: ScopeHash| Some(names.0[part]).filter(|name| !name.is_empty());
+        let stated = self.reports.iter().map(|report| report.event.facts).chain(check.map(|check| check.event.facts));
+        let mut names = SmallVec::from_iter(stated.filter_map(|facts| name(facts.names)));
+        if names.is_empty() {
+            let requests = self.records.opt_outs.iter().chain(&self.records.refusals).map(|(_, request)| request.names);
+            names.extend(self.base.stored.cases.iter().map(|case| case.names).chain(requests).filter_map(name));
+            names.push(TextHash::OTHER);
+        }
+        names.sort_unstable();
+        names.dedup();
+        names
+    }
+
+    /// A legacy record without a brand or campaign has the verdict for the strictest one, which its check may rule out.
+    fn verdict(&self, case: &Case, check: Option<&Check>) -> StoredVerdict {
+        let is_clear =
+            |check: &&Check| self.base.stored.is_legacy && matches!(check.event.stored.result, CheckResult::Clear(_));
+        let Some(Check { event: check, .. }) = check.filter(is_clear) else { return case.verdict };
+        let [adds_brand, adds_campaign] =
+            [0, 1].map(|part| self.base.event.facts.names.0[part].is_empty() && !check.facts.names.0[part].is_empty());
+        let lacks_consent = matches!(case.verdict, StoredVerdict::Listed(_))
+            || case
+                .consent
+                .zip(check.stored.consent)
+                .is_some_and(|(consent, (_, needed))| consent.recorded[0] < needed);
+        match case.verdict.is_opted_out() {
+            is_opted_out if adds_brand && (is_opted_out || (lacks_consent && check.stored.is_exempt)) => {
+                StoredVerdict::Undetermined(UndeterminedCause::Brand)
+            }
+            true if adds_campaign => StoredVerdict::Undetermined(UndeterminedCause::Campaign),
+            _ => case.verdict,
+        }
+    }
+
+    fn apply_lists(&self, result: &mut Assessment, case: &Case, scrub: Option<&Check>, is_own: bool) {
+        let (at_ms, verdict) = (self.window.at_ms, result.verdict);
+        let age = |list: super::stored::ListDay| FederalAge::Days(list.age_days(at_ms));
+        result.federal_age = match (verdict, case.federal_list) {
+            (StoredVerdict::Undetermined(_), _) => FederalAge::Unknown,
+            (_, Some(list)) => age(list),
+            // A listing or an opt-out is known even if the other lists of its time are not.
+            (StoredVerdict::Listed(_), None) => FederalAge::Unknown,
+            (_, None) => FederalAge::NoList,
+        };
+        match verdict {
+            StoredVerdict::Undetermined(cause) => result.doubts.insert(cause),
+            StoredVerdict::Listed(_)
+                if verdict.reasons().all(crate::calls::verdict::is_opt_out) && verdict.is_opted_out() => {}
+            StoredVerdict::Listed(_) => result.violations.insert(ViolationKind::Listed),
+            // The legal limit applies whatever maximum age the registry has.
+            _ if verdict.is_stale() || result.federal_age.is_too_old() => {
+                result.violations.insert(ViolationKind::Stale)
+            }
+            StoredVerdict::Unknown(_) => result.violations.insert(ViolationKind::Unknown),
+            StoredVerdict::Clear => {}
+        }
+        let check = scrub.map(|check| check.event.stored);
+        let checked_age = check
+            .filter(|check| matches!(check.result, CheckResult::Clear(_)))
+            .and_then(|check| check.federal_list)
+            .map(age);
+        let is_too_old = checked_age.is_some_and(FederalAge::is_too_old);
+        let fault = match check.map(|check| check.result) {
+            None => Some(ViolationKind::Unchecked),
+            Some(CheckResult::Listed) => Some(ViolationKind::Listed).filter(|_| !verdict.is_opted_out()),
+            Some(CheckResult::Unknown) => Some(ViolationKind::Unknown),
+            Some(CheckResult::Clear(expiry)) => {
+                (is_too_old || expiry.is_some_and(|ms| at_ms >= ms)).then_some(ViolationKind::Stale)
+            }
+        };
+        let doubt = fault.and_then(|_| self.doubt_about(scrub, is_own, verdict));
+        result.federal_age = match (result.federal_age, checked_age) {
+            (FederalAge::Unknown, Some(age)) if is_too_old && doubt.is_none() => age,
+            (own, _) if is_too_old && doubt.is_some() && !own.is_too_old() => own.max(FederalAge::Unknown),
+            (own, age) => own.max(age.unwrap_or(own)),
+        };
+        match (doubt, fault) {
+            (Some(cause), _) => result.doubts.insert(cause),
+            (None, Some(kind)) => result.violations.insert(kind),
+            (None, None) => {}
+        }
+    }
+
+    /// Why a missing or failed check does not prove a violation.
+    fn doubt_about(&self, scrub: Option<&Check>, is_own: bool, verdict: StoredVerdict) -> Option<UndeterminedCause> {
+        let at_ms = self.window.at_ms;
+        // A check without a name is LISTED if it would be so for any name.
+        let lacks_name = |part: &usize| {
+            scrub.is_some_and(|check| {
+                check.event.stored.result == CheckResult::Listed && check.event.facts.names.0[*part].is_empty()
+            }) && self.base.stored.cases.iter().any(|case| !case.names.0[*part].is_empty())
+                && self.base.stored.cases.iter().any(|case| case.verdict != verdict)
+        };
+        let from_ms = scrub.map_or(at_ms.saturating_sub(CHECK_VALIDITY_MS), |check| check.at_ms);
+        let gap = self.records.gaps.iter().find(|gap| !is_own && gap.from_ms <= at_ms && from_ms <= gap.until_ms);
+        match verdict {
+            StoredVerdict::Undetermined(cause @ UndeterminedCause::BeforeHistory) if scrub.is_none() => Some(cause),
+            _ => gap.map(|gap| gap.cause).or_else(|| (0..2).find(lacks_name).map(|part| FACTS[3 + part])),
+        }
+    }
+
+    /// Uses the stored opt-out status, or a stricter one that the log shows.
+    fn apply_opt_outs(&self, result: &mut Assessment, case: &Case, names: ScopeHash) {
+        let stored = match result.verdict {
+            verdict if verdict.is_opted_out() => OptOutStatus::InForce,
+            _ if case.is_after_request => OptOutStatus::Requested,
+            StoredVerdict::Undetermined(cause) if cause != UndeterminedCause::ListDeleted => OptOutStatus::Unknown,
+            _ if case.has_other_campaign_opt_out => OptOutStatus::OtherCampaign,
+            _ => OptOutStatus::None,
+        };
+        let (logged, amendment) = self.strictest(&self.records.opt_outs, names);
+        (result.opt_out, result.amendment) = if logged > stored { (logged, amendment) } else { (stored, None) };
+        match result.opt_out {
+            OptOutStatus::InForce => result.violations.insert(ViolationKind::OptedOut),
+            OptOutStatus::Requested => result.violations.insert(ViolationKind::AfterRequest),
+            OptOutStatus::Unknown if logged == OptOutStatus::Unknown => {
+                result.doubts.insert(UndeterminedCause::RequestTime)
+            }
+            OptOutStatus::OtherCampaign => result.doubts.insert(UndeterminedCause::OtherCampaign),
+            _ => {}
+        }
+    }
+
+    /// Returns the status by the strictest of some requests, and its entry if that came after the call was reported.
+    fn strictest(
+        &self,
+        requests: &[(RecordId, OptOutEvent)],
+        names: ScopeHash,
+    ) -> (OptOutStatus, Option<(u64, RecordId)>) {
+        let (call, at_ms) = (self.base.stored, self.at_ms);
+        // These are the rules of `TenantOptions::opt_out_applies`.
+        let applies = |request: &OptOutEvent, part: usize| {
+            request.names.0[part].matches(names.0[part])
+                || call.is_undeclared[part]
+                || (request.is_undeclared && at_ms < request.entered_ms)
+                || (part == 1 && request.is_by_consumer && call.opt_outs_across_campaigns)
+        };
+        let status = |request: &OptOutEvent| match at_ms {
+            _ if at_ms < request.requested_ms[0] || at_ms >= self.records.end_ms(request) || !applies(request, 0) => {
+                OptOutStatus::None
+            }
+            _ if !applies(request, 1) && request.is_by_consumer => OptOutStatus::OtherCampaign,
+            _ if !applies(request, 1) => OptOutStatus::None,
+            _ if at_ms < request.requested_ms[1] => OptOutStatus::Unknown,
+            _ if at_ms < request.from_ms => OptOutStatus::Requested,
+            _ => OptOutStatus::InForce,
+        };
+        let strictest = requests.iter().rev().max_by_key(|(_, request)| status(request));
+        strictest.map_or((OptOutStatus::None, None), |(record, request)| {
+            (
+                status(request),
+                (request.entered_ms > self.reports[0].event.reported_ms).then_some((request.entered_ms, *record)),
+            )
+        })
+    }
+}

@@ -1,0 +1,319 @@
+//! Parses the results in the records of calls and checks, from any release.
+
+use dnc_audit::convert::policy::*;
+use dnc_audit::convert::{self, detail_ms};
+use dnc_core::exemption::Basis;
+use dnc_core::ids::RequestId;
+use dnc_core::policy::{Compliance, Consent, LineType, PolicyMode};
+use dnc_core::verdict::{Cause, Reason};
+use dnc_proof::facts::{Fact, RecordOutcome};
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use super::facts::{ScopeHash, TextHash};
+use super::profiles::{ProfileSet, ProfileTable};
+use super::{DAY_MS, UndeterminedCause};
+use crate::calls::details::*;
+use crate::calls::verdict::is_opt_out;
+use crate::calls::{REQUIRED_FIELDS, RowKind};
+
+const REASONS: [Reason; 8] = [
+    Reason::ConsumerOptOut,
+    Reason::InternalSuppression,
+    Reason::LitigationList,
+    Reason::MatchedSuppressionRule,
+    Reason::StateDncRegistry,
+    Reason::FederalDncRegistry,
+    Reason::WirelessList,
+    Reason::PartnerList,
+];
+const CAUSES: [Cause; 4] = [Cause::NotCovered, Cause::Stale, Cause::Unavailable, Cause::Restored];
+
+/// The date of the oldest federal list behind a verdict, in days since 1970.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct ListDay(u32);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum StoredVerdict {
+    #[default]
+    Clear,
+    /// A bit for each reason.
+    Listed(u8),
+    /// A bit for its cause.
+    Unknown(u8),
+    Undetermined(UndeterminedCause),
+}
+
+/// The results that were stored when a call was reported.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct StoredCall {
+    /// One for each brand, campaign and moment that can make a difference.
+    pub cases: Vec<Case>,
+    /// Whether the record is from release 0.3 or earlier, which has results only for the facts in the call's own report.
+    pub is_legacy: bool,
+    pub defaults: ProfileSet,
+    /// For a legacy record, whether the client stated any part of `defaults`.
+    pub has_profile: bool,
+    pub has_address: bool,
+    /// The states, and the jurisdictions and time zones, that the policies were evaluated for.
+    pub states: TextHash,
+    pub location: TextHash,
+    pub rules: TextHash,
+    /// Whether the tenant had declared other brands, or other campaigns, but not the call's.
+    pub is_undeclared: [bool; 2],
+    pub opt_outs_across_campaigns: bool,
+    pub lacks_seconds: bool,
+    /// A bit for each of the [`REQUIRED_FIELDS`] that the call lacks.
+    pub missing: u16,
+    pub import: Option<RequestId>,
+    /// Set for a skipped row of a call log.
+    pub skipped: Option<RowKind>,
+}
+
+/// The results for one brand, campaign and moment. An empty name stands for every name that has no case of its own.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Case {
+    pub names: ScopeHash,
+    pub verdict: StoredVerdict,
+    pub federal_list: Option<ListDay>,
+    /// Whether an opt-out had been requested but not entered.
+    pub is_after_request: bool,
+    pub has_other_campaign_opt_out: bool,
+    /// Whether a consent overrode a listing.
+    pub is_exempt_by_consent: bool,
+    pub hours: Option<ProfileTable>,
+    pub consent: Option<StoredConsent>,
+    pub state_rules: Option<Compliance>,
+    /// For hours, consent and state rules.
+    pub is_enforced: [bool; 3],
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct StoredConsent {
+    pub results: ProfileTable,
+    /// The results without the states' rules.
+    pub federal: ProfileTable,
+    /// The results if no consent had been on record.
+    pub without_consent: ProfileTable,
+    /// The consent on record for marketing, and for informational calls.
+    pub recorded: [Consent; 2],
+    pub knows_line_type: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum CheckResult {
+    /// The lists allowed the call, whatever the policies said. Contains the time when the first list or exemption expires.
+    Clear(Option<u64>),
+    Listed,
+    #[default]
+    Unknown,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct StoredCheck {
+    pub result: CheckResult,
+    pub federal_list: Option<ListDay>,
+    pub is_exempt: bool,
+    /// The stated profile with its defaults, if consent was evaluated.
+    pub profile: ProfileSet,
+    pub hours: Option<Compliance>,
+    /// When `hours` stops being valid, in minutes since the Unix epoch.
+    pub hours_change_at: u32,
+    pub location: TextHash,
+    /// Whether the location is one state and one time zone.
+    pub is_one_place: bool,
+    pub rules: TextHash,
+    /// The result, and the consent that was needed.
+    pub consent: Option<(Compliance, Consent)>,
+    pub state_rules: Option<Compliance>,
+    pub enforces_state_rules: bool,
+}
+
+impl ListDay {
+    pub fn new(date: Date) -> Self {
+        Self((convert::midnight_ms(date) / DAY_MS) as u32)
+    }
+
+    pub fn age_days(self, at_ms: u64) -> i64 {
+        (at_ms / DAY_MS) as i64 - i64::from(self.0)
+    }
+}
+
+fn bitmask<'a>(names: impl Iterator<Item = &'a str>, is_set: impl Fn(&str) -> bool) -> u16 {
+    names.enumerate().map(|(index, name)| u16::from(is_set(name)) << index).sum()
+}
+
+impl StoredVerdict {
+    fn from_outcome(outcome: &RecordOutcome) -> StoredVerdict {
+        let cause = outcome.detail(CAUSE);
+        match outcome.detail(VERDICT) {
+            "CLEAR" => Self::Clear,
+            "LISTED" => Self::Listed(bitmask(REASONS.map(Reason::as_str).into_iter(), |name| {
+                outcome.reasons.iter().any(|reason| reason == name)
+            }) as u8),
+            "UNKNOWN" => Self::Unknown(bitmask(CAUSES.map(Cause::as_str).into_iter(), |name| name == cause) as u8),
+            _ => Self::Undetermined(UndeterminedCause::parse(cause).unwrap_or(UndeterminedCause::NotRecorded)),
+        }
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Clear => "CLEAR",
+            Self::Listed(_) => "LISTED",
+            Self::Unknown(_) => "UNKNOWN",
+            Self::Undetermined(_) => UNDETERMINED,
+        }
+    }
+
+    /// The reasons for LISTED, or the cause of an UNKNOWN or undetermined verdict.
+    pub fn reasons(self) -> impl Iterator<Item = &'static str> {
+        let (reasons, causes, undetermined) = match self {
+            Self::Clear => (0, 0, None),
+            Self::Listed(bits) => (bits, 0, None),
+            Self::Unknown(bits) => (0, bits, None),
+            Self::Undetermined(undetermined) => (0, 0, Some(undetermined.as_str())),
+        };
+        let reasons = REASONS
+            .into_iter()
+            .enumerate()
+            .filter(move |(index, _)| reasons >> index & 1 == 1)
+            .map(|(_, reason)| reason.as_str());
+        let causes = CAUSES
+            .into_iter()
+            .enumerate()
+            .filter(move |(index, _)| causes >> index & 1 == 1)
+            .map(|(_, cause)| cause.as_str());
+        reasons.chain(causes).chain(undetermined)
+    }
+
+    pub fn is_opted_out(self) -> bool {
+        matches!(self, Self::Listed(_)) && self.reasons().any(is_opt_out)
+    }
+
+    pub fn is_stale(self) -> bool {
+        matches!(self, Self::Unknown(_)) && self.reasons().any(|cause| cause == Cause::Stale.as_str())
+    }
+}
+
+fn compliance(outcome: &RecordOutcome, name: &str) -> Option<Compliance> {
+    Compliance::ALL.iter().copied().find(|value| value.as_str() == outcome.detail(name))
+}
+
+fn consent_level(name: &str) -> Consent {
+    Consent::ALL.iter().copied().find(|value| value.as_str() == name).unwrap_or_default()
+}
+
+fn profile(outcome: &RecordOutcome, name: &str) -> ProfileSet {
+    ProfileSet::with_values(outcome.detail(name).split(", "))
+}
+
+fn location(outcome: &RecordOutcome) -> TextHash {
+    TextHash::new(&[outcome.detail(JURISDICTIONS), outcome.detail(TIME_ZONES)].concat())
+}
+
+impl StoredCall {
+    /// `federal_list` is from the record's evidence.
+    pub fn from_outcome(outcome: &RecordOutcome, federal_list: Option<ListDay>) -> Self {
+        let (has, missing) = (|name| !outcome.detail(name).is_empty(), outcome.detail(convert::MISSING_FIELDS));
+        let (is_legacy, cases) = (!has(TIME_PRECISION), Cases::decode(outcome.detail(CASES)).unwrap_or_default().0);
+        let cases = if cases.is_empty() { std::slice::from_ref(outcome) } else { &cases };
+        Self {
+            cases: cases.iter().map(|case| Case::from_outcome(case, federal_list.filter(|_| is_legacy))).collect(),
+            is_legacy,
+            defaults: profile(outcome, if is_legacy { CALL_PROFILE } else { DEFAULT_PROFILE }),
+            has_profile: is_legacy && has(PROFILE_PROVIDED),
+            has_address: has(ADDRESS_PROVIDED),
+            states: TextHash::new(outcome.detail(STATES)),
+            location: location(outcome),
+            rules: TextHash::new(outcome.detail(RULES_VERSION)),
+            is_undeclared: UNDECLARED_NAMES.map(has),
+            opt_outs_across_campaigns: has(ACROSS_CAMPAIGNS),
+            lacks_seconds: outcome.detail(TIME_PRECISION) == MINUTE,
+            missing: bitmask(REQUIRED_FIELDS.into_iter(), |field| {
+                missing.is_empty() || missing.split(", ").any(|name| name == field)
+            }),
+            import: outcome.detail(IMPORT_ID).parse().ok(),
+            skipped: RowKind::from_event(&outcome.event),
+        }
+    }
+
+    /// The cases of a brand and campaign, one for each moment.
+    pub fn cases_for(&self, names: ScopeHash) -> impl Iterator<Item = &Case> {
+        let own =
+            |part: usize| Some(names.0[part]).filter(|name| self.cases.iter().any(|case| case.names.0[part] == *name));
+        let names = ScopeHash([0, 1].map(|part| own(part).unwrap_or_default()));
+        self.cases.iter().filter(move |case| case.names == names)
+    }
+
+    pub fn has_verdict(&self) -> bool {
+        self.cases.iter().any(|case| !matches!(case.verdict, StoredVerdict::Undetermined(_)))
+    }
+}
+
+impl Case {
+    fn from_outcome(outcome: &RecordOutcome, federal_list: Option<ListDay>) -> Self {
+        let table = |name| ProfileTable::parse(outcome.detail(name));
+        let legacy =
+            |name| Some(ProfileTable::default().with(profile(outcome, CALL_PROFILE), compliance(outcome, name)?));
+        let recorded = outcome
+            .detail(CONSENTS)
+            .split_once(", ")
+            .map_or([outcome.detail(CONSENT_RECORDED); 2], Into::into)
+            .map(consent_level);
+        let knows_line_type = outcome.detail(LINE_TYPE) != LineType::Unknown.as_str();
+        let consent = table(CONSENT_TABLE).or_else(|| legacy(CONSENT)).map(|results| {
+            let is_unaffected =
+                table(CONSENT_TABLE).is_some() || consent_level(outcome.detail(CONSENT_REQUIRED)) == Consent::None;
+            let without_consent =
+                table(NO_CONSENT_TABLE).unwrap_or(if is_unaffected { results } else { results.violations() });
+            StoredConsent {
+                results,
+                federal: table(FEDERAL_CONSENT_TABLE).unwrap_or(results),
+                without_consent,
+                recorded,
+                knows_line_type,
+            }
+        });
+        Self {
+            names: ScopeHash::new(outcome.detail(CASE_NAMES[0]), outcome.detail(CASE_NAMES[1])),
+            verdict: StoredVerdict::from_outcome(outcome),
+            federal_list: outcome.detail(FEDERAL_LIST_DATE).parse().ok().map(ListDay::new).or(federal_list),
+            is_after_request: !outcome.detail(PENDING_OPT_OUT).is_empty(),
+            has_other_campaign_opt_out: !outcome.detail(OTHER_CAMPAIGN_OPT_OUT).is_empty(),
+            is_exempt_by_consent: outcome.detail("ground") == Basis::WrittenConsent.as_str(),
+            hours: table(HOURS_TABLE).or_else(|| legacy(HOURS)),
+            consent,
+            state_rules: compliance(outcome, STATE_RULES),
+            is_enforced: [HOURS_MODE, CONSENT_MODE, STATE_RULES_MODE]
+                .map(|mode| outcome.detail(mode) == PolicyMode::Enforce.as_str()),
+        }
+    }
+}
+
+impl StoredCheck {
+    pub fn from_outcome(outcome: &RecordOutcome, federal_list: Option<ListDay>) -> Self {
+        let policies = [Cause::OutsideHours, Cause::NoConsent, Cause::StateRules].map(Cause::as_str);
+        let change_ms = detail_ms(outcome, HOURS_UNTIL).or_else(|| detail_ms(outcome, NEXT_ALLOWED));
+        Self {
+            result: match outcome.verdict.as_str() {
+                "CLEAR" => CheckResult::Clear(detail_ms(outcome, convert::VALID_UNTIL)),
+                "LISTED" => CheckResult::Listed,
+                _ if policies.contains(&outcome.cause.as_str()) => CheckResult::Clear(None),
+                _ => CheckResult::Unknown,
+            },
+            federal_list,
+            is_exempt: !outcome.detail("ground").is_empty()
+                || consent_level(outcome.detail(CONSENT_RECORDED)) > Consent::None,
+            profile: profile(outcome, CALL_PROFILE),
+            hours: compliance(outcome, HOURS),
+            hours_change_at: change_ms.and_then(|ms| u32::try_from(ms / 60_000).ok()).unwrap_or(u32::MAX),
+            location: location(outcome),
+            is_one_place: [JURISDICTIONS, TIME_ZONES].iter().all(|name| !outcome.detail(name).contains(',')),
+            rules: TextHash::new(outcome.detail(RULES_VERSION)),
+            consent: compliance(outcome, CONSENT)
+                .map(|result| (result, consent_level(outcome.detail(CONSENT_REQUIRED)))),
+            state_rules: compliance(outcome, STATE_RULES),
+            enforces_state_rules: outcome.detail(STATE_RULES_MODE) == PolicyMode::Enforce.as_str(),
+        }
+    }
+}

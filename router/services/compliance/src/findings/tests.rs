@@ -1,0 +1,182 @@
+use dnc_audit::convert::policy::*;
+use dnc_proof::facts::RecordOutcome;
+
+use super::ViolationKind::{Listed, Stale, Unchecked, Unknown};
+use super::events::{CallEvent, CheckEvent, EventKind, ReportEvent, StoredCallRef};
+use super::facts::{ScopeHash, StatedFacts};
+use super::stored::{Case, CheckResult, StoredCall, StoredCheck, StoredVerdict};
+use super::*;
+
+const CALLED_MS: u64 = 40 * DAY_MS;
+const CLEAR: CheckResult = CheckResult::Clear(None);
+
+fn brand(name: &str) -> StatedFacts {
+    StatedFacts { names: ScopeHash::new(name, ""), ..Default::default() }
+}
+
+fn call_with(call_id: &str, facts: StatedFacts, stored: StoredCall) -> EventKind {
+    let stored = StoredCallRef::Own(stored.into());
+    EventKind::Call(CallEvent {
+        call_id: call_id.into(),
+        facts,
+        agent: Default::default(),
+        line: 0,
+        reported_ms: 0,
+        stored,
+    })
+}
+
+fn call(at_ms: u64, call_id: &str, verdict: StoredVerdict) -> (u64, EventKind) {
+    (
+        at_ms,
+        call_with(
+            call_id,
+            brand("Acme"),
+            StoredCall { cases: vec![Case { verdict, ..Default::default() }], ..Default::default() },
+        ),
+    )
+}
+
+fn findings(kinds: impl IntoIterator<Item = (u64, EventKind)>) -> Vec<CallFinding> {
+    let event = |(row, (at_ms, kind))| ReportEvent { number: 1, at_ms, record: RecordId(1, row), kind };
+    let mut events = Vec::from_iter(kinds.into_iter().enumerate().map(event));
+    events.sort();
+    let (dictionary, corrections) = Default::default();
+    let mut matcher = matcher::Matcher::new(&dictionary, &corrections, Vec::new());
+    events.into_iter().for_each(|event| matcher.push(event));
+    matcher.finish();
+    matcher
+        .drain_findings()
+        .filter_map(|finding| if let Finding::Call(call) = finding { Some(call) } else { None })
+        .collect()
+}
+
+/// Returns the violation of the call `c` for the brand Acme. Each check is its offset from the call in milliseconds, its
+/// call ID, its brand and its result.
+fn violation(checks: &[(i64, &str, &str, CheckResult)]) -> Option<ViolationKind> {
+    let checks = checks.iter().map(|&(offset_ms, id, name, result)| {
+        let check = CheckEvent {
+            call_id: TextHash::new(id),
+            facts: brand(name),
+            stored: StoredCheck { result, ..Default::default() },
+        };
+        (CALLED_MS.saturating_add_signed(offset_ms), EventKind::Check(check))
+    });
+    findings(checks.chain([call(CALLED_MS, "c", StoredVerdict::Clear)]))[0].result.violations.first()
+}
+
+/// Evaluates a call and its CLEAR check for a brand, with the details that release 0.3 stored.
+fn legacy(call: &[(&str, &str)], minute: u64, check: &[(&str, &str)]) -> Assessment {
+    let clear = RecordOutcome { verdict: "CLEAR".into(), ..Default::default() }.with("verdict_at_call", "CLEAR");
+    let outcome = |details: &[(&str, &str)]| {
+        details.iter().fold(clear.clone(), |outcome, (name, value)| outcome.with(name, value))
+    };
+    let check = CheckEvent {
+        call_id: TextHash::new("c"),
+        facts: brand("Acme"),
+        stored: StoredCheck::from_outcome(&outcome(check), None),
+    };
+    let call = call_with("c", brand(""), StoredCall::from_outcome(&outcome(call), None));
+    findings([(0, EventKind::Check(check)), (minute * 60_000, call)])[0].result
+}
+
+fn warnings(call: &[(&str, &str)], minute: u64, check: &[(&str, &str)]) -> Vec<&'static str> {
+    legacy(call, minute, check).warnings().collect()
+}
+
+#[test]
+fn nearest_matching_check_decides() {
+    let (window, listed) = (-31 * 86_400_000, CheckResult::Listed);
+    for (index, (checks, expected)) in [
+        (vec![], Some(Unchecked)),
+        (vec![(-5, "", CLEAR)], None),
+        (vec![(window, "acme", CLEAR)], None),
+        (vec![(window - 1, "", CLEAR)], Some(Unchecked)),
+        (vec![(2_000, "", CLEAR)], None),
+        (vec![(2_001, "", CLEAR)], Some(Unchecked)),
+        (vec![(-5, "other", CLEAR)], Some(Unchecked)),
+        (vec![(-5, "", listed), (-9, "", CLEAR)], Some(Listed)),
+        (vec![(-9, "", listed), (-5, "", CLEAR), (9_000, "", listed)], None),
+        (vec![(-5, "", listed), (900, "", CLEAR)], Some(Listed)),
+        (vec![(-5, "", CheckResult::Unknown)], Some(Unknown)),
+        (vec![(-5, "", CheckResult::Clear(Some(CALLED_MS)))], Some(Stale)),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let checks: Vec<_> =
+            checks.into_iter().map(|(offset_ms, brand, result)| (offset_ms, "", brand, result)).collect();
+        assert_eq!(violation(&checks), expected, "case {index}");
+    }
+}
+
+#[test]
+fn the_check_with_the_id_of_a_call_decides_unless_a_later_one_before_the_call_is_listed() {
+    let listed = CheckResult::Listed;
+    for (index, (checks, expected)) in [
+        (vec![(-9_000, "c", CLEAR), (100, "", listed)], None),
+        (vec![(-9_000, "c", listed), (100, "", CLEAR)], Some(Listed)),
+        (vec![(-9_000, "c", listed), (-5, "d", CLEAR)], Some(Listed)),
+        (vec![(-9_000, "c", CLEAR), (-5, "d", CheckResult::Unknown)], None),
+        (vec![(-9_000, "c", CLEAR), (-5_000, "d", listed), (100, "", CLEAR)], Some(Listed)),
+        (vec![(-9_000, "d", listed), (-5, "c", CLEAR)], None),
+        (vec![(-9_000, "a scrub", CLEAR)], None),
+        (vec![(100, "d", CLEAR)], Some(Unchecked)),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let checks: Vec<_> = checks.into_iter().map(|(offset_ms, id, result)| (offset_ms, id, "", result)).collect();
+        assert_eq!(violation(&checks), expected, "case {index}");
+    }
+}
+
+#[test]
+fn call_reported_twice_counts_once_with_its_first_verdict() {
+    let (unavailable, listed) = (StoredVerdict::Undetermined(UndeterminedCause::Unavailable), StoredVerdict::Listed(4));
+    let results = findings([
+        call(CALLED_MS, "c", unavailable),
+        call(CALLED_MS + 750, "c", listed),
+        call(CALLED_MS, "c", StoredVerdict::Clear),
+        call(CALLED_MS, "d", StoredVerdict::Clear),
+        call(CALLED_MS + 1_750, "c", StoredVerdict::Clear),
+    ]);
+    assert_eq!(results.iter().map(|finding| finding.record.1).collect::<Vec<_>>(), [1, 3, 4]);
+}
+
+#[test]
+fn call_without_address_uses_hours_result_of_its_check_while_valid() {
+    let check = [(HOURS, "met"), (HOURS_UNTIL, "1970-01-01T01:00:00Z"), (JURISDICTIONS, "US-CA")];
+    let [outside, within] = ["broken", "met"].map(|result| [(HOURS, result), (JURISDICTIONS, "US-NJ")]);
+    assert_eq!(warnings(&outside, 59, &check), [""; 0]);
+    assert_eq!(warnings(&outside, 60, &check), ["outside_hours"]);
+    assert_eq!(warnings(&within, 60, &check), ["possibly_outside_hours"]);
+    assert_eq!(warnings(&[(HOURS, "broken"), (ADDRESS_PROVIDED, "true")], 59, &check), ["outside_hours"]);
+    assert_eq!(
+        warnings(&[(HOURS, "broken"), (JURISDICTIONS, "US-CA")], 59, &check),
+        ["outside_hours"],
+        "a closure was added after the check"
+    );
+}
+
+#[test]
+fn legacy_call_without_profile_needs_the_consent_that_its_check_needed() {
+    let call = [(CONSENT, "doubtful"), (CONSENT_RECORDED, "express")];
+    let needing = |level| [(CONSENT, "met"), (CONSENT_REQUIRED, level)];
+    assert_eq!(warnings(&call, 0, &needing("express")), [""; 0]);
+    assert_eq!(warnings(&call, 0, &needing("written")), ["possibly_no_consent"]);
+    assert_eq!(warnings(&[(CONSENT, "broken"), (PROFILE_PROVIDED, "true")], 0, &needing("none")), ["no_consent"]);
+}
+
+#[test]
+fn legacy_call_is_undetermined_if_its_check_contradicts_its_assumptions() {
+    let manual = [(CONSENT, "met"), (CONSENT_MODE, "enforce"), (CALL_PROFILE, "manual")];
+    let refused = [(CONSENT, "broken"), (CONSENT_REQUIRED, "written"), (CALL_PROFILE, "prerecorded")];
+    assert_eq!(legacy(&manual, 120, &refused).conclusion(), Conclusion::Undetermined(UndeterminedCause::Technology));
+    let listed = [("verdict_at_call", "LISTED")];
+    assert_eq!(
+        legacy(&listed, 1, &[("ground", "consent")]).conclusion(),
+        Conclusion::Undetermined(UndeterminedCause::Brand)
+    );
+    assert_eq!(legacy(&listed, 1, &[]).conclusion(), Conclusion::Violation(Listed));
+}

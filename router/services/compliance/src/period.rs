@@ -1,0 +1,171 @@
+//! What the audit log covers of a period, and what it is known to lack. The report and the evidence share this.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use dnc_audit::Error;
+use dnc_audit::archive::name::BlockName;
+use dnc_audit::archive::{Log, LogOpening, Omissions, ScanScope};
+use dnc_audit::convert::{midnight_ms, millis};
+use dnc_clock::format_rfc3339;
+use dnc_core::audit::RecordingMode;
+use dnc_core::catalog::Catalog;
+use dnc_diagnostic::{Diagnostic, reason};
+use dnc_proof::block::Block;
+use dnc_proof::entry::RecordKind;
+use dnc_proof::facts::RecordOutcome;
+
+use crate::ComplianceService;
+use crate::findings::corrections::Corrections;
+use crate::findings::readings::CheckGap;
+use crate::findings::{CHECK_VALIDITY_MS, DAY_MS, UndeterminedCause, events};
+
+/// The log's first entry is dated up to this long after recording starts.
+const OPENING_DELAY_MS: u64 = 1_000;
+
+/// When the audit log was recording.
+#[derive(Clone, Default)]
+pub struct LogCoverage {
+    pub start_ms: u64,
+    /// The periods in which the cluster or its predecessor ran without this log.
+    pub unlogged: Vec<[u64; 2]>,
+}
+
+pub struct Period {
+    pub times: RangeInclusive<u64>,
+    /// The end of the day or second that the user chose as the start.
+    chosen_start_ms: Option<u64>,
+    pub coverage: LogCoverage,
+    pub corrections: Corrections,
+    pub omissions: Omissions,
+    /// Maps the time of each change of the audit policy to whether recording was off from then on.
+    recording: BTreeMap<u64, bool>,
+}
+
+impl LogCoverage {
+    fn new(openings: &[LogOpening], catalog: &Catalog, now_ms: u64) -> Self {
+        let start_ms = openings.first().map_or(now_ms, |first| millis(first.at));
+        let own_id = catalog.bootstrap.as_ref().map(|bootstrap| format!("{:032x}", bootstrap.cluster));
+        let lacks_old_archive =
+            catalog.restored.is_some() && openings.first().map(|first| &first.cluster) == own_id.as_ref();
+        // The catalog does not say when the cluster was created, only that it is older than its lists.
+        let mut list_times = catalog.registries.values().flat_map(|registry| {
+            let syncs = registry.sync.history.iter().map(|sync| sync.completed_ms);
+            registry.versions.values().map(|version| version.activated_ms).chain(syncs).chain([registry.created_ms])
+        });
+        let ran_before = lacks_old_archive || list_times.any(|ms| ms > 0 && ms + OPENING_DELAY_MS < start_ms);
+        // A take-over by another cluster has its own gap in the log.
+        let reopenings = openings.windows(2).filter(|pair| pair[0].cluster == pair[1].cluster);
+        let closures = reopenings.filter_map(|pair| Some([pair[1].previous_at?, pair[1].at].map(millis)));
+        Self { start_ms, unlogged: ran_before.then_some([0, start_ms]).into_iter().chain(closures).collect() }
+    }
+
+    pub fn started_at(&self) -> String {
+        format_rfc3339(self.start_ms / 1_000 * 1_000)
+    }
+}
+
+impl ComplianceService {
+    pub(crate) async fn start_period(
+        &self,
+        (log, behind): (&Arc<Log>, bool),
+        times: RangeInclusive<u64>,
+        chosen_start_ms: Option<u64>,
+    ) -> Result<Period, Error> {
+        let inventory = self.audit.archiver()?.inventory(log).await?;
+        let coverage = LogCoverage::new(inventory.openings(), &self.cluster.snapshot().catalog, dnc_clock::now_ms());
+        #[cfg(test)]
+        let coverage = self.coverage.clone().unwrap_or(coverage);
+        let (omissions, (corrections, recording)) = (Omissions { behind, ..Omissions::default() }, Default::default());
+        Ok(Period { times, chosen_start_ms, coverage, corrections, omissions, recording })
+    }
+
+    /// Call this after the last block of changes. Reads the calls that may have fixed the period's rejected rows.
+    pub(crate) async fn finish_period(&self, log: &Arc<Log>, dir: &str, mut period: Period) -> Result<Period, Error> {
+        let checks = period.times.start().saturating_sub(CHECK_VALIDITY_MS)..=*period.times.end();
+        period.omissions.recording_off =
+            period.times_without_recording().into_iter().any(|span| overlaps(span, &checks));
+        for day in period.corrections.finish_changes() {
+            let mut scan = self.audit.scan(log, ScanScope::new(dir, day..=day, Some(RecordKind::Calls))).await?;
+            while let Some((_, Some(block))) = scan.next().await? {
+                let task = tokio::task::spawn_blocking(move || {
+                    period.corrections.add_calls(&block, &events::decode_outcomes(&block));
+                    period
+                });
+                period = task.await?;
+            }
+        }
+        Ok(period)
+    }
+}
+
+impl Period {
+    pub fn add_changes(&mut self, (name, block): (&BlockName, &Block), outcomes: &[RecordOutcome]) {
+        let settings = events::timed_outcomes(block, outcomes)
+            .filter_map(|(at_ms, outcome)| Some((at_ms, outcome.details.get("recording")?)));
+        self.recording.extend(settings.map(|(at_ms, recording)| (at_ms, recording == RecordingMode::Off.as_str())));
+        self.corrections.add_changes((name, block), outcomes, &self.times);
+    }
+
+    pub fn add_omissions(&mut self, kind: RecordKind, omissions: &Omissions) {
+        // A change is atomic with its record, so gaps of other years are not relevant.
+        let gaps = if kind == RecordKind::Changes { Vec::new() } else { omissions.gaps.clone() };
+        self.omissions.merge(&Omissions { gaps, ..omissions.clone() });
+    }
+
+    fn times_without_recording(&self) -> Vec<[u64; 2]> {
+        let ends = self.recording.keys().copied().skip(1).chain([u64::MAX]);
+        self.recording
+            .iter()
+            .zip(ends)
+            .filter(|((_, is_off), _)| **is_off)
+            .map(|((start, _), end)| [*start, end])
+            .collect()
+    }
+
+    /// The periods in which a check can have been made without leaving a record.
+    pub fn check_gaps(&self) -> Vec<CheckGap> {
+        let expired = self.omissions.expired.iter().filter(|(_, kind)| *kind == RecordKind::Checks);
+        let expired = expired
+            .map(|(day, _)| ([midnight_ms(*day), midnight_ms(*day) + DAY_MS - 1], UndeterminedCause::ChecksExpired));
+        let lost = self.omissions.gaps.iter().map(|gap| [gap.from, gap.until.unwrap_or(gap.from)].map(millis));
+        let unlogged = lost.chain(self.coverage.unlogged.iter().copied()).chain(self.times_without_recording());
+        let all = expired.chain(unlogged.map(|span| (span, UndeterminedCause::CheckNotLogged)));
+        all.map(|([from_ms, until_ms], cause)| CheckGap { from_ms, until_ms, cause }).collect()
+    }
+
+    /// A note for each part of the period that the log does not cover. The time before a new cluster existed counts only
+    /// if the user asked for it.
+    pub fn coverage_notes(&self) -> Vec<Diagnostic> {
+        let unlogged =
+            self.coverage.unlogged.iter().filter(|span| overlaps(**span, &self.times)).take(10).map(|span| {
+                let [from, until] = span.map(|ms| format_rfc3339(ms / 1_000 * 1_000));
+                let part = if span[0] == 0 { format!("before {until}") } else { format!("from {from} to {until}") };
+                reason!("period_not_logged", until).message(format!(
+                    "the system ran without this audit log {part}, so calls and checks of that time are missing"
+                ))
+            });
+        let (mut notes, start) = (Vec::from_iter(unlogged), self.coverage.started_at());
+        if notes.is_empty() && self.chosen_start_ms.unwrap_or(*self.times.end()) < self.coverage.start_ms {
+            notes.push(
+                reason!("period_before_log", start)
+                    .message(format!("the audit log starts at {start}, after the start of the period")),
+            );
+        }
+        notes
+    }
+}
+
+/// The note for rejected and filtered rows that are neither fixed nor dismissed.
+pub fn unread_note(count: u64) -> Option<Diagnostic> {
+    (count > 0).then(|| {
+        reason!("call_rows_unread", count).message(format!(
+            "call log rows that may be calls, but were rejected or filtered out and not evaluated: {count}"
+        ))
+    })
+}
+
+fn overlaps([from_ms, until_ms]: [u64; 2], times: &RangeInclusive<u64>) -> bool {
+    from_ms <= *times.end() && *times.start() <= until_ms
+}

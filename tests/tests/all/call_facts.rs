@@ -1,0 +1,121 @@
+//! Tests reports on call logs that lack facts, have bad rows or are corrected. In a command line, `~` is a space within an
+//! argument.
+
+use anyhow::{Context, Result, ensure};
+use dnc_tests::ordinary::days_ago;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::cli_mistakes::DevCli;
+
+const LISTED: &str = "3125550100";
+
+fn first_json(output: &str) -> Result<Value> {
+    Ok(serde_json::Deserializer::from_str(output).into_iter().next().context("no output")??)
+}
+
+fn report(cli: &DevCli) -> Result<Value> {
+    Ok(first_json(&cli.run("report -o json")?)?["audit"].take())
+}
+
+fn states(report: &Value) -> [&str; 4] {
+    [0, 1, 2, 3].map(|index| report["safe_harbor"][index]["state"].as_str().unwrap_or_default())
+}
+
+/// The field of each call in one of a report's lists, by the last 2 digits of its number.
+fn calls(report: &Value, list: &str, field: &str) -> Value {
+    let calls = report[list].as_array().into_iter().flatten();
+    calls
+        .map(|call| (call["phone_number"].as_str().unwrap_or_default()[10..].to_owned(), call[field][0].clone()))
+        .collect()
+}
+
+fn evidence(cli: &DevCli, number: &str, expected: &[&str]) -> Result<()> {
+    cli.run(&format!("audit evidence {number}"))?;
+    let page = std::fs::read_to_string(cli.directory.path().join(format!("evidence-1{number}.html")))?;
+    ensure!(expected.iter().all(|text| page.contains(text)), "{expected:?}: {page}");
+    Ok(())
+}
+
+fn import_id(output: &str) -> Result<String> {
+    Ok(first_json(output)?["import_id"].as_str().context("no import ID")?.into())
+}
+
+#[tokio::test]
+async fn a_call_takes_missing_facts_from_its_check_and_is_undetermined_without_them() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("policy defaults --technology manual")?;
+    cli.run("policy defaults --campaign robo --technology prerecorded --purpose marketing")?;
+    cli.run(&format!("exempt grant {LISTED} --basis consent --brand Harbor --since {} --granted-by web", days_ago(9)))?;
+    cli.run(&format!("check {LISTED} --brand Harbor --call-id c"))?;
+    cli.write("leads.csv", "Phone\n3125559001\n3125559002\n")?;
+    cli.run("scrub leads.csv --out o --technology prerecorded --purpose marketing")?;
+    cli.run("check 3125559003 3125559004 3125559005")?;
+    cli.run("suppress add 3125559006 --reason stop --added-by kim")?;
+    let rows = ["0100,c,,", "9001,,,", "9002,,manual,", "9003,,,robo", "9004,,,", "9005,,manual,winter", "9006,,,"];
+    let rows = rows.map(|row| format!("312555{row},{:.3},kim\n", Timestamp::now())).concat();
+    cli.write("cdr.csv", &format!("phone,call_id,technology,campaign,time,agent\n{rows}"))?;
+    cli.expect_output("calls import cdr.csv", "LISTED at the time: 1")?;
+    cli.run(&format!(
+        "suppress add 3125559005 --reason late --added-by kim --campaign fall --requested-at {}",
+        days_ago(5)
+    ))?;
+
+    let first = report(&cli)?;
+    let violations = json!({ "01": "no_consent", "03": "no_consent", "06": "opted_out" });
+    assert_eq!(calls(&first, "first_violations", "kinds"), violations);
+    assert_eq!(calls(&first, "first_undetermined", "reasons"), json!({ "02": "technology", "05": "other_campaign" }));
+    ensure!(first["first_violations"][0]["kind"] == "opted_out" && first["violations_by_agent"]["kim"] == 3, "{first}");
+    evidence(&cli, LISTED, &["Violations: 0", "brand: Harbor (from its check)"])?;
+    evidence(&cli, "3125559004", &["technology: manual (ASSUMED from a default)"])?;
+
+    // A second report can reveal a violation, but not clear one.
+    cli.expect_output("calls import cdr.csv --set technology=manual", "with other facts")?;
+    assert_eq!(calls(&report(&cli)?, "first_violations", "kinds"), violations);
+    cli.write("other.csv", &format!("phone,time\n7735550100,{:.3}\n", Timestamp::now()))?;
+    cli.run("calls import other.csv")?;
+    assert_eq!(states(&report(&cli)?)[0], "not_met", "no federal list covers this area code");
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replaced() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("check 3125559001 3125559002")?;
+    let now = Timestamp::now().strftime("%F %T%.3f");
+    let rows = ["3125559001,out", "913125559002,out", "anonymous,out", "3125559003,inbound"]
+        .map(|row| format!("{row},{now}\n"));
+    cli.write("cdr.csv", &format!("to,direction,time\n{}", rows.concat()))?;
+    let wrong = import_id(&cli.expect_error("calls import cdr.csv --time-zone Asia/Tokyo -o json", "")?)?;
+    cli.expect_error("calls import cdr.csv --time-zone UTC", &format!("--replace {wrong}"))?;
+    let replace =
+        format!("calls import cdr.csv --time-zone UTC --replace {wrong} --reason wrong~zone --rejects bad.csv -o json");
+    let right = import_id(&cli.expect_error(&replace, "call_log_replaced")?)?;
+    let open = report(&cli)?;
+    assert_eq!((&open["calls"], states(&open)[1]), (&json!(1), "no_evidence"), "{open}");
+    cli.expect_error("report --strict", "not evaluated: 2")?;
+    evidence(&cli, "3125559001", &["Calls reported: 1", "WITHDRAWN", "wrong zone"])?;
+    evidence(&cli, "3125559002", &["cdr.csv (line 3) was rejected"])?;
+    evidence(&cli, "3125559003", &["skipped as an inbound"])?;
+
+    let rejects = std::fs::read_to_string(cli.directory.path().join("bad.csv"))?;
+    cli.write("bad.csv", &rejects.replace("91312", "312"))?;
+    cli.expect_error("calls import bad.csv --time-zone UTC", "calls recorded: 1")?;
+    cli.expect_error("report --strict", "not evaluated: 1")?;
+    cli.run(&format!("imports dismiss {right} --reason test~call"))?;
+    cli.run("report --strict")?;
+    assert_eq!(states(&report(&cli)?), ["met"; 4]);
+    cli.expect_error(&format!("report --strict --start-date {}", days_ago(2)), "0 met")?;
+    cli.expect_error(&format!("audit evidence {LISTED} --strict --from {}", days_ago(2)), "the audit log starts at")?;
+
+    // Without seconds, two rows are two calls, however often the log is imported.
+    let row = format!("3125559004,{}\n", Timestamp::now().strftime("%F %R"));
+    cli.write("excel.csv", &format!("to,time\n{row}{row}"))?;
+    let id = import_id(&cli.run("calls import excel.csv --time-zone UTC -o json")?)?;
+    cli.expect_output("calls import excel.csv --time-zone UTC", "already imported")?;
+    assert_eq!(report(&cli)?["calls"], 4);
+    cli.run(&format!("imports undo {id} --reason test~data"))?;
+    assert_eq!(report(&cli)?["calls"], 2);
+    cli.dev.stop().await
+}
