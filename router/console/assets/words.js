@@ -89,6 +89,7 @@ export const UNDETERMINED = {
   same_second: 'Its status changed in the same second',
   same_minute: 'The time has no seconds',
   request_time: 'Opted out that day, at an unknown time',
+  reply_in_review: 'An earlier text reply needs review',
   consent_withdrawn: 'Consent may have been withdrawn',
   other_campaign: 'Opted out of another campaign',
   brand: 'Brand missing or in conflict',

@@ -50,7 +50,7 @@ async fn a_call_takes_missing_facts_from_its_check_and_is_undetermined_without_t
     cli.run(&format!("exempt grant {LISTED} --basis consent --brand Harbor --since {} --granted-by web", days_ago(9)))?;
     cli.run(&format!("check {LISTED} --brand Harbor --call-id c"))?;
     cli.write("leads.csv", "Phone\n3125559001\n3125559002\n")?;
-    cli.run("scrub leads.csv --out o --technology prerecorded --purpose marketing")?;
+    cli.expect_error("scrub leads.csv --out o --technology prerecorded --purpose marketing", "2 no_consent")?;
     cli.run("check 3125559003 3125559004 3125559005")?;
     cli.run("suppress add 3125559006 --reason stop --added-by kim")?;
     let rows = ["0100,c,,", "9001,,,", "9002,,manual,", "9003,,,robo", "9004,,,", "9005,,manual,winter", "9006,,,"];
@@ -69,6 +69,16 @@ async fn a_call_takes_missing_facts_from_its_check_and_is_undetermined_without_t
     ensure!(first["first_violations"][0]["kind"] == "opted_out" && first["violations_by_agent"]["kim"] == 3, "{first}");
     evidence(&cli, LISTED, &["Violations: 0", "brand: Harbor (from its check)"])?;
     evidence(&cli, "3125559004", &["technology: manual (ASSUMED from a default)"])?;
+
+    cli.run("suppress undo 3125559005 --reason wrong~number")?;
+    let undone = report(&cli)?;
+    assert_eq!((&undone["undetermined"], &undone["opt_outs"]["honoured_within_ms"]), (&json!(1), &json!(0)));
+    cli.run("calls import cdr.csv --ignore-column call_id")?;
+    assert_eq!(report(&cli)?["calls"], 7, "a call counts once, with or without its ID");
+    cli.run("tenant create new")?;
+    cli.expect_output("calls import cdr.csv --tenant new", "no record of the lists and settings of that time: 7")?;
+    let new = first_json(&cli.run("report -o json --tenant new")?)?;
+    ensure!(new["audit"]["log_started_at"].as_str() >= first["generated_at"].as_str(), "{new}");
 
     // A second report can reveal a violation, but not clear one.
     cli.expect_output("calls import cdr.csv --set technology=manual", "with other facts")?;

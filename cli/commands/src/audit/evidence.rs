@@ -29,7 +29,7 @@ pub struct EvidenceArgs {
     /// Directory for the two files: evidence-NUMBER.html and evidence-NUMBER.proof.json. They replace earlier ones.
     #[arg(long, value_name = "DIR", default_value = ".")]
     out: PathBuf,
-    /// Fail if the audit log does not cover the range, records are missing, or a rejected row may be a call to the number.
+    /// Fail if the audit log does not cover the range, records are missing, or a rejected call log row has the number.
     #[arg(long)]
     strict: bool,
     #[command(flatten)]

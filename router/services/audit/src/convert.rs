@@ -49,6 +49,8 @@ pub const VALID_UNTIL: &str = "valid_until";
 pub const MISSING_FIELDS: &str = "missing_fields";
 /// Set if an opt-out names a brand or campaign that its tenant had not declared, and so applied to all calls.
 pub const UNDECLARED_SCOPE: &str = "scope_undeclared";
+/// Set if an opt-out was removed by an undo.
+pub const UNDONE: &str = "undone";
 
 /// Formats the value of [`MISSING_FIELDS`].
 pub fn missing_fields(names: impl IntoIterator<Item = impl ToString>) -> String {
@@ -151,7 +153,9 @@ pub fn event_outcome(event: &JournalEvent, tenant: TenantId, catalog: &Catalog) 
                 .with(MISSING_FIELDS, or_empty(missing.as_ref().map(missing_fields)));
             requested_ms.iter().fold(outcome, |outcome, ms| outcome.with("requested_at", format_rfc3339(*ms)))
         }
-        JournalEvent::Unsuppressed(removal) => removal_outcome(OPT_OUT_REMOVED, removal),
+        JournalEvent::Unsuppressed(removal) => {
+            removal_outcome(OPT_OUT_REMOVED, removal).with(UNDONE, or_empty(removal.is_undone().then_some(true)))
+        }
         JournalEvent::Verified => RecordOutcome::new("opt_out_verified"),
         JournalEvent::Granted { exemption, granted_by, proof_sha256, missing } => RecordOutcome::new(EXEMPTION_GRANTED)
             .with(MISSING_FIELDS, or_empty(missing.as_ref().map(missing_fields)))

@@ -47,7 +47,7 @@ pub fn call_counts(calls: u64, violations: u64, undetermined: u64) -> String {
 }
 
 pub fn log_coverage(start: &str, end: &str) -> String {
-    format!("The audit log covers {start} to {end}. It cannot show what was called or checked before that.")
+    format!("The audit log covers {start} to {end}. It cannot show what was called or checked at any other time.")
 }
 
 /// A reason for LISTED or a cause of UNKNOWN, as a clause about the number.

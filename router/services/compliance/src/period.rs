@@ -13,8 +13,9 @@ use dnc_core::audit::RecordingMode;
 use dnc_core::catalog::Catalog;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::block::Block;
-use dnc_proof::entry::RecordKind;
+use dnc_proof::entry::{CLUSTER, RecordKind};
 use dnc_proof::facts::RecordOutcome;
+use jiff::civil::Date;
 
 use crate::ComplianceService;
 use crate::findings::corrections::Corrections;
@@ -70,15 +71,45 @@ impl ComplianceService {
     pub(crate) async fn start_period(
         &self,
         (log, behind): (&Arc<Log>, bool),
+        dir: &str,
         times: RangeInclusive<u64>,
         chosen_start_ms: Option<u64>,
     ) -> Result<Period, Error> {
+        let created_ms = self.tenant_created_ms(log, dir).await?.unwrap_or(0);
         let inventory = self.audit.archiver()?.inventory(log).await?;
-        let coverage = LogCoverage::new(inventory.openings(), &self.cluster.snapshot().catalog, dnc_clock::now_ms());
+        let mut coverage =
+            LogCoverage::new(inventory.openings(), &self.cluster.snapshot().catalog, dnc_clock::now_ms());
+        // The log has nothing about a company from before its tenant existed.
+        coverage.start_ms = coverage.start_ms.max(created_ms);
+        coverage.unlogged.retain(|[_, until_ms]| *until_ms > created_ms);
         #[cfg(test)]
         let coverage = self.coverage.clone().unwrap_or(coverage);
         let (omissions, (corrections, recording)) = (Omissions { behind, ..Omissions::default() }, Default::default());
         Ok(Period { times, chosen_start_ms, coverage, corrections, omissions, recording })
+    }
+
+    /// Searches the cluster's changes backward from the day of the tenant's first one.
+    async fn tenant_created_ms(&self, log: &Arc<Log>, dir: &str) -> Result<Option<u64>, Error> {
+        let scope = |dir, days| ScanScope::new(dir, days, Some(RecordKind::Changes));
+        let days = {
+            let inventory = self.audit.archiver()?.inventory(log).await?;
+            let first =
+                inventory.records_per_day(&scope(dir, Date::MIN..=Date::MAX)).into_iter().find(|(_, count)| *count > 0);
+            inventory.days(&scope(CLUSTER, Date::MIN..=first.map_or(Date::MAX, |(day, _)| day)))
+        };
+        for day in days.into_iter().rev() {
+            let mut scan = self.audit.scan(log, scope(CLUSTER, day..=day)).await?;
+            while let Some((_, Some(block))) = scan.next().await? {
+                let outcomes = events::decode_outcomes(&block);
+                let mut changes = events::timed_outcomes(&block, &outcomes);
+                if let Some((at_ms, _)) =
+                    changes.find(|(_, change)| change.event == "tenant_created" && change.detail("tenant") == dir)
+                {
+                    return Ok(Some(at_ms));
+                }
+            }
+        }
+        Ok(None)
     }
 
     /// Call this after the last block of changes. Reads the calls that may have fixed the period's rejected rows.

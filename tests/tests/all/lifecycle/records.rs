@@ -231,13 +231,14 @@ pub async fn add_registries(client: &Client) -> Result<()> {
             rate_limit: Some(9),
             file_names: text("tx_{date}.csv"),
             covers: text("512"),
-            sync_adds: Some(true),
+            sync_adds: Some(name == "own"),
             waivers: Some(v1::Waivers { waivers: vec![waiver] }),
             subscription_account: text("account"),
             accessed_by: text("admin"),
             campaign: text("solar"),
         };
-        let [name, r#type, jurisdiction, owner] = [name, "state", "", owner].map(String::from);
+        let [name, r#type, jurisdiction, owner] =
+            [name, if name == "own" { "litigation" } else { "state" }, "", owner].map(String::from);
         let settings = Some(settings);
         client
             .create_registry(v1::CreateRegistryRequest { name, r#type, jurisdiction, max_age_days: 0, owner, settings })

@@ -82,14 +82,10 @@ impl<'a> CallPolicyEvaluator<'a> {
         };
         let hours = effective_mode(options.policies.hours).map(|mode| {
             let location = call.options.address.locate(LocationId::for_number(call.number));
-            let evaluate = |profile| self.rulebook.hours_compliance(&location, profile, at);
-            let table = match evaluate(CallProfile::default()).0 {
-                Compliance::Indeterminate => ProfileTable::from_fn(|profile| evaluate(profile).0),
-                for_all => ProfileTable::default().with(ProfileSet::ANY, for_all),
-            };
+            let table = ProfileTable::of_hours(self.rulebook, &location, at);
             let (compliance, restriction) = match table.result(ProfileSet::ANY) {
                 Compliance::Compliant => (Compliance::Compliant, None),
-                _ => evaluate(profile),
+                _ => self.rulebook.hours_compliance(&location, profile, at),
             };
             let rule = restriction.map(|restriction| restriction.to_string()).unwrap_or_default();
             HoursFacts { compliance, mode, location, rule, table }

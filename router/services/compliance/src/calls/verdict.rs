@@ -189,7 +189,8 @@ impl CallHistory {
         for (epoch, times) in by_epoch {
             let mut past = catalog.past_view(self.tenant, epoch.unwrap_or(Epoch::CURRENT), &self.snapshot.view);
             past.deleted.extend(past.view.versions().filter(|(_, version)| self.deleted.contains(version)));
-            let (tenant, is_view_at_call_time) = (past.view.tenant(self.tenant), epoch.is_some());
+            let tenant = past.view.tenant(self.tenant);
+            let is_view_at_call_time = epoch.is_some() && tenant.is_some();
             let policies = tenant.map(|tenant| CallPolicyEvaluator::new(&past.view, tenant, is_view_at_call_time));
             let options = tenant.map_or(&no_options, |tenant| &tenant.options);
             let mut evaluator = EpochEvaluator { history: self, past: &past, options, policies, is_view_at_call_time };

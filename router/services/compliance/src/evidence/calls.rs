@@ -29,7 +29,10 @@ pub fn call_boxes(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<CallBox
         let mut original = call_box(dossier, call, writer);
         original.lines.insert(
             0,
-            format!("{} This report no longer counts. As it was made:", correction(dossier, Some(*import), writer)),
+            format!(
+                "{} This report no longer counts. The rest of this box is what it would show.",
+                correction(dossier, Some(*import), writer)
+            ),
         );
         CallBox { class: "doubt", status: "WITHDRAWN".into(), ..original }
     });
@@ -104,9 +107,10 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
     lines.push(describe_facts(result.facts, &Vec::from_iter(reports.clone().chain(source)), writer));
     lines.extend(writer.describe_call_policy(record, finding.at_ms, result));
     let mut lists = writer.describe_lists(record);
-    for (label, check) in
-        [("The check for this call", scrub), ("The check that supplied its facts", source.filter(|_| source != scrub))]
-    {
+    for (label, check) in [
+        ("The check that counts for this call", scrub),
+        ("The check that supplied its facts", source.filter(|_| source != scrub)),
+    ] {
         let Some(check) = check else { continue };
         lines.push(format!(
             "{label} (record {}) was on {}. {}",
@@ -125,7 +129,8 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
         "no_consent" => ", without consent",
         "state_rules" => ", against state rules",
         "possibly_state_rules" => ", possibly against state rules",
-        _ => "",
+        "possibly_no_consent" => ", possibly without consent",
+        _ => ", possibly outside the calling hours",
     });
     let status = [status].into_iter().chain(remarks).chain(result.is_assumed.then_some(", by assumption")).collect();
     let time = if detail(record, TIME_PRECISION) == MINUTE {

@@ -96,7 +96,7 @@ impl ComplianceService {
             let snapshot = self.cluster.snapshot();
             let dir = convert::archive_dir(&snapshot.catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "evidence", Instant::now() + CATCH_UP_TIMEOUT).await?;
-            let mut period = self.start_period((&log, behind), times, chosen_start_ms).await?;
+            let mut period = self.start_period((&log, behind), &dir, times, chosen_start_ms).await?;
             let mut reader = EventReader::new(&snapshot.catalog);
             let (events, records) = self.read_number(&log, &dir, number, &mut period, &mut reader).await?;
             let (checkpoint, missing_witnesses) = self.audit.archiver()?.cosign(&log).await;

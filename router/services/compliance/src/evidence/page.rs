@@ -96,7 +96,11 @@ fn summary(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Summary {
             dossier.records.values().filter(|record| record.event == ROLLOUT_PASS).count() as u64,
         ),
         ("Calls whose records disagree about a fact", count(&|result| result.facts.has_conflict())),
-        ("Calls that were withdrawn or replaced with their import", dossier.withdrawn.len() as u64),
+        ("Call reports that were withdrawn with their import", dossier.withdrawn.len() as u64),
+        (
+            "Withdrawn reports that showed a violation",
+            dossier.withdrawn.iter().filter(|(call, _)| call.result.is_violation()).count() as u64,
+        ),
         (
             "Call log rows with this number that were skipped as inbound, or dismissed",
             dossier.rows.iter().filter(|row| !row.may_be_call()).count() as u64,

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::calls::details::{CAUSE, FILE, LINE, REPORTED_AT, ROLLOUT_PASS, VERDICT};
-use crate::findings::events::{SCRUB_ID_PREFIX, original_added_ms};
+use crate::findings::events::{SCRUB_ID_PREFIX, is_review, original_added_ms};
 use crate::findings::stored::StoredVerdict;
 use crate::html::describe_reason;
 
@@ -25,7 +25,7 @@ const CALL_FIELDS: [(&str, &str); 18] = [
     ("duration_s", "duration in seconds"),
     ("disposition", "disposition"),
     ("transferred_to", "transferred to"),
-    ("seller", "seller"),
+    ("seller", "seller (by default, the company)"),
     ("telemarketer", "telemarketer"),
     ("subject", "subject"),
     ("script", "script"),
@@ -221,8 +221,7 @@ impl SentenceWriter<'_> {
             }
             convert::OPT_OUT_ADDED => {
                 let origin = match detail(record, "origin") {
-                    // A webhook adds no other entry in the company's name.
-                    "company" if detail(record, "added_by").starts_with("webhook ") => {
+                    origin if is_review(origin, detail(record, "added_by")) => {
                         "because of a reply from the consumer that needed review"
                     }
                     "company" => "at the company's own decision",
@@ -251,7 +250,11 @@ impl SentenceWriter<'_> {
                 )
             }
             convert::OPT_OUT_REMOVED => {
-                format!("An entry was removed from the internal DNC list{}.{}", by("removed_by"), given_reason())
+                format!(
+                    "One entry was removed from the internal DNC list{}; any others stayed.{}",
+                    by("removed_by"),
+                    given_reason()
+                )
             }
             convert::EXEMPTION_GRANTED => {
                 let (basis, since) = (describe_basis(detail(record, "ground")), detail(record, "since"));

@@ -54,7 +54,7 @@ codes! {
         StateRules = "state_rules", "the company enforces state rules, and the state did not recognize the business relationship";
         Unknown = "unknown", "the number could not be verified when it was checked, or at the time of the call";
         Stale = "stale", "a list or exemption that was relied on had expired by the time of the call";
-        Unchecked = "unchecked", "the 31 days before the call have no check of the number that applies to the call's brand and campaign";
+        Unchecked = "unchecked", "the number was not checked with this system, for the call's brand and campaign, in the 31 days before the call";
     }
 }
 
@@ -69,6 +69,7 @@ codes! {
         SameSecond = "same_second", "the number's status changed within the second of the call, whose time has no milliseconds";
         SameMinute = "same_minute", "the number was checked, or its status changed, within the minute of the call, whose time has no seconds";
         RequestTime = "request_time", "the consumer asked not to be called on the day of the call, and the time of that request is not known";
+        ReplyInReview = "reply_in_review", "a reply that the consumer sent before the call arrived later, and has not been reviewed";
         ConsentWithdrawn = "consent_withdrawn", "the call relied on a consent whose withdrawal was entered only later, and may predate the call";
         Brand = "brand", "the result depends on the call's brand, which is missing or in conflict";
         Campaign = "campaign", "the result depends on the call's campaign, which is missing or in conflict";
@@ -76,7 +77,7 @@ codes! {
         Technology = "technology", "the result depends on the call's technology (manual, autodialer or prerecorded), which is missing or in conflict";
         Purpose = "purpose", "the result depends on the call's purpose (marketing or informational), which is missing or in conflict";
         Channel = "channel", "the result depends on the call's channel (voice or text), which is missing or in conflict";
-        Address = "address", "the result depends on the called party's state or time zone, which the call's record lacks or its check contradicts";
+        Address = "address", "the result depends on the called party's state or time zone, which was not reported with the call or is in conflict";
         LineType = "line_type", "the result depends on the line type (wireless or landline), which is not known";
         StateList = "state_list", "a state's own list was not checked, or the rules of a state where the called party may be forbid the call";
         CallId = "call_id", "the number had several checks with different results, and the call has no call ID to identify its own";

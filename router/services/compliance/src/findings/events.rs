@@ -15,6 +15,7 @@ use foldhash::HashMap;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use super::addresses::CheckAddresses;
 use super::facts::{ScopeHash, StatedFacts, TextHash};
 use super::profiles::ProfileSet;
 use super::stored::{ListDay, StoredCall, StoredCheck};
@@ -42,10 +43,7 @@ pub enum EventKind {
     OptOut(Box<OptOutEvent>),
     /// A refusal of consent, for the period in which it had not been entered yet.
     Refusal(Box<OptOutEvent>),
-    Removal {
-        id: TextHash,
-        at_ms: u64,
-    },
+    Removal(RemovalEvent),
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -82,6 +80,7 @@ pub struct OptOutEvent {
     /// Whether its name was not declared when it was entered.
     pub is_undeclared: bool,
     pub is_by_consumer: bool,
+    pub is_review: bool,
     /// When the opt-out was entered into this system.
     pub entered_ms: u64,
     /// When it took effect, which is before `entered_ms` for an imported one.
@@ -91,12 +90,20 @@ pub struct OptOutEvent {
     pub until_ms: u64,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RemovalEvent {
+    pub id: TextHash,
+    pub at_ms: u64,
+    pub is_undo: bool,
+}
+
 /// The values that events refer to.
 #[derive(Default)]
 pub struct Dictionary {
     calls: Vec<StoredCall>,
     call_indexes: HashMap<StoredCall, usize>,
     pub agents: NameTable,
+    pub addresses: CheckAddresses,
     pub campaigns: NameTable,
     /// The names of the call logs.
     pub files: BTreeMap<RequestId, String>,
@@ -233,8 +240,11 @@ impl EventReader {
                 let (mut facts, agent, line) = *contexts[head.context]
                     .get_or_insert_with(|| self.dictionary.add_context(&records.contexts()[head.context]));
                 let kind = if name.partition.kind == RecordKind::Checks {
-                    let stored = *checks[index]
-                        .get_or_insert_with(|| StoredCheck::from_outcome(outcome, self.federal_list(outcome)));
+                    let stored = *checks[index].get_or_insert_with(|| {
+                        let stored = StoredCheck::from_outcome(outcome, self.federal_list(outcome));
+                        self.dictionary.addresses.insert(stored.location, outcome);
+                        stored
+                    });
                     let call_id = TextHash::new(if head.id.starts_with(SCRUB_ID_PREFIX) { "" } else { head.id });
                     EventKind::Check(CheckEvent { call_id, facts, stored })
                 } else {
@@ -274,6 +284,7 @@ impl EventKind {
                 names,
                 is_undeclared: !outcome.detail(convert::UNDECLARED_SCOPE).is_empty(),
                 is_by_consumer: outcome.detail("origin") != "company",
+                is_review: is_review(outcome.detail("origin"), outcome.detail("added_by")),
                 entered_ms,
                 from_ms,
                 requested_ms: requested_ms
@@ -299,11 +310,20 @@ impl EventKind {
                 Some(outcome.detail("since").parse().map_or(0, convert::midnight_ms)),
                 detail_ms(outcome, "renewed_at").unwrap_or(entered_ms),
             )),
-            convert::OPT_OUT_REMOVED => Self::Removal { id, at_ms: entered_ms },
-            convert::REFUSAL_UNDONE => Self::Removal { id, at_ms: 0 },
+            convert::OPT_OUT_REMOVED => Self::Removal(RemovalEvent {
+                id,
+                at_ms: entered_ms,
+                is_undo: !outcome.detail(convert::UNDONE).is_empty(),
+            }),
+            convert::REFUSAL_UNDONE => Self::Removal(RemovalEvent { id, at_ms: 0, is_undo: true }),
             _ => return None,
         })
     }
+}
+
+/// Whether an entry blocks a number until the consumer's reply is reviewed. A webhook adds no other in the company's name.
+pub fn is_review(origin: &str, added_by: &str) -> bool {
+    origin == "company" && added_by.starts_with("webhook ")
 }
 
 /// The outcomes of a block. Those of erased records are empty.

@@ -9,7 +9,7 @@ use super::checks::Check;
 use super::corrections::{Corrections, UnreadRow};
 use super::events::{CallEvent, Dictionary, EventKind, ReportEvent};
 use super::facts::TextHash;
-use super::readings::{CallReport, CheckGap, NumberRecords};
+use super::readings::{CallReport, CheckGap, NumberRecords, call_id};
 use super::stored::CheckResult;
 use super::{CallFinding, Finding, MAX_SPREAD_MS};
 
@@ -29,7 +29,6 @@ struct OpenCall {
 pub struct Matcher<'a> {
     dictionary: &'a Dictionary,
     corrections: &'a Corrections,
-    number: u64,
     records: NumberRecords,
     open: VecDeque<OpenCall>,
     finished: Vec<Finding>,
@@ -37,21 +36,21 @@ pub struct Matcher<'a> {
 
 impl<'a> Matcher<'a> {
     pub fn new(dictionary: &'a Dictionary, corrections: &'a Corrections, gaps: Vec<CheckGap>) -> Self {
-        let records = NumberRecords { gaps, ..NumberRecords::default() };
-        Self { dictionary, corrections, number: 0, records, open: VecDeque::new(), finished: Vec::new() }
+        let records = NumberRecords { gaps, addresses: dictionary.addresses.clone(), ..NumberRecords::default() };
+        Self { dictionary, corrections, records, open: VecDeque::new(), finished: Vec::new() }
     }
 
     pub fn push(&mut self, ReportEvent { number, at_ms, record, kind }: ReportEvent) {
-        if number != self.number {
+        if number != self.records.number {
             self.finish();
-            self.number = number;
+            self.records.number = number;
         }
         self.close_calls(at_ms.saturating_sub(MAX_SPREAD_MS));
         let records = &mut self.records;
         match kind {
             EventKind::OptOut(opt_out) => records.opt_outs.push((record, *opt_out)),
             EventKind::Refusal(refusal) => records.refusals.push((record, *refusal)),
-            EventKind::Removal { id, at_ms } => records.removals.push((id, at_ms)),
+            EventKind::Removal(removal) => records.removals.push(removal),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
             EventKind::Check(event) => {
                 records.checks.drain(..records.checks.len().saturating_sub(MAX_RECENT - 1));
@@ -91,10 +90,14 @@ impl<'a> Matcher<'a> {
             // Without seconds or a number, two rows of one log can look alike.
             let is_other_row = is_same_source
                 && new.line != old.line
-                && (stored.lacks_seconds || other.lacks_seconds || self.number == 0);
-            old.call_id == new.call_id
-                && !is_other_row
-                && at_ms - old_ms < if other.lacks_seconds { 60_000 } else { SAME_CALL_MS }
+                && (stored.lacks_seconds || other.lacks_seconds || self.records.number == 0);
+            // A corrected log may add the ID. Without IDs and seconds, only the agent can tell two logs' calls apart.
+            let is_same_id = match [old, &new].map(|report| report.call_id.is_empty()) {
+                [false, false] => old.call_id == new.call_id,
+                [true, true] => old.agent.matches(new.agent) || !(stored.lacks_seconds || other.lacks_seconds),
+                _ => !is_same_source && old.line == new.line && new.line > 0,
+            };
+            is_same_id && !is_other_row && at_ms - old_ms < if other.lacks_seconds { 60_000 } else { SAME_CALL_MS }
         };
         let known = self.open.iter_mut().find(|call| {
             call.withdrawal == withdrawal && call.reports.len() < MAX_REPORTS && call.reports.iter().all(is_same)
@@ -126,6 +129,7 @@ impl<'a> Matcher<'a> {
             (
                 event.facts,
                 event.agent,
+                event.call_id.is_empty(),
                 stored.location,
                 stored.missing,
                 stored.lacks_seconds,
@@ -146,7 +150,7 @@ impl<'a> Matcher<'a> {
                 |row: &CallReport<'_>| self.corrections.is_dismissed(row.stored.import, row.event.reported_ms);
             let row = all.min_by_key(|row| !is_dismissed(row)).filter(|_| call.withdrawal.is_none())?;
             return Some(Finding::Skipped(UnreadRow {
-                number: self.number,
+                number: self.records.number,
                 times: [row.at_ms; 2],
                 line: row.event.line,
                 call_id: TextHash::new(&row.event.call_id),
@@ -160,8 +164,8 @@ impl<'a> Matcher<'a> {
         let finding = CallFinding {
             at_ms: main.at_ms,
             record: main.record,
-            number: self.number,
-            call_id: main.event.call_id.clone(),
+            number: self.records.number,
+            call_id: call_id(&reports).into(),
             result: self.records.assess(&reports),
             agent: reports.iter().map(|report| report.event.agent).find(|agent| !agent.is_empty()).unwrap_or_default(),
             other_reports: reports.iter().map(|report| report.record).filter(|record| *record != main.record).collect(),

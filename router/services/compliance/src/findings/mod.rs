@@ -4,6 +4,7 @@
 //! checks, and [`facts`] merges what they state. [`readings`] evaluates every reading that those facts allow, and
 //! [`assessment`] keeps what all readings agree on. If they disagree, the call is undetermined.
 
+mod addresses;
 pub mod assessment;
 mod checks;
 mod codes;

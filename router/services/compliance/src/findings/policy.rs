@@ -1,13 +1,14 @@
 //! Looks up a call's results for hours, consent and state rules, by its merged facts.
 //!
-//! The stored results are for the call's own address, or else for its area code. If only the check has the address, the
-//! check's results apply as far as they reach.
+//! The stored results are for the call's own address, or else for its area code. If only the check has the address, and
+//! `addresses` cannot evaluate it, the check's results apply as far as they reach.
 
 use dnc_core::policy::{Compliance, Consent};
 
 use super::assessment::{Assessment, OptOutStatus};
 use super::events::CheckEvent;
 use super::profiles::{PROFILE_FIELDS, ProfileSet, ProfileTable};
+use super::readings::NumberRecords;
 use super::stored::{Case, StoredCall, StoredConsent};
 use super::{UndeterminedCause, ViolationKind};
 
@@ -17,10 +18,13 @@ const NIGHT_MS: u64 = 8 * 3_600_000;
 
 pub struct PolicyInputs<'a> {
     pub call: &'a StoredCall,
+    pub records: &'a NumberRecords,
     pub case: &'a Case,
     pub at_ms: u64,
     /// The check that supplied facts, and the one that counts as the scrub.
     pub checks: [Option<&'a CheckEvent>; 2],
+    /// Whether the address may be in a check that the log lacks, so that the area code proves no violation.
+    pub may_lack_address: bool,
     /// Whether a refusal of consent that was entered later preceded the call.
     pub refusal: OptOutStatus,
 }
@@ -35,6 +39,7 @@ impl PolicyInputs<'_> {
             let table = match (elsewhere, self.checks[0].filter(|_| self.call.is_legacy)) {
                 (Some(check), _) => relocate(own, self.hours_by(check, own)),
                 (None, Some(check)) => own.or(self.hours_by(check, own)),
+                (None, None) if self.may_lack_address => own.without_violations(),
                 (None, None) => own,
             };
             let is_refused = checks().any(|check| check.stored.hours == Some(Compliance::Violated));
@@ -48,6 +53,7 @@ impl PolicyInputs<'_> {
             {
                 (Some(check), _) => relocate(consent.results, consent_by(check, consent)),
                 (None, Some(check)) => consent.results.or(consent_by(check, consent)),
+                (None, None) if self.may_lack_address => consent.results.common(consent.federal),
                 (None, None) => consent.results,
             };
             let mut table = table_of(consent);
@@ -63,7 +69,9 @@ impl PolicyInputs<'_> {
             let unknown = match () {
                 () if result.is_after_refusal => UndeterminedCause::ConsentWithdrawn,
                 () if self.call.is_legacy => UndeterminedCause::Technology,
-                () if consent.knows_line_type || other_state.is_some() => UndeterminedCause::Address,
+                () if consent.knows_line_type || other_state.is_some() || self.may_lack_address => {
+                    UndeterminedCause::Address
+                }
                 () => UndeterminedCause::LineType,
             };
             let is_refused = checks().any(|check| matches!(check.stored.consent, Some((Compliance::Violated, _))));
@@ -89,6 +97,11 @@ impl PolicyInputs<'_> {
 
     /// The hours at a check's address.
     fn hours_by(&self, check: &CheckEvent, own: ProfileTable) -> ProfileTable {
+        if let Some(exact) =
+            self.records.addresses.hours(check.stored.location, self.call.rules, self.records.number, self.at_ms)
+        {
+            return exact;
+        }
         let (stored, unknown) = (check.stored, ProfileTable::default());
         let profiles =
             if stored.consent.is_some() { stored.profile } else { check.facts.profile.narrow(self.call.defaults) };
@@ -147,6 +160,9 @@ impl PolicyInputs<'_> {
                 compliance = compliance.min(Some(Compliance::Indeterminate));
             }
             is_enforced |= check.stored.enforces_state_rules;
+        }
+        if self.may_lack_address {
+            compliance = compliance.min(Some(Compliance::Indeterminate));
         }
         result.policies[2] = compliance;
         match compliance.filter(|_| is_enforced) {

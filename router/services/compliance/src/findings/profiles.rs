@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use dnc_core::policy::{CallProfile, Channel, Compliance, Purpose, Technology};
+use dnc_core::policy::{CallProfile, Channel, Compliance, Location, Purpose, Rulebook, Technology};
 use serde::{Deserialize, Serialize};
 
 use super::UndeterminedCause;
@@ -113,6 +113,13 @@ impl ProfileTable {
         })
     }
 
+    pub fn of_hours(rulebook: Rulebook<'_>, location: &Location, at: jiff::Timestamp) -> Self {
+        match rulebook.hours_compliance(location, CallProfile::default(), at).0 {
+            Compliance::Indeterminate => Self::from_fn(|profile| rulebook.hours_compliance(location, profile, at).0),
+            for_all => Self::default().with(ProfileSet::ANY, for_all),
+        }
+    }
+
     pub fn parse(text: &str) -> Option<Self> {
         let bits = |letter| text.bytes().enumerate().map(|(index, byte)| u16::from(byte == letter) << index).sum();
         (text.len() == COUNT).then(|| Self { compliant: bits(b'm'), violated: bits(b'b') })
@@ -143,6 +150,10 @@ impl ProfileTable {
     /// Makes the compliant results indeterminate.
     pub fn violations(self) -> Self {
         Self { compliant: 0, ..self }
+    }
+
+    pub fn without_violations(self) -> Self {
+        Self { violated: 0, ..self }
     }
 
     /// The result that all of these profiles have.

@@ -6,9 +6,10 @@ use std::collections::VecDeque;
 use dnc_audit::archive::name::RecordId;
 use smallvec::SmallVec;
 
+use super::addresses::CheckAddresses;
 use super::assessment::{Assessment, FederalAge, OptOutStatus};
 use super::checks::{Check, CheckWindow, Link};
-use super::events::{CallEvent, OptOutEvent};
+use super::events::{CallEvent, OptOutEvent, RemovalEvent};
 use super::facts::{CallFacts, FACTS, FactSource, ScopeHash, TextHash};
 use super::policy::PolicyInputs;
 use super::profiles::ProfileSet;
@@ -16,8 +17,8 @@ use super::stored::{Case, CheckResult, StoredCall, StoredVerdict};
 use super::{CHECK_VALIDITY_MS, UndeterminedCause, ViolationKind};
 use crate::calls::latest_start_ms;
 
-/// Limits the checks and changes within a call's minute that are considered one by one.
-const MAX_MOMENTS: usize = 16;
+/// Limits the checks and changes within a call's minute, and the call's earlier reports, that are considered one by one.
+const MAX_STEPS: usize = 16;
 
 /// A period whose checks may be missing from the log.
 #[derive(Clone, Copy)]
@@ -30,12 +31,14 @@ pub struct CheckGap {
 /// The log's records of one number.
 #[derive(Default)]
 pub struct NumberRecords {
+    pub number: u64,
     pub opt_outs: Vec<(RecordId, OptOutEvent)>,
     pub refusals: Vec<(RecordId, OptOutEvent)>,
-    pub removals: Vec<(TextHash, u64)>,
+    pub removals: Vec<RemovalEvent>,
     pub checks: VecDeque<Check>,
-    /// The same for every number.
+    /// This and the next are the same for every number.
     pub gaps: Vec<CheckGap>,
+    pub addresses: CheckAddresses,
 }
 
 /// One report of a call.
@@ -62,12 +65,18 @@ impl CallReport<'_> {
     }
 }
 
+/// Some of a call's reports may lack its ID.
+pub fn call_id<'a>(reports: &[CallReport<'a>]) -> &'a str {
+    reports.iter().map(|report| &*report.event.call_id).max().unwrap_or_default()
+}
+
 impl NumberRecords {
     /// Evaluates a call from its reports, oldest first. A later report can add facts, but never clears a violation.
     pub fn assess(&self, reports: &[CallReport<'_>]) -> Assessment {
         let merged = self.assess_merged(reports);
-        let mut earlier =
-            (1..reports.len()).filter(|_| !merged.is_violation()).map(|count| self.assess_merged(&reports[..count]));
+        let mut earlier = (1..reports.len().min(MAX_STEPS))
+            .filter(|_| !merged.is_violation())
+            .map(|count| self.assess_merged(&reports[..count]));
         earlier.find(Assessment::is_violation).map_or(merged, |mut violation| {
             for (source, merged) in violation.facts.sources.iter_mut().zip(merged.facts.sources) {
                 *source =
@@ -95,11 +104,8 @@ impl NumberRecords {
             let at = |at_ms| {
                 // The tolerance for checks covers missing milliseconds.
                 let checked_ms = if base.stored.lacks_seconds { at_ms } else { base.at_ms };
-                let window = CheckWindow {
-                    checks: &self.checks,
-                    at_ms: checked_ms,
-                    call_id: TextHash::new(&base.event.call_id),
-                };
+                let window =
+                    CheckWindow { checks: &self.checks, at_ms: checked_ms, call_id: TextHash::new(call_id(reports)) };
                 Reading { records: self, reports, base, at_ms, window }.assess(facts)
             };
             Assessment::of_any(base.time_cause(), self.moments(base).into_iter().map(at))
@@ -118,15 +124,20 @@ impl NumberRecords {
         let checks =
             self.checks.iter().rev().map(|check| check.at_ms).take_while(|at_ms| lacks_seconds && *at_ms > call.at_ms);
         let within = changes.chain(checks).filter(|at_ms| call.at_ms < *at_ms && *at_ms <= end_ms);
-        SmallVec::extend(&mut moments, within.take(MAX_MOMENTS).chain(lacks_seconds.then_some(end_ms)));
+        SmallVec::extend(&mut moments, within.take(MAX_STEPS).chain(lacks_seconds.then_some(end_ms)));
         moments
+    }
+
+    /// Whether an entry was a mistake, or a review that is settled, and so says nothing about the time before it.
+    fn is_void(&self, request: &OptOutEvent) -> bool {
+        self.removals.iter().any(|removal| removal.id == request.id && (removal.is_undo || request.is_review))
     }
 
     pub fn end_ms(&self, request: &OptOutEvent) -> u64 {
         self.removals
             .iter()
-            .filter(|(id, _)| *id == request.id)
-            .map(|(_, at_ms)| *at_ms)
+            .filter(|removal| removal.id == request.id)
+            .map(|removal| removal.at_ms)
             .fold(request.until_ms, u64::min)
     }
 }
@@ -160,7 +171,18 @@ impl Reading<'_> {
                 let checks = [source, scrub].map(|check| Some(&check?.event));
                 let is_in_doubt = result.verdict != case.verdict;
                 let case = &Case { consent: case.consent.filter(|_| !is_in_doubt), ..*case };
-                PolicyInputs { call: self.base.stored, case, at_ms: self.at_ms, checks, refusal }.apply(&mut result);
+                let may_lack_address =
+                    scrub.is_none() && !self.base.stored.has_address && self.gap_after(None).is_some();
+                PolicyInputs {
+                    may_lack_address,
+                    records: self.records,
+                    call: self.base.stored,
+                    case,
+                    at_ms: self.at_ms,
+                    checks,
+                    refusal,
+                }
+                .apply(&mut result);
                 result.amendment = result.amendment.or(amendment.filter(|_| result.is_after_refusal));
                 result
             });
@@ -278,9 +300,14 @@ impl Reading<'_> {
         }
     }
 
+    /// Why the log may lack a check that is newer than `scrub`.
+    fn gap_after(&self, scrub: Option<&Check>) -> Option<UndeterminedCause> {
+        let from_ms = scrub.map_or(self.at_ms.saturating_sub(CHECK_VALIDITY_MS), |check| check.at_ms);
+        self.records.gaps.iter().find(|gap| gap.from_ms <= self.at_ms && from_ms <= gap.until_ms).map(|gap| gap.cause)
+    }
+
     /// Why a missing or failed check does not prove a violation.
     fn doubt_about(&self, scrub: Option<&Check>, is_own: bool, verdict: StoredVerdict) -> Option<UndeterminedCause> {
-        let at_ms = self.window.at_ms;
         // A check without a name is LISTED if it would be so for any name.
         let lacks_name = |part: &usize| {
             scrub.is_some_and(|check| {
@@ -288,19 +315,25 @@ impl Reading<'_> {
             }) && self.base.stored.cases.iter().any(|case| !case.names.0[*part].is_empty())
                 && self.base.stored.cases.iter().any(|case| case.verdict != verdict)
         };
-        let from_ms = scrub.map_or(at_ms.saturating_sub(CHECK_VALIDITY_MS), |check| check.at_ms);
-        let gap = self.records.gaps.iter().find(|gap| !is_own && gap.from_ms <= at_ms && from_ms <= gap.until_ms);
         match verdict {
             StoredVerdict::Undetermined(cause @ UndeterminedCause::BeforeHistory) if scrub.is_none() => Some(cause),
-            _ => gap.map(|gap| gap.cause).or_else(|| (0..2).find(lacks_name).map(|part| FACTS[3 + part])),
+            _ => self
+                .gap_after(scrub)
+                .filter(|_| !is_own)
+                .or_else(|| (0..2).find(lacks_name).map(|part| FACTS[3 + part])),
         }
     }
 
     /// Uses the stored opt-out status, or a stricter one that the log shows.
     fn apply_opt_outs(&self, result: &mut Assessment, case: &Case, names: ScopeHash) {
+        let mut requests = self.records.opt_outs.iter().map(|(_, request)| request);
+        let is_pending = !case.pending_opt_out.is_empty()
+            && !requests.clone().any(|request| {
+                request.id == case.pending_opt_out && (request.is_review || self.records.is_void(request))
+            });
         let stored = match result.verdict {
             verdict if verdict.is_opted_out() => OptOutStatus::InForce,
-            _ if case.is_after_request => OptOutStatus::Requested,
+            _ if is_pending => OptOutStatus::Requested,
             StoredVerdict::Undetermined(cause) if cause != UndeterminedCause::ListDeleted => OptOutStatus::Unknown,
             _ if case.has_other_campaign_opt_out => OptOutStatus::OtherCampaign,
             _ => OptOutStatus::None,
@@ -311,7 +344,14 @@ impl Reading<'_> {
             OptOutStatus::InForce => result.violations.insert(ViolationKind::OptedOut),
             OptOutStatus::Requested => result.violations.insert(ViolationKind::AfterRequest),
             OptOutStatus::Unknown if logged == OptOutStatus::Unknown => {
-                result.doubts.insert(UndeterminedCause::RequestTime)
+                let is_review = requests.any(|request| {
+                    request.is_review && (request.requested_ms[0]..request.from_ms).contains(&self.at_ms)
+                });
+                result.doubts.insert(if is_review {
+                    UndeterminedCause::ReplyInReview
+                } else {
+                    UndeterminedCause::RequestTime
+                });
             }
             OptOutStatus::OtherCampaign => result.doubts.insert(UndeterminedCause::OtherCampaign),
             _ => {}
@@ -336,9 +376,12 @@ impl Reading<'_> {
             _ if at_ms < request.requested_ms[0] || at_ms >= self.records.end_ms(request) || !applies(request, 0) => {
                 OptOutStatus::None
             }
+            _ if at_ms < request.from_ms && self.records.is_void(request) => OptOutStatus::None,
             _ if !applies(request, 1) && request.is_by_consumer => OptOutStatus::OtherCampaign,
             _ if !applies(request, 1) => OptOutStatus::None,
-            _ if at_ms < request.requested_ms[1] => OptOutStatus::Unknown,
+            _ if at_ms < request.requested_ms[1] || (at_ms < request.from_ms && request.is_review) => {
+                OptOutStatus::Unknown
+            }
             _ if at_ms < request.from_ms => OptOutStatus::Requested,
             _ => OptOutStatus::InForce,
         };

@@ -76,8 +76,8 @@ pub struct Case {
     pub names: ScopeHash,
     pub verdict: StoredVerdict,
     pub federal_list: Option<ListDay>,
-    /// Whether an opt-out had been requested but not entered.
-    pub is_after_request: bool,
+    /// The ID of an opt-out that had been requested but not entered.
+    pub pending_opt_out: TextHash,
     pub has_other_campaign_opt_out: bool,
     /// Whether a consent overrode a listing.
     pub is_exempt_by_consent: bool,
@@ -278,7 +278,7 @@ impl Case {
             names: ScopeHash::new(outcome.detail(CASE_NAMES[0]), outcome.detail(CASE_NAMES[1])),
             verdict: StoredVerdict::from_outcome(outcome),
             federal_list: outcome.detail(FEDERAL_LIST_DATE).parse().ok().map(ListDay::new).or(federal_list),
-            is_after_request: !outcome.detail(PENDING_OPT_OUT).is_empty(),
+            pending_opt_out: TextHash::new(outcome.detail(PENDING_OPT_OUT)),
             has_other_campaign_opt_out: !outcome.detail(OTHER_CAMPAIGN_OPT_OUT).is_empty(),
             is_exempt_by_consent: outcome.detail("ground") == Basis::WrittenConsent.as_str(),
             hours: table(HOURS_TABLE).or_else(|| legacy(HOURS)),

@@ -83,7 +83,7 @@ impl ComplianceService {
         let bits = ((calls + changes) * BITS_PER_NUMBER).clamp(1 << 12, MAX_FILTER_BITS);
         let times = convert::midnight_ms(first)..=convert::midnight_ms(*padded(0).end()) - 1;
         let chosen_start_ms = (!has_default_start).then(|| times.start() + DAY_MS - 1);
-        let mut period = self.start_period((log, behind), times, chosen_start_ms).await?;
+        let mut period = self.start_period((log, behind), dir, times, chosen_start_ms).await?;
         period.omissions.merge(&call_omissions);
         let mut evaluation = PeriodEvaluation {
             period,
@@ -123,6 +123,7 @@ impl PeriodEvaluation {
         tally.add_block(name, block, &outcomes, reader);
         if name.partition.kind == RecordKind::Changes {
             period.add_changes((name, block), &outcomes);
+            tally.delays.add_changes(block, &outcomes, &period.times);
         }
         let times = &period.times;
         let wanted = |number: u64, at_ms: u64| match name.partition.kind {

@@ -1,6 +1,7 @@
 //! Builds the audit section of a compliance report. [`evaluation`] reads a period's records for [`crate::findings`],
 //! [`tally`] computes the totals, and [`page`] renders them.
 
+mod delays;
 mod evaluation;
 pub mod page;
 mod safe_harbor;

@@ -52,8 +52,11 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
         ("Calls whose result assumes a default technology, purpose or channel", audit.calls_with_assumptions),
         ("Calls whose records disagree about a fact", audit.calls_with_conflicts),
         ("Calls amended by an opt-out or refusal that was entered after the call was reported", audit.amendments),
-        ("Calls that were withdrawn or replaced with their import", total(|log| log.withdrawn_calls)),
-        ("Violations among the withdrawn calls", total(|log| log.withdrawn_violations)),
+        (
+            "Call reports that were withdrawn with their import (a call that another import has too still counts above)",
+            total(|log| log.withdrawn_calls),
+        ),
+        ("Withdrawn reports that showed a violation", total(|log| log.withdrawn_violations)),
         ("Call log rows skipped as inbound or internal", total(|log| log.inbound)),
         ("Call log rows that were dismissed", total(|log| log.dismissed)),
     ];
@@ -63,22 +66,18 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
         .map(|(text, count)| format!("{text}: {}.", thousands(count)));
     let coverage = (!audit.log_started_at.is_empty()).then(|| log_coverage(&audit.log_started_at, &audit.generated_at));
     let omissions = audit.omissions.iter().map(|omission| format!("Incomplete: {omission}."));
-    let [outside_hours, maybe_outside_hours, no_consent, maybe_no_consent, state_rules, maybe_state_rules] = [
-        "outside_hours",
-        "possibly_outside_hours",
-        "no_consent",
-        "possibly_no_consent",
-        "state_rules",
-        "possibly_state_rules",
-    ]
-    .map(|name| thousands(audit.policy_warnings.get(name).copied().unwrap_or(0)));
-    let policies = (!audit.policy_warnings.is_empty()).then(|| {
-        format!(
-            "Calls outside the calling hours: {outside_hours}, and possibly {maybe_outside_hours} more. Calls without the needed \
-             consent: {no_consent}, and possibly {maybe_no_consent} more. Calls against state rules: {state_rules}, and possibly \
-             {maybe_state_rules} more. \"Possibly\" means that a state's own list was not checked, or that the place, the line \
-             type or the kind of call is not known. They can be listed as policy warnings."
-        )
+    let policies = [
+        ("outside_hours", "outside the calling hours"),
+        ("no_consent", "without the needed consent"),
+        ("state_rules", "against state rules"),
+    ];
+    let policies = policies.into_iter().filter_map(|(name, text)| {
+        let counts = [name.into(), format!("possibly_{name}")]
+            .map(|name: String| audit.policy_warnings.get(&name).copied().unwrap_or(0));
+        let [certain, possible] = counts.map(thousands);
+        (counts != [0; 2]).then(|| {
+            format!("Calls {text}: {certain}, and {possible} for which a missing fact or list leaves that open.")
+        })
     });
     [calls, safe_harbor].into_iter().chain(coverage).chain(counts).chain(policies).chain(omissions).collect()
 }

@@ -43,7 +43,12 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
             let is_partial = state == "met" && *period.times.start() < period.coverage.start_ms;
             let start =
                 is_partial.then(|| format!("Met only from {}, when the audit log starts.", report.log_started_at));
-            let evidence = Vec::from_iter(evidence.iter().flatten().cloned().chain(caveats).chain(start)).join(" ");
+            let end = when(
+                state == "met" && *period.times.end() > dnc_clock::now_ms(),
+                "The period has not ended, so this holds only so far.",
+            );
+            let evidence =
+                Vec::from_iter(evidence.iter().flatten().cloned().chain(caveats).chain(start).chain(end)).join(" ");
             v1::Safeguard { requirement: requirement.into(), state: state.into(), evidence }
         };
     let state_findings =
@@ -54,7 +59,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
             facts.oldest_federal_days > Some(FEDERAL_MAX_AGE_DAYS.into()) || facts.calls_without_federal_list > 0,
             &[
                 facts.oldest_federal_days.map(|days| {
-                    format!("The oldest federal list was {days} days old at a reported call or a CLEAR check.")
+                    format!("Age in days of the oldest federal list at a reported call or a CLEAR check: {days}.")
                 }),
                 counted(facts.calls_without_federal_list, "Reported calls without a federal list for their area code"),
             ],
@@ -73,10 +78,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
             "Each reported call was scrubbed and CLEAR (iv)",
             report.violations > 0,
             &[
-                Some(format!(
-                    "Reported calls that were not CLEAR or had no valid CLEAR check: {} of {calls}.",
-                    report.violations
-                )),
+                Some(format!("Reported calls that are violations: {} of {calls}.", report.violations)),
                 counted(
                     report.policy_breaches,
                     "This requirement does not cover policies that were not enforced. Calls that broke one",

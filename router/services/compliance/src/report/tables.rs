@@ -200,6 +200,9 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
 }
 
 fn format_delay(ms: u64) -> String {
+    if ms == 0 {
+        return "none on record".into();
+    }
     let units = [(DAY_MS, "days"), (3_600_000, "hours"), (60_000, "minutes"), (1_000, "seconds")];
     units
         .into_iter()

@@ -16,6 +16,7 @@ use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 use jiff::civil::Date;
 
+use super::delays::EntryDelays;
 use super::violations::DEFAULT_PAGE_SIZE;
 use crate::calls::details::ROLLOUT_PASS;
 use crate::calls::{REQUIRED_FIELDS, RowKind};
@@ -26,8 +27,6 @@ use crate::findings::facts::TextHash;
 use crate::findings::{CallFinding, Conclusion, DAY_MS, Finding};
 use crate::period::{Period, unread_note};
 
-/// FCC rules allow at most 10 business days to honor a request: 47 CFR 64.1200(d)(3).
-const MAX_ENTRY_DELAY_MS: u64 = 14 * DAY_MS;
 /// The placeholder field name for a record from a release that did not store which fields were missing.
 const UNRECORDED: &str = "(not recorded by the earlier release)";
 
@@ -36,6 +35,7 @@ pub struct Tally {
     period: RangeInclusive<Date>,
     report: v1::AuditReport,
     opt_outs: v1::OptOutReport,
+    pub delays: EntryDelays,
     /// By day and registry, the oldest list and its version.
     lists: BTreeMap<(Date, String), (Date, u64)>,
     conclusions: BTreeMap<Conclusion, u64>,
@@ -87,6 +87,7 @@ impl Tally {
             Default::default();
         Tally {
             period,
+            delays: EntryDelays::default(),
             report,
             opt_outs,
             lists,
@@ -129,9 +130,6 @@ impl Tally {
         let record = match outcome.event.as_str() {
             convert::OPT_OUT_ADDED => {
                 self.opt_outs.added += 1;
-                let delay_ms = entry_delay_ms(outcome).unwrap_or(0);
-                self.opt_outs.honoured_within_ms = self.opt_outs.honoured_within_ms.max(delay_ms);
-                self.opt_outs.entered_late += u64::from(delay_ms > MAX_ENTRY_DELAY_MS);
                 Some("opt_out").filter(|_| outcome.detail("origin") != "company")
             }
             convert::OPT_OUT_REMOVED => {
@@ -331,7 +329,7 @@ impl Tally {
                 .map(|((record, field), missing)| v1::MissingField { record: record.into(), field, missing })
                 .collect(),
             list_ages: lists.into_iter().map(list_use).collect(),
-            opt_outs: Some(opt_outs),
+            opt_outs: Some(self.delays.add_to(opt_outs)),
             ..report
         };
         Totals { report, safe_harbor, period, dictionary }
@@ -347,14 +345,6 @@ impl Totals {
             .chain(unread_note(self.safe_harbor.unread_rows))
             .collect()
     }
-}
-
-/// The time from an opt-out's request to its entry, in whole days if the request has only a date.
-fn entry_delay_ms(outcome: &RecordOutcome) -> Option<u64> {
-    let (requested_ms, added_ms) =
-        (convert::detail_ms(outcome, "requested_at")?, convert::detail_ms(outcome, "added_at")?);
-    let delay_ms = added_ms.checked_sub(requested_ms)?;
-    Some(if requested_ms.is_multiple_of(DAY_MS) { delay_ms / DAY_MS * DAY_MS } else { delay_ms })
 }
 
 fn sync_to_proto(outcome: &RecordOutcome) -> v1::SyncShown {

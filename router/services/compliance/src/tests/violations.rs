@@ -316,7 +316,10 @@ async fn a_legal_hold_keeps_the_31_oldest_replaced_list_versions() {
         (&fixture.fake, || fixture.fake.snapshot().catalog.registry_named("federal").expect("created").clone());
     for (hold, loads, kept, undetermined) in [(Some("demand letter".into()), 2..40, 34, 0), (None, 40..41, 3, 1)] {
         let audit = Some(TenantAuditPolicy { hold, ..TenantAuditPolicy::default() });
-        fake.change(Change::PatchTenant(SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into()));
+        let change = Box::new(Change::PatchTenant(
+            SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into(),
+        ));
+        fake.change(Change::Audited { actor: Actor { at_ms: now_ms(), ..Actor::default() }, change });
         for import_id in loads {
             let (registry, from, now_ms) = (federal().id, federal().active, now_ms());
             let Decision::Version { id: version, .. } =

@@ -69,15 +69,24 @@ impl History {
         if request.kind != JobKind::Calls.as_str() || request.replace || request.sha256.is_empty() {
             return Ok(None);
         }
-        let is_shifted = |job: &Job| {
-            let both = job.details.source.split_once(" at ").zip(request.source.split_once(" at "));
-            both.is_some_and(|(old, new)| old.0 == new.0 && old.1 != new.1)
+        let shift_s = |job: &Job| {
+            let (old, new) = job.details.source.split_once(" at ").zip(request.source.split_once(" at "))?;
+            let [old_s, new_s] = [old.1, new.1].map(|time| time.parse().map(jiff::Timestamp::as_second).ok());
+            Some(old_s?.abs_diff(new_s?)).filter(|seconds| old.0 == new.0 && *seconds > 0)
         };
-        let jobs = self.latest(tenant, JobKind::Calls).await?.into_iter();
-        let job = jobs.filter(|job| job.details.sha256 == request.sha256 && job.undo.is_none()).max_by_key(is_shifted);
+        let is_same = |job: &Job| job.details.sha256 == request.sha256;
+        let may_be_edited = |job: &Job| {
+            job.details.layout != request.layout
+                && shift_s(job).is_some_and(|seconds| seconds % 3_600 == 0 && seconds < 86_400)
+        };
+        let jobs = self.latest(tenant, JobKind::Calls).await?.into_iter().filter(|job| job.undo.is_none());
+        let job = jobs.filter(|job| is_same(job) || may_be_edited(job)).max_by_key(|job| (is_same(job), shift_s(job)));
         Ok(job.map(|job| {
             let (id, date) = (job.id.to_string(), &crate::suppress::format_time(job.started_ms)[..10]);
-            match is_shifted(&job) {
+            match shift_s(&job).is_some() {
+                true if !is_same(&job) => reason!("call_log_may_be_shifted", id, date).message(format!(
+                    "this file's first call differs by whole hours from that of import {id} on {date}; if that was the same log in another time zone, its calls count twice until you undo it"
+                )),
                 true => reason!("call_log_times_differ", id, date).message(format!(
                     "this file was already imported on {date} with another time zone or format, so its calls would count twice; nothing was recorded. To correct the times, replace import {id}"
                 )),

@@ -238,7 +238,8 @@ fn only_the_persons_own_no_is_a_refusal() {
         ("Email Consent", "=Yes", "Yes", "No", 0),
         ("Federal DNC", "=No", "No", "Yes", 0),
         ("Active", "=Yes", "Yes", "No", 0),
-        ("Notes", "", "call after 5, no pets", "tired of hearing from us", 0),
+        ("Notes", "", "call after 5", "never signed the form", 0),
+        ("Notes", "", "no pets", "tired of hearing from us", 1),
         ("Notes", "", "agreed to calls; not a condition of purchase", "getting a lawyer", 0),
         ("Notes", "", "vip", "do not call before 10am", 0),
     ] {

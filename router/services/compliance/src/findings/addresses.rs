@@ -1,0 +1,50 @@
+//! Evaluates the calling hours at an address that only a call's check has. That is possible while the rules that applied to
+//! the call are this release's built-in ones.
+
+use std::sync::LazyLock;
+
+use dnc_audit::convert::policy::{JURISDICTIONS, TIME_ZONES};
+use dnc_audit::convert::{comma_list, timestamp};
+use dnc_core::number::PhoneNumber;
+use dnc_core::policy::{Address, LocationId, Rulebook};
+use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::view::View;
+use dnc_proof::facts::RecordOutcome;
+use foldhash::HashMap;
+
+use super::facts::TextHash;
+use super::profiles::ProfileTable;
+
+const MAX_LOCATIONS: usize = 20_000;
+
+static EMPTY_VIEW: LazyLock<View> = LazyLock::new(View::default);
+static BUILT_IN_VERSION: LazyLock<TextHash> = LazyLock::new(|| TextHash::new(&built_in_rules().version()));
+
+/// By the hash of a check's location, the addresses that may have produced it.
+#[derive(Clone, Default)]
+pub struct CheckAddresses(HashMap<TextHash, Vec<Address>>);
+
+fn built_in_rules() -> Rulebook<'static> {
+    Rulebook::for_tenant(&EMPTY_VIEW, DEFAULT_TENANT_ID)
+}
+
+impl CheckAddresses {
+    pub fn insert(&mut self, location: TextHash, check: &RecordOutcome) {
+        let zone = Some(check.detail(TIME_ZONES)).filter(|zones| !zones.contains(',')).unwrap_or_default();
+        let addresses =
+            check.detail(JURISDICTIONS).split(", ").chain([""]).flat_map(|state| Address::parse(state, "", zone));
+        if self.0.len() < MAX_LOCATIONS {
+            self.0.entry(location).or_insert_with(|| addresses.collect());
+        }
+    }
+
+    pub fn hours(&self, location: TextHash, rules: TextHash, number: u64, at_ms: u64) -> Option<ProfileTable> {
+        let addresses = self.0.get(&location).filter(|_| rules == *BUILT_IN_VERSION)?;
+        let by_number = LocationId::for_number(PhoneNumber::from_u64_strict(number).ok()?);
+        let found = addresses.iter().map(|address| address.locate(by_number)).find(|found| {
+            let zones = comma_list(found.zones().iter().map(|zone| zone.name()));
+            TextHash::new(&(comma_list(found.jurisdictions()) + &zones)) == location
+        })?;
+        Some(ProfileTable::of_hours(built_in_rules(), &found, timestamp(at_ms)))
+    }
+}
