@@ -55,6 +55,7 @@ declare namespace Api {
     'POST /api/v1/dnc/exemptions': Exemption;
     'POST /api/v1/dnc/exemptions/upload': UploadResult;
     'POST /api/v1/dnc/files/inspect': FileInspection;
+    'POST /api/v1/dnc/history/{id}/dismiss': UndoResult;
     'POST /api/v1/dnc/history/{id}/undo': UndoResult;
     'POST /api/v1/dnc/import': Import;
     'POST /api/v1/dnc/keys': CreatedKey;
@@ -203,6 +204,7 @@ declare namespace Api {
     calls: number;
     diagnostics?: Array<Diagnostic>;
     html: string;
+    log_started_at?: string;
     missing_witnesses: Array<string>;
     omissions: Array<string>;
     proof: string;
@@ -322,6 +324,7 @@ declare namespace Api {
     cursor: string | null;
     diagnostics?: Array<Diagnostic>;
     omissions: Array<string>;
+    undetermined?: number;
     violations: Array<Violation>;
   }
   interface Reviews {
@@ -480,6 +483,7 @@ declare namespace Api {
     sheets: Array<string>;
   }
   interface UndoResult {
+    calls_withdrawn?: number;
     diagnostics?: Array<Diagnostic>;
     dry_run: boolean;
     exemptions_not_restored: number;
@@ -488,6 +492,7 @@ declare namespace Api {
     exemptions_undone: number;
     opt_outs_kept: number;
     opt_outs_undone: number;
+    rows_dismissed?: number;
     still_opted_out: number;
   }
   interface Import {
@@ -908,7 +913,10 @@ declare namespace Api {
   }
   interface AuditReport {
     amendments: number;
+    call_logs?: Array<CallLogStatus>;
     calls: number;
+    calls_with_assumptions?: number;
+    calls_with_conflicts?: number;
     checkpoint: string;
     checks: number;
     clear: number;
@@ -916,18 +924,24 @@ declare namespace Api {
     diagnostic?: Diagnostic | null;
     diagnostics?: Array<Diagnostic>;
     erased_checks: number;
+    first_policy_breaches?: Array<Violation>;
+    first_rollout_passes?: Array<Violation>;
+    first_undetermined?: Array<Violation>;
     first_violations: Array<Violation>;
     gaps: Array<AuditGap>;
     generated_at: string;
     list_ages: Array<ListUse>;
     listed: number;
     listed_by_reason: Record<string, number>;
+    log_started_at?: string;
     missing_fields: Array<MissingField>;
     not_assessed: Array<string>;
     note: string;
     omissions: Array<string>;
     opt_outs?: OptOutReport | null;
+    policy_breaches?: number;
     policy_warnings: Record<string, number>;
+    rollout_passes?: number;
     safe_harbor: Array<Safeguard>;
     syncs: Array<ReportedSync>;
     undetermined: number;
@@ -935,6 +949,9 @@ declare namespace Api {
     unknown: number;
     unknown_by_cause: Record<string, number>;
     violations: number;
+    violations_by_agent?: Record<string, number>;
+    violations_by_campaign?: Record<string, number>;
+    violations_by_day?: Record<string, number>;
     violations_by_kind: Record<string, number>;
   }
   interface DayCounts {
@@ -979,13 +996,16 @@ declare namespace Api {
     version?: number | null;
   }
   interface Violation {
+    agent?: string;
     amended_at: string | null;
     amendment_record: string | null;
     call_id: string;
     call_record: string;
     called_at: string;
+    campaign?: string;
     check_record: string | null;
     kind: string;
+    kinds?: Array<string>;
     phone_number: string;
     reasons: Array<string>;
     verdict: string;
@@ -1249,6 +1269,21 @@ declare namespace Api {
     missing: Array<string>;
     region: string;
   }
+  interface CallLogStatus {
+    corrected_at: string;
+    corrected_by: string;
+    correction: string;
+    correction_record: string;
+    dismissed: number;
+    file_name: string;
+    filtered: number;
+    import_id: string;
+    inbound: number;
+    reason: string;
+    rejected: number;
+    withdrawn_calls: number;
+    withdrawn_violations: number;
+  }
   interface AuditGap {
     cause: string;
     from: string;
@@ -1273,6 +1308,8 @@ declare namespace Api {
     added: number;
     calls_after: number;
     calls_after_request: number;
+    calls_in_other_campaign?: number;
+    entered_late?: number;
     honoured_within_ms: number;
     removed: number;
   }

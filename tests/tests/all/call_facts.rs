@@ -83,6 +83,15 @@ async fn a_call_takes_missing_facts_from_its_check_and_is_undetermined_without_t
     // A second report can reveal a violation, but not clear one.
     cli.expect_output("calls import cdr.csv --set technology=manual", "with other facts")?;
     assert_eq!(calls(&report(&cli)?, "first_violations", "kinds"), violations);
+    // The call's own check assumed the default too, and an earlier one has the address.
+    cli.run("check 3125559003 --state WA --call-id earlier --purpose informational")?;
+    cli.run("check 3125559002 --call-id z")?;
+    cli.run("check 3125559003 --call-id z")?;
+    let now = Timestamp::now();
+    cli.write("later.csv", &format!("phone,time,call_id\n3125559002,{now:.3},z\n3125559003,{now:.3},z\n"))?;
+    cli.run("calls import later.csv")?;
+    evidence(&cli, "3125559002", &["Cannot be determined: 2"])?;
+    evidence(&cli, "3125559003", &["address: US-WA (from its check)"])?;
     cli.write("other.csv", &format!("phone,time\n7735550100,{:.3}\n", Timestamp::now()))?;
     cli.run("calls import other.csv")?;
     assert_eq!(states(&report(&cli)?)[0], "not_met", "no federal list covers this area code");
@@ -94,7 +103,7 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
     let cli = DevCli::start().await?;
     cli.run("check 3125559001 3125559002")?;
     let now = Timestamp::now().strftime("%F %T%.3f");
-    let rows = ["3125559001,out", "913125559002,out", "anonymous,out", "3125559003,inbound"]
+    let rows = ["3125559001,out", "913125559002,out", "3.13E+09,out", "3125559003,inbound"]
         .map(|row| format!("{row},{now}\n"));
     cli.write("cdr.csv", &format!("to,direction,time\n{}", rows.concat()))?;
     let wrong = import_id(&cli.expect_error("calls import cdr.csv --time-zone Asia/Tokyo -o json", "")?)?;
@@ -118,6 +127,14 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
     assert_eq!(states(&report(&cli)?), ["met"; 4]);
     cli.expect_error(&format!("report --strict --start-date {}", days_ago(2)), "0 met")?;
     cli.expect_error(&format!("audit evidence {LISTED} --strict --from {}", days_ago(2)), "the audit log starts at")?;
+
+    // One call fixes only one of two rejected redials.
+    cli.write("redials.csv", "to,time,call_id\n3125559001,bad,lead\n3125559001,bad,lead\n")?;
+    cli.expect_error("calls import redials.csv --column called_at=time", "rows rejected: 2")?;
+    cli.write("fix.csv", &format!("to,time,call_id\n3125559001,{:.3},lead\n", Timestamp::now()))?;
+    let fix = import_id(&cli.run("calls import fix.csv -o json")?)?;
+    cli.expect_error("report --strict", "not evaluated: 1")?;
+    cli.run(&format!("imports undo {fix} --reason test~data"))?;
 
     // Without seconds, two rows are two calls, however often the log is imported.
     let row = format!("3125559004,{}\n", Timestamp::now().strftime("%F %R"));

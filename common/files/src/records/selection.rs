@@ -416,8 +416,17 @@ impl RowRules {
     fn is_inbound(&self, cells: &Splitter) -> bool {
         let (values, called) = (&VOCABULARY.values, cells.cell(self.phones[0]));
         let phrase = |field| self.layout.position(field).map(|index| cells.phrase(index));
-        // An extension, a feature code, or the start of an Asterisk context.
-        let is_extension = called == b"s" || ((2..=5).contains(&count_digits(called)) && called.len() <= 10);
+        // An extension, a feature code, or the start of an Asterisk context. A number that a spreadsheet rounded, a masked one
+        // and a truncated one also have few digits.
+        let digits =
+            called.iter().rev().skip_while(|byte| **byte == b'#').take_while(|byte| byte.is_ascii_digit()).count();
+        let is_whole = cells.count() > self.phones[0] + 1 || cells.count() == self.names.len();
+        let is_extension = called == b"s"
+            || ((2..=5).contains(&digits)
+                && digits == count_digits(called)
+                && called.len() < 10
+                && called[0] != b'+'
+                && is_whole);
         phrase(Direction).is_some_and(|direction| direction.either(&values.outbound, &values.inbound) == Some(false))
             || phrase(Context).is_some_and(|context| context.has(&values.inbound_context))
             || is_extension

@@ -14,6 +14,8 @@ pub const ROLLOUT_PASS: &str = "call_let_pass";
 pub const REPORTED_AT: &str = "reported_at";
 pub const IMPORT_ID: &str = "import_id";
 pub const FILE: &str = "file";
+/// Set if the file is a corrected reject file, whose lines are those of the original log.
+pub const FROM_REJECTS: &str = "from_reject_file";
 pub const LINE: &str = "line";
 pub const TIME_PRECISION: &str = "time_precision";
 pub const MINUTE: &str = "minute";

@@ -20,7 +20,7 @@ use dnc_proof::records::{Record, RecordsBuilder};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
-use super::details::{FILE, IMPORT_ID, LINE, REPORTED_AT};
+use super::details::{FILE, FROM_REJECTS, IMPORT_ID, LINE, REPORTED_AT, flag};
 use super::history::CallHistory;
 use super::known::Fingerprint;
 use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, REQUIRED_FIELDS, ReportedCall, RowKind};
@@ -146,10 +146,12 @@ impl ComplianceService {
 
 impl RecordBatch {
     fn encode(&self, outcome: RecordOutcome) -> String {
-        let outcome = self
-            .import
-            .iter()
-            .fold(outcome, |outcome, job| outcome.with(IMPORT_ID, job.id).with(FILE, &job.details.file_name));
+        let outcome = self.import.iter().fold(outcome, |outcome, job| {
+            outcome
+                .with(IMPORT_ID, job.id)
+                .with(FILE, &job.details.file_name)
+                .with(FROM_REJECTS, flag(job.details.layout.contains(dnc_files::REASON_COLUMN)))
+        });
         outcome.with(REPORTED_AT, format_rfc3339(self.actor.at_ms)).encode()
     }
 

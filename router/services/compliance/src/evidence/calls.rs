@@ -96,7 +96,8 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
         }
     };
     let reports = [&finding.record].into_iter().chain(&finding.other_reports).map(|id| &dossier.records[id]);
-    let [source, scrub] = [result.facts_check, result.check].map(|id| dossier.records.get(&id?));
+    let [source, scrub, address] =
+        [result.facts_check, result.check, result.address_check].map(|id| dossier.records.get(&id?));
     let mut lines = Vec::from_iter(conclusion.into_iter().chain(writer.describe_call_verdict(record, result.verdict)));
     lines.extend(result.amendment.map(|(at_ms, id)| {
         format!(
@@ -104,12 +105,13 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
             writer.time(at_ms)
         )
     }));
-    lines.push(describe_facts(result.facts, &Vec::from_iter(reports.clone().chain(source)), writer));
+    lines.push(describe_facts(result.facts, &Vec::from_iter(reports.clone().chain(source).chain(address)), writer));
     lines.extend(writer.describe_call_policy(record, finding.at_ms, result));
     let mut lists = writer.describe_lists(record);
     for (label, check) in [
         ("The check that counts for this call", scrub),
         ("The check that supplied its facts", source.filter(|_| source != scrub)),
+        ("The check that supplied the address", address.filter(|_| address != scrub)),
     ] {
         let Some(check) = check else { continue };
         lines.push(format!(

@@ -54,9 +54,10 @@ pub struct Assessment {
     /// Whether a policy's result depends on a default.
     pub is_assumed: bool,
     pub facts: CallFacts,
-    /// The check that counts as the call's scrub, and the one that supplied facts.
+    /// The check that counts as the call's scrub, and those that supplied its facts and only its address.
     pub check: Option<RecordId>,
     pub facts_check: Option<RecordId>,
+    pub address_check: Option<RecordId>,
     /// The time and record of an opt-out or refusal from before the call that was entered after the call was reported.
     pub amendment: Option<(u64, RecordId)>,
 }
@@ -119,6 +120,7 @@ impl Assessment {
             facts: self.facts.common(other.facts),
             check: self.check.or(other.check),
             facts_check: self.facts_check.or(other.facts_check),
+            address_check: self.address_check.or(other.address_check),
             amendment: self.amendment.or(other.amendment),
         }
     }

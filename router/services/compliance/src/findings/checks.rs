@@ -4,9 +4,10 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 use dnc_audit::archive::name::RecordId;
+use dnc_core::policy::Compliance;
 
 use super::events::CheckEvent;
-use super::facts::{CallFacts, FactSource, ScopeHash, TextHash};
+use super::facts::{CallFacts, FactSource, ScopeHash, StatedFacts, TextHash};
 use super::stored::CheckResult;
 use super::{CHECK_VALIDITY_MS, TOLERANCE_MS};
 
@@ -83,7 +84,25 @@ impl<'a> CheckWindow<'a> {
         links
     }
 
-    /// The check that counts as the scrub. The call's own does, unless the last check between it and the call was LISTED.
+    /// The latest check that has the person's address, whichever call it was for.
+    pub fn with_address(self) -> Option<&'a Check> {
+        self.newest_first().find(|check| !check.event.facts.states.is_empty())
+    }
+
+    /// Whether consent was missing for a kind of call or a campaign that a check named, and that this call may have had.
+    pub fn has_refusal(self, call: StatedFacts) -> bool {
+        self.newest_first().any(|Check { event: CheckEvent { call_id, facts, stored }, .. }| {
+            matches!(stored.consent, Some((Compliance::Violated, _)))
+                && call_id.matches(self.call_id)
+                && facts.names.matches(call.names)
+                && facts.profile.overlaps(call.profile)
+                && (call.profile.narrow(facts.profile) != call.profile
+                    || (call.names.campaign().is_empty() && !facts.names.campaign().is_empty()))
+        })
+    }
+
+    /// The check that counts as the scrub. The call's own does, unless the last check between it and the call was LISTED
+    /// for the same names.
     pub fn scrub(self, names: ScopeHash, own: Option<&'a Check>) -> Option<&'a Check> {
         let mut matching = self.newest_first().filter(|check| check.event.facts.names.matches(names));
         let Some(own) = own else {
@@ -93,6 +112,11 @@ impl<'a> CheckWindow<'a> {
             );
         };
         let last = matching.find(|check| check.at_ms <= self.at_ms);
-        last.filter(|check| check.event.stored.result == CheckResult::Listed && check.at_ms > own.at_ms).or(Some(own))
+        last.filter(|check| {
+            check.event.stored.result == CheckResult::Listed
+                && check.at_ms > own.at_ms
+                && check.event.facts.names == own.event.facts.names
+        })
+        .or(Some(own))
     }
 }

@@ -16,7 +16,7 @@ use super::events::EventContext;
 use super::facts::TextHash;
 use super::{DAY_MS, MAX_SPREAD_MS};
 use crate::calls::RowKind;
-use crate::calls::details::{CALL, FILE, IMPORT_ID, IMPORT_WITHDRAWN, REPORTED_AT, ROWS_DISMISSED};
+use crate::calls::details::{CALL, FILE, FROM_REJECTS, IMPORT_ID, IMPORT_WITHDRAWN, REPORTED_AT, ROWS_DISMISSED};
 
 /// The most rejected rows that a report keeps in memory. Further ones are only counted, so a later import cannot fix them.
 const MAX_ROWS: usize = 200_000;
@@ -56,6 +56,8 @@ pub struct Corrections {
     excess: BTreeMap<(Option<RequestId>, RowKind), (UnreadRow, u64)>,
     /// The indexes of the rows, by their number and by their time.
     lookup: HashMap<u64, Vec<usize>>,
+    /// The number and time of each call that fixed a row of an import. It fixes no second one.
+    fixes: BTreeSet<(Option<RequestId>, u64, u64)>,
 }
 
 impl UnreadRow {
@@ -165,21 +167,29 @@ impl Corrections {
                 let import = outcome.detail(IMPORT_ID).parse().ok();
                 let is_withdrawn = self.withdrawal(import, detail_ms(outcome, REPORTED_AT).unwrap_or(0)).is_some();
                 let line = EventContext::decode(&records.contexts()[head.context]).unwrap_or_default().call.line();
-                let is_fixed = |row: &mut UnreadRow| {
+                let mut is_fixed = |row: &mut UnreadRow| {
                     let id = TextHash::new(head.id);
+                    // Two passes through one lead file have the same numbers on the same lines.
+                    let is_same_log = !outcome.detail(FROM_REJECTS).is_empty()
+                        || row.times[0] == row.times[1]
+                        || row
+                            .import
+                            .and_then(|import| self.files.get(&import))
+                            .is_some_and(|file| file == outcome.detail(FILE));
                     let matches = [
                         row.number == number,
                         row.times == [head.at_ms; 2],
                         !id.is_empty() && row.call_id == id,
-                        line > 0 && row.line == line,
+                        is_same_log && line > 0 && row.line == line,
                     ];
                     (row.import != import || import.is_none())
                         && (row.times[0]..row.times[1] + MAX_SPREAD_MS).contains(&head.at_ms)
                         && row.call_id.matches(id)
                         && matches.into_iter().filter(|is_same| *is_same).count() >= 2
+                        && self.fixes.insert((row.import, number, head.at_ms))
                 };
                 for &index in candidates.into_iter().flatten().flatten().filter(|_| !is_withdrawn) {
-                    self.rows[index].take_if(is_fixed);
+                    self.rows[index].take_if(&mut is_fixed);
                 }
             }
         }

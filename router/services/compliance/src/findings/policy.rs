@@ -21,8 +21,10 @@ pub struct PolicyInputs<'a> {
     pub records: &'a NumberRecords,
     pub case: &'a Case,
     pub at_ms: u64,
-    /// The check that supplied facts, and the one that counts as the scrub.
-    pub checks: [Option<&'a CheckEvent>; 2],
+    /// The check that supplied facts, the one that counts as the scrub, and the one that supplied the address.
+    pub checks: [Option<&'a CheckEvent>; 3],
+    /// Whether an earlier check or scrub found no consent for what this call may have been.
+    pub was_refused: bool,
     /// Whether the address may be in a check that the log lacks, so that the area code proves no violation.
     pub may_lack_address: bool,
     /// Whether a refusal of consent that was entered later preceded the call.
@@ -74,7 +76,8 @@ impl PolicyInputs<'_> {
                 }
                 () => UndeterminedCause::LineType,
             };
-            let is_refused = checks().any(|check| matches!(check.stored.consent, Some((Compliance::Violated, _))));
+            let is_refused = self.was_refused
+                || checks().any(|check| matches!(check.stored.consent, Some((Compliance::Violated, _))));
             self.decide(result, (1, ViolationKind::NoConsent), table, is_refused, unknown);
         }
         if result.is_after_refusal {

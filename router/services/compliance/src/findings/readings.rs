@@ -10,7 +10,7 @@ use super::addresses::CheckAddresses;
 use super::assessment::{Assessment, FederalAge, OptOutStatus};
 use super::checks::{Check, CheckWindow, Link};
 use super::events::{CallEvent, OptOutEvent, RemovalEvent};
-use super::facts::{CallFacts, FACTS, FactSource, ScopeHash, TextHash};
+use super::facts::{CallFacts, FACTS, FactSource, ScopeHash, StatedFacts, TextHash};
 use super::policy::PolicyInputs;
 use super::profiles::ProfileSet;
 use super::stored::{Case, CheckResult, StoredCall, StoredVerdict};
@@ -156,7 +156,15 @@ impl Reading<'_> {
     fn assess_link(&self, facts: CallFacts, link: Option<&Link<'_>>) -> Assessment {
         let (source, own) = (link.map(|link| link.check), link.filter(|link| link.is_own).map(|link| link.check));
         let scrub = self.window.scrub(facts.stated.names, own);
+        let address = (facts.stated.states.is_empty() && !self.base.stored.has_address)
+            .then(|| self.window.with_address())
+            .flatten();
+        let facts = address.iter().fold(facts, |facts, check| {
+            facts.with(StatedFacts { states: check.event.facts.states, ..Default::default() }, FactSource::Check)
+        });
+        let was_refused = self.window.has_refusal(facts.stated);
         let start = Assessment {
+            address_check: address.map(|check| check.record),
             facts: facts.with_defaults(self.defaults(source)),
             check: scrub.map(|check| check.record),
             facts_check: source.map(|check| check.record),
@@ -168,12 +176,13 @@ impl Reading<'_> {
                 self.apply_lists(&mut result, case, scrub, own.is_some());
                 self.apply_opt_outs(&mut result, case, names);
                 let (refusal, amendment) = self.strictest(&self.records.refusals, names);
-                let checks = [source, scrub].map(|check| Some(&check?.event));
+                let checks = [source, scrub, address].map(|check| Some(&check?.event));
                 let is_in_doubt = result.verdict != case.verdict;
                 let case = &Case { consent: case.consent.filter(|_| !is_in_doubt), ..*case };
                 let may_lack_address =
                     scrub.is_none() && !self.base.stored.has_address && self.gap_after(None).is_some();
                 PolicyInputs {
+                    was_refused,
                     may_lack_address,
                     records: self.records,
                     call: self.base.stored,

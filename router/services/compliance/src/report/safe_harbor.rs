@@ -120,6 +120,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
             ))],
             &[&[
                 when(recorded + facts.checked_calls == 0, "No checks were recorded in this period."),
+                when(period.omissions.recording_off, "Recording was off in this period or the 31 days before it."),
                 counted(report.erased_checks, "Checks that were recorded and then erased on request"),
             ]],
         ),
