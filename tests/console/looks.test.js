@@ -65,6 +65,7 @@ async function fillCluster(cluster) {
       ground,
       since: day(daysAgo),
       proof,
+      open_contract: ground === 'purchase',
       granted_by: 'maria',
     });
   await cluster.verdict('2015550105');
@@ -156,7 +157,7 @@ looks('start', '#/start', (tab) => sees(tab, 'telemarketing.donotcall.gov'), { i
 looks('opt-outs-empty', '#/opt-outs', (tab) => sees(tab, 'No opt-outs yet'), { isEmpty: true });
 
 looks('overview', '', async (tab) => {
-  await sees(tab, /You can call|Not right now/);
+  await sees(tab, /You can call, but not everywhere|Not right now/);
   await sees(tab.locator('.figures li', { hasText: 'Violations' }), /^1$/);
 });
 

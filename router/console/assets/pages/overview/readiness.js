@@ -57,8 +57,10 @@ export function readiness({ lists, findings, settings, isSetUp }, hours) {
 
   const closed = hours?.filter((it) => !it.hours.allowed) ?? [];
   const covered = areas.length ? `Your National DNC list is current for ${some(areas.length, 'area code')}.` : '';
+  const lacksStateList = has(['state_list_missing']);
   const details = [
     html`<p>${covered} ${has(GAPS) ? 'Some numbers are blocked because a list is expired or missing.' : ''}</p>`,
+    lacksStateList ? html`<p>A state that you cover keeps its own DNC list, and it is not loaded.</p>` : '',
     closed.length ? closedText(closed) : '',
   ];
   if (closed.length && closed.length === hours?.length)
@@ -67,7 +69,7 @@ export function readiness({ lists, findings, settings, isSetUp }, hours) {
     const why = html`<p>Your company has not said how it calls, so the strictest rules for hours and consent apply.</p>`;
     return status('warn', 'alert', 'Finish setup before you call', why, details);
   }
-  if (has(GAPS)) return status('warn', 'alert', 'You can call, but not everywhere', details);
+  if (has(GAPS) || lacksStateList) return status('warn', 'alert', 'You can call, but not everywhere', details);
   if (!hours?.length) return status('info', 'check', 'Your lists are current', details);
   return status(
     'good',

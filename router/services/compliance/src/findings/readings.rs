@@ -98,8 +98,12 @@ impl NumberRecords {
                 bases.push(*report);
             }
         }
-        let facts =
-            reports.iter().fold(CallFacts::default(), |all, report| all.with(report.event.facts, FactSource::Call));
+        // A legacy report's profile includes defaults, so a newer report's replaces it.
+        let stated = reports.iter().map(|report| match report.stored.is_legacy && !bases[0].stored.is_legacy {
+            true => StatedFacts { profile: ProfileSet::ANY, ..report.event.facts },
+            false => report.event.facts,
+        });
+        let facts = stated.fold(CallFacts::default(), |all, stated| all.with(stated, FactSource::Call));
         let assess = |base: CallReport<'_>| {
             let at = |at_ms| {
                 // The tolerance for checks covers missing milliseconds.

@@ -180,3 +180,13 @@ fn legacy_call_is_undetermined_if_its_check_contradicts_its_assumptions() {
     );
     assert_eq!(legacy(&listed, 1, &[]).conclusion(), Conclusion::Violation(Listed));
 }
+
+#[test]
+fn a_second_report_does_not_turn_the_defaults_of_a_legacy_call_into_facts() {
+    let manual = StatedFacts { profile: profiles::ProfileSet::with_values(["manual"]), ..Default::default() };
+    let check = CheckEvent { stored: StoredCheck { result: CLEAR, ..Default::default() }, ..Default::default() };
+    let reports = [(manual, true), (brand(""), false)].map(|(facts, is_legacy)| {
+        (1, call_with("c", facts, StoredCall { cases: vec![Case::default()], is_legacy, ..Default::default() }))
+    });
+    assert_eq!(findings(reports.into_iter().chain([(0, EventKind::Check(check))]))[0].result.facts.stated, brand(""));
+}
