@@ -98,9 +98,10 @@ struct CheckDetails {
     open_contract: bool,
 }
 
-const SERVICE_WORDS: &str = "billing payment payments invoice invoices collections delivery shipping tracking order orders status \
-    support care service servicing account appointment appointments scheduling confirmation confirmations verification authentication \
-    fa mfa otp passcode login password survey surveys feedback fraud outage emergency prescription refill refills info information";
+const SERVICE_WORDS: &str = "billing payment payments invoice invoices collection collections delivery shipping \
+    tracking order orders status support care service servicing account appointment appointments scheduling \
+    confirmation confirmations verification authentication fa mfa otp passcode login password survey surveys feedback \
+    fraud outage emergency prescription refill refills info information";
 const FILLER_WORDS: &str = "and or for about my only customer technical two factor code codes reset debt security update updates \
     call calls text texts sms message messages questions related";
 
@@ -355,5 +356,15 @@ mod tests {
         let expiring = Exemption { expires_ms: Some(1_000), ..exemption(Basis::WrittenConsent) };
         assert!(!expiring.has_expired(999));
         assert!(expiring.has_expired(1_000));
+    }
+
+    #[test]
+    fn purpose_that_names_only_service_calls_excludes_marketing() {
+        for purpose in ["Debt collection", "Appointment reminders", "Billing and support", "non-marketing"] {
+            assert!(excludes_marketing(purpose), "{purpose}");
+        }
+        for purpose in ["", "Marketing and reminders", "Spring collection", "Medical billing software"] {
+            assert!(!excludes_marketing(purpose), "{purpose}");
+        }
     }
 }
