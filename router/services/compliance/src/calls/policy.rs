@@ -5,7 +5,8 @@
 
 use dnc_audit::convert::{self, policy::*};
 use dnc_core::policy::{
-    CallProfile, Compliance, Consent, ConsentPlace, LineType, Location, LocationId, PolicyMode, Purpose, Rulebook,
+    Address, CallProfile, Compliance, Consent, ConsentPlace, LineType, Location, LocationId, PolicyMode, Purpose,
+    Rulebook,
 };
 use dnc_core::tenant::Tenant;
 use dnc_core::verdict::Evaluation;
@@ -62,13 +63,22 @@ pub struct CallPolicyEvaluator<'a> {
     rules_version: String,
     /// Whether the view is the one that was in effect when the calls were made. If not, no policy counts as enforced.
     is_view_at_call_time: bool,
+    /// By the minute since 1970. Every calling window and closure starts and ends on a whole minute.
+    hours: HashMap<(u64, LocationId, Address, CallProfile), HoursFacts>,
     consents: HashMap<ConsentKey, ConsentFacts>,
 }
 
 impl<'a> CallPolicyEvaluator<'a> {
     pub fn new(view: &'a View, tenant: &'a Tenant, is_view_at_call_time: bool) -> Self {
         let rulebook = Rulebook::for_tenant(view, tenant.id);
-        Self { rulebook, tenant, rules_version: rulebook.version(), is_view_at_call_time, consents: HashMap::default() }
+        Self {
+            rulebook,
+            tenant,
+            rules_version: rulebook.version(),
+            is_view_at_call_time,
+            hours: HashMap::default(),
+            consents: HashMap::default(),
+        }
     }
 
     /// `evaluation` is the number's evaluation at the time of the call, if known.
@@ -81,14 +91,9 @@ impl<'a> CallPolicyEvaluator<'a> {
                 .filter(|mode| *mode != PolicyMode::Off)
         };
         let hours = effective_mode(options.policies.hours).map(|mode| {
-            let location = call.options.address.locate(LocationId::for_number(call.number));
-            let table = ProfileTable::of_hours(self.rulebook, &location, at);
-            let (compliance, restriction) = match table.result(ProfileSet::ANY) {
-                Compliance::Compliant => (Compliance::Compliant, None),
-                _ => self.rulebook.hours_compliance(&location, profile, at),
-            };
-            let rule = restriction.map(|restriction| restriction.to_string()).unwrap_or_default();
-            HoursFacts { compliance, mode, location, rule, table }
+            let (by_number, address) = (LocationId::for_number(call.number), call.options.address);
+            let evaluate = || HoursFacts::new(self.rulebook, mode, address.locate(by_number), profile, at);
+            self.hours.entry((call.at_ms / 60_000, by_number, address, profile)).or_insert_with(evaluate).clone()
         });
         let consent = effective_mode(options.policies.consent).zip(evaluation.filter(|_| self.is_view_at_call_time));
         let consent = consent.map(|(mode, evaluation)| {
@@ -98,6 +103,24 @@ impl<'a> CallPolicyEvaluator<'a> {
             self.consents.entry(key).or_insert_with(|| ConsentFacts::new(self.rulebook, mode, key)).clone()
         });
         CallPolicyResults { hours, consent, rules_version: self.rules_version.clone() }
+    }
+}
+
+impl HoursFacts {
+    fn new(
+        rulebook: Rulebook<'_>,
+        mode: PolicyMode,
+        location: Location,
+        profile: CallProfile,
+        at: jiff::Timestamp,
+    ) -> Self {
+        let table = ProfileTable::of_hours(rulebook, &location, at);
+        let (compliance, restriction) = match table.result(ProfileSet::ANY) {
+            Compliance::Compliant => (Compliance::Compliant, None),
+            _ => rulebook.hours_compliance(&location, profile, at),
+        };
+        let rule = restriction.map(|restriction| restriction.to_string()).unwrap_or_default();
+        Self { compliance, mode, location, rule, table }
     }
 }
 

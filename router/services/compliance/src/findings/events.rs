@@ -1,5 +1,6 @@
 //! Reduces audit records to events: the fields needed to evaluate calls, in a compact form that sorts by phone number.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use dnc_audit::archive::name::{BlockName, RecordId};
@@ -27,7 +28,7 @@ pub const SCRUB_ID_PREFIX: &str = "scrub";
 const MAX_SHARED: usize = if cfg!(test) { 16 } else { 20_000 };
 
 /// One audit record, as input to a report. A phone number's opt-outs sort first, and then its checks and calls by time.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportEvent {
     pub number: u64,
     /// The time of a check or a call; otherwise 0.
@@ -144,6 +145,21 @@ pub struct CallDetails {
 }
 
 impl Fact for EventContext {}
+
+// A record has one event, so its kind never decides. The derived order is too large to be inlined into the sort.
+impl Ord for ReportEvent {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        (self.number, self.at_ms, self.record).cmp(&(other.number, other.at_ms, other.record))
+    }
+}
+
+impl PartialOrd for ReportEvent {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl CallDetails {
     pub fn line(&self) -> u32 {

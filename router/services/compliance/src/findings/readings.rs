@@ -201,6 +201,10 @@ impl Reading<'_> {
             });
             Assessment::of_any(self.base.time_cause(), cases)
         };
+        // Most numbers have no opt-out or exemption for a name.
+        if self.base.stored.cases.len() == 1 && self.records.opt_outs.is_empty() && self.records.refusals.is_empty() {
+            return assess(ScopeHash::default());
+        }
         let [brands, campaigns] = [0, 1].map(|part| self.possible_names(part, source));
         let of_brand = |&brand| {
             Assessment::of_any(

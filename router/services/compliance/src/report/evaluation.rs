@@ -28,7 +28,7 @@ use crate::findings::{CHECK_VALIDITY_DAYS, CallFinding, DAY_MS, Finding, MAX_SPR
 use crate::period::Period;
 
 /// Events that are sorted in memory at a time: 50 to 100 MB.
-pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 400_000 };
+pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 500_000 };
 /// The filter has this many bits for each record.
 const BITS_PER_NUMBER: u64 = 10;
 /// 64 MiB.
