@@ -114,8 +114,10 @@ def is_told_of_bad_items(case):
 
 
 def leaves_it_out(case):
-    """An empty parameter is as one that is left out, and so is an empty day of an erasure."""
+    """An empty parameter is as one that is left out, and so is an empty date of an erasure or a refusal."""
     days = [case.body.get(day) for day in ("first_day", "last_day")] if isinstance(case.body, dict) else []
+    items = case.body.get("items") if isinstance(case.body, dict) else None
+    days += [item.get("date") for item in items if isinstance(item, dict)] if isinstance(items, list) else []
     return not is_positive(case) and ("" in days or isinstance(case.query, dict) and "" in case.query.values())
 
 
@@ -304,7 +306,7 @@ def body(path, fields):
     if path.endswith("/layouts/{name}"):
         # The fields that a layout needs depend on its kind.
         return {"layout": {"kind": "leads", "header_row": 1, "columns": [{"name": "Line", "field": "phone_number"}]}}
-    if path.endswith(("/undo", "/dismiss")):
+    if path.endswith(("/undo", "/history/{id}/dismiss")):
         # Only a dry run may omit the reason.
         return {**fields, "reason": "a mistake"}
     if path.endswith(("/suppression/bulk", "/preview/suppressions")):
