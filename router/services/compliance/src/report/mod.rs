@@ -52,7 +52,8 @@ impl ComplianceService {
         timeout: Duration,
     ) -> Option<v1::AuditReport> {
         self.audit.archiver().ok()?;
-        let work = self.try_report(tenant, base, has_default_start, timeout);
+        // Boxed, because the nested futures would exceed the compiler's recursion limit in callers.
+        let work = Box::pin(self.try_report(tenant, base, has_default_start, timeout));
         let result =
             async { self.audit.run_job(self.audit.acquire_slot(Account::Tenant(tenant))?, timeout, work).await }.await;
         Some(result.unwrap_or_else(|error| {
