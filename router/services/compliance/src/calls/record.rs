@@ -82,6 +82,9 @@ impl ComplianceService {
         if let Some((field, _)) = counts.into_iter().find(|(_, count)| *count > MAX_CALLS) {
             return Err(InvalidField::new(field, format!("must have at most {MAX_CALLS} items")).into());
         }
+        if lines.iter().any(|line| i32::try_from(*line).is_err()) {
+            return Err(InvalidField::new("lines", format!("must each be at most {}", i32::MAX)).into());
+        }
         let parse = |(index, call): (usize, _)| {
             let mut call = ReportedCall::parse(call, actor.at_ms).map_err(|mut error| {
                 (error.field, error.detail) = ("calls", format!("call {index}: {error}"));

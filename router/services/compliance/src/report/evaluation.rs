@@ -19,7 +19,7 @@ use jiff::Span;
 use jiff::civil::Date;
 use tokio_util::sync::CancellationToken;
 
-use super::sort::Sorter;
+use super::sort::{Sortable, Sorter};
 use super::tally::{Tally, Totals};
 use crate::ComplianceService;
 use crate::findings::events::{self, EventReader, ReportEvent};
@@ -27,8 +27,8 @@ use crate::findings::matcher::Matcher;
 use crate::findings::{CHECK_VALIDITY_DAYS, CallFinding, DAY_MS, Finding, MAX_SPREAD_MS};
 use crate::period::Period;
 
-/// Events that are sorted in memory at a time: 50 to 100 MB.
-pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 500_000 };
+/// Events that are sorted in memory at a time: 30 to 70 MB.
+pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 1 << 18 };
 /// The filter has this many bits for each record.
 const BITS_PER_NUMBER: u64 = 10;
 /// 64 MiB.
@@ -42,6 +42,12 @@ pub struct PeriodEvaluation {
     events: Sorter<ReportEvent>,
     /// The totals of the period.
     pub tally: Tally,
+}
+
+impl Sortable for ReportEvent {
+    fn prefix(&self) -> u64 {
+        self.number
+    }
 }
 
 impl ComplianceService {

@@ -17,6 +17,12 @@ use serde::de::DeserializeOwned;
 /// The read buffer of each run.
 const READ_BUFFER_BYTES: usize = 16 << 10;
 
+/// A value that is too large to be moved at every step of a sort.
+pub trait Sortable: Ord + Serialize + DeserializeOwned {
+    /// The field that the order compares first.
+    fn prefix(&self) -> u64;
+}
+
 /// Collects values, and spills them to disk in sorted runs.
 pub struct Sorter<T> {
     directory: Arc<Path>,
@@ -30,8 +36,8 @@ pub struct Sorter<T> {
 /// The values in ascending order.
 pub struct SortedValues<T> {
     runs: Vec<Run<T>>,
-    /// The smallest remaining value of each run, with the run's index.
-    heads: BinaryHeap<Reverse<(T, usize)>>,
+    /// The smallest remaining value of each run, between its prefix and the run's index.
+    heads: BinaryHeap<Reverse<(u64, Box<T>, usize)>>,
 }
 
 enum Run<T> {
@@ -42,7 +48,7 @@ enum Run<T> {
 /// An independent read position in a shared file.
 struct Cursor(Arc<File>, u64);
 
-impl<T: Ord + Serialize + DeserializeOwned> Sorter<T> {
+impl<T: Sortable> Sorter<T> {
     /// Keeps up to `run_length` values in memory.
     pub fn new(directory: Arc<Path>, run_length: usize) -> Self {
         Self { directory, run_length, values: Vec::new(), file: None, runs: Vec::new() }
@@ -58,10 +64,12 @@ impl<T: Ord + Serialize + DeserializeOwned> Sorter<T> {
             none => none.insert(BufWriter::with_capacity(1 << 20, tempfile::tempfile_in(&self.directory)?)),
         };
         self.runs.push(file.stream_position()?);
-        self.values.sort_unstable();
-        for value in self.values.drain(..) {
-            bincode::serde::encode_into_std_write(&value, file, standard()).map_err(io::Error::other)?;
+        let mut order = Vec::from_iter(self.values.iter().map(|value| (value.prefix(), value)));
+        order.sort_unstable();
+        for (_, value) in order {
+            bincode::serde::encode_into_std_write(value, file, standard()).map_err(io::Error::other)?;
         }
+        self.values.clear();
         Ok(())
     }
 
@@ -77,18 +85,22 @@ impl<T: Ord + Serialize + DeserializeOwned> Sorter<T> {
         }
         let mut heads = BinaryHeap::new();
         for (index, run) in runs.iter_mut().enumerate() {
-            heads.extend(run.next()?.map(|value| Reverse((value, index))));
+            heads.extend(run.next()?.map(|value| Reverse((value.prefix(), Box::new(value), index))));
         }
         Ok(SortedValues { runs, heads })
     }
 }
 
-impl<T: Ord + DeserializeOwned> SortedValues<T> {
+impl<T: Sortable> SortedValues<T> {
     pub fn next(&mut self) -> io::Result<Option<T>> {
         let Some(mut head) = self.heads.peek_mut() else { return Ok(None) };
-        Ok(Some(match self.runs[head.0.1].next()? {
-            Some(next) => std::mem::replace(&mut head.0.0, next),
-            None => PeekMut::pop(head).0.0,
+        let Reverse((prefix, value, run)) = &mut *head;
+        Ok(Some(match self.runs[*run].next()? {
+            Some(next) => {
+                *prefix = next.prefix();
+                std::mem::replace(&mut **value, next)
+            }
+            None => *PeekMut::pop(head).0.1,
         }))
     }
 }
@@ -117,6 +129,12 @@ mod tests {
     use dnc_core::generate::mix;
 
     use super::*;
+
+    impl Sortable for String {
+        fn prefix(&self) -> u64 {
+            self.as_bytes()[0].into()
+        }
+    }
 
     #[test]
     fn sorts_values_across_any_number_of_runs() {

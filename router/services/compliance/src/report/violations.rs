@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::evaluation::RUN_LENGTH;
-use super::sort::{SortedValues, Sorter};
+use super::sort::{Sortable, SortedValues, Sorter};
 use crate::ComplianceService;
 use crate::findings::events::Dictionary;
 use crate::findings::{CallFinding, Selection};
@@ -74,6 +74,12 @@ impl<T: Ord> Smallest<T> {
 
     pub fn finish(self) -> Vec<T> {
         self.values.into_sorted_vec()
+    }
+}
+
+impl Sortable for CallFinding {
+    fn prefix(&self) -> u64 {
+        self.at_ms
     }
 }
 
