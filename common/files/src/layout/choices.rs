@@ -88,12 +88,21 @@ impl FromStr for ColumnMapping {
 impl RowFilter {
     /// Letter case and spacing do not matter, and `yes` also matches `Y`, `true` and `1`.
     pub(crate) fn accepts(&self, cell: &str) -> bool {
-        let is_equal = |value: &String| match plain_name(value).as_str() {
+        self.matches(cell).next().is_some() != self.is_negated
+    }
+
+    /// Whether a letter matches only as a synonym of another one. `X` and `Y` can also be two different codes.
+    pub(crate) fn is_ambiguous(&self, cell: &str) -> bool {
+        let is_other_letter = |value: String| value.len() == 1 && !value.eq_ignore_ascii_case(cell);
+        cell.len() == 1 && self.matches(cell).map(is_other_letter).min() == Some(true)
+    }
+
+    fn matches(&self, cell: &str) -> impl Iterator<Item = String> {
+        self.values.iter().map(|value| plain_name(value)).filter(|value| match value.as_str() {
             "yes" | "y" | "true" => Phrase::new(cell).yes_or_no() == Some(true),
             "no" | "n" | "false" => Phrase::new(cell).yes_or_no() == Some(false),
             value => value == plain_name(cell),
-        };
-        self.values.iter().any(is_equal) != self.is_negated
+        })
     }
 }
 

@@ -159,8 +159,11 @@ impl RowRules {
             phones.retain(|_| kind == FileKind::Leads);
             return Err(LineError::Columns);
         }
-        let mut filters = self.layout.filters.iter().zip(&self.filtered);
-        if !filters.all(|(filter, &index)| filter.accepts(&text_of(cells.cell(index)))) {
+        let passes = |(filter, &index): (&crate::RowFilter, &usize)| match text_of(cells.cell(index)).trim() {
+            cell if filter.is_ambiguous(cell) => !kind.allows_calls() && kind != FileKind::Leads,
+            cell => filter.accepts(cell),
+        };
+        if !self.layout.filters.iter().zip(&self.filtered).all(passes) {
             phones.clear();
             return if is_wide { Err(LineError::Columns) } else { Ok(Selection::Filtered) };
         }

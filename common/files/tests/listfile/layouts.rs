@@ -97,6 +97,13 @@ fn save(kind: FileKind, content: &str, choices: &str) -> Layout {
 }
 
 #[test]
+fn filter_treats_two_letters_as_synonyms_only_where_that_allows_no_call() {
+    let file = "Phone,Code/~1,Y/~2,X/~3,Q";
+    check(Removals, &[], &[(file, "where Code=Y", "0101"), (file, "where Code=yes", "0101 0102")]);
+    check(OptOuts, &[], &[(file, "where Code=Y", "0101 0102"), (file, "where Code!=Y", "0102 0103")]);
+}
+
+#[test]
 fn exports_are_read_correctly_or_rejected_until_they_have_their_options() {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/exports");
     let mut wrong = Vec::new();

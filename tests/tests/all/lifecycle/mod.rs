@@ -200,6 +200,8 @@ async fn every_field_of_every_record_survives_unless_it_is_erased() -> Result<()
         REVIEW_REASON
     );
 
+    let patch = v1::TenantSettingsPatch { require_tenant: Some(true), ..Default::default() };
+    client(&cluster, "default")?.patch_tenant_settings(patch).await?;
     let (expected, location) = (everything(&cluster).await?, cluster.backup_url());
     for has_full_backup in [false, true] {
         cluster.wait_backed_up().await?;

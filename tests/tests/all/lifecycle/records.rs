@@ -172,7 +172,7 @@ pub async fn set_tenant_settings(client: &Client) -> Result<()> {
         exemption_max_age_days: [("crm".into(), 30)].into(),
         company_name: Some("North, Inc.".into()),
         suspended: Some("unpaid".into()),
-        // Only the default tenant has this setting.
+        // Only the default tenant has this setting, so the test sets it separately.
         require_tenant: None,
         audit: Some(v1::SetAuditPolicyRequest {
             recording: "strict".into(),
