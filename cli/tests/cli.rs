@@ -138,6 +138,21 @@ fn port_conflict_error_names_address_and_setting() {
 }
 
 #[test]
+fn dev_names_the_settings_that_it_ignores() {
+    let dir = tempfile::tempdir().unwrap();
+    let dev = ["dev", "--data-dir", dir.path().to_str().unwrap(), "--grpc-listen", "127.0.0.1:0"];
+    let variables = [
+        ("DNC_AUTHENTICATION", "required"),
+        ("DNC_TLS__CERT", "server.pem"),
+        ("DNC_HTTP_LISTEN", "127.0.0.1:0"),
+        ("DNC_RESP_LISTEN", "127.0.0.1:0"),
+        ("DNC_TENANT", "acme"),
+    ];
+    let warning = wait_for_log(&dev, &variables, "dnc dev ignores");
+    assert!(warning.contains("these settings: DNC_AUTHENTICATION, DNC_TLS__CERT. "), "{warning}");
+}
+
+#[test]
 fn unwritable_data_dir_error_names_the_path() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("file");

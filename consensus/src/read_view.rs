@@ -32,6 +32,16 @@ impl ReadView<'_> {
         result.map_err(|source| db.read_error(source))
     }
 
+    /// Returns the last key with `prefix` that starts with `last`, or sorts before it.
+    pub fn last_key(&self, prefix: &[u8], last: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        let Some((_, to)) = self.state.range(last, last) else { return Ok(None) };
+        let (db, options) = (self.state.db(), range_options(&self.state.full_key(prefix), &to));
+        let mut keys = self.snapshot.raw_iterator_cf_opt(db.family(Family::Data), options);
+        keys.seek_to_last();
+        keys.status().map_err(|source| db.read_error(source))?;
+        Ok(keys.key().map(|key| key[self.state.prefix().len()..].to_vec()))
+    }
+
     /// Calls `f` as [`Keyspace::scan_from`] does, but does not fill the block cache: backups, exports and searches read
     /// each page once.
     pub fn scan_from(

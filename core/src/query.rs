@@ -199,6 +199,8 @@ pub enum SearchIndex {
         /// The end of the range, inclusive.
         until_ms: u64,
     },
+    /// Like `Added`, but newest first. Needs feature level 6.
+    Newest { from_ms: u64, until_ms: u64 },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,4 +1,6 @@
-//! Generates the list of files in `assets/`, so that the binary embeds all of them.
+//! Generates the list of files in `assets/` and of the manual's pages, so that the binary embeds all of them.
+
+mod manual;
 
 use std::error::Error;
 use std::fmt::Write;
@@ -24,6 +26,15 @@ fn main() -> Result<(), Box<dyn Error>> {
     for name in names {
         let path = format!("/assets/{name}");
         writeln!(list, r#"({name:?}, include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), {path:?}))),"#)?;
+    }
+    for page in manual::PAGES {
+        let path = format!("../../docs/{page}.md");
+        println!("cargo::rerun-if-changed={path}");
+        writeln!(
+            list,
+            r#"("manual/{page}.html", {:?}.as_bytes()),"#,
+            manual::render(page, &fs::read_to_string(path)?)
+        )?;
     }
     Ok(fs::write(Path::new(&env::var("OUT_DIR")?).join("console.rs"), format!("&[{list}]"))?)
 }

@@ -54,7 +54,7 @@ test(
   'an integration that is off names its setting, and one that is on has an address that works',
   '#/integrations',
   async (tab, cluster) => {
-    await sees(tab, 'set integrations_listen on the routers');
+    await sees(tab, 'This connection is turned off');
     await tab.goto(`${cluster.url}/#/integrations`);
     await press(tab, 'Asterisk');
     await sees(tab, 'Dial(PJSIP/${DNC_NUMBER}@carrier)');

@@ -44,6 +44,9 @@ test('an empty cluster is set up, scrubs a file, takes an opt-out and produces e
   await sees(tab, 'The National DNC list is active');
   await nextStep(tab);
 
+  await sees(tab, 'No state list is missing');
+  await nextStep(tab);
+
   await fill(tab, { 'Your name': 'Maria' });
   await drop(tab, 'old-dnc.csv', 'Name,Phone\nAl Example,(201) 555-0120\n');
   await press(tab, 'Import');

@@ -52,8 +52,10 @@ test(
     await cluster.api('POST', '/dnc/registries', { name: 'old', type: 'litigation', max_age_days: 31 });
     await cluster.load('old', ['2025550100'], { covers: '202', daysAgo: 40 });
     await cluster.load('old', ['2015550100']);
+    await cluster.load('federal', ['2025550100'], { covers: '202' });
     await go(tab, 'Overview');
     await sees(tab, 'You can call, but not everywhere');
+    await sees(tab, 'Numbers in 202 are blocked, because the old list is not current.');
     await sees(tab, 'The old list has expired for 1 of 2 area codes');
     await rowOf(tab, 'List ages', 'old list', '1 of 2 area codes expired', 'Expired: 202.').waitFor();
     await sees(tab, 'Numbers in 202 are blocked until you upload a newer file');
@@ -229,7 +231,7 @@ test(
     await press(tab, 'Load this list');
     await sees(tab, 'The upload is on hold and not in use');
     await rowOf(tab, 'Versions', 'On hold', '2 added, 2 removed').waitFor();
-    await sees(tab, /its new numbers are not blocked until you activate it.*deleted automatically/);
+    await sees(tab, /its new numbers are not blocked until you activate it.*discard it/);
     assert.equal(await cluster.verdict('2015550118'), 'CLEAR');
     assert.equal(await tab.getByLabel('List date').inputValue(), '');
 

@@ -1,4 +1,4 @@
-//! `dnc registry versions`, `activate` and `rollback`: list a registry's imported versions, and choose the one that
+//! `dnc registry versions`, `activate`, `discard` and `rollback`: list a registry's imported versions, and choose the one that
 //! checks use.
 //!
 //! A version is held for review if it fails safety checks (`objections` in the API). An area is an area code or a
@@ -10,8 +10,8 @@ use anyhow::{Context, Result, bail};
 use clap::Subcommand;
 use dnc_client::{Client, Error};
 use dnc_proto::v1::{
-    ActivateVersionRequest, ActivateVersionResponse, AreaChange, ListVersionsRequest, ListVersionsResponse,
-    RollbackRegistryRequest, Version,
+    ActivateVersionRequest, ActivateVersionResponse, AreaChange, DiscardVersionRequest, ListVersionsRequest,
+    ListVersionsResponse, RollbackRegistryRequest, Version,
 };
 use jiff::Timestamp;
 
@@ -45,6 +45,15 @@ pub enum VersionCommand {
         #[command(flatten)]
         client_args: ClientArgs,
     },
+    /// Delete a version that a safety check held.
+    Discard {
+        /// Registry name.
+        name: String,
+        /// Version number.
+        version: u64,
+        #[command(flatten)]
+        client_args: ClientArgs,
+    },
     /// Roll back to the previous version: the one that the active version is based on.
     Rollback {
         /// Registry name.
@@ -73,6 +82,15 @@ pub async fn run(command: VersionCommand) -> Result<ExitCode> {
                 .map_err(user_error)
                 .context("failed to activate the version")?;
             print_activation(&response, client_args.output)?;
+        }
+        VersionCommand::Discard { name, version, client_args } => {
+            let request = DiscardVersionRequest { registry: name.clone(), version };
+            let response = super::connect(&client_args)?.discard_version(request).await;
+            let response = response.map_err(user_error).context("failed to discard the version")?;
+            match client_args.output {
+                OutputFormat::Json | OutputFormat::Jsonl => output::json(&response)?,
+                OutputFormat::Text => output::line(format_args!("version {version} of {name} is discarded"))?,
+            }
         }
         VersionCommand::Rollback { name, client_args } => {
             let client = super::connect(&client_args)?;

@@ -19,8 +19,7 @@ impl EnvProvider {
     pub fn read(defaults: &Dict, variables: &[(String, String)]) -> Self {
         let mut settings = Dict::new();
         for (name, text) in variables {
-            let Some(key) = name.strip_prefix(PREFIX) else { continue };
-            let key = key.to_lowercase();
+            let Some(key) = key_of(name) else { continue };
             let path: Vec<&str> = key.split(KEY_SEPARATOR).collect();
             if let Some(expected) = find_default(defaults, &path) {
                 insert(&mut settings, &path, parse_value(text, expected));
@@ -38,6 +37,14 @@ impl Provider for EnvProvider {
     fn data(&self) -> figment::Result<Map<Profile, Dict>> {
         Ok(Map::from([(Profile::Default, self.0.clone())]))
     }
+}
+
+fn key_of(variable: &str) -> Option<String> {
+    variable.strip_prefix(PREFIX).map(str::to_lowercase)
+}
+
+pub fn is_setting(defaults: &Dict, variable: &str) -> bool {
+    key_of(variable).is_some_and(|key| find_default(defaults, &Vec::from_iter(key.split(KEY_SEPARATOR))).is_some())
 }
 
 fn find_default<'a>(defaults: &'a Dict, path: &[&str]) -> Option<&'a Value> {

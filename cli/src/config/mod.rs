@@ -35,6 +35,14 @@ where
     sources.load(process, options)
 }
 
+/// The names of the environment variables that [`load`] would read with these defaults.
+pub fn variables_for((process, options): (impl Serialize, impl Serialize)) -> Result<Vec<String>> {
+    let mut defaults = to_dict(&Serialized::defaults(process))?;
+    defaults.extend(to_dict(&Serialized::defaults(options))?);
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    Ok(names.filter(|name| env::is_setting(&defaults, name)).collect())
+}
+
 /// Where settings come from besides their defaults.
 struct Sources<'a> {
     file: Option<&'a Path>,

@@ -25,7 +25,7 @@ use tracing::warn;
 pub use self::cluster::DevCluster;
 use crate::config::Setting;
 use crate::data_dir::DataDirLock;
-use crate::roles::{exposure, integrations, serve};
+use crate::roles::{exposure, ignored, integrations, serve};
 use crate::telemetry::{self, LogFormat};
 use crate::{listen, recorder};
 
@@ -101,7 +101,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     })?;
     let metrics = recorder::install("dev", &flags.data_dir)?;
     let stop = shutdown::on_signals()?;
-    for warning in warning.into_iter().chain(warnings) {
+    for warning in warning.into_iter().chain(warnings).chain(ignored::warning::<Flags>()?) {
         warn!("{warning}");
     }
     let has_router_override = ["DNC_ROUTER", "DNC_CONTEXT"].iter().any(|name| std::env::var_os(name).is_some())

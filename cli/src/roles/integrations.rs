@@ -38,7 +38,7 @@ pub struct Addresses {
 
 /// The settings sections that `dnc dev` reads from environment variables.
 #[derive(Default, Serialize, Deserialize)]
-struct DevSettings {
+pub(super) struct DevSettings {
     integrations: IntegrationOptions,
     resp: RespOptions,
     sip: SipOptions,

@@ -5,6 +5,7 @@
 //! server. A missing setting, a port conflict or an unwritable directory is therefore reported before anything runs.
 
 pub mod exposure;
+pub mod ignored;
 pub mod integrations;
 #[cfg(test)]
 mod limits;

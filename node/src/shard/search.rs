@@ -20,6 +20,7 @@ use super::records::{RemovedSuppression, decode_suppression, hash_text, suppress
 use super::{ShardError, try_scan};
 
 /// The index and range that a search scans.
+#[derive(Clone)]
 struct IndexScan<'a> {
     /// Prefix of the index's keys.
     prefix: Vec<u8>,
@@ -34,6 +35,7 @@ struct IndexScan<'a> {
     text_filter: TextFilter<'a>,
 }
 
+#[derive(Clone)]
 enum TextFilter<'a> {
     Any,
     Reason(&'a str),
@@ -51,7 +53,7 @@ pub fn page(state: &Keyspace, search: &SuppressionSearch, deadline: Instant) -> 
     let start = scan.start_position(&search.index, search.after.as_deref())?;
     let (mut scanned, mut bytes) = (0, 0);
     let view = state.read_view();
-    scan.for_each_position(&view, &start, |position, value| {
+    let visit = |position: &[u8], value: Option<&[u8]>| {
         scanned += 1;
         if scanned % MAX_SCANNED == 0 {
             if !entries.is_empty() {
@@ -78,8 +80,21 @@ pub fn page(state: &Keyspace, search: &SuppressionSearch, deadline: Instant) -> 
             entries.push(SuppressionEntry { sort_key: position.to_vec(), number, registry, suppression, removal });
         }
         Ok(ControlFlow::Continue(()))
-    })?;
+    };
+    match search.index {
+        SearchIndex::Newest { .. } => scan.for_each_newest_position(&view, &start, visit)?,
+        _ => scan.for_each_position(&view, &start, visit)?,
+    }
     Ok(QueryResponse::Entries { entries, more })
+}
+
+fn leading_time(position: &[u8]) -> Result<u64, ShardError> {
+    position.first_chunk().map(|time| u64::from_be_bytes(*time)).ok_or(ShardError::InvalidPosition)
+}
+
+/// Converts between a stored position and one that sorts newest first.
+fn invert_time(position: &[u8]) -> Vec<u8> {
+    position.iter().enumerate().map(|(index, byte)| if index < size_of::<u64>() { !byte } else { *byte }).collect()
 }
 
 /// Returns a suppression, its removal if any, and their size in bytes. Reads the store unless `value` is provided.
@@ -126,6 +141,7 @@ impl IndexScan<'_> {
                 unbundled(keys::BY_REMOVED_TIME, keys::REMOVED, *from_ms, *until_ms)
             }
             SearchIndex::Added { from_ms, until_ms } => bundled(keys::BY_ADDED_TIME, None, *from_ms, *until_ms),
+            SearchIndex::Newest { from_ms, until_ms } => bundled(keys::BY_ADDED_TIME, None, !until_ms, !from_ms),
             SearchIndex::NotVerifiedSince { since_ms } => {
                 bundled(keys::BY_VERIFIED_TIME, None, 0, since_ms.checked_sub(1)?)
             }
@@ -149,6 +165,38 @@ impl IndexScan<'_> {
         // The smallest position after `after`.
         let next = [after, &[0]].concat();
         Ok(next.max(self.first.clone()))
+    }
+
+    /// Like [`Self::for_each_position`], but all positions have inverted times. It scans one timestamp at a time.
+    fn for_each_newest_position(
+        &self,
+        view: &ReadView<'_>,
+        start: &[u8],
+        mut visit: impl FnMut(&[u8], Option<&[u8]>) -> Result<ControlFlow<()>, ShardError>,
+    ) -> Result<(), ShardError> {
+        let (mut until_ms, from_ms) = (Some(!leading_time(start)?), !leading_time(&self.last)?);
+        while let Some(limit) = until_ms
+            && let Some(ms) = self.latest_time(view, limit)?.filter(|ms| *ms >= from_ms)
+        {
+            let bundles = self.bundles.as_ref().map(|(prefix, _)| (prefix.clone(), ms));
+            let one_time = IndexScan { bundles, last: ms.to_be_bytes().into(), ..self.clone() };
+            until_ms = ms.checked_sub(1);
+            one_time.for_each_position(view, &invert_time(start.max(&(!ms).to_be_bytes())), |position, value| {
+                let flow = visit(&invert_time(position), value)?;
+                until_ms.take_if(|_| flow.is_break());
+                Ok(flow)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// The index's last timestamp up to `until_ms`.
+    fn latest_time(&self, view: &ReadView<'_>, until_ms: u64) -> Result<Option<u64>, ShardError> {
+        let mut prefixes = self.bundles.iter().map(|(prefix, _)| prefix).chain([&self.prefix]);
+        prefixes.try_fold(None, |latest: Option<u64>, prefix| {
+            let key = view.last_key(prefix, &[prefix.as_slice(), &until_ms.to_be_bytes()].concat())?;
+            Ok(latest.max(key.map(|key| leading_time(&key[prefix.len()..])).transpose()?))
+        })
     }
 
     /// Calls `visit` for each position from `start` in order, until it breaks. Also passes the value when scanning the

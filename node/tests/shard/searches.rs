@@ -148,6 +148,7 @@ fn compare_searches(replica: &TestReplica, model: &Model, tenant: TenantId, para
     let indexes = [
         SearchIndex::Number { first: first.min(last), last: first.max(last) },
         SearchIndex::Added { from_ms, until_ms },
+        SearchIndex::Newest { from_ms, until_ms },
         SearchIndex::Reason { reason: text.into(), from_ms, until_ms },
         SearchIndex::AddedBy { added_by: text.into(), from_ms, until_ms },
         SearchIndex::NotVerifiedSince { since_ms: until },
@@ -190,6 +191,10 @@ fn expected_entries(model: &Model, tenant: TenantId, index: &SearchIndex) -> Vec
         SearchIndex::Added { from_ms, until_ms } => active
             .filter(|(_, suppression)| within(from_ms, until_ms, suppression.added_ms))
             .map(|(entry_key, suppression)| to_expected(suppression.added_ms, entry_key, suppression))
+            .collect(),
+        SearchIndex::Newest { from_ms, until_ms } => active
+            .filter(|(_, suppression)| within(from_ms, until_ms, suppression.added_ms))
+            .map(|(entry_key, suppression)| to_expected(u64::MAX - suppression.added_ms, entry_key, suppression))
             .collect(),
         SearchIndex::Reason { reason, from_ms, until_ms } => active
             .filter(|(_, suppression)| {

@@ -36,6 +36,9 @@ export function time(at) {
 /** A calendar date, such as that of a list. It is the same in every time zone. @type {(day: string | null | undefined) => string} */
 export const date = (day) => (day ? formatted(day.slice(0, 10), { dateStyle: 'medium', timeZone: 'UTC' }) : '–');
 
+/** The viewer's date of a time. Midnight UTC means that only the date is known. @type {(at: string) => string} */
+export const dateOfTime = (at) => (Date.parse(at) % DAY_MS ? formatted(at, { dateStyle: 'medium' }) : date(at));
+
 /** A UTC date as YYYY-MM-DD, as the API takes it. @type {(daysAgo?: number) => string} */
 export const day = (daysAgo = 0) => new Date(Date.now() - daysAgo * DAY_MS).toISOString().slice(0, 10);
 

@@ -3,7 +3,7 @@
 import { icon } from './icons.js';
 import { allowedGroups, resolve } from './routes.js';
 import { may, remember, session } from './session.js';
-import { button, html, options } from './ui.js';
+import { button, html, manualLink, options } from './ui.js';
 import { ROLES } from './words.js';
 
 /** @param {boolean} isOpen */
@@ -48,7 +48,7 @@ export function navigation(tenants, actions) {
     html`<a href=${it.views[0].path} aria-current=${it.title === current ? 'page' : 'false'}
       @click=${() => setMenu(false)}>${icon(it.icon)}${it.title}</a>`;
   const group = (/** @type {[string, Entry[]]} */ [name, entries]) => [name && html`<p>${name}</p>`, entries.map(link)];
-  return html`<b class="brand"><img src="/console/icon.svg" alt="" />dnc</b>
+  return html`<div class="brand"><img src="/console/icon.svg" alt="" /><b>dnc</b>${manualLink('Manual', 'console')}</div>
     <button class="menu" type="button" aria-expanded="false"
       @click=${() => setMenu(!document.body.classList.contains('menu-open'))}>${icon('menu')}Menu</button>
     ${tenantChooser(tenants, actions.changed)}

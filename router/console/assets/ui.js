@@ -41,6 +41,9 @@ export const empty = (title, next, ...actions) =>
 export const link = (text, path, { handover = '', style = '' } = {}) =>
   mayOpen(path) ? html`<a class=${style} href=${path} @click=${() => (session.handover = handover)}>${text}</a>` : '';
 
+/** Opens a page of the manual in a new tab. @type {(text: unknown, page: string) => unknown} */
+export const manualLink = (text, page) => html`<a href="/console/manual/${page}.html" target="_blank">${text}</a>`;
+
 /** `about` tells buttons of the same text apart for screen readers. @type {(text: string, click: () => unknown, about?: string) => unknown} */
 export const button = (text, click, about) =>
   html`<button type="button" aria-label=${about ? `${text} ${about}` : nothing} @click=${click}>${text}</button>`;

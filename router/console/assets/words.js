@@ -6,7 +6,10 @@ import { placeName, stateName, US_STATES } from './places.js';
 /** @type {Record<string, { name: string, about: string }>} */
 export const ROLES = {
   telephony: { name: 'Agent', about: 'checks numbers and adds opt-outs; also for dialers' },
-  compliance: { name: 'Compliance', about: 'manages lists, opt-outs and reports' },
+  compliance: {
+    name: 'Compliance',
+    about: 'manages opt-outs, exemptions and reports; uploads DNC lists only if cluster-wide',
+  },
   reader: { name: 'Reader', about: 'sees lists and figures' },
   security: { name: 'Security', about: 'sees records and revokes keys' },
   operator: { name: 'Operator', about: 'runs the servers and backups' },

@@ -36,6 +36,7 @@ mod packed;
 mod policies;
 mod privacy;
 mod random_actions;
+mod readiness;
 mod readme;
 mod recover;
 mod released;

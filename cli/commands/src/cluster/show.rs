@@ -142,10 +142,12 @@ pub fn headline(status: &ClusterStatus) -> String {
     let state = if status.healthy { "healthy" } else { "NOT HEALTHY" };
     let attention =
         if status.findings.iter().any(|finding| finding.severity == "critical") { "; NEEDS ATTENTION" } else { "" };
+    let machine =
+        if status.depends_on_one_machine { ", but not the loss of the machine that the nodes share" } else { "" };
     match status.failures_tolerated {
         0 => format!("{state}; cannot survive a node failure{attention}"),
-        1 => format!("{state}; can survive 1 node failure{attention}"),
-        count => format!("{state}; can survive {count} node failures{attention}"),
+        1 => format!("{state}; can survive 1 node failure{machine}{attention}"),
+        count => format!("{state}; can survive {count} node failures{machine}{attention}"),
     }
 }
 
@@ -188,7 +190,13 @@ fn print_status(status: &ClusterStatus) -> Result<()> {
     let id = Some(&status.cluster_id).filter(|id| !id.is_empty()).map(|id| format!("cluster ID: {}", sanitize(id)));
     let lines: Vec<String> = summary_lines(status)
         .into_iter()
-        .chain(status.zone_tolerance.as_ref().map(format_zone_tolerance))
+        .chain(
+            status
+                .zone_tolerance
+                .as_ref()
+                .filter(|zones| !status.depends_on_one_machine || !zones.critical_zones.is_empty())
+                .map(format_zone_tolerance),
+        )
         .chain(id)
         .collect();
     output::line(format_args!("\n{}\n", lines.join("\n")))?;

@@ -35,6 +35,9 @@ pub struct SuppressSearchArgs {
     /// Show removed and expired opt-outs instead of active ones.
     #[arg(long)]
     removed: bool,
+    /// Show the most recently added opt-outs first.
+    #[arg(long, conflicts_with_all = ["number", "prefix", "reason", "added_by", "not_verified_since", "removed"])]
+    newest_first: bool,
     /// Only opt-outs in this registry.
     #[arg(long, value_name = "NAME", default_value = "")]
     registry: String,
@@ -58,6 +61,7 @@ impl SuppressSearchArgs {
             until: self.until,
             not_verified_since: self.not_verified_since,
             removed: self.removed,
+            newest_first: self.newest_first,
             registry: self.registry,
             ..Default::default()
         };

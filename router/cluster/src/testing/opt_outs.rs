@@ -41,6 +41,7 @@ fn shard_of(number: PhoneNumber) -> ShardId {
 fn index_key(index: &SearchIndex, entry: &SuppressionEntry) -> Vec<u8> {
     let time = match index {
         SearchIndex::Number { .. } => 0,
+        SearchIndex::Newest { .. } => !entry.suppression.added_ms,
         SearchIndex::Added { .. } | SearchIndex::Reason { .. } | SearchIndex::AddedBy { .. } => {
             entry.suppression.added_ms
         }
@@ -64,7 +65,9 @@ fn matches_range(index: &SearchIndex, entry: &SuppressionEntry) -> bool {
     let in_range = |from: &u64, until: &u64, value: u64| (*from..=*until).contains(&value);
     match index {
         SearchIndex::Number { first, last } => in_range(first, last, entry.number.to_u64()),
-        SearchIndex::Added { from_ms, until_ms } => in_range(from_ms, until_ms, suppression.added_ms),
+        SearchIndex::Added { from_ms, until_ms } | SearchIndex::Newest { from_ms, until_ms } => {
+            in_range(from_ms, until_ms, suppression.added_ms)
+        }
         SearchIndex::Reason { reason, from_ms, until_ms } => {
             decode_details(entry).reason == *reason && in_range(from_ms, until_ms, suppression.added_ms)
         }

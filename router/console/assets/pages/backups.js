@@ -14,6 +14,7 @@ import {
   form,
   hint,
   html,
+  manualLink,
   note,
   primary,
   row,
@@ -31,7 +32,7 @@ const MAX_LAG_MS = 300_000;
 /** @param {Api.BackupStatus} it */
 function health({ location, recovery_point: point, problems }) {
   if (!location) {
-    const how = html`To turn them on, set <code>backup.place</code> on the routers. Until then, make backups below.`;
+    const how = html`The manual says ${manualLink('how to turn them on', 'backup')}. Until then, make backups below.`;
     return status(
       'warn',
       'alert',

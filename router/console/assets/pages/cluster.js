@@ -9,7 +9,9 @@ function health(status) {
   const down = status.problems.some((it) => it.severity === 'down');
   /** @type {[Tone, string]} */
   const [tone, word] = status.healthy ? ['good', 'Healthy'] : down ? ['bad', 'Down'] : ['warn', 'Degraded'];
-  const margin = html`<p>Can survive ${some(status.failures_tolerated, 'server failure')}.</p>`;
+  const margin = status.depends_on_one_machine
+    ? html`<p>The service depends on one machine. If it fails, calls stop, and only a backup elsewhere has your data.</p>`
+    : html`<p>Can survive ${some(status.failures_tolerated, 'server failure')}, if each node has its own machine.</p>`;
   return [
     html`<div role="status">${banner(tone, status.healthy ? 'check' : 'alert', word, margin)}</div>`,
     status.problems.map((it) =>
@@ -28,9 +30,10 @@ function health(status) {
       'Shards with a leader': `${status.shards_led} of ${status.shards}`,
       'Missing a replica': status.shards_under_replicated,
       'Without a quorum': status.shards_without_majority,
-      ...(status.zone_tolerance && {
-        'Zones that must stay up': status.zone_tolerance.critical_zones.join(', ') || 'none',
-      }),
+      ...(status.zone_tolerance &&
+        !status.depends_on_one_machine && {
+          'Zones that must stay up': status.zone_tolerance.critical_zones.join(', ') || 'none',
+        }),
       'Catalog revision': count(status.revision),
     }),
   ];
@@ -57,7 +60,7 @@ function processes({ members }) {
       'Feature level': (it) => it.level,
       'Certificate expires': certificate,
     }),
-    hint('Latency is the round trip from the router that serves this page.'),
+    hint('Latency is the round trip from the server that sent this page.'),
   ];
 }
 
@@ -98,7 +101,7 @@ const shards = (/** @type {Api.ClusterShards} */ { shards }) =>
       [...it.replicas]
         .sort((a, b) => a.node - b.node)
         .map(({ node, state }) => badge(REPLICA_TONES[state] ?? 'bad', `${node} ${state}`)),
-    'Failures tolerated': (it) => it.failures_tolerated ?? badge('bad', 'no quorum'),
+    'Node failures tolerated': (it) => it.failures_tolerated ?? badge('bad', 'no quorum'),
     Numbers: (it) => count(it.numbers),
     'Opt-outs': (it) => count(it.suppressions),
     Move: ({ move }) => (move ? `node ${move.from} to ${move.to}` : '–'),

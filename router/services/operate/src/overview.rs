@@ -4,6 +4,8 @@
 //! counts its remaining moves, and a replica is "away" if its node is unreachable.
 //! A *vacant* replica slot has been empty since its shard was recovered without a quorum.
 
+use std::net::SocketAddr;
+
 use dnc_core::catalog::{Node, NodeMode};
 use dnc_proto::v1;
 
@@ -22,6 +24,7 @@ pub fn status(snapshot: &ClusterSnapshot, extra_problems: Vec<Problem>, now_ms: 
         healthy: health::is_healthy(&problems),
         problems: problems.into_iter().map(problem_to_proto).collect(),
         failures_tolerated: to_u32(health::failures_tolerated(&snapshot.shards)),
+        depends_on_one_machine: depends_on_one_machine(snapshot),
         shards: to_u32(snapshot.shards.len()),
         shards_led: count_shards(|shard| shard.leader.is_some()),
         shards_under_replicated: count_shards(ShardStatus::is_under_replicated),
@@ -31,6 +34,22 @@ pub fn status(snapshot: &ClusterSnapshot, extra_problems: Vec<Problem>, now_ms: 
         revision: snapshot.catalog.revision,
         ..v1::ClusterStatus::default()
     }
+}
+
+fn depends_on_one_machine(snapshot: &ClusterSnapshot) -> bool {
+    snapshot.shards.iter().any(|shard| {
+        let nodes = shard.replicas.iter().filter_map(|(node, _)| snapshot.catalog.nodes.get(node));
+        has_critical_host(&Vec::from_iter(nodes.map(|node| node.addresses.service.as_str())))
+    })
+}
+
+/// Whether at least half of the addresses have the same host. All loopback addresses are one host.
+fn has_critical_host(addresses: &[&str]) -> bool {
+    let hosts = addresses.iter().map(|address| match address.parse::<SocketAddr>() {
+        Ok(address) if address.ip().is_loopback() => "localhost",
+        _ => address.rsplit_once(':').map_or(*address, |(host, _)| host),
+    });
+    hosts.clone().any(|host| hosts.clone().filter(|other| *other == host).count() * 2 >= addresses.len())
 }
 
 /// Builds the API message that lists all nodes.
@@ -118,6 +137,13 @@ mod tests {
 
     use super::super::fixture::{FakeReports, apply_change, four_node_catalog};
     use super::*;
+
+    #[test]
+    fn host_with_a_quorum_of_the_replicas_is_critical() {
+        assert!(has_critical_host(&["a:1", "a:2", "b:1"]));
+        assert!(has_critical_host(&["127.0.0.2:1", "localhost:1", "[::1]:1"]));
+        assert!(!has_critical_host(&["a:1", "a:2", "b:1", "b:2", "c:1"]));
+    }
 
     #[test]
     fn status_counts_leaders_under_replicated_shards_and_moves() {

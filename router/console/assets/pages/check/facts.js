@@ -1,7 +1,7 @@
 // Why a number has its verdict, in sentences, without hashes or IDs.
 
 import { is } from '../../advice.js';
-import { clock, date, formatted, listed, time } from '../../format.js';
+import { clock, date, dateOfTime, listed, time } from '../../format.js';
 import { icon } from '../../icons.js';
 import { placeName } from '../../places.js';
 import { may } from '../../session.js';
@@ -24,7 +24,7 @@ function internal({ evidence, reasons, verdict }, optOuts) {
   /** @type {Fact[]} */
   const facts = known.map((it) => [
     'bad',
-    `${it.origin === 'company' ? 'Added to your internal DNC list' : 'Asked not to be called'} on ${formatted(it.requested_at || it.added_at || 0, { dateStyle: 'medium' })}`,
+    `${it.origin === 'company' ? 'Added to your internal DNC list' : 'Asked not to be called'} on ${dateOfTime(it.requested_at || it.added_at || '')}`,
     `Taken by ${it.added_by}. Reason: ${it.reason}`,
   ]);
   const general = reasonText(reasons.includes('consumer_opt_out') ? 'consumer_opt_out' : 'internal_suppression');
@@ -101,12 +101,34 @@ function stateRules({ state_rules: rules }) {
   ]);
 }
 
+/** @typedef {import('../exemptions/status.js').ExemptionWithStatus} Exemption */
+
+/** The newest exemption, if none is active. @param {Exemption[]} exemptions @returns {Fact[]} */
+function inactiveExemption(exemptions) {
+  const newest = exemptions.toSorted((a, b) => (b.since ?? '').localeCompare(a.since ?? ''))[0];
+  if (!newest || exemptions.some((it) => it.status.tone === 'good')) return [];
+  const { ground = '', since, status } = newest;
+  return [
+    [
+      'warn',
+      `Its exemption does not apply: ${BASES[ground]}, dated ${date(since)}`,
+      [`${status.label}. `, status.detail],
+    ],
+  ];
+}
+
 /** @type {Record<Tone, [rank: number, icon: Icon]>} */
 const MARKS = { bad: [0, 'ban'], warn: [1, 'alert'], info: [2, 'check'], good: [3, 'check'], '': [3, 'check'] };
 
-/** @param {Api.Answer} answer @param {Api.Suppression[]} optOuts the number's, if the user may see them */
-export function facts(answer, optOuts = []) {
-  const all = [...internal(answer, optOuts), ...lists(answer), ...stateRules(answer), ...policies(answer)];
+/** @param {Api.Answer} answer @param {Api.Suppression[]} optOuts the number's, if the user may see them @param {Exemption[]} exemptions */
+export function facts(answer, optOuts = [], exemptions = []) {
+  const all = [
+    ...internal(answer, optOuts),
+    ...lists(answer),
+    ...inactiveExemption(exemptions),
+    ...stateRules(answer),
+    ...policies(answer),
+  ];
   all.sort((a, b) => MARKS[a[0]][0] - MARKS[b[0]][0]);
   const line = (/** @type {Fact} */ [tone, text, detail]) =>
     html`<li class=${tone}>${icon(MARKS[tone][1])}<div><b>${text}</b>${hint(detail)}</div></li>`;

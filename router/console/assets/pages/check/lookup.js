@@ -5,6 +5,7 @@ import { clock, phone } from '../../format.js';
 import { icon } from '../../icons.js';
 import { may, recordedName, takeHandover } from '../../session.js';
 import { cardWith, form, hint, html, link, moreOptions, nameField, note, outcome, shown, submit } from '../../ui.js';
+import { withStatus } from '../exemptions/status.js';
 import { callFields, checks } from './checks.js';
 import { facts, localTime, whereIs } from './facts.js';
 import { hasClosure, verdictOf, VERDICTS } from './verdict.js';
@@ -22,14 +23,20 @@ export default function lookup(page) {
   const optOuts = page.task(async (signal, /** @type {string} */ number) => {
     return (await call('GET /api/v1/dnc/suppression', { query: { number }, signal })).suppressions;
   });
+  const exemptions = page.task(async (signal, /** @type {string} */ phone) =>
+    withStatus((await call('GET /api/v1/dnc/exemptions/{phone}', { path: { phone }, signal })).exemptions, signal),
+  );
 
   /** @param {Fields} fields */
   async function check(fields) {
     asked = fields;
     optOuts.clear();
+    exemptions.clear();
     await checked.run([fields.number], fields);
     const answer = checked.value?.results[0];
-    if (answer?.evidence.some((it) => it.suppression_id) && may('compliance:read')) optOuts.run(answer.phone_number);
+    if (!answer || !may('compliance:read')) return;
+    if (answer.evidence.some((it) => it.suppression_id)) optOuts.run(answer.phone_number);
+    else if (answer.verdict === 'LISTED' || answer.consent?.allowed === false) exemptions.run(answer.phone_number);
   }
 
   const adding = page.task(async (_, /** @type {Fields} */ lookedUp, /** @type {Fields} */ fields) => {
@@ -48,7 +55,7 @@ export default function lookup(page) {
 
   function forget() {
     asked = undefined;
-    for (const task of [checked, optOuts, adding]) task.clear();
+    for (const task of [checked, optOuts, exemptions, adding]) task.clear();
   }
 
   /** @param {import('./checks.js').Checked} value */
@@ -91,6 +98,6 @@ export default function lookup(page) {
       <div role="status">${checked.error ? banner('warn', 'NO RESULT', 'Do not call: the check failed.', checked.error.message) : shown(checked, result)}</div>
       ${outcome(adding, (message) => note('info', message))}
       ${asked && !checked.busy && !answer?.error && !adding.value ? optOut(asked) : ''}
-      ${answer && !['INVALID', 'EXPIRED'].includes(verdictOf(answer, !checked.value?.expired)) ? cardWith('Why', history, facts(answer, optOuts.value)) : ''}`;
+      ${answer && !['INVALID', 'EXPIRED'].includes(verdictOf(answer, !checked.value?.expired)) ? cardWith('Why', history, facts(answer, optOuts.value, exemptions.value)) : ''}`;
   };
 }

@@ -5,6 +5,7 @@ import { changes } from '../../changes.js';
 import { date, phone } from '../../format.js';
 import { may, recordedName } from '../../session.js';
 import {
+  badge,
   button,
   cardWith,
   empty,
@@ -21,20 +22,15 @@ import {
   table,
 } from '../../ui.js';
 import { BASES } from '../../words.js';
-import { FEDERAL_MONTHS, statusOf } from './status.js';
+import { withStatus } from './status.js';
 
 /** @param {Page} page */
 export default function exemptions(page) {
   /** @type {Query} */
   let query = {};
   const found = page.task(async (signal, /** @type {string=} */ cursor = '') => {
-    const [result, { lists }, { exemption_sources: sources }] = await Promise.all([
-      call('GET /api/v1/dnc/exemptions', { query: { ...query, cursor, limit: 50 }, signal }),
-      call('GET /api/v1/dnc/coverage', { signal }),
-      call('GET /api/v1/dnc/settings', { signal }),
-    ]);
-    const months = lists.find((it) => it.registry === 'federal') ?? FEDERAL_MONTHS;
-    return { ...result, months, overdue: sources.filter((it) => it.overdue).map((it) => it.name) };
+    const result = await call('GET /api/v1/dnc/exemptions', { query: { ...query, cursor, limit: 50 }, signal });
+    return { ...result, exemptions: await withStatus(result.exemptions, signal) };
   });
   const change = changes(page, () => found.refresh());
   found.refresh();
@@ -101,7 +97,7 @@ export default function exemptions(page) {
           link('Import your customers', '#/exemptions/import', { style: 'button' }),
         );
 
-  const entries = (/** @type {NonNullable<typeof found.value>} */ { exemptions, cursor, months, overdue }) => [
+  const entries = (/** @type {NonNullable<typeof found.value>} */ { exemptions, cursor }) => [
     table(
       'Exemptions',
       exemptions,
@@ -116,7 +112,7 @@ export default function exemptions(page) {
             it.purpose && ` (${it.purpose})`,
           ]),
         ],
-        Status: (it) => statusOf(it, months, overdue),
+        Status: ({ status }) => [badge(status.tone, status.label), hint(status.detail)],
         Source: (it) => [it.proof || it.source, hint(`by ${it.granted_by}`)],
         Actions: (it) =>
           !it.removal && may('dnc:write') ? button('Revoke', () => revoke(it), phone(it.phone_number)) : '',

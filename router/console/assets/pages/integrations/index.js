@@ -3,13 +3,25 @@
 import { call, request } from '../../api.js';
 import { changes } from '../../changes.js';
 import { may, session } from '../../session.js';
-import { button, card, field, form, hint, html, link, note, outcome, row, shown, snippet } from '../../ui.js';
+import {
+  button,
+  card,
+  field,
+  form,
+  hint,
+  html,
+  manualLink,
+  link,
+  note,
+  outcome,
+  row,
+  shown,
+  snippet,
+} from '../../ui.js';
 import { PAGES } from './manual.js';
 import { RECIPES } from './recipes.js';
 
 const PLACEHOLDER = 'dnck_YOUR_KEY';
-const SETTINGS = { http: 'integrations_listen', resp: 'resp_listen', sip: 'sip_listen' };
-
 /** @template T @param {string} route @param {RequestOptions} options @returns {Promise<T>} */
 const get = (route, options) => request(route, options, (answer) => answer.json());
 
@@ -24,7 +36,7 @@ async function load(signal) {
   return { status, manual: Object.fromEntries(PAGES.map((name, index) => [name, pages[index]])) };
 }
 
-/** Where a dialer reaches this listener; nothing if it is off. @param {IntegrationStatus} status @param {keyof SETTINGS} name @param {string} key */
+/** Where a dialer reaches this listener; nothing if it is off. @param {IntegrationStatus} status @param {'http' | 'resp' | 'sip'} name @param {string} key */
 function targetOf(status, name, key) {
   const listener = status[name] ?? (name === 'sip' ? status.sip_tls : null);
   if (!listener)
@@ -84,7 +96,7 @@ export function connector(page, changed) {
     if (!target)
       return note(
         'warn',
-        html`This connection is turned off. Ask the person who runs dnc to set <code>${SETTINGS[recipe.listener]}</code> on the routers.`,
+        html`This connection is turned off. Ask the person who runs dnc to ${manualLink('turn it on', 'integrations/README')}.`,
       );
     const isLocal = /^(127\.|localhost$|\[::1\])/.test(target.host || location.hostname);
     return [

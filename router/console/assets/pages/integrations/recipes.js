@@ -94,7 +94,7 @@ export const RECIPES = [
       [
         'The route for campaign calls',
         `sip:${it.host}:${it.port}`,
-        "Have the switch follow a 302 and stop at a 603. Its address must be in the router's sip.peers setting.",
+        "Have the switch follow a 302 and stop at a 603. Ask the person who runs dnc to allow the switch's address.",
       ],
     ],
   },

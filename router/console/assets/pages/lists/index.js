@@ -28,6 +28,7 @@ import { coverage } from './coverage.js';
 import { ftcSteps } from './ftc.js';
 import load from './load.js';
 import rollouts from './rollouts.js';
+import { sellerOf } from './states.js';
 import versions from './versions.js';
 
 /** @typedef {ListName & { numbers: number, used?: Api.ListCoverage }} Row */
@@ -141,6 +142,7 @@ export default function lists(page) {
       ? card(
           `Upload the ${listName(list)}`,
           list.type === 'federal' ? folded('Where do I get the files?', ftcSteps()) : '',
+          sellerOf(list.jurisdiction ?? '') && hint(['Where to buy it: ', sellerOf(list.jurisdiction ?? '')]),
           selected.upload(),
         )
       : may('dnc:write')

@@ -23,6 +23,7 @@ import {
   valuesOf,
 } from '../../ui.js';
 import { listName, sentence } from '../../words.js';
+import { areaQuestion, proposeAreas } from './states.js';
 
 /** @typedef {{ files: File[], query: Query }} Load */
 
@@ -153,6 +154,8 @@ export default function load(page, list, changed) {
   let files = [];
   /** @type {HTMLFormElement} */
   let element;
+  /** Shown instead of the preview's error. @type {import('./states.js').AreaProposal | undefined} */
+  let proposal;
 
   const preview = page.task(async (signal) => {
     const { covers, everywhere, add, ...fields } = valuesOf(element);
@@ -164,7 +167,12 @@ export default function load(page, list, changed) {
       add: !!add,
     };
     const all = { dry_run: true, rejects: true, max_bad_lines: 2 ** 32 - 1 };
-    const found = await send({ files, query }, all, { signal, readOnly: true }).catch((error) => {
+    proposal = undefined;
+    const found = await send({ files, query }, all, { signal, readOnly: true }).catch(async (error) => {
+      if (list.type === 'state' && is({ code: error.problem?.reason }, 'coverage_missing')) {
+        const whole = await send({ files, query }, { ...all, everywhere: true }, { signal, readOnly: true });
+        if (whole.kind === 'full') proposal = await proposeAreas(whole, list.registry, signal);
+      }
       // The message usually names one of these fields.
       if (!isRejectedAsTruncated(error)) element.querySelector('details')?.setAttribute('open', '');
       throw error;
@@ -218,6 +226,14 @@ export default function load(page, list, changed) {
     preview.run();
   }
 
+  function confirmAreas() {
+    const input = (/** @type {string} */ name) => /** @type {HTMLInputElement} */ (element.elements.namedItem(name));
+    // Only a list for the whole state can have the numbers of people who moved there.
+    if (proposal?.absent.length) input('covers').value = proposal.counts.map((it) => it.area).join(', ');
+    else input('everywhere').checked = true;
+    showPreview();
+  }
+
   /** @param {File[]} given @param {HTMLFormElement} form */
   function take(given, form) {
     if (areOthers(files, given)) form.reset();
@@ -250,10 +266,12 @@ export default function load(page, list, changed) {
     )}</div>`,
     isRejectedAsTruncated(preview.error)
       ? html`<div role="alert">${incomplete(list.type, preview.error?.message)}</div>`
-      : outcome(preview, (it) => [
-          findings(it.found, list.type),
-          isTruncated(it.found) ? '' : row(primary('Load this list', () => go(it))),
-        ]),
+      : preview.error && proposal?.counts.length
+        ? html`<div role="status">${areaQuestion(proposal, confirmAreas)}</div>`
+        : outcome(preview, (it) => [
+            findings(it.found, list.type),
+            isTruncated(it.found) ? '' : row(primary('Load this list', () => go(it))),
+          ]),
     outcome(loading, (it) => note('good', it)),
   ];
 }

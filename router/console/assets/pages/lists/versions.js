@@ -22,7 +22,7 @@ const STATES = {
 const stateOf = (/** @type {string} */ state) => badge(...(STATES[state] ?? ['', state]));
 
 const HELD =
-  'An upload is on hold: its new numbers are not blocked until you activate it. If it is correct, such as a complete file that replaces an incomplete one, activate it now. Otherwise, upload the right file. The held upload is deleted automatically after a few newer ones.';
+  'An upload is on hold: its new numbers are not blocked until you activate it. If it is correct, such as a complete file that replaces an incomplete one, activate it now. Otherwise, discard it and upload the right file.';
 
 /** A held upload that a later one has replaced must not be recommended. @param {Api.Registry} registry */
 function hasNewerHeld({ versions }) {
@@ -82,6 +82,16 @@ export default function versions(page, list, changed) {
     change.ask(
       { title: `Activate version ${version}?`, text, action: force ? 'Activate anyway' : 'Activate', danger: true },
       () => call('POST /api/v1/dnc/registries/{id}/versions/{version}/activate', options).then(activated),
+    );
+  }
+
+  /** @param {Api.Version} it */
+  function discard({ version }) {
+    const text = 'The upload is deleted, and its new numbers are not blocked. The active version stays in use.';
+    change.ask({ title: `Discard version ${version}?`, text, action: 'Discard', danger: true }, () =>
+      call('POST /api/v1/dnc/registries/{id}/discard', { path, json: { version }, seconds: 60 }).then(
+        () => `Discarded version ${version}.`,
+      ),
     );
   }
 
@@ -151,7 +161,10 @@ export default function versions(page, list, changed) {
           if (!mayWrite) return '';
           if (it.active) return it.parent ? button('Roll back', () => rollBack(it.version)) : '';
           return ['kept', 'held'].includes(it.state)
-            ? button('Activate', () => activate(it), `version ${it.version}`)
+            ? row(
+                button('Activate', () => activate(it), `version ${it.version}`),
+                it.state === 'held' ? button('Discard', () => discard(it), `version ${it.version}`) : '',
+              )
             : '';
         },
       },

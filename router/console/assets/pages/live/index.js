@@ -50,7 +50,7 @@ export default function live(page) {
   const feed = may('dnc:stream') ? events(page) : undefined;
   return () => [
     shown(metrics, ({ sample }) => [
-      hint('These figures are for the router that serves this page, across all tenants.'),
+      hint('These figures are for the server that sent this page, across all tenants.'),
       tiles(Object.fromEntries(Object.entries(figures).map(([name, figure]) => [name, figure(sample)]))),
       columns(card('Checks per second', rates.element), card('p99 request latency (ms)', times.element)),
       folded(

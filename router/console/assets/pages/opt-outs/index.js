@@ -4,7 +4,7 @@ import { explained, notesOf } from '../../advice.js';
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
 import { download } from '../../files.js';
-import { date, day, phone, time } from '../../format.js';
+import { date, dateOfTime, day, phone, time } from '../../format.js';
 import { may, recordedName } from '../../session.js';
 import {
   button,
@@ -29,7 +29,7 @@ export default function optOuts(page) {
   /** @type {Query} */
   let query = {};
   const found = page.task((signal, /** @type {string=} */ cursor = '') =>
-    call('GET /api/v1/dnc/suppression', { query: { ...query, cursor, limit: 50 }, signal }),
+    call('GET /api/v1/dnc/suppression', { query: { ...query, cursor, limit: 50, newest_first: true }, signal }),
   );
   const change = changes(page, () => found.refresh());
   found.refresh();
@@ -121,15 +121,19 @@ export default function optOuts(page) {
       'Opt-outs',
       suppressions,
       {
-        Number: (it) => html`<b>${phone(it.phone_number)}</b>`,
-        Reason: (it) => [it.reason, hint(`Requested by ${it.origin === 'company' ? 'our company' : 'the consumer'}`)],
+        Number: (it) => [html`<b>${phone(it.phone_number)}</b>`, hint(it.consumer_name)],
+        Reason: (it) => [
+          it.reason,
+          hint(it.notes),
+          hint(`Requested by ${it.origin === 'company' ? 'our company' : 'the consumer'}`),
+        ],
         'Applies to': (it) => [
           it.scope === 'tenant' ? 'All calls' : it.scope,
           it.expires_at && hint(`until ${date(it.expires_at)}`),
         ],
         Added: (it) => [
           time(it.added_at),
-          hint(`by ${it.added_by}${it.requested_at ? `, requested ${date(it.requested_at)}` : ''}`),
+          hint(`by ${it.added_by}${it.requested_at ? `, requested ${dateOfTime(it.requested_at)}` : ''}`),
         ],
         [query.removed ? 'Removed' : 'Actions']: (it) =>
           it.removal

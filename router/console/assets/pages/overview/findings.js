@@ -71,7 +71,7 @@ function describe(finding, list) {
   if (name && code === 'list_held')
     return [
       `${name} has an upload on hold`,
-      'It failed a safety check, so its new numbers are not blocked. Activate it if it is correct, or upload the right file.',
+      'It failed a safety check, so its new numbers are not blocked. Activate it if it is correct. Otherwise, discard it and upload the right file.',
     ];
   if (name && code === 'waiver')
     return [

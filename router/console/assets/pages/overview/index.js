@@ -9,7 +9,7 @@ import { age } from '../lists/age.js';
 import { hasTechnology, progress, STEPS } from '../start/progress.js';
 import activity from './activity.js';
 import { findings, ofThisTenant } from './findings.js';
-import { hoursByState, readiness } from './readiness.js';
+import { readiness } from './readiness.js';
 
 const MAX_COUNTED = 100;
 
@@ -68,21 +68,16 @@ function setup(done) {
 
 /** @param {Page} page */
 export default function overview(page) {
-  const hours = page.task(hoursByState);
-  let [hoursFor, hoursAt] = ['', 0];
   const facts = page.poll(15, async (signal) => {
-    const [{ lists }, all, settings, { defaults }] = await Promise.all([
+    const [{ lists }, all, settings, policies] = await Promise.all([
       call('GET /api/v1/dnc/coverage', { signal }),
       call('GET /api/v1/dnc/findings', { signal }),
       call('GET /api/v1/dnc/settings', { signal }),
       call('GET /api/v1/dnc/policies', { signal }),
     ]);
-    // One request for each state, so at most once a minute.
-    if (hoursFor !== JSON.stringify(lists) || Date.now() - hoursAt > 55_000) {
-      [hoursFor, hoursAt] = [JSON.stringify(lists), Date.now()];
-      hours.refresh(lists);
-    }
-    return { lists, settings, isSetUp: hasTechnology(defaults), findings: ofThisTenant(all.findings, lists) };
+    const { groups = [] } = settings.suspended ? {} : await call('GET /api/v1/dnc/readiness', { signal });
+    const isSetUp = hasTechnology(policies.defaults);
+    return { groups, lists, settings, policies, isSetUp, findings: ofThisTenant(all.findings, lists) };
   });
   const counts = page.poll(15, (signal) => call('GET /api/v1/dnc/activity', { signal }));
   const steps = may('dnc:write') ? page.poll(30, progress) : undefined;
@@ -103,7 +98,7 @@ export default function overview(page) {
     );
 
   return () => [
-    html`<div role="status">${shown(facts, (it) => readiness(it, hours.value))}</div>`,
+    html`<div role="status">${shown(facts, readiness)}</div>`,
     steps?.value && setup(steps.value),
     facts.value?.findings.length ? card('Needs attention', findings(facts.value.findings, facts.value.lists)) : '',
     charts(),

@@ -1,82 +1,101 @@
-// Can we call right now? It says yes only if a list is current, nothing blocks checks, and the hours are open somewhere.
+// Can we call right now? The answer comes from the verdicts that a new lead would get in each area code.
 
-import { call } from '../../api.js';
 import { listed, some, time } from '../../format.js';
-import { placeName } from '../../places.js';
-import { may } from '../../session.js';
-import { html, status } from '../../ui.js';
-import { ruleText } from '../../words.js';
-import { areaCodes, regionsWith } from '../lists/age.js';
+import { placeName, statesWithoutList } from '../../places.js';
+import { html, link, status } from '../../ui.js';
+import { listName, ruleText } from '../../words.js';
+import { areaCodes } from '../lists/age.js';
 
-/** @typedef {{ region: string, hours: Api.CallingHours }} StateHours */
+/** @typedef {Api.AreaReadiness[]} Groups */
 
-/** The findings that keep all numbers, or some, from being verified. */
-const OUTAGES = ['cluster_down', 'tenant_suspended'];
-const GAPS = ['list_expired', 'list_missing', 'list_incomplete', 'registry_disabled'];
+/** Consent "blocks nearly everything" from this share of the area codes on. */
+const NEARLY_ALL = 0.9;
 
-const national = (/** @type {Api.ListCoverage[]} */ lists) => lists.filter((it) => it.type === 'federal');
+const areasOf = (/** @type {Groups} */ groups) => groups.flatMap((it) => it.areas).sort();
+const placesOf = (/** @type {Groups} */ groups) => [...new Set(groups.map((it) => placeName(it.region)))].sort();
+const paragraph = (/** @type {unknown[]} */ ...content) => html`<p>${content}</p>`;
 
-/**
- * The calling hours of each covered state, by a fictional number there. This is no check, and is not recorded.
- * @param {AbortSignal} signal @param {Api.ListCoverage[]} lists @returns {Promise<StateHours[]>}
- */
-export async function hoursByState(signal, lists) {
-  const regions = national(lists).flatMap((list) => regionsWith(list, 'current'));
-  const all = [];
-  for (const { region, current } of may('dnc:check') ? regions.filter((it) => it.region) : []) {
-    const options = { path: { phone: `${current[0]}5550100` }, signal };
-    all.push({ region, hours: await call('GET /api/v1/dnc/hours/{phone}', options) });
-  }
-  return all;
-}
-
-/** @param {StateHours[]} closed */
+/** @param {Groups} closed */
 function closedText(closed) {
-  const opens = closed.flatMap(({ hours }) => hours.next_allowed ?? []).sort()[0];
-  const rule = closed.length === 1 && closed[0].hours.rule;
-  const where = listed(closed.map((it) => placeName(it.region)));
-  return html`<p>${rule && closed[0].hours.rule_place === closed[0].region ? ruleText(rule) : `Calling hours are closed in ${where}.`}
-    ${opens ? [closed.length > 1 ? 'The first of them opens ' : 'Calling hours open ', time(opens), '.'] : ''}</p>`;
+  const [{ hours, region }, places] = [closed[0], placesOf(closed)];
+  const opens = closed.flatMap((it) => it.hours.next_allowed ?? []).sort()[0];
+  const rule = places.length === 1 && hours.rule_place === region && hours.rule;
+  return paragraph(
+    rule ? ruleText(rule) : `Calling hours are closed in ${listed(places)}.`,
+    opens ? [places.length > 1 ? ' The first of them opens ' : ' Calling hours open ', time(opens), '.'] : '',
+  );
+}
+
+/** Why the lists and rules block these area codes. @param {Groups} blocked @param {Api.ListCoverage[]} lists */
+function causes(blocked, lists) {
+  const name = (/** @type {string} */ registry) =>
+    listName(lists.find((it) => it.registry === registry) ?? { registry });
+  const all = blocked.flatMap(({ reasons, verdict, missing_lists: missing }) => {
+    if (verdict === 'LISTED') return 'one of your rules matches them';
+    if (reasons.includes('restored')) return 'a restore is not confirmed';
+    const fault = reasons.includes('stale') ? 'is not current' : 'has no current numbers for them';
+    return missing.length ? missing.map((it) => `the ${name(it)} ${fault}`) : 'no list covers them';
+  });
+  return listed([...new Set(all)]);
 }
 
 /**
- * @param {{ lists: Api.ListCoverage[], findings: Api.Finding[], settings: Api.TenantSettings, isSetUp: boolean }} facts
- * @param {StateHours[] | undefined} hours undefined while they are not known
+ * @param {{ groups: Groups, lists: Api.ListCoverage[], findings: Api.Finding[], settings: Api.TenantSettings,
+ *   policies: Api.Policies, isSetUp: boolean }} facts
  */
-export function readiness({ lists, findings, settings, isSetUp }, hours) {
-  const has = (/** @type {string[]} */ codes) =>
-    findings.some((it) => codes.includes(it.code) && it.severity !== 'info');
-  const areas = national(lists).flatMap((list) => areaCodes(list, 'current'));
-  const no = (/** @type {string} */ why) => status('bad', 'ban', "You can't call right now", html`<p>${why}</p>`);
-  if (settings.suspended) return no(`Your account is suspended: ${settings.suspended}.`);
-  if (has(OUTAGES)) return no('Part of the service is down, so numbers cannot be verified.');
-  if (!areas.length && settings.requires.federal) {
-    const isExpired = national(lists).some((it) => it.state === 'expired');
-    return no(`Your National DNC list ${isExpired ? 'has expired' : 'is not loaded'}, so no number can be verified.`);
-  }
+export function readiness({ groups, lists, findings, settings, policies, isSetUp }) {
+  const no = (/** @type {unknown} */ why) => status('bad', 'ban', "You can't call right now", why);
+  if (settings.suspended) return no(paragraph(`Your account is suspended: ${settings.suspended}.`));
+  // The verdicts assume that the nodes respond.
+  if (findings.some((it) => it.code === 'cluster_down'))
+    return no(paragraph('Part of the service is down, so numbers cannot be verified.'));
+  if (!groups.length) return no(paragraph('Your National DNC list is not loaded, so no number can be verified.'));
 
-  const closed = hours?.filter((it) => !it.hours.allowed) ?? [];
-  const covered = areas.length ? `Your National DNC list is current for ${some(areas.length, 'area code')}.` : '';
-  const lacksStateList = has(['state_list_missing']);
+  const [blocked, verified] = [groups.filter((it) => it.reasons.length), groups.filter((it) => !it.reasons.length)];
+  if (!verified.length) return no(paragraph(`All numbers are blocked, because ${causes(blocked, lists)}.`));
+
+  const closed = verified.filter((it) => !it.hours.allowed);
+  const needConsent = verified.filter((it) => it.lacks_consent);
+  const unchecked = policies.state_rules === 'off' ? findings.flatMap(statesWithoutList) : [];
+  const needList = verified.filter((it) => it.lacks_state_list || unchecked.includes(it.region));
+  const current = lists.filter((it) => it.type === 'federal').flatMap((it) => areaCodes(it, 'current'));
+  const effect = (/** @type {string} */ mode) => (mode === 'enforce' ? 'are blocked' : 'are not blocked');
   const details = [
-    html`<p>${covered} ${has(GAPS) ? 'Some numbers are blocked because a list is expired or missing.' : ''}</p>`,
-    lacksStateList ? html`<p>A state that you cover keeps its own DNC list, and it is not loaded.</p>` : '',
+    current.length ? paragraph(`Your National DNC list is current for ${some(current.length, 'area code')}.`) : '',
+    blocked.length
+      ? paragraph(`Numbers in ${listed(areasOf(blocked))} are blocked, because ${causes(blocked, lists)}.`)
+      : '',
+    needList.length
+      ? paragraph(
+          `The state's own DNC list is not loaded for ${listed(placesOf(needList))}. Calls there ${effect(policies.state_rules)}.`,
+        )
+      : '',
+    needConsent.length
+      ? paragraph(
+          `Your kind of call needs consent in ${listed(placesOf(needConsent))}, at least to wireless numbers. Calls without it ${effect(policies.consent)}. `,
+          link('Import your consent records', '#/exemptions/import'),
+        )
+      : '',
     closed.length ? closedText(closed) : '',
   ];
-  if (closed.length && closed.length === hours?.length)
+  const warning = (/** @type {string} */ headline) => status('warn', 'alert', headline, details);
+  const open = verified.filter(
+    (it) => it.verdict === 'CLEAR' && it.hours.allowed && !it.lacks_consent && !needList.includes(it),
+  );
+  if (needList.length === verified.length)
+    return policies.state_rules === 'enforce' ? no(details) : warning('Load the state lists before you call');
+  if (closed.length === verified.length)
     return status('warn', 'clock', 'Not right now: calling hours are closed', details);
   if (!isSetUp) {
-    const why = html`<p>Your company has not said how it calls, so the strictest rules for hours and consent apply.</p>`;
+    const why = paragraph(
+      'Your company has not said how it calls, so the strictest rules for hours and consent apply.',
+    );
     return status('warn', 'alert', 'Finish setup before you call', why, details);
   }
-  if (has(GAPS) || lacksStateList) return status('warn', 'alert', 'You can call, but not everywhere', details);
-  if (!hours?.length) return status('info', 'check', 'Your lists are current', details);
-  return status(
-    'good',
-    'check',
-    closed.length
-      ? `You can call in ${hours.length - closed.length} of ${hours.length} states`
-      : 'You can call right now',
-    details,
-  );
+  if (areasOf(needConsent).length >= NEARLY_ALL * areasOf(verified).length)
+    return warning('Nearly every call needs consent');
+  if (!open.length) return warning("You can't call new leads right now");
+  if (blocked.length || needList.length || needConsent.length) return warning('You can call, but not everywhere');
+  const where = closed.length ? `in ${areasOf(open).length} of ${areasOf(groups).length} area codes` : 'right now';
+  return status('good', 'check', `You can call ${where}`, details);
 }

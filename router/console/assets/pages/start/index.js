@@ -4,7 +4,7 @@ import { call } from '../../api.js';
 import { changes } from '../../changes.js';
 import { icon } from '../../icons.js';
 import { may } from '../../session.js';
-import { badge, button, hint, html, link, note, primary, row, shown } from '../../ui.js';
+import { badge, button, html, link, note, primary, row, shown } from '../../ui.js';
 import { ABOUT_COLUMNS, exemptionImporter } from '../exemptions/import.js';
 import { settings } from '../hours/settings.js';
 import { connector } from '../integrations/index.js';
@@ -12,10 +12,12 @@ import { ftcSteps } from '../lists/ftc.js';
 import load from '../lists/load.js';
 import { optOutImporter } from '../opt-outs/import.js';
 import { progress, STEPS } from './progress.js';
+import stateLists from './states.js';
 
 /** The content of each step. @param {Page} page @param {() => void} changed @returns {Record<string, () => unknown>} */
 function contents(page, changed) {
-  const federal = load(page, { registry: 'federal', type: 'federal' }, changed);
+  const states = stateLists(page);
+  const federal = load(page, { registry: 'federal', type: 'federal' }, () => [states.refresh(), changed()]);
   const [optOuts, customers, dialer] = [
     optOutImporter(page, changed),
     exemptionImporter(page, changed),
@@ -29,8 +31,8 @@ function contents(page, changed) {
       may('cluster-wide')
         ? [ftcSteps(), federal()]
         : note('', 'Lists are shared by all tenants. Ask the person who runs dnc to load your area codes.'),
-      hint(['Some states keep their own lists too. ', link('Add them under DNC lists.', '#/lists')]),
     ],
+    states: states.view,
     optOuts: () => [
       html`<p>Everyone who has asked your company not to call must stay blocked. Export that list from your dialer or CRM, and drop it here.</p>`,
       optOuts(),

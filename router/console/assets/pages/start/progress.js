@@ -1,10 +1,12 @@
 // The steps of the first run, and which are done. That is read from the cluster, so everyone sees the same.
 
 import { call } from '../../api.js';
+import { statesWithoutList } from '../../places.js';
 import { may, session } from '../../session.js';
 
 export const STEPS = [
   { id: 'federal', title: 'Load the National DNC Registry', isRequired: true },
+  { id: 'states', title: 'Load state DNC lists', isRequired: false },
   { id: 'optOuts', title: 'Import your existing opt-outs', isRequired: false },
   { id: 'customers', title: 'Import your customers', isRequired: false },
   { id: 'hours', title: 'Set calling hours and consent', isRequired: true },
@@ -15,17 +17,35 @@ export const STEPS = [
 /** Whether the tenant has said how it calls. @param {Api.CallDefaults[]} defaults */
 export const hasTechnology = (defaults) => defaults.some((it) => !it.campaign && it.technology);
 
+/** @typedef {{ state: string, registry?: string }} MissingStateList */
+
+/** The states whose list is not added, or not loaded. @param {AbortSignal} signal @returns {Promise<MissingStateList[]>} */
+export async function missingStateLists(signal) {
+  const [{ lists }, { findings }] = await Promise.all([
+    call('GET /api/v1/dnc/coverage', { signal }),
+    call('GET /api/v1/dnc/findings', { signal }),
+  ]);
+  const unloaded = lists.filter((it) => it.type === 'state' && it.state !== 'current');
+  return [
+    ...unloaded.map(({ registry, regions, jurisdiction }) => ({ state: regions[0]?.region ?? jurisdiction, registry })),
+    ...findings.flatMap(statesWithoutList).map((state) => ({ state })),
+  ];
+}
+
 /** @param {AbortSignal} signal @returns {Promise<Record<string, boolean>>} */
 export async function progress(signal) {
-  const [{ lists }, activity, { exemptions, cursor }, { defaults }, keys] = await Promise.all([
+  const [{ lists }, activity, { exemptions, cursor }, { defaults }, keys, states] = await Promise.all([
     call('GET /api/v1/dnc/coverage', { signal }),
     call('GET /api/v1/dnc/activity', { signal }),
     call('GET /api/v1/dnc/exemptions', { query: { limit: 1 }, signal }),
     call('GET /api/v1/dnc/policies', { signal }),
     may('keys:admin') ? call('GET /api/v1/dnc/keys', { signal }).then((it) => it.keys) : [],
+    missingStateLists(signal),
   ]);
+  const federal = lists.some((it) => it.type === 'federal' && it.state !== 'missing');
   return {
-    federal: lists.some((it) => it.type === 'federal' && it.state !== 'missing'),
+    federal,
+    states: federal && !states.length,
     optOuts: activity.active_opt_outs > 0,
     customers: exemptions.length > 0 || Boolean(cursor),
     hours: hasTechnology(defaults),

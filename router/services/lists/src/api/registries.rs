@@ -79,6 +79,17 @@ impl ListsApi {
         Ok(messages::activation_to_proto(&call.cluster.snapshot().catalog, activation))
     }
 
+    pub(crate) async fn discard_version(
+        &self,
+        call: &Call,
+        request: v1::DiscardVersionRequest,
+    ) -> Result<v1::DiscardVersionResponse> {
+        let snapshot = call.cluster.snapshot();
+        let name = crate::registries::find(&snapshot.catalog, &request.registry)
+            .map_or(&request.registry, |found| &found.name);
+        Ok(v1::DiscardVersionResponse { revision: self.imports.discard_held(name, VersionId(request.version)).await? })
+    }
+
     pub(crate) async fn rollback_registry(
         &self,
         call: &Call,

@@ -1,4 +1,4 @@
-//! Manual activation of a list version: one that a safety check held for review, or an older one (a rollback).
+//! Manual choice of a list version: activating or discarding one that a safety check held, or rolling back to an older one.
 //!
 //! The nodes first preload the version into memory. Once all reachable replicas have it, one catalog change activates
 //! it, and an entry in each shard's log makes checks use that catalog. Checks are unaffected until that change.
@@ -124,6 +124,27 @@ impl Imports {
         self.switch_to(&registry, target, content, MANUAL_ACTIVATION_MESSAGE).await
     }
 
+    /// Deletes a complete version that was never active, and returns the catalog's revision.
+    pub async fn discard_held(&self, name: &str, version: VersionId) -> Result<u64, Error> {
+        let registry = self.wait_for_version(name, version).await?;
+        let target = registry.versions.get(&version).ok_or(Error::Rejected(CatalogRejection::UnknownVersion))?;
+        if target.activated_ms > 0 || target.state == VersionState::Staging {
+            return Err(Error::NotHeld(version));
+        }
+        let revision = self.propose_once(Change::Discard { registry: registry.id, version }).await?;
+        info!(registry = registry.name, %version, "held version discarded");
+        Ok(revision)
+    }
+
+    async fn propose_once(&self, change: Change) -> Result<u64, Error> {
+        match self.cluster.propose(&change, PROPOSE_TIMEOUT).await {
+            Ok(Decision::Done { revision }) => Ok(revision),
+            Ok(Decision::Rejected(error)) => Err(Error::Rejected(error)),
+            Ok(_) => Err(Error::Unexpected),
+            Err(_) => Err(Error::MetaUnavailable),
+        }
+    }
+
     async fn switch_to(
         &self,
         registry: &Registry,
@@ -160,13 +181,7 @@ impl Imports {
 
     /// Has the nodes load a version into memory, and waits until they are ready.
     async fn preload(&self, registry: &Registry, version: VersionId, content: &ContentSummary) -> Result<(), Error> {
-        let change = Change::Preload { registry: registry.id, version: Some(version) };
-        match self.cluster.propose(&change, PROPOSE_TIMEOUT).await {
-            Ok(Decision::Done { .. }) => {}
-            Ok(Decision::Rejected(error)) => return Err(Error::Rejected(error)),
-            Ok(_) => return Err(Error::Unexpected),
-            Err(_) => return Err(Error::MetaUnavailable),
-        }
+        self.propose_once(Change::Preload { registry: registry.id, version: Some(version) }).await?;
         let deadline = Instant::now() + Duration::from_secs(self.options.import.verify_s);
         ready::wait(&self.cluster, (registry.id, version), ExpectedContent::from_content(content), deadline).await
     }

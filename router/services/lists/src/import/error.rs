@@ -61,6 +61,8 @@ pub enum Error {
     /// The version was never active, and its parent is no longer active.
     #[error("version {0} is based on a version that is no longer active; import the list again")]
     Outdated(VersionId),
+    #[error("version {0} is not held for review, so it cannot be discarded")]
+    NotHeld(VersionId),
     /// There is no version to roll back to.
     #[error("{0}; nothing was changed")]
     NoRollbackTarget(&'static str),
@@ -211,6 +213,7 @@ impl Failure for Error {
             | Error::Incompatible(_)
             | Error::Held { .. }
             | Error::Outdated(_)
+            | Error::NotHeld(_)
             | Error::NoRollbackTarget(_)
             | Error::Rejected(_) => FailureKind::Precondition,
             Error::TooManyImports { .. } => FailureKind::Exhausted,
@@ -289,6 +292,7 @@ impl Diagnose for Error {
             Self::Incompatible(error) => error.reason(),
             Self::Held { registry, version, .. } => reason!("list_held", registry, version = version.0),
             Self::Outdated(..) => reason!("version_superseded"),
+            Self::NotHeld(..) => reason!("version_not_held"),
             Self::NoRollbackTarget(..) => reason!("no_rollback_target"),
             Self::UnknownRegistry => reason!("registry_not_found"),
             Self::OptOutRegistry(..) => reason!("is_opt_out_registry"),

@@ -202,7 +202,9 @@ fn held_version(registry: &Registry) -> Option<Finding> {
             Warning,
             reason!("list_held", registry = name, version = version.0),
             message,
-            format!("review it with dnc registry versions {name}; then activate it, or load a corrected file"),
+            format!(
+                "review it with dnc registry versions {name}; then activate or discard it, or load a corrected file"
+            ),
         )
     })
 }

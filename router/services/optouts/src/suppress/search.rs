@@ -3,6 +3,7 @@
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::{RegistryId, ShardId, TenantId};
 use dnc_core::query::{MAX_PAGE_SIZE, SearchIndex, SuppressionSearch};
+use dnc_core::release::LEVEL_6;
 use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_meta_client::CatalogSnapshot;
 
@@ -11,7 +12,7 @@ use super::target::internal_registry;
 use super::{Error, Page, SearchRequest, Suppressions, entry, prefix};
 
 /// Validates the request's filters and returns the index ranges to scan, in order.
-fn index_ranges(request: &SearchRequest) -> Result<Vec<SearchIndex>, InvalidField> {
+fn index_ranges(request: &SearchRequest, is_newest_first: bool) -> Result<Vec<SearchIndex>, InvalidField> {
     let is_set = [
         !request.number.is_empty(),
         !request.prefix.is_empty(),
@@ -58,6 +59,8 @@ fn index_ranges(request: &SearchRequest) -> Result<Vec<SearchIndex>, InvalidFiel
         }
     } else if request.removed {
         SearchIndex::Removed { from_ms, until_ms }
+    } else if is_newest_first {
+        SearchIndex::Newest { from_ms, until_ms }
     } else if has_time_range {
         SearchIndex::Added { from_ms, until_ms }
     } else {
@@ -84,7 +87,7 @@ pub fn registry_name(snapshot: &CatalogSnapshot, id: RegistryId) -> String {
 impl Suppressions {
     /// Returns one page of the tenant's opt-outs that match the request.
     pub async fn search(&self, tenant: TenantId, request: &SearchRequest) -> Result<Page, Error> {
-        let indexes = index_ranges(request)?;
+        let indexes = index_ranges(request, request.newest_first && self.cluster.snapshot().catalog.level >= LEVEL_6)?;
         let page = PageRequest::new(request.limit, &request.cursor, self.timeout)?;
         let snapshot = self.await_registries(&[]).await?;
         let registry = match request.registry.as_str() {

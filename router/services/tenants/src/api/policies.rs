@@ -17,6 +17,16 @@ impl TenantsApi {
         Ok(policies::hours(&current.snapshot.view, current.tenant(), &request, dnc_clock::timestamp())?)
     }
 
+    pub(crate) async fn get_readiness(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        _: v1::GetReadinessRequest,
+    ) -> Result<v1::Readiness> {
+        let current = self.tenants.get_by_id(tenant)?;
+        Ok(policies::readiness(&current.snapshot.view, current.tenant(), dnc_clock::timestamp()))
+    }
+
     pub(crate) async fn get_policies(
         &self,
         _: &Call,

@@ -2,6 +2,7 @@
 //! to a jurisdiction). No I/O: `Tenants` commits the result.
 
 mod patch;
+mod readiness;
 mod show;
 
 use dnc_core::policy::{HoursRule, RuleSource, Rulebook};
@@ -11,6 +12,7 @@ use jiff::civil::Date;
 use serde::Serialize;
 
 pub use self::patch::apply;
+pub use self::readiness::readiness;
 pub use self::show::{hours, policies};
 
 /// The ID of a rule or closure. It depends only on its content, so a retried request adds nothing twice.

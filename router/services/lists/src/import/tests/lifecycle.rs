@@ -206,6 +206,22 @@ async fn held_version_with_inactive_parent_cannot_be_activated() {
 }
 
 #[tokio::test]
+async fn only_a_held_version_can_be_discarded() {
+    let fake = FakeCluster::bootstrapped();
+    let imports = imports(&fake);
+    let first = run(&fake, header(), &[(FILE, "201,5550100\n")]).await.expect("imported");
+    let Err(Error::Held { version, .. }) = run(&fake, header(), &[(FILE, "201,5550101\n")]).await else {
+        panic!("a list that loses all of its numbers is held");
+    };
+    assert!(matches!(imports.discard_held("federal", VersionId(first.version)).await, Err(Error::NotHeld(_))));
+    for _ in 0..2 {
+        imports.discard_held("federal", version).await.expect("discarded");
+    }
+    assert!(imports.activate("federal", version, /* force */ true).await.is_err());
+    assert_eq!(numbers(&fake, "federal"), [12_015_550_100]);
+}
+
+#[tokio::test]
 async fn rollback_from_a_version_is_idempotent() {
     let fake = FakeCluster::bootstrapped();
     let imports = imports(&fake);
