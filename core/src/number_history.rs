@@ -65,11 +65,14 @@ impl NumberHistory {
         }
     }
 
-    /// Returns the opt-outs that had been requested by `at_ms` but were entered later.
+    /// Returns the opt-outs that had been requested by `at_ms` but were entered later, and not undone.
     pub fn pending_opt_outs(&self, at_ms: u64) -> Vec<OptOutFinding> {
         let was_requested =
             |opt_out: &Suppression| opt_out.requested_ms.is_some_and(|ms| request_effective_ms(ms) <= at_ms);
-        self.opt_outs_at(at_ms, |opt_out| at_ms < opt_out.added_ms && was_requested(opt_out))
+        let is_undone = |id| {
+            self.opt_outs.iter().any(|(_, entry, end)| entry.id == id && end.as_ref().is_some_and(Removal::is_undone))
+        };
+        self.opt_outs_at(at_ms, |opt_out| at_ms < opt_out.added_ms && was_requested(opt_out) && !is_undone(opt_out.id))
     }
 
     /// Returns when an opt-out or exemption was last added or removed, in Unix milliseconds, or 0 if there are none.

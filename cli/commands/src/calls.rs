@@ -118,13 +118,17 @@ impl CallDestination for RemoteDestination {
 
     fn send(&self, request: v1::ReportCallLogRequest) -> BoxFuture<'_, Result<v1::ReportCallsResponse>> {
         Box::pin(async {
-            // A router of an earlier release keeps no history, and accepts only the calls.
+            // A router of an earlier release keeps no history, and accepts only the calls, without the value `other`.
             let calls = request.import_id.is_empty().then(|| request.calls.clone());
             let sent = self.0.report_call_log(request).await;
             let sent = match calls {
                 None => sent,
-                Some(calls) => match or_default_if_unimplemented(sent) {
+                Some(mut calls) => match or_default_if_unimplemented(sent) {
                     Ok(response) if response.recorded == 0 && !calls.is_empty() => {
+                        let values = calls
+                            .iter_mut()
+                            .flat_map(|call| [&mut call.channel, &mut call.purpose, &mut call.technology]);
+                        values.filter(|value| *value == "other").for_each(String::clear);
                         self.0.report_calls(v1::ReportCallsRequest { calls }).await
                     }
                     sent => sent,

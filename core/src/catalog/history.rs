@@ -154,7 +154,8 @@ impl History {
 
 impl HistoryStep {
     fn affects(&self, tenant: TenantId) -> bool {
-        self.tenant.is_none_or(|owner| owner == tenant)
+        let creates_other = matches!(self.before[..], [PreviousValue::NoTenant(new)] if new != tenant);
+        self.tenant.is_none_or(|owner| owner == tenant) && !creates_other
     }
 }
 

@@ -94,6 +94,7 @@ export const UNDETERMINED = {
   request_time: 'Opted out that day, at an unknown time',
   reply_in_review: 'An earlier text reply needs review',
   consent_withdrawn: 'Consent may have been withdrawn',
+  exemption_undone: 'The import of its exemption was undone',
   other_campaign: 'Opted out of another campaign',
   brand: 'Brand missing or in conflict',
   campaign: 'Campaign missing or in conflict',

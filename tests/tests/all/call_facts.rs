@@ -111,6 +111,7 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
     let replace =
         format!("calls import cdr.csv --time-zone UTC --replace {wrong} --reason wrong~zone --rejects bad.csv -o json");
     let right = import_id(&cli.expect_error(&replace, "call_log_replaced")?)?;
+    cli.expect_error(&replace.replace("UTC", "Europe/Paris"), "already withdrawn or replaced")?;
     let open = report(&cli)?;
     assert_eq!((&open["calls"], states(&open)[1]), (&json!(1), "no_evidence"), "{open}");
     cli.expect_error("report --strict", "not evaluated: 2")?;
@@ -131,8 +132,8 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
     // One call fixes only one of two rejected redials.
     cli.write("redials.csv", "to,time,call_id\n3125559001,bad,lead\n3125559001,bad,lead\n")?;
     cli.expect_error("calls import redials.csv --column called_at=time", "rows rejected: 2")?;
-    cli.write("fix.csv", &format!("to,time,call_id\n3125559001,{:.3},lead\n", Timestamp::now()))?;
-    let fix = import_id(&cli.run("calls import fix.csv -o json")?)?;
+    cli.write("redials.csv", &format!("to,time,call_id\n3125559001,{:.3},lead\n", Timestamp::now()))?;
+    let fix = import_id(&cli.run("calls import redials.csv -o json")?)?;
     cli.expect_error("report --strict", "not evaluated: 1")?;
     cli.run(&format!("imports undo {fix} --reason test~data"))?;
 
@@ -144,5 +145,53 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
     assert_eq!(report(&cli)?["calls"], 4);
     cli.run(&format!("imports undo {id} --reason test~data"))?;
     assert_eq!(report(&cli)?["calls"], 2);
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn a_rejected_row_is_not_closed_by_a_row_that_only_resembles_it() -> Result<()> {
+    let cli = DevCli::start().await?;
+    let minute = Timestamp::now().strftime("%F %R").to_string();
+    let import = |rows: &str| {
+        cli.write("cdr.csv", &format!("to,time,call_id\n{}\n", rows.replace('T', &minute).replace('/', "\n")))?;
+        import_id(&cli.expect_error("calls import cdr.csv --column called_at=time --time-zone UTC -o json", "")?)
+    };
+    let expect_open = |count: u32| cli.expect_error("report --strict", &format!("not evaluated: {count}"));
+    // A redial, in a log that grows.
+    import("3125559001,T,lead/3125559001,bad,lead")?;
+    import("3125559001,T,lead/3125559001,bad,lead/3125559002,T,next")?;
+    expect_open(1)?;
+    // Three dialers have a row on the same line in the same minute.
+    let first = import("3125559003,T,/anonymous,T,")?;
+    cli.run(&format!("imports dismiss {first} --reason inbound"))?;
+    import("3125559004,T,/312555010,T,")?;
+    expect_open(2)?;
+    import("3125559005,T,/3125559006,T,/3125550100,1970-01-01 00:00,")?;
+    expect_open(3)?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn an_unknown_value_or_an_undone_exemption_makes_a_call_undetermined() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("policy defaults --technology manual --purpose marketing --channel voice")?;
+    let rows = ["0100", "9001", "9002"].map(|line| format!("312555{line},{}\n", days_ago(9)));
+    cli.write("consents.csv", &format!("Phone,Consent Date\n{}", rows.concat()))?;
+    let mistake = import_id(&cli.run("exempt import consents.csv --source crm --granted-by crm -o json")?)?;
+    cli.run("check 3125550100 3125559001 3125559002 3125559003 3125559004 --campaign solar")?;
+    let rows = ["0100,,", "9001,prerecorded,", "9002,,", "9003,robocall,", "9004,,SOLAR01"];
+    let rows = rows.map(|row| format!("312555{row},{:.3}\n", Timestamp::now())).concat();
+    cli.write("cdr.csv", &format!("phone,technology,campaign,time\n{rows}"))?;
+    cli.run("calls import cdr.csv")?;
+    let mut expected = json!({ "03": "technology", "04": "campaign" });
+    assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), expected);
+    evidence(&cli, "3125559003", &["technology: the reported value is NOT UNDERSTOOD"])?;
+
+    cli.run(&format!("exempt revoke {LISTED} --reason complaint --revoked-by kim"))?;
+    cli.run(&format!("imports undo {mistake} --reason never~consented"))?;
+    (expected["00"], expected["01"]) = (json!("exemption_undone"), json!("exemption_undone"));
+    assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), expected);
+    evidence(&cli, LISTED, &["undone as a mistake"])?;
     cli.dev.stop().await
 }

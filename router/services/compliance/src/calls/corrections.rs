@@ -11,7 +11,7 @@ use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 use tokio::time::Instant;
 
-use super::details::{IMPORT_WITHDRAWN, ROWS_DISMISSED};
+use super::details::{EXEMPTIONS_UNDONE, IMPORT_WITHDRAWN, ROWS_DISMISSED};
 use crate::{ComplianceService, Error};
 
 fn count(job: &Job, names: &[&str]) -> u64 {
@@ -29,13 +29,31 @@ impl ComplianceService {
     ) -> Result<v1::UndoResult, Error> {
         check_reason(&request.reason, &request.undone_by, request.dry_run)?;
         let job = history.get(tenant, &request.import_id).await?;
+        // The shards log only the exemptions that are still active, but past calls may have relied on any of them.
+        if job.kind == JobKind::Exemptions
+            && !request.dry_run
+            && let Ok(mut batch) = self.start_records(actor::current(), Some(job.clone()))
+        {
+            batch.add_correction(
+                RecordOutcome::new(EXEMPTIONS_UNDONE)
+                    .with("reason", &request.reason)
+                    .with("removed_by", &request.undone_by),
+            );
+            self.write_records(tenant, batch, Instant::now() + timeout).await?;
+        }
         if job.kind != JobKind::Calls {
             return Ok(history.undo_import(tenant, request).await?);
         }
         let v1::UndoImportRequest { reason, undone_by, dry_run, .. } = request;
         let note = reason!("call_log_withdrawn").message("withdrawn calls no longer count, unless another import has them too; they stay in the audit log and the evidence");
         let (calls_withdrawn, rows_dismissed) = (count(&job, &["applied"]), count(&job, &["rejected", "skipped"]));
-        if !dry_run && job.undo.as_ref().is_none_or(|undo| !undo.is_complete) {
+        let earlier = job.undo.as_ref().filter(|undo| undo.is_complete).map(|_| {
+            reason!("call_log_already_withdrawn", id = job.id.to_string()).message(format!(
+                "import {} was already withdrawn or replaced; the history has its replacement, if any",
+                job.id
+            ))
+        });
+        if !dry_run && earlier.is_none() {
             let mut batch = self.start_records(actor::current(), Some(job.clone()))?;
             batch.add_correction(
                 RecordOutcome::new(IMPORT_WITHDRAWN).with("reason", &reason).with("removed_by", &undone_by),
@@ -45,7 +63,13 @@ impl ComplianceService {
             self.write_records(tenant, batch, Instant::now() + timeout).await?;
             history.mark_undone(job, reason, undone_by, /* is_complete */ true).await?;
         }
-        Ok(v1::UndoResult { dry_run, calls_withdrawn, rows_dismissed, diagnostics: vec![note], ..Default::default() })
+        Ok(v1::UndoResult {
+            dry_run,
+            calls_withdrawn,
+            rows_dismissed,
+            diagnostics: [note].into_iter().chain(earlier).collect(),
+            ..Default::default()
+        })
     }
 
     pub(crate) async fn dismiss_rows(

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 pub const CALL: &str = "call";
 pub const IMPORT_WITHDRAWN: &str = "call_import_withdrawn";
 pub const ROWS_DISMISSED: &str = "call_rows_dismissed";
+pub const EXEMPTIONS_UNDONE: &str = "exemption_import_undone";
 /// The gate records this.
 pub const ROLLOUT_PASS: &str = "call_let_pass";
 
@@ -19,6 +20,8 @@ pub const FROM_REJECTS: &str = "from_reject_file";
 pub const LINE: &str = "line";
 pub const TIME_PRECISION: &str = "time_precision";
 pub const MINUTE: &str = "minute";
+/// The value of a channel, purpose or technology that is none of the known ones.
+pub const OTHER: &str = "other";
 pub const DEFAULT_PROFILE: &str = "call_kind_default";
 pub const STATES: &str = "states";
 pub const UNDECLARED_NAMES: [&str; 2] = ["brand_undeclared", "campaign_undeclared"];
@@ -34,6 +37,8 @@ pub const CAUSE: &str = "cause";
 pub const PENDING_OPT_OUT: &str = "requested_opt_out";
 pub const OTHER_CAMPAIGN_OPT_OUT: &str = "opt_out_in_other_campaign";
 pub const FEDERAL_LIST_DATE: &str = "federal_list_date";
+/// The imports of the exemption that overrode a listing, and of the one that counts for consent.
+pub const EXEMPTION_IMPORTS: [&str; 2] = ["exemption_import", "consent_import"];
 pub const CASE_NAMES: [&str; 2] = ["for_brand", "for_campaign"];
 pub const HOURS_TABLE: &str = "hours_by_kind";
 pub const CONSENT_TABLE: &str = "consent_by_kind";

@@ -6,6 +6,8 @@ use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{Field, FileKind};
 use dnc_proto::v1::MadeCall;
 
+use super::details::OTHER;
+
 /// Parses `FIELD=VALUE`, and sets it as a default for every row.
 pub fn set_default(call: &mut MadeCall, setting: &str) -> Result<(), Diagnostic> {
     let (field, value) = setting.split_once('=').ok_or(
@@ -51,6 +53,9 @@ pub fn set_field(call: &mut MadeCall, field: Field, cell: &str) -> bool {
             call.prerecorded = is_one_of(["yes", "y", "true", "1"])
                 .then_some(true)
                 .or(is_one_of(["no", "n", "false", "0"]).then_some(false));
+            if call.prerecorded.is_none() && call.technology.is_empty() {
+                call.technology = OTHER.into();
+            }
             return call.prerecorded.is_some();
         }
         Field::CalledParty => {
@@ -74,7 +79,8 @@ fn set_option(call: &mut MadeCall, field: Field, cell: &str) -> bool {
         Field::Zip => (&mut call.zip, Address::parse("", cell, "").is_ok()),
         _ => (&mut call.time_zone, Address::parse("", "", cell).is_ok()),
     };
-    if is_valid { cell } else { "" }.clone_into(target);
+    let otherwise = if matches!(field, Field::Channel | Field::Purpose | Field::Technology) { OTHER } else { "" };
+    if is_valid { cell } else { otherwise }.clone_into(target);
     is_valid
 }
 

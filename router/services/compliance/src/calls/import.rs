@@ -62,6 +62,9 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         if let Some(request) = withdrawal.clone() {
             let notes = cluster.undo(v1::UndoImportRequest { dry_run: true, ..request }).await?.diagnostics;
             notes.iter().find(|note| note.code == "call_log_withdrawn").ok_or(Error::NotCallLog)?;
+            if let Some(error) = notes.into_iter().find(|note| note.code == "call_log_already_withdrawn") {
+                return Err(Error::File(error).into());
+            }
         }
         let (log, reader, table, start) = spawn_blocking(|| self.prepare()).await.map_err(Error::from)??;
         let v1::StartImportRecordResponse { import_id, diagnostics } =

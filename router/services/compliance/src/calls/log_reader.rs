@@ -18,6 +18,8 @@ use crate::findings::DAY_MS;
 
 /// A call's line lets it fix a rejected row. Beyond the rows of a spreadsheet, that is not worth the space.
 const MAX_STORED_LINE: u64 = 1 << 20;
+/// A row without a time may be the first or the last call of its log.
+const SPAN_MARGIN_MS: u64 = 3_600_000;
 
 #[derive(Default)]
 pub struct RowReader {
@@ -62,6 +64,13 @@ fn line_of(record: &Record) -> u32 {
     let reason = record.named_cells().last().filter(|(name, _)| *name == REASON_COLUMN);
     let original = reason.and_then(|(_, reason)| reason.strip_prefix("line ")?.split(':').next()?.parse().ok());
     original.unwrap_or(record.line as u32)
+}
+
+/// The same for a row and its copy in a reject file. It has only 16 bits, so that it reveals no phone number.
+fn checksum(record: &Record) -> u32 {
+    let cells = record.named_cells().filter(|(name, _)| *name != REASON_COLUMN);
+    let text = Vec::from_iter(cells.flat_map(|(_, cell)| cell.bytes()).filter(u8::is_ascii_alphanumeric));
+    u32::from(xxhash_rust::xxh3::xxh3_64(&text) as u16)
 }
 
 impl RowReader {
@@ -156,11 +165,14 @@ impl RowReader {
             .ok()
             .map(|(time, _)| [millis(time); 2])
             .or_else(|| day().map(midnight_ms).map(|ms| [ms, ms + DAY_MS * 3 / 2]));
-        let times = times.and_then(|times| match times[0].saturating_sub(self.now_ms) {
-            ..=MAX_CLOCK_SKEW_MS => Some(times),
-            // The time zone is probably wrong.
-            ahead_ms => (ahead_ms < DAY_MS).then(|| [times[0] - DAY_MS, times[0]]),
-        });
+        // Dialers write a zero time for a call that was not answered.
+        let oldest_ms = if kind == RowKind::Rejected { self.now_ms - MAX_AGE_MS } else { 2 * DAY_MS };
+        let times =
+            times.filter(|times| times[0] >= oldest_ms).and_then(|times| match times[0].saturating_sub(self.now_ms) {
+                ..=MAX_CLOCK_SKEW_MS => Some(times),
+                // The time zone is probably wrong.
+                ahead_ms => (ahead_ms < DAY_MS).then(|| [times[0] - DAY_MS, times[0]]),
+            });
         let [earliest, latest] = times.map(|times| times.map(format_rfc3339)).unwrap_or_default();
         UnreadCallRow {
             kind: kind.as_str().into(),
@@ -170,12 +182,16 @@ impl RowReader {
             earliest,
             latest,
             reason: reason.into(),
+            checksum: checksum(record),
         }
     }
 
     /// Gives a row without a date the days of the log's calls, or all days if those are not known.
     pub fn with_any_time(&self, row: UnreadCallRow, is_log_complete: bool) -> UnreadCallRow {
-        let days = self.span.filter(|_| is_log_complete).map(|(first, last)| [first, last].map(millis));
+        let days = self
+            .span
+            .filter(|_| is_log_complete)
+            .map(|(first, last)| [millis(first) - SPAN_MARGIN_MS, millis(last) + SPAN_MARGIN_MS]);
         let [first, last] = days.unwrap_or([self.now_ms - MAX_AGE_MS, self.now_ms]).map(|ms| ms / DAY_MS * DAY_MS);
         UnreadCallRow { earliest: format_rfc3339(first), latest: format_rfc3339(last + DAY_MS - 1), ..row }
     }

@@ -113,12 +113,17 @@ impl ReportedCall {
         if !["", "consumer", "business"].contains(&call.called_party.as_str()) {
             return Err(InvalidField::new("called_party", "must be consumer or business"));
         }
-        let mut profile = CallProfile::parse(&call.channel, &call.purpose, &call.technology)?;
+        let stated = [("channel", &call.channel), ("purpose", &call.purpose), ("technology", &call.technology)];
+        let [channel, purpose, technology] = stated.map(|(_, value)| if value == details::OTHER { "" } else { value });
+        let mut profile = CallProfile::parse(channel, purpose, technology)?;
         if call.prerecorded == Some(true) && profile.technology != Some(Technology::AiVoice) {
             profile.technology = Some(Technology::Prerecorded);
         }
         let options = CallOptions { profile, address: Address::parse(&call.state, &call.zip, &call.time_zone)? };
         let mut details = convert::policy::stated_facts(options);
+        for (field, value) in stated.into_iter().filter(|(_, value)| *value == details::OTHER) {
+            details.entry(field.into()).or_insert_with(|| value.clone());
+        }
         for (field, text) in [
             ("calling_number", call.calling_number),
             ("duration_s", call.duration_s.map(|seconds| seconds.to_string()).unwrap_or_default()),

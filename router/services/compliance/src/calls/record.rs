@@ -229,6 +229,7 @@ impl RecordBatch {
         let call = times
             .map(|(name, ms)| (name.into(), format_rfc3339(ms)))
             .chain([(LINE.into(), row.line.to_string())])
+            .chain((!is_among_calls).then(|| ("checksum".into(), row.checksum.to_string())))
             .collect();
         let context = &RecordContext { call, ..convert::actor_context(&self.actor) }.encode();
         let outcome = &self

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use dnc_audit::convert::{self, policy};
 use dnc_core::catalog::history::{Epoch, MAX_SKEW_MS, PastView, Timeline};
+use dnc_core::exemption::Exemption;
 use dnc_core::ids::RequestId;
 use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::number_history::NumberHistory;
@@ -52,6 +53,7 @@ struct CaseVerdict {
     names: [String; 2],
     evaluation: Result<Evaluation, UndeterminedCause>,
     federal_list: Option<Date>,
+    exemption_imports: [Option<RequestId>; 2],
     pending_opt_out: Option<RequestId>,
     has_other_campaign_opt_out: bool,
     policy: CallPolicyResults,
@@ -108,6 +110,8 @@ impl CaseVerdict {
             .with(CASE_NAMES[0], &self.names[0])
             .with(CASE_NAMES[1], &self.names[1])
             .with(FEDERAL_LIST_DATE, convert::comma_list(self.federal_list))
+            .with(EXEMPTION_IMPORTS[0], convert::comma_list(self.exemption_imports[0]))
+            .with(EXEMPTION_IMPORTS[1], convert::comma_list(self.exemption_imports[1]))
             .with(PENDING_OPT_OUT, convert::comma_list(self.pending_opt_out))
             .with(OTHER_CAMPAIGN_OPT_OUT, flag(self.has_other_campaign_opt_out))
     }
@@ -316,6 +320,8 @@ impl EpochEvaluator<'_> {
             brand: brand.map(String::from),
             campaign: campaign.map(String::from),
         };
+        let mut exemptions = findings.exemptions.clone();
+        exemptions.retain(|exemption| !exemption.has_expired(at_ms) && exemption.applies_to_brand(brand));
         let evaluation = number.and_then(|_| self.evaluation(call, at_ms, findings, &scope));
         let tenant = view.tenant(scope.tenant).filter(|_| self.is_view_at_call_time);
         let federal = view.registries.iter().filter(|registry| {
@@ -324,6 +330,9 @@ impl EpochEvaluator<'_> {
         });
         CaseVerdict {
             federal_list: federal.filter_map(|registry| Some(registry.source(call.number)?.list_date)).min(),
+            exemption_imports: evaluation
+                .as_ref()
+                .map_or([None; 2], |evaluation| exemption_imports(evaluation, &exemptions)),
             pending_opt_out: number
                 .iter()
                 .flat_map(|number| number.pending_opt_outs(at_ms))
@@ -403,6 +412,16 @@ fn relevant_names(number: &NumberHistory, call: &ReportedCall) -> Option<[Vec<St
         names.retain(|name| scope_name::key(name).is_some_and(|key| keys.insert(key)));
     }
     Some(names)
+}
+
+/// The values of [`EXEMPTION_IMPORTS`].
+fn exemption_imports(evaluation: &Evaluation, exemptions: &[Exemption]) -> [Option<RequestId>; 2] {
+    let overriding = exemptions.iter().find(|exemption| evaluation.exemption.is_some_and(|(id, _)| id == exemption.id));
+    let for_consent = exemptions
+        .iter()
+        .filter(|exemption| exemption.basis.is_consent() || evaluation.consent_place.relationship.is_some())
+        .max_by_key(|exemption| (!exemption.is_informational(), exemption.basis.consent(), exemption.since));
+    [overriding, for_consent].map(|exemption| exemption?.import)
 }
 
 fn non_empty(name: &str) -> Option<&str> {

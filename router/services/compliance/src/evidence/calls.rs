@@ -6,7 +6,7 @@ use dnc_proto::v1::AuditRecord;
 use super::sentences::{SentenceWriter, detail};
 use super::{Dossier, record_time_ms};
 use crate::calls::RowKind;
-use crate::calls::details::{MINUTE, TIME_PRECISION};
+use crate::calls::details::{MINUTE, OTHER, TIME_PRECISION};
 use crate::findings::facts::{CallFacts, FACTS, FactSource};
 use crate::findings::profiles::PROFILE_FIELDS;
 use crate::findings::stored::StoredVerdict;
@@ -134,7 +134,13 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
         "possibly_no_consent" => ", possibly without consent",
         _ => ", possibly outside the calling hours",
     });
-    let status = [status].into_iter().chain(remarks).chain(result.is_assumed.then_some(", by assumption")).collect();
+    let is_certain =
+        result.violations.iter().any(|kind| !matches!(kind, ViolationKind::NoConsent | ViolationKind::OutsideHours));
+    let status = [status]
+        .into_iter()
+        .chain(remarks)
+        .chain((result.is_assumed && !is_certain).then_some(", by assumption"))
+        .collect();
     let time = if detail(record, TIME_PRECISION) == MINUTE {
         writer.minute(finding.at_ms)
     } else {
@@ -161,6 +167,9 @@ fn describe_facts(facts: CallFacts, records: &[&AuditRecord], writer: &SentenceW
             FactSource::Default => format!("{name}: {value} (ASSUMED from a default)"),
             FactSource::Check => format!("{name}: {value} (from its check)"),
             FactSource::Call => format!("{name}: {value} (as reported)"),
+            FactSource::Conflict if records.iter().any(|record| detail(record, name) == OTHER) => {
+                format!("{name}: the reported value is NOT UNDERSTOOD")
+            }
             FactSource::Conflict => format!("{name}: {value} (the records DISAGREE)"),
         }
     };

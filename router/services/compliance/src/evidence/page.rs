@@ -147,9 +147,10 @@ fn unlogged_rows(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<Vec<Stri
             ));
         }
         let removal = removal.as_ref().filter(|_| !is_logged(convert::OPT_OUT_REMOVED, opt_out.id));
-        rows.extend(
-            removal.map(|removal| (removal.removed_ms, "An entry was removed from the internal DNC list.".into())),
-        );
+        rows.extend(removal.map(|removal| {
+            let cause = if removal.is_undone() { " as a mistake" } else { "" };
+            (removal.removed_ms, format!("An entry was removed from the internal DNC list{cause}."))
+        }));
     }
     for (exemption, removal) in &dossier.stored.exemptions {
         // A revocation that found no exemption is stored as one that ended when it was granted.

@@ -71,6 +71,7 @@ codes! {
         RequestTime = "request_time", "the consumer asked not to be called on the day of the call, and the time of that request is not known";
         ReplyInReview = "reply_in_review", "a reply that the consumer sent before the call arrived later, and has not been reviewed";
         ConsentWithdrawn = "consent_withdrawn", "the call relied on a consent whose withdrawal was entered only later, and may predate the call";
+        ExemptionUndone = "exemption_undone", "the call relied on a consent or business relationship whose import was later undone as a mistake";
         Brand = "brand", "the result depends on the call's brand, which is missing or in conflict";
         Campaign = "campaign", "the result depends on the call's campaign, which is missing or in conflict";
         OtherCampaign = "other_campaign", "the consumer had opted out of another campaign, which FCC rules apply to all of a seller's marketing";

@@ -16,12 +16,14 @@ use super::events::EventContext;
 use super::facts::TextHash;
 use super::{DAY_MS, MAX_SPREAD_MS};
 use crate::calls::RowKind;
-use crate::calls::details::{CALL, FILE, FROM_REJECTS, IMPORT_ID, IMPORT_WITHDRAWN, REPORTED_AT, ROWS_DISMISSED};
+use crate::calls::details::{
+    CALL, EXEMPTIONS_UNDONE, FILE, FROM_REJECTS, IMPORT_ID, IMPORT_WITHDRAWN, REPORTED_AT, ROWS_DISMISSED,
+};
 
 /// The most rejected rows that a report keeps in memory. Further ones are only counted, so a later import cannot fix them.
 const MAX_ROWS: usize = 200_000;
 
-/// A row of a call log that was rejected or skipped. The first four fields identify it across imports.
+/// A row of a call log that was rejected or skipped. The first five fields identify it across imports.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UnreadRow {
     /// 0 if it cannot be read.
@@ -30,6 +32,7 @@ pub struct UnreadRow {
     pub times: [u64; 2],
     pub line: u32,
     pub call_id: TextHash,
+    pub checksum: u32,
     pub is_dismissed: bool,
     pub kind: RowKind,
     pub record: RecordId,
@@ -58,9 +61,19 @@ pub struct Corrections {
     lookup: HashMap<u64, Vec<usize>>,
     /// The number and time of each call that fixed a row of an import. It fixes no second one.
     fixes: BTreeSet<(Option<RequestId>, u64, u64)>,
+    /// By its number, time and line, the checksum of the only row that a call fixes because of that line.
+    line_fixes: BTreeMap<(u64, u64, u32), u32>,
+    /// The IDs of the exemption imports that were undone.
+    pub undone_exemptions: BTreeSet<TextHash>,
 }
 
 impl UnreadRow {
+    /// The times that its copy in a reject file can be corrected to.
+    fn times_of_fix(&self) -> [u64; 2] {
+        let [first, last] = self.times;
+        if first == last { self.times } else { [first.saturating_sub(DAY_MS), last + DAY_MS] }
+    }
+
     /// Whether it may be an outbound call that was not evaluated.
     pub fn may_be_call(&self) -> bool {
         !self.is_dismissed && self.kind != RowKind::Inbound
@@ -108,6 +121,9 @@ impl Corrections {
                             .insert(import, Correction { is_withdrawal, at_ms: head.at_ms, record, author, reason });
                     }
                 }
+                if outcome.event == EXEMPTIONS_UNDONE {
+                    self.undone_exemptions.insert(TextHash::new(outcome.detail(IMPORT_ID)));
+                }
                 let Some(kind) = RowKind::from_event(&outcome.event) else { continue };
                 let details = EventContext::decode(context).unwrap_or_default().call;
                 let [first, last] =
@@ -118,6 +134,7 @@ impl Corrections {
                     times: [first, last],
                     line,
                     call_id,
+                    checksum: details.checksum.parse().unwrap_or(0),
                     is_dismissed: false,
                     kind,
                     record,
@@ -138,7 +155,7 @@ impl Corrections {
         let mut rows = Vec::from_iter(std::mem::take(&mut self.rows).into_iter().flatten());
         rows.iter_mut().for_each(|row| row.is_dismissed = self.is_dismissed(row.import, row.reported_ms));
         // A dismissal covers the same row in other imports, but a withdrawal does not.
-        let key = |row: &UnreadRow| (row.number, row.times, row.line, row.call_id);
+        let key = |row: &UnreadRow| (row.number, row.times, row.line, row.call_id, row.checksum);
         rows.sort_by_key(|row| (key(row), self.withdrawal(row.import, row.reported_ms).is_some(), !row.is_dismissed));
         rows.dedup_by_key(|row| key(row));
         let mut spans = BTreeSet::new();
@@ -148,14 +165,14 @@ impl Corrections {
                 Some(row.times[0]).filter(|first| *first == row.times[1]),
             ];
             keys.into_iter().flatten().for_each(|key| self.lookup.entry(key).or_default().push(index));
-            spans.extend((keys != [None; 2]).then(|| row.times.map(|ms| ms / DAY_MS)));
+            spans.extend((keys != [None; 2]).then(|| row.times_of_fix().map(|ms| ms / DAY_MS)));
         }
         self.rows = rows.into_iter().map(Some).collect();
         spans.into_iter().flat_map(|[first, last]| first..=last).map(|day| convert::utc_date(day * DAY_MS)).collect()
     }
 
-    /// Removes the rows that a block's calls fix. A call from another import does if it is within a row's times, and shares
-    /// two of these with it: the number, the time, the call ID and the line.
+    /// Removes the rows that a block's calls fix. Redials share a number and an ID, and the logs of two dialers share lines
+    /// and minutes, so neither pair is enough.
     pub fn add_calls(&mut self, block: &Block, outcomes: &[RecordOutcome]) {
         let records = block.records();
         for head in records.heads() {
@@ -169,23 +186,28 @@ impl Corrections {
                 let line = EventContext::decode(&records.contexts()[head.context]).unwrap_or_default().call.line();
                 let mut is_fixed = |row: &mut UnreadRow| {
                     let id = TextHash::new(head.id);
-                    // Two passes through one lead file have the same numbers on the same lines.
-                    let is_same_log = !outcome.detail(FROM_REJECTS).is_empty()
-                        || row.times[0] == row.times[1]
-                        || row
-                            .import
-                            .and_then(|import| self.files.get(&import))
-                            .is_some_and(|file| file == outcome.detail(FILE));
-                    let matches = [
-                        row.number == number,
-                        row.times == [head.at_ms; 2],
-                        !id.is_empty() && row.call_id == id,
-                        is_same_log && line > 0 && row.line == line,
-                    ];
+                    let (has_number, has_time, has_id) =
+                        (row.number == number, row.times == [head.at_ms; 2], !id.is_empty() && row.call_id == id);
+                    let file = row.import.and_then(|import| self.files.get(&import));
+                    let (is_same_log, [first, last]) = match outcome.detail(FROM_REJECTS) {
+                        "" => (
+                            file.is_some_and(|file| file == outcome.detail(FILE))
+                                && (has_id || (has_time && !head.at_ms.is_multiple_of(60_000))),
+                            row.times,
+                        ),
+                        _ => (has_number || has_time, row.times_of_fix()),
+                    };
+                    let mut is_same_line = || {
+                        is_same_log
+                            && line > 0
+                            && row.line == line
+                            && *self.line_fixes.entry((number, head.at_ms, line)).or_insert(row.checksum)
+                                == row.checksum
+                    };
                     (row.import != import || import.is_none())
-                        && (row.times[0]..row.times[1] + MAX_SPREAD_MS).contains(&head.at_ms)
+                        && (first..last + MAX_SPREAD_MS).contains(&head.at_ms)
                         && row.call_id.matches(id)
-                        && matches.into_iter().filter(|is_same| *is_same).count() >= 2
+                        && ((has_time && (has_number || has_id)) || is_same_line())
                         && self.fixes.insert((row.import, number, head.at_ms))
                 };
                 for &index in candidates.into_iter().flatten().flatten().filter(|_| !is_withdrawn) {

@@ -20,7 +20,7 @@ use super::addresses::CheckAddresses;
 use super::facts::{ScopeHash, StatedFacts, TextHash};
 use super::profiles::ProfileSet;
 use super::stored::{ListDay, StoredCall, StoredCheck};
-use crate::calls::details::{FILE, REPORTED_AT};
+use crate::calls::details::{FILE, OTHER, REPORTED_AT};
 
 /// The call ID prefix of the checks from a lead file scrub.
 pub const SCRUB_ID_PREFIX: &str = "scrub";
@@ -139,7 +139,8 @@ pub struct CallDetails {
     state: String,
     agent: String,
     line: String,
-    /// The times of an unread row.
+    /// The checksum and the times of an unread row.
+    pub checksum: String,
     pub earliest: String,
     pub latest: String,
 }
@@ -211,7 +212,8 @@ impl Dictionary {
         let profile = ProfileSet::with_values([&*call.channel, &call.purpose, &call.technology]).narrow(live);
         self.agents.insert(agent, call.agent);
         self.campaigns.insert(names.campaign(), campaign);
-        (StatedFacts { names, profile, states: TextHash::new(&call.state) }, agent, line)
+        let is_other = [&call.technology, &call.purpose, &call.channel].map(|value| value == OTHER);
+        (StatedFacts { names, profile, is_other, states: TextHash::new(&call.state) }, agent, line)
     }
 }
 

@@ -20,6 +20,8 @@ pub struct ScopeHash(pub [TextHash; 2]);
 pub struct StatedFacts {
     pub names: ScopeHash,
     pub profile: ProfileSet,
+    /// For each of [`PROFILE_FIELDS`], whether its value is not understood. That may conflict with any other.
+    pub is_other: [bool; 3],
     /// The states of the address.
     pub states: TextHash,
 }
@@ -104,7 +106,11 @@ impl CallFacts {
         }
         let (old, mut texts) = (self.stated.profile, self.stated.texts());
         self.profile = ProfileSet::ANY;
-        for (field, origin) in PROFILE_FIELDS.into_iter().zip(&mut self.sources) {
+        for ((field, is_other), origin) in PROFILE_FIELDS.into_iter().zip(new.is_other).zip(&mut self.sources) {
+            if is_other {
+                *origin = FactSource::Conflict;
+                continue;
+            }
             let (old, new) = (old.field(field), new.profile.field(field));
             // A third statement does not settle a conflict.
             let merged = if *origin == FactSource::Conflict { old.union(old.merge(new)) } else { old.merge(new) };
@@ -121,7 +127,12 @@ impl CallFacts {
             }
         }
         Self {
-            stated: StatedFacts { names: ScopeHash([texts[0], texts[1]]), profile: self.profile, states: texts[2] },
+            stated: StatedFacts {
+                names: ScopeHash([texts[0], texts[1]]),
+                profile: self.profile,
+                states: texts[2],
+                ..Default::default()
+            },
             ..self
         }
     }

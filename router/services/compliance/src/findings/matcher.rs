@@ -36,7 +36,12 @@ pub struct Matcher<'a> {
 
 impl<'a> Matcher<'a> {
     pub fn new(dictionary: &'a Dictionary, corrections: &'a Corrections, gaps: Vec<CheckGap>) -> Self {
-        let records = NumberRecords { gaps, addresses: dictionary.addresses.clone(), ..NumberRecords::default() };
+        let records = NumberRecords {
+            gaps,
+            addresses: dictionary.addresses.clone(),
+            undone_imports: corrections.undone_exemptions.clone(),
+            ..NumberRecords::default()
+        };
         Self { dictionary, corrections, records, open: VecDeque::new(), finished: Vec::new() }
     }
 
@@ -76,7 +81,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Removes and returns the findings that are final.
-    pub fn drain_findings(&mut self) -> impl Iterator<Item = Finding> {
+    pub fn drain_findings(&mut self) -> std::vec::Drain<'_, Finding> {
         self.finished.drain(..)
     }
 
@@ -159,6 +164,7 @@ impl<'a> Matcher<'a> {
                 times: [row.at_ms; 2],
                 line: row.event.line,
                 call_id: TextHash::new(&row.event.call_id),
+                checksum: 0,
                 kind: row.stored.skipped?,
                 is_dismissed: is_dismissed(&row),
                 record: row.record,

@@ -49,6 +49,11 @@ impl PolicyInputs<'_> {
         }
         let is_refused_later = self.refusal != OptOutStatus::None;
         result.is_after_refusal = is_refused_later && self.case.is_exempt_by_consent;
+        let [is_override_undone, is_consent_undone] =
+            self.case.exemption_imports.map(|import| self.records.undone_imports.contains(&import));
+        if is_override_undone {
+            result.doubts.insert(UndeterminedCause::ExemptionUndone);
+        }
         if let Some(consent) = self.case.consent {
             let other_state = elsewhere.filter(|check| self.is_in_other_state(check));
             let table_of = |consent: StoredConsent| match (other_state, self.checks[0].filter(|_| self.call.is_legacy))
@@ -59,17 +64,23 @@ impl PolicyInputs<'_> {
                 (None, None) => consent.results,
             };
             let mut table = table_of(consent);
-            if is_refused_later {
+            // No result is stored for a call without its business relationship.
+            if is_consent_undone && consent.recorded[0] == Consent::None {
+                table = table.violations();
+            }
+            if is_refused_later || is_consent_undone {
                 let without = table_of(StoredConsent {
                     results: consent.without_consent,
                     recorded: [Consent::None; 2],
                     ..consent
                 });
-                result.is_after_refusal |= without.result(result.facts.profile) != table.result(result.facts.profile);
+                result.is_after_refusal |=
+                    is_refused_later && without.result(result.facts.profile) != table.result(result.facts.profile);
                 table = if self.refusal >= OptOutStatus::Requested { without } else { table.common(without) };
             }
             let unknown = match () {
                 () if result.is_after_refusal => UndeterminedCause::ConsentWithdrawn,
+                () if is_consent_undone => UndeterminedCause::ExemptionUndone,
                 () if self.call.is_legacy => UndeterminedCause::Technology,
                 () if consent.knows_line_type || other_state.is_some() || self.may_lack_address => {
                     UndeterminedCause::Address

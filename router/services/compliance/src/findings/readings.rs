@@ -1,7 +1,7 @@
 //! Evaluates a call under every reading that its records allow: each moment of an imprecise time, each check that may be
 //! its own, and each brand and campaign that it may have had.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use dnc_audit::archive::name::RecordId;
 use smallvec::SmallVec;
@@ -36,9 +36,10 @@ pub struct NumberRecords {
     pub refusals: Vec<(RecordId, OptOutEvent)>,
     pub removals: Vec<RemovalEvent>,
     pub checks: VecDeque<Check>,
-    /// This and the next are the same for every number.
+    /// This and the following are the same for every number.
     pub gaps: Vec<CheckGap>,
     pub addresses: CheckAddresses,
+    pub undone_imports: BTreeSet<TextHash>,
 }
 
 /// One report of a call.
@@ -304,7 +305,13 @@ impl Reading<'_> {
                 (is_too_old || expiry.is_some_and(|ms| at_ms >= ms)).then_some(ViolationKind::Stale)
             }
         };
-        let doubt = fault.and_then(|_| self.doubt_about(scrub, is_own, verdict));
+        // A dialer's code for a campaign often differs from the name that was typed for its scrub.
+        let other_campaign = || {
+            let any_campaign = ScopeHash([result.facts.stated.names.0[0], TextHash::default()]);
+            let other = scrub.is_none().then(|| self.window.scrub(any_campaign, None))??;
+            matches!(other.event.stored.result, CheckResult::Clear(_)).then_some(UndeterminedCause::Campaign)
+        };
+        let doubt = fault.and_then(|_| self.doubt_about(scrub, is_own, verdict).or_else(other_campaign));
         result.federal_age = match (result.federal_age, checked_age) {
             (FederalAge::Unknown, Some(age)) if is_too_old && doubt.is_none() => age,
             (own, _) if is_too_old && doubt.is_some() && !own.is_too_old() => own.max(FederalAge::Unknown),

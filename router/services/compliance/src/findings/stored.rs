@@ -81,6 +81,8 @@ pub struct Case {
     pub has_other_campaign_opt_out: bool,
     /// Whether a consent overrode a listing.
     pub is_exempt_by_consent: bool,
+    /// See [`EXEMPTION_IMPORTS`].
+    pub exemption_imports: [TextHash; 2],
     pub hours: Option<ProfileTable>,
     pub consent: Option<StoredConsent>,
     pub state_rules: Option<Compliance>,
@@ -281,6 +283,7 @@ impl Case {
             pending_opt_out: TextHash::new(outcome.detail(PENDING_OPT_OUT)),
             has_other_campaign_opt_out: !outcome.detail(OTHER_CAMPAIGN_OPT_OUT).is_empty(),
             is_exempt_by_consent: outcome.detail("ground") == Basis::WrittenConsent.as_str(),
+            exemption_imports: EXEMPTION_IMPORTS.map(|name| TextHash::new(outcome.detail(name))),
             hours: table(HOURS_TABLE).or_else(|| legacy(HOURS)),
             consent,
             state_rules: compliance(outcome, STATE_RULES),

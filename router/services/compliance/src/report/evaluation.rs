@@ -84,8 +84,11 @@ impl ComplianceService {
                 || omissions.erased_records > 0
                 || omissions.gaps.iter().any(|gap| gap.cause == GapCause::Lost)
         };
-        (tally.safe_harbor.lacks_calls, tally.safe_harbor.lacks_opt_outs) =
-            (is_incomplete(&call_omissions), is_incomplete(&amendment_omissions));
+        // An erased change may have been a rejected row.
+        (tally.safe_harbor.lacks_calls, tally.safe_harbor.lacks_opt_outs) = (
+            is_incomplete(&call_omissions) || amendment_omissions.erased_records > 0,
+            is_incomplete(&amendment_omissions),
+        );
         let bits = ((calls + changes) * BITS_PER_NUMBER).clamp(1 << 12, MAX_FILTER_BITS);
         let times = convert::midnight_ms(first)..=convert::midnight_ms(*padded(0).end()) - 1;
         let chosen_start_ms = (!has_default_start).then(|| times.start() + DAY_MS - 1);
@@ -150,34 +153,29 @@ impl PeriodEvaluation {
     pub async fn finish<T: Send + 'static>(
         self,
         mut state: T,
-        mut on_finding: impl FnMut(&mut T, CallFinding) -> io::Result<()> + Send + 'static,
+        mut on_finding: impl FnMut(&mut T, &CallFinding) -> io::Result<()> + Send + 'static,
     ) -> Result<(Totals, T), Error> {
         let Self { period, events, mut tally, reader: EventReader { dictionary, .. }, .. } = self;
         let canceled = CancellationToken::new();
         let _cancel_on_drop = canceled.clone().drop_guard();
         let task = tokio::task::spawn_blocking(move || {
-            let (mut events, mut matcher) =
-                (events.finish()?, Matcher::new(&dictionary, &period.corrections, period.check_gaps()));
-            for step in 0_u64.. {
-                if step.is_multiple_of(1 << 16) && canceled.is_cancelled() {
-                    return Err(Error::Stopping);
-                }
-                let event = events.next()?;
-                let is_last = event.is_none();
-                match event {
-                    Some(event) => matcher.push(event),
-                    None => matcher.finish(),
-                }
-                for finding in matcher.drain_findings().filter(|finding| period.times.contains(&finding.at_ms())) {
-                    tally.add_finding(&finding, &dictionary);
+            let mut matcher = Matcher::new(&dictionary, &period.corrections, period.check_gaps());
+            let mut count_findings = |matcher: &mut Matcher<'_>| {
+                let findings = matcher.drain_findings();
+                for finding in findings.as_slice().iter().filter(|finding| period.times.contains(&finding.at_ms())) {
+                    tally.add_finding(finding, &dictionary);
                     if let Finding::Call(call) = finding {
                         on_finding(&mut state, call)?;
                     }
                 }
-                if is_last {
-                    break;
-                }
-            }
+                if canceled.is_cancelled() { Err(Error::Stopping) } else { Ok(()) }
+            };
+            events.finish()?.for_each_batch(|batch| {
+                batch.into_iter().for_each(|event| matcher.push(event));
+                count_findings(&mut matcher)
+            })?;
+            matcher.finish();
+            count_findings(&mut matcher)?;
             Ok((tally.finish(period, dictionary), state))
         });
         task.await?

@@ -23,7 +23,7 @@ use dnc_proof::entry::{CLUSTER, RecordKind};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
-use self::violations::{DEFAULT_PAGE_SIZE, Smallest};
+use self::violations::{DEFAULT_PAGE_SIZE, FirstCalls};
 use crate::ComplianceService;
 use crate::findings::{CallFinding, Conclusion, Selection, events};
 
@@ -97,25 +97,24 @@ impl ComplianceService {
             }
         }
         evaluation.period.omissions.merge(scan.omissions());
-        let keep = |[violations, undetermined, breaches]: &mut [Smallest<(Conclusion, CallFinding)>; 3],
-                    call: CallFinding| {
+        let keep = |[violations, undetermined, breaches]: &mut [FirstCalls<Conclusion>; 3], call: &CallFinding| {
             if call.result.is_policy_breach() {
-                breaches.push((Conclusion::Compliant, call.clone()));
+                breaches.push(Conclusion::Compliant, call);
             }
             match call.result.conclusion() {
-                conclusion @ Conclusion::Violation(_) => violations.push((conclusion, call)),
-                conclusion @ Conclusion::Undetermined(_) => undetermined.push((conclusion, call)),
+                conclusion @ Conclusion::Violation(_) => violations.push(conclusion, call),
+                conclusion @ Conclusion::Undetermined(_) => undetermined.push(conclusion, call),
                 Conclusion::Compliant => {}
             }
             Ok(())
         };
         let (totals, [violations, undetermined, breaches]) =
-            evaluation.finish([DEFAULT_PAGE_SIZE as usize; 3].map(Smallest::new), keep).await?;
+            evaluation.finish([DEFAULT_PAGE_SIZE as usize; 3].map(FirstCalls::new), keep).await?;
         // The records that were read extend beyond the period, so their gaps can too.
         let diagnostics = totals.omissions(totals.period.omissions.notes_with_gaps());
         let omissions = dnc_diagnostic::messages(&diagnostics);
-        let list = |calls: Smallest<(_, CallFinding)>, selection| {
-            calls.finish().into_iter().map(|(_, call)| call.into_proto(selection, &totals.dictionary)).collect()
+        let list = |calls: FirstCalls<_>, selection| {
+            calls.finish().into_iter().map(|call| call.into_proto(selection, &totals.dictionary)).collect()
         };
         Ok(v1::AuditReport {
             first_violations: list(violations, Selection::Violations),

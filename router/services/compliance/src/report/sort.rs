@@ -8,7 +8,8 @@ use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread::{self, JoinHandle};
 
 use bincode::config::standard;
 use serde::Serialize;
@@ -16,9 +17,11 @@ use serde::de::DeserializeOwned;
 
 /// The read buffer of each run.
 const READ_BUFFER_BYTES: usize = 16 << 10;
+/// The merging thread passes on this many values at a time.
+const BATCH_LENGTH: usize = if cfg!(test) { 16 } else { 2_048 };
 
 /// A value that is too large to be moved at every step of a sort.
-pub trait Sortable: Ord + Serialize + DeserializeOwned {
+pub trait Sortable: Ord + Serialize + DeserializeOwned + Send + 'static {
     /// The field that the order compares first.
     fn prefix(&self) -> u64;
 }
@@ -28,9 +31,16 @@ pub struct Sorter<T> {
     directory: Arc<Path>,
     run_length: usize,
     values: Vec<T>,
-    file: Option<BufWriter<File>>,
+    /// Writes one run while the next is collected.
+    writer: Option<JoinHandle<io::Result<RunFile<T>>>>,
+}
+
+struct RunFile<T> {
+    file: BufWriter<File>,
     /// The offset of each run in the file.
-    runs: Vec<u64>,
+    offsets: Vec<u64>,
+    /// The next run. Its memory is reused.
+    values: Vec<T>,
 }
 
 /// The values in ascending order.
@@ -49,9 +59,9 @@ enum Run<T> {
 struct Cursor(Arc<File>, u64);
 
 impl<T: Sortable> Sorter<T> {
-    /// Keeps up to `run_length` values in memory.
+    /// Keeps up to twice `run_length` values in memory.
     pub fn new(directory: Arc<Path>, run_length: usize) -> Self {
-        Self { directory, run_length, values: Vec::new(), file: None, runs: Vec::new() }
+        Self { directory, run_length, values: Vec::new(), writer: None }
     }
 
     pub fn push(&mut self, value: T) -> io::Result<()> {
@@ -59,28 +69,33 @@ impl<T: Sortable> Sorter<T> {
         if self.values.len() < self.run_length {
             return Ok(());
         }
-        let file = match &mut self.file {
-            Some(file) => file,
-            none => none.insert(BufWriter::with_capacity(1 << 20, tempfile::tempfile_in(&self.directory)?)),
+        let mut runs = match self.wait_for_writer()? {
+            Some(runs) => runs,
+            None => {
+                let file = BufWriter::with_capacity(1 << 20, tempfile::tempfile_in(&self.directory)?);
+                RunFile { file, offsets: Vec::new(), values: Vec::with_capacity(self.run_length) }
+            }
         };
-        self.runs.push(file.stream_position()?);
-        let mut order = Vec::from_iter(self.values.iter().map(|value| (value.prefix(), value)));
-        order.sort_unstable();
-        for (_, value) in order {
-            bincode::serde::encode_into_std_write(value, file, standard()).map_err(io::Error::other)?;
-        }
-        self.values.clear();
+        std::mem::swap(&mut runs.values, &mut self.values);
+        self.writer = Some(thread::Builder::new().spawn(|| runs.write_run())?);
         Ok(())
+    }
+
+    fn wait_for_writer(&mut self) -> io::Result<Option<RunFile<T>>> {
+        self.writer
+            .take()
+            .map(|writer| writer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .transpose()
     }
 
     pub fn finish(mut self) -> io::Result<SortedValues<T>> {
         self.values.sort_unstable();
-        let mut runs = vec![Run::Memory(self.values.into_iter())];
-        if let Some(file) = self.file {
+        let (written, mut runs) = (self.wait_for_writer()?, vec![Run::Memory(self.values.into_iter())]);
+        if let Some(RunFile { file, offsets, .. }) = written {
             let file = Arc::new(file.into_inner().map_err(io::IntoInnerError::into_error)?);
             let reader = |start| BufReader::with_capacity(READ_BUFFER_BYTES, Cursor(Arc::clone(&file), start));
             runs.extend(
-                self.runs.into_iter().map(|start| Run::Disk { reader: reader(start), remaining: self.run_length }),
+                offsets.into_iter().map(|start| Run::Disk { reader: reader(start), remaining: self.run_length }),
             );
         }
         let mut heads = BinaryHeap::new();
@@ -91,7 +106,42 @@ impl<T: Sortable> Sorter<T> {
     }
 }
 
+impl<T: Sortable> RunFile<T> {
+    fn write_run(mut self) -> io::Result<Self> {
+        self.offsets.push(self.file.stream_position()?);
+        let mut order = Vec::from_iter(self.values.iter().map(|value| (value.prefix(), value)));
+        order.sort_unstable();
+        for (_, value) in order {
+            bincode::serde::encode_into_std_write(value, &mut self.file, standard()).map_err(io::Error::other)?;
+        }
+        self.values.clear();
+        Ok(self)
+    }
+}
+
 impl<T: Sortable> SortedValues<T> {
+    /// Merges the runs on another thread while `visit` works.
+    pub fn for_each_batch<E: From<io::Error>>(mut self, visit: impl FnMut(Vec<T>) -> Result<(), E>) -> Result<(), E> {
+        thread::scope(|scope| {
+            let (sender, batches) = mpsc::sync_channel(4);
+            let merger = thread::Builder::new().spawn_scoped(scope, move || {
+                loop {
+                    let mut batch = Vec::with_capacity(BATCH_LENGTH);
+                    while batch.len() < BATCH_LENGTH
+                        && let Some(value) = self.next()?
+                    {
+                        batch.push(value);
+                    }
+                    if batch.is_empty() || sender.send(batch).is_err() {
+                        return io::Result::Ok(());
+                    }
+                }
+            })?;
+            batches.into_iter().try_for_each(visit)?;
+            Ok(merger.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?)
+        })
+    }
+
     pub fn next(&mut self) -> io::Result<Option<T>> {
         let Some(mut head) = self.heads.peek_mut() else { return Ok(None) };
         let Reverse((prefix, value, run)) = &mut *head;

@@ -9,7 +9,7 @@ use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert;
 use dnc_clock::format_rfc3339;
 use dnc_core::ids::RequestId;
-use dnc_diagnostic::Diagnostic;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::block::Block;
 use dnc_proof::entry::{Gap, RecordKind};
 use dnc_proof::facts::RecordOutcome;
@@ -339,8 +339,14 @@ impl Tally {
 impl Totals {
     /// Every reason why calls may be missing, starting with `archive`: the notes about the archive's own omissions.
     pub fn omissions(&self, archive: Vec<Diagnostic>) -> Vec<Diagnostic> {
+        let later = (archive.is_empty() && self.safe_harbor.lacks_opt_outs && self.report.calls > 0).then(|| {
+            reason!("later_records_missing").message(
+                "records from after the period may be missing, as after a restore, and could include an opt-out that predates a call",
+            )
+        });
         archive
             .into_iter()
+            .chain(later)
             .chain(self.period.coverage_notes())
             .chain(unread_note(self.safe_harbor.unread_rows))
             .collect()

@@ -53,27 +53,27 @@ const HEADER: [&str; 12] = [
 /// A call's position in the sort order: its time and record ID.
 type Cursor = (u64, RecordId);
 
-/// Keeps the smallest of many values.
-pub struct Smallest<T> {
-    values: BinaryHeap<T>,
+/// Keeps the first of many calls, by a rank and then by time.
+pub struct FirstCalls<R> {
+    calls: BinaryHeap<(R, CallFinding)>,
     limit: usize,
 }
 
-impl<T: Ord> Smallest<T> {
+impl<R: Ord> FirstCalls<R> {
     pub fn new(limit: usize) -> Self {
-        Self { values: BinaryHeap::new(), limit }
+        Self { calls: BinaryHeap::new(), limit }
     }
 
-    pub fn push(&mut self, value: T) {
-        if self.values.len() < self.limit {
-            self.values.push(value);
-        } else if let Some(mut last) = self.values.peek_mut().filter(|last| value < **last) {
-            *last = value;
+    pub fn push(&mut self, rank: R, call: &CallFinding) {
+        if self.calls.len() < self.limit {
+            self.calls.push((rank, call.clone()));
+        } else if let Some(mut last) = self.calls.peek_mut().filter(|last| (&rank, call) < (&last.0, &last.1)) {
+            *last = (rank, call.clone());
         }
     }
 
-    pub fn finish(self) -> Vec<T> {
-        self.values.into_sorted_vec()
+    pub fn finish(self) -> Vec<CallFinding> {
+        self.calls.into_sorted_vec().into_iter().map(|(_, call)| call).collect()
     }
 }
 
@@ -114,13 +114,13 @@ impl ComplianceService {
             let last = next_page_day.and_then(|(day, _)| day.yesterday().ok()).unwrap_or(*days.end());
             let evaluation =
                 self.read_period((&log, behind), &dir, convert::utc_date(from.0)..=last, request.default_start).await?;
-            let keep = move |earliest: &mut Smallest<CallFinding>, finding: CallFinding| {
+            let keep = move |earliest: &mut FirstCalls<()>, finding: &CallFinding| {
                 if finding.is_in(selection) && (finding.at_ms, finding.record) >= from {
-                    earliest.push(finding);
+                    earliest.push((), finding);
                 }
                 Ok(())
             };
-            let (totals, earliest) = evaluation.finish(Smallest::new(limit + 1), keep).await?;
+            let (totals, earliest) = evaluation.finish(FirstCalls::new(limit + 1), keep).await?;
             let (omissions, mut findings) = (totals.omissions(totals.period.omissions.notes()), earliest.finish());
             let next = findings.drain(limit.min(findings.len())..).next().map(|next| (next.at_ms, next.record));
             let next = next.or(next_page_day.map(|(day, _)| (convert::midnight_ms(day), RecordId::default())));
@@ -151,8 +151,8 @@ impl ComplianceService {
             let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "violations", Instant::now() + CATCH_UP_TIMEOUT).await?;
             let evaluation = self.read_period((&log, behind), &dir, days, has_default_start).await?;
-            let keep = move |sorter: &mut Sorter<CallFinding>, finding: CallFinding| {
-                if finding.is_in(selection) { sorter.push(finding) } else { Ok(()) }
+            let keep = move |sorter: &mut Sorter<CallFinding>, finding: &CallFinding| {
+                if finding.is_in(selection) { sorter.push(finding.clone()) } else { Ok(()) }
             };
             evaluation.finish(Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH), keep).await
         };
