@@ -12,6 +12,13 @@ export default [
     languageOptions: { globals: globals.browser },
     rules: {
       'no-console': 'error',
+      'no-restricted-syntax': [
+        'error',
+        {
+          selector: ":not(TaggedTemplateExpression) > TemplateLiteral > CallExpression[callee.name='time']",
+          message: 'time() returns markup. Use timeText() in a string.',
+        },
+      ],
       'no-restricted-globals': [
         'error',
         { name: 'localStorage', message: 'Nothing outlives the tab.' },

@@ -7,7 +7,9 @@ use anyhow::{Context, Result};
 use clap::Subcommand;
 use dnc_core::digits::thousands;
 use dnc_core::job::JobKind;
+use dnc_files::Layout;
 use dnc_proto::v1::{ImportRecord, ListImportRecordsRequest};
+use serde_json::Value;
 
 use crate::args::{ClientArgs, OutputFormat};
 use crate::encryption::EncryptionArgs;
@@ -114,6 +116,13 @@ async fn show(args: ImportsShowArgs) -> Result<()> {
         return output::json(&record);
     }
     let (counts, undo) = (counts(&record), record.undo.unwrap_or_default());
+    let layout = serde_json::from_str::<Layout>(&record.layout).map(|layout| {
+        let filters = layout.filters.iter().map(|filter| format!("only rows where {filter}"));
+        let columns = layout.meanings().into_iter().map(|(name, meaning)| format!("{name} = {meaning}"));
+        Vec::from_iter(columns.chain(filters)).join("; ")
+    });
+    let receipt =
+        serde_json::from_str::<Value>(&record.receipt).ok().filter(|_| record.kind == JobKind::Scrub.as_str());
     let fields = [
         ("ID", record.import_id),
         ("kind", record.kind),
@@ -126,15 +135,18 @@ async fn show(args: ImportsShowArgs) -> Result<()> {
         ("SHA-256", record.sha256),
         (if record.replace { "replaced source" } else { "source" }, record.source),
         ("layout name", record.layout_name),
-        ("layout", record.layout),
+        ("layout", layout.unwrap_or(record.layout)),
         ("counts", counts),
-        ("receipt", record.receipt),
         ("undone", undo.started_at),
         ("undone by", undo.undone_by),
         ("undone with key", undo.key),
         ("undo reason", undo.reason),
     ];
-    output::fields(fields.into_iter().filter(|(_, text)| !text.is_empty()).map(|(name, text)| (name, sanitize(&text))))
+    output::fields(
+        fields.into_iter().filter(|(_, text)| !text.is_empty()).map(|(name, text)| (name, sanitize(&text))),
+    )?;
+    let lines = receipt.map(|receipt| format!("receipt: {receipt:#}")).unwrap_or_default();
+    lines.lines().try_for_each(|line| output::line(sanitize(line)))
 }
 
 async fn download(args: ImportsDownloadArgs) -> Result<()> {

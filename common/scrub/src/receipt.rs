@@ -288,6 +288,7 @@ impl Tally {
         notes: Vec<String>,
     ) -> Receipt {
         self.notes.extend(dnc_files::reading_notes(notes));
+        self.notes.extend((self.rows.total == 0).then(|| reason!("no_rows").message("WARNING: the file has no rows")));
         let unknown = self.unknown_causes.into_iter().max_by_key(|(_, count)| *count).map(|(cause, _)| cause);
         if self.has_old_router {
             self.valid_until = None;

@@ -143,6 +143,8 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
     let id = import_id(&cli.run("calls import excel.csv --time-zone UTC -o json")?)?;
     cli.expect_output("calls import excel.csv --time-zone UTC", "already imported")?;
     assert_eq!(report(&cli)?["calls"], 4);
+    cli.write("short.csv", &format!("to,time\n{row}"))?;
+    cli.expect_error(&format!("calls import short.csv --time-zone UTC --replace {id} --reason cut"), "only 1 rows")?;
     cli.run(&format!("imports undo {id} --reason test~data"))?;
     assert_eq!(report(&cli)?["calls"], 2);
     cli.dev.stop().await
@@ -168,6 +170,11 @@ async fn a_rejected_row_is_not_closed_by_a_row_that_only_resembles_it() -> Resul
     expect_open(2)?;
     import("3125559005,T,/3125559006,T,/3125550100,1970-01-01 00:00,")?;
     expect_open(3)?;
+    // The next row of the same second moves up when a rejected row is deleted.
+    import("3125559007,T:01,/3.13E+09,T:01,/3125559008,T:01,")?;
+    cli.write("cdr.csv", &format!("to,time,call_id\n3125559007,{minute}:01,\n3125559008,{minute}:01,\n"))?;
+    cli.run("calls import cdr.csv --time-zone UTC")?;
+    expect_open(4)?;
     cli.dev.stop().await
 }
 
@@ -193,5 +200,24 @@ async fn an_unknown_value_or_an_undone_exemption_makes_a_call_undetermined() -> 
     (expected["00"], expected["01"]) = (json!("exemption_undone"), json!("exemption_undone"));
     assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), expected);
     evidence(&cli, LISTED, &["undone as a mistake"])?;
+
+    // A seller that is another brand contradicts the check, and a renamed agent or another zone makes no new call unnoticed.
+    cli.run("suppress add 3125559006 --reason stop --added-by kim --brand Acme")?;
+    cli.run("check 3125559006 --brand Harbor --call-id s")?;
+    cli.write("seller.csv", &format!("phone,seller,call_id,time\n3125559006,Acme,s,{:.3}\n", Timestamp::now()))?;
+    cli.run("calls import seller.csv")?;
+    expected["06"] = json!("brand");
+    assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), expected);
+    let (before, minute) = (report(&cli)?["calls"].as_u64(), Timestamp::now().strftime("%F %R").to_string());
+    for agent in ["ann", "Ann Lee"] {
+        cli.write("agents.csv", &format!("phone,time,agent\n3125559007,{minute},{agent}\n"))?;
+        cli.run("calls import agents.csv --time-zone UTC")?;
+    }
+    assert_eq!(report(&cli)?["calls"].as_u64(), before.map(|calls| calls + 1));
+    let row = format!("3125559008,{} 12:10:11,z\n", days_ago(2));
+    cli.write("zone.csv", &format!("phone,time,call_id\n{row}"))?;
+    cli.run("calls import zone.csv --time-zone America/Chicago")?;
+    cli.write("zone.csv", &format!("phone,time,call_id\n3125559009,{} 11:00:05,y\n{row}", days_ago(2)))?;
+    cli.expect_output("calls import zone.csv --time-zone UTC", "or in another time zone")?;
     cli.dev.stop().await
 }

@@ -115,7 +115,7 @@ pub(crate) fn open<'a>(
     fits(&survey)?;
     let is_binary = archive.index_for_name(BINARY_PART).is_some();
     // Hidden rows may be those that the user meant to leave out.
-    if options.kind == FileKind::Exemptions
+    if options.kind.allows_calls()
         && (is_binary || has_hidden_rows(&mut archive).map_err(|error| ListFileError::read(name, error))?)
     {
         return Err(ListFileError::HiddenRows { file: name.into() });

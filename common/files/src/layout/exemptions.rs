@@ -13,6 +13,11 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     let filtered = chosen.filtered_columns();
     // Without other address columns, a `state` column could be a status.
     let has_address = proposal.samples.iter().any(|sample| sample.is_named(&names.address));
+    let has_grants = !chosen.select(Field::is_exemption_date).is_empty()
+        || proposal
+            .samples
+            .iter()
+            .any(|sample| FileKind::Exemptions.field_named(&sample.name).is_some_and(Field::is_exemption_date));
     for index in proposal.open_columns() {
         let sample = &proposal.samples[index];
         let is_harmless =
@@ -22,6 +27,8 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
             Some(PhoneNumber) if chosen.has(PhoneNumber) => Undecided,
             Some(field) => field,
             None if filtered.contains(&index) => Status,
+            // A list of withdrawn consents. One of opt-outs is on the wrong command.
+            None if !has_grants && sample.is_named(&names.revocation) && sample.is_dates() => Objection,
             None if chosen.columns[index].name.is_empty() => Empty,
             None if is_harmless && !sample.is_yes_or_no() => NotPhone,
             None => Undecided,
@@ -29,6 +36,14 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         proposal.set(index, field);
     }
     phones::pair_with_phones(proposal);
+    let mut ignored = proposal.columns(|field, sample| field == Ignore && has_refusal(sample));
+    ignored.retain(|index| !filtered.contains(index));
+    proposal.warn(&ignored, |columns| {
+        let column = &columns[0];
+        reason!("refusals_ignored", column).message(format!(
+            "some rows refuse calls in the ignored column {column:?}, and get an exemption anyway; choose the rows that count instead"
+        ))
+    });
     // In a CRM, this is where the lead came from.
     let mut sources = proposal.layout.indexes(Source);
     sources.retain(|index| !proposal.is_chosen[*index] && !proposal.layout.has(ExemptionId));
@@ -81,6 +96,13 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     })
 }
 
+fn has_refusal(sample: &ColumnSample) -> bool {
+    let is_withdrawal = sample.name.is_withdrawal();
+    sample.name.may_be_answer()
+        && (is_withdrawal || sample.is_named(&VOCABULARY.names.consent))
+        && sample.any(|cell| Phrase::new(cell).flag_blocks(is_withdrawal) == Some(true))
+}
+
 fn unknown_columns(columns: &[String], has_brand: bool, has_yes_or_no: bool) -> Diagnostic {
     let names = Vec::from_iter(columns.iter().map(|name| format!("{name:?}"))).join(", ");
     let rows = if has_yes_or_no { ", even one that says no" } else { "" };
@@ -128,7 +150,8 @@ pub(super) fn validate(layout: &Layout) -> Result<(), Diagnostic> {
         return Err(reason!("duplicate_column").message(message));
     }
     // A refusal needs no date.
-    let can_refuse = !layout.consent_answers().is_empty()
+    let can_refuse = layout.has(Objection)
+        || !layout.consent_answers().is_empty()
         || layout.filters.iter().any(|filter| Phrase::new(&filter.column).is_withdrawal());
     if layout.select(Field::is_exemption_date).is_empty() && !can_refuse {
         return Err(reason!("date_column_missing").message(

@@ -47,7 +47,7 @@ term_lists! { Names:
     phone maybe_phone about_phone area_code country calling_party called_party customer own_line organization
     do_not_call dnc may_call objection about_flag date not_request_date opt_in event_time not_call_start utc text_channel mail_channel
     action status identifier never_called state_or_zip approves asks_approval keeps negation generic own_flag
-    callable_sheet harmless company restricting consent withdrawal scrub_output address_state address
+    callable_sheet harmless company restricting consent withdrawal revocation scrub_output address_state address
     voice_channel not_an_answer modified message remark request
 }
 term_lists! { Values:

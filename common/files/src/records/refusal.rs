@@ -13,6 +13,8 @@ pub struct RowRefusal {
     pub error: Option<LineError>,
     /// The name of the column that says so.
     pub column: String,
+    /// Whether the person asked not to be called, which is more than a no to consent.
+    pub is_do_not_call: bool,
     /// The cells that may have its date. The latest counts.
     pub dates: Vec<String>,
 }
@@ -84,6 +86,13 @@ impl RowRules {
             let unread = layout.select(Field::is_unused).into_iter().filter(is_phone);
             numbers.extend(unread.flat_map(|index| self.parser.mentioned(&text(index))));
         }
-        Some(RowRefusal { numbers, error, column, dates })
+        let is_do_not_call = columns.iter().any(|&index| {
+            let field = layout.columns[index].field;
+            matches!(field, Field::DoNotCall | Field::DoNotCallMark)
+                || [&names.do_not_call, &names.dnc].into_iter().any(|terms| name(index).has(terms))
+                    && name(index).is_withdrawal()
+                || cells.phrase(index).objects() && !cells.phrase(index).has(&names.revocation)
+        });
+        Some(RowRefusal { numbers, error, column, is_do_not_call, dates })
     }
 }

@@ -179,7 +179,7 @@ fn rows_that_are_invalid_are_returned_and_load_once_they_are_corrected() {
 }
 
 #[test]
-fn exemptions_come_from_one_table_without_hidden_rows() {
+fn exemptions_come_from_one_table_and_hidden_rows_allow_no_call() {
     let row = |at: u8, attributes: &str, [a, b]: [&str; 2]| {
         format!("<row r=\"{at}\"{attributes}>{}{}</row>", text(&format!("A{at}"), a), text(&format!("B{at}"), b))
     };
@@ -192,6 +192,9 @@ fn exemptions_come_from_one_table_without_hidden_rows() {
     assert_eq!(lines(workbook(&[("One", &shown), ("Two", "")]), None).unwrap(), [3]);
     let hidden = shown.clone() + &row(4, " spans=\"1:2\" hidden=\"1\"", ["2015550101", ""]);
     assert!(matches!(lines(workbook(&[("One", &hidden)]), None), Err(ListFileError::HiddenRows { .. })));
+    let removals = Options { kind: FileKind::Removals, ..Options::default() };
+    let removed = super::layouts::all_records(workbook(&[("One", &hidden)]), &removals);
+    assert!(matches!(removed, Err(ListFileError::HiddenRows { .. })));
     let both = || workbook(&[("One", &shown), ("Two", &shown)]);
     assert!(matches!(lines(both(), None), Err(ListFileError::SeveralTables { .. })));
     assert!(matches!(lines(both(), Some("Three")), Err(ListFileError::NoSuchSheet { .. })));

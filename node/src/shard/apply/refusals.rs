@@ -38,6 +38,15 @@ fn valid_refusals(existing: &[StoredExemption]) -> impl Iterator<Item = &Exempti
     existing.iter().filter(is_valid).map(|(record, _)| record)
 }
 
+/// Whether the exemption's source has reported a refusal since it granted the exemption. That may have been a request not
+/// to be called, which withdraws a business relationship too.
+pub(super) fn is_refused_by_source(exemption: &Exemption, existing: &[StoredExemption]) -> bool {
+    !exemption.basis.is_consent()
+        && valid_refusals(existing).any(|record| {
+            record.granted_ms > exemption.granted_ms && is_same_source(&record.source(), &exemption.source())
+        })
+}
+
 /// Rejects a consent that is dated on or before a refusal.
 pub(super) fn reject_refused(new: &Exemption, existing: &[StoredExemption]) -> Result<(), ShardRejection> {
     let latest =

@@ -2,7 +2,7 @@
 
 import { call } from '../api.js';
 import { download, save } from '../files.js';
-import { date, phone, some, time, words } from '../format.js';
+import { date, phone, some, time, timeText, words } from '../format.js';
 import { TIME_ZONES } from '../places.js';
 import { may, takeHandover } from '../session.js';
 import {
@@ -105,7 +105,9 @@ export default function evidence(page) {
           ? html`<b>${some(it.calls, 'call')}, ${some(it.violations, 'violation')}${it.undetermined ? `, ${it.undetermined} undetermined` : ''}.</b> `
           : html`<b>No calls to this number ${it.omissions.length ? 'are on record' : 'were reported'} in this period.</b> Violations can be found only in
           reported calls. ${link('Upload a call log', '#/calls')} `,
-        it.log_started_at ? `The audit log starts on ${time(it.log_started_at)}, and cannot show earlier calls. ` : '',
+        it.log_started_at
+          ? `The audit log starts on ${timeText(it.log_started_at)}, and cannot show earlier calls. `
+          : '',
         it.omissions.map(sentence).join(' '),
       ),
       it.proof_has_other_numbers

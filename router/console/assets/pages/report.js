@@ -3,7 +3,7 @@
 import { call } from '../api.js';
 import { changes } from '../changes.js';
 import { download } from '../files.js';
-import { count, date, day, time } from '../format.js';
+import { count, date, day, timeText } from '../format.js';
 import { may } from '../session.js';
 import {
   badge,
@@ -112,7 +112,7 @@ export default function report(page) {
             audit.omissions.map((it) => note('warn', `This report may be incomplete: ${it}.`)),
             hint(
               audit.log_started_at &&
-                `The audit log covers ${time(audit.log_started_at)} until now, and cannot show earlier calls or scrubs.`,
+                `The audit log starts on ${timeText(audit.log_started_at)}, and cannot show earlier calls or scrubs.`,
             ),
             cardWith(
               'Violations',

@@ -59,14 +59,24 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
     /// A replaced import is withdrawn last, so that a failure leaves no call out.
     pub async fn import<D: CallDestination>(self, cluster: &D) -> Result<UploadResult, D::Error> {
         let (withdrawal, dry_run) = (self.withdrawal().map_err(Error::from)?, self.dry_run);
+        let mut replaced_calls = 0;
         if let Some(request) = withdrawal.clone() {
-            let notes = cluster.undo(v1::UndoImportRequest { dry_run: true, ..request }).await?.diagnostics;
+            let preview = cluster.undo(v1::UndoImportRequest { dry_run: true, ..request }).await?;
+            let notes = preview.diagnostics;
+            replaced_calls = preview.calls_withdrawn;
             notes.iter().find(|note| note.code == "call_log_withdrawn").ok_or(Error::NotCallLog)?;
             if let Some(error) = notes.into_iter().find(|note| note.code == "call_log_already_withdrawn") {
                 return Err(Error::File(error).into());
             }
         }
         let (log, reader, table, start) = spawn_blocking(|| self.prepare()).await.map_err(Error::from)??;
+        if reader.rows < replaced_calls {
+            let (count, rows) = (replaced_calls, reader.rows);
+            return Err(Error::File(reason!("replacement_too_short", count, rows).message(format!(
+                "the import to replace has {count} calls, but this file has only {rows} rows, so nothing was recorded; check the ID and the file, or else undo that import and then import this file"
+            )))
+            .into());
+        }
         let v1::StartImportRecordResponse { import_id, diagnostics } =
             if dry_run { Default::default() } else { cluster.start(start).await? };
         if let Some(error) = diagnostics.iter().find(|note| note.code == "call_log_times_differ") {
@@ -74,16 +84,17 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         }
         let (sender, mut batches) = mpsc::channel(1);
         let reader = spawn_blocking(move || log.read(reader, &table, &sender));
-        let (mut total, mut unread) = (ReportCallsResponse::default(), 0);
+        let (mut total, mut unread, mut inbound) = (ReportCallsResponse::default(), 0, 0);
         while let Some(batch) = batches.recv().await {
             unread += batch.unread_rows.len() as u64;
+            inbound += batch.unread_rows.iter().filter(|row| row.kind == RowKind::Inbound.as_str()).count() as u64;
             add(&mut total, cluster.send(ReportCallLogRequest { import_id: import_id.clone(), ..batch }).await?);
         }
         let mut result = UploadResult { applied: total.recorded, import_id, ..reader.await.map_err(Error::from)?? };
         if withdrawal.is_some() {
             (total.repeated, total.changed) = (0, 0);
         }
-        result.diagnostics.extend(diagnostics.into_iter().chain(notes(&total, unread)));
+        result.diagnostics.extend(diagnostics.into_iter().chain(notes(&total, unread, inbound)));
         let skipped = unread.saturating_sub(result.rejected);
         let counts = [
             ("applied", result.applied),
@@ -110,10 +121,9 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             let (id, reason) =
                 (request.import_id.clone(), format!("{} (replaced by import {})", request.reason, result.import_id));
             cluster.undo(v1::UndoImportRequest { reason, ..request }).await?;
-            result.diagnostics.push(
-                reason!("call_log_replaced", id)
-                    .message(format!("import {id} is withdrawn; its calls stay in the audit log and the evidence")),
-            );
+            result.diagnostics.push(reason!("call_log_replaced", id).message(format!(
+                "import {id} is withdrawn; its calls ({replaced_calls}) stay in the audit log and the evidence"
+            )));
         }
         Ok(UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result })
     }
@@ -226,17 +236,17 @@ fn add(total: &mut ReportCallsResponse, more: ReportCallsResponse) {
     more.undetermined.into_iter().for_each(|(cause, count)| *total.undetermined.entry(cause).or_default() += count);
 }
 
-/// Describes the cluster's response to a log that has `unread` rejected and skipped rows.
-fn notes(total: &ReportCallsResponse, unread: u64) -> Vec<Diagnostic> {
-    let (&ReportCallsResponse { listed, repeated, changed, not_compared, unread_rows, .. }, lost) =
-        (total, unread.saturating_sub(total.unread_rows));
+/// Describes the cluster's response to a log that has `unread` rejected and skipped rows. Its `inbound` ones need no fix.
+fn notes(total: &ReportCallsResponse, unread: u64, inbound: u64) -> Vec<Diagnostic> {
+    let &ReportCallsResponse { listed, repeated, changed, not_compared, .. } = total;
+    let (unread_rows, lost) = (total.unread_rows.saturating_sub(inbound), unread.saturating_sub(total.unread_rows));
     let counts = [
         (listed, reason!("calls_to_listed_numbers", count = listed), "calls to a number that was LISTED at the time"),
         (repeated, reason!("calls_repeated", count = repeated), "calls that were already reported, and count once"),
         (
             changed,
             reason!("calls_changed", count = changed),
-            "calls that were already reported with other facts (both reports are kept, and count until an import is withdrawn)",
+            "calls that were already reported with other facts or in another time zone (both reports are kept, and count until an import is withdrawn)",
         ),
         (
             not_compared,

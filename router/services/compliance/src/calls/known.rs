@@ -33,7 +33,8 @@ const READ_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
 pub struct Fingerprint {
-    /// The hash of the number, the call ID and the second.
+    /// The hash of the number, the call ID and the second. With an ID, the hour counts as a fact instead, so that a call in
+    /// another time zone is recognized.
     call: u64,
     facts: u64,
     day: u64,
@@ -59,9 +60,11 @@ struct TenantCalls {
 impl Fingerprint {
     pub fn new(number: u64, id: &str, at_ms: u64, context: &RecordContext) -> Self {
         let (hasher, details) = (FixedState::default(), context.call.iter().filter(|(name, _)| *name != LINE));
-        let facts = details
-            .fold(hasher.hash_one((&context.brand, &context.campaign)), |all, detail| hasher.hash_one((all, detail)));
-        Self { call: hasher.hash_one((number, id, at_ms / 1_000)), facts, day: at_ms / DAY_MS }
+        let (second, day) = (at_ms / 1_000, at_ms / DAY_MS);
+        let first = hasher.hash_one((second, &context.brand, &context.campaign));
+        let facts = details.fold(first, |all, detail| hasher.hash_one((all, detail)));
+        let is_exact = !id.is_empty() && !second.is_multiple_of(60);
+        Self { call: hasher.hash_one((number, id, if is_exact { second % 3_600 } else { second })), facts, day }
     }
 
     fn of_block(block: &Block) -> Vec<Self> {

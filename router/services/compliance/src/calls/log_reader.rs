@@ -29,6 +29,7 @@ pub struct RowReader {
     is_sheet: bool,
     /// Whether all times have 0 seconds, as after a spreadsheet has dropped them.
     has_whole_minutes: bool,
+    pub rows: u64,
     /// `line N at TIME` for the first row that has a time.
     pub first_time: String,
     /// The times of the earliest and the latest valid call.
@@ -78,9 +79,10 @@ impl RowReader {
     pub fn scan(file: &mut UploadedFile<impl Read + Seek>, settings: &[String]) -> Result<(RowReader, ReadAs), Error> {
         let (mut defaults, mut times, mut samples) = (MadeCall::default(), None, BTreeMap::new());
         settings.iter().try_for_each(|setting| fields::set_default(&mut defaults, setting)).map_err(Error::File)?;
-        let (mut has_seconds, mut minutes) = (false, BTreeSet::new());
+        let (mut has_seconds, mut minutes, mut rows) = (false, BTreeSet::new(), 0);
         let mut table = for_each_record(file, &mut |record| {
             let time = record.call_time();
+            rows += 1;
             times.get_or_insert_with(|| record.layout.time_parser()).observe(&time);
             if let Some(seconds) =
                 time.find(':').and_then(|colon| time.get(colon + 3..)?.strip_prefix(':')).filter(|_| !has_seconds)
@@ -107,6 +109,7 @@ impl RowReader {
             now_ms: dnc_clock::now_ms(),
             times,
             defaults,
+            rows,
             ..RowReader::default()
         };
         Ok((reader, table))

@@ -174,10 +174,13 @@ impl RecordBatch {
     /// Most calls share an outcome, which is encoded only once.
     fn add_calls(
         &mut self,
-        calls: Vec<ReportedCall>,
+        mut calls: Vec<ReportedCall>,
         history: &CallHistory,
         response: &mut v1::ReportCallsResponse,
     ) -> Vec<Fingerprint> {
+        for call in calls.iter_mut().filter(|call| call.brand.is_empty()) {
+            call.brand = history.seller_as_brand(call).unwrap_or_default();
+        }
         let (verdicts, mut outcomes, mut fingerprints) = (history.evaluate(&calls), BTreeMap::new(), Vec::new());
         for (mut call, verdict) in calls.into_iter().zip(&verdicts) {
             response.recorded += 1;

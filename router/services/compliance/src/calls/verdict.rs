@@ -215,6 +215,22 @@ impl CallHistory {
         verdicts
     }
 
+    /// A call's seller, if that is a declared brand, or one that the number's opt-outs or exemptions name. Any other seller
+    /// may be the company behind all brands.
+    pub fn seller_as_brand(&self, call: &ReportedCall) -> Option<String> {
+        let seller = call.details.get("seller")?;
+        let brands = &self.snapshot.catalog.tenants.get(&self.tenant)?.options.brands;
+        let [named, _] =
+            self.numbers.get(&call.number).and_then(|number| relevant_names(number, call)).unwrap_or_default();
+        if named.is_empty() && brands.spellings().len() == 0 {
+            return None;
+        }
+        let key = brands.resolve(seller)?;
+        let is_brand =
+            brands.spellings().len() > 0 || named.iter().any(|name| scope_name::key(name).as_ref() == Some(&key));
+        (is_brand && scope_name::key(self.company_name()) != Some(key)).then(|| seller.clone())
+    }
+
     /// The start of a call's second or minute, and each change within it.
     fn moments(&self, call: &ReportedCall, timeline: &Timeline) -> SmallVec<[u64; 2]> {
         let (history, end_ms) = (self.numbers.get(&call.number).into_iter(), call.end_ms());

@@ -25,7 +25,7 @@ const CALL_FIELDS: [(&str, &str); 18] = [
     ("duration_s", "duration in seconds"),
     ("disposition", "disposition"),
     ("transferred_to", "transferred to"),
-    ("seller", "seller (by default, the company)"),
+    ("seller", "seller (the company, unless the log names one)"),
     ("telemarketer", "telemarketer"),
     ("subject", "subject"),
     ("script", "script"),

@@ -59,7 +59,7 @@ pub struct Corrections {
     excess: BTreeMap<(Option<RequestId>, RowKind), (UnreadRow, u64)>,
     /// The indexes of the rows, by their number and by their time.
     lookup: HashMap<u64, Vec<usize>>,
-    /// The number and time of each call that fixed a row of an import. It fixes no second one.
+    /// The number and time of each call that fixed a row of an import, or is part of it. It fixes no other.
     fixes: BTreeSet<(Option<RequestId>, u64, u64)>,
     /// By its number, time and line, the checksum of the only row that a call fixes because of that line.
     line_fixes: BTreeMap<(u64, u64, u32), u32>,
@@ -185,6 +185,11 @@ impl Corrections {
                 let is_withdrawn = self.withdrawal(import, detail_ms(outcome, REPORTED_AT).unwrap_or(0)).is_some();
                 let line = EventContext::decode(&records.contexts()[head.context]).unwrap_or_default().call.line();
                 let mut is_fixed = |row: &mut UnreadRow| {
+                    // A call of the row's own import moves up to its line if the row is deleted.
+                    if import.is_some() && row.import == import {
+                        self.fixes.insert((import, number, head.at_ms));
+                        return false;
+                    }
                     let id = TextHash::new(head.id);
                     let (has_number, has_time, has_id) =
                         (row.number == number, row.times == [head.at_ms; 2], !id.is_empty() && row.call_id == id);
@@ -204,8 +209,7 @@ impl Corrections {
                             && *self.line_fixes.entry((number, head.at_ms, line)).or_insert(row.checksum)
                                 == row.checksum
                     };
-                    (row.import != import || import.is_none())
-                        && (first..last + MAX_SPREAD_MS).contains(&head.at_ms)
+                    (first..last + MAX_SPREAD_MS).contains(&head.at_ms)
                         && row.call_id.matches(id)
                         && ((has_time && (has_number || has_id)) || is_same_line())
                         && self.fixes.insert((row.import, number, head.at_ms))

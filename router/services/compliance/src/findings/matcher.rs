@@ -96,16 +96,15 @@ impl<'a> Matcher<'a> {
             let is_other_row = is_same_source
                 && new.line != old.line
                 && (stored.lacks_seconds || other.lacks_seconds || self.records.number == 0);
-            // A corrected log may add or complete the ID. Without IDs and seconds, only the agent can tell two logs' calls apart.
+            // A corrected log may add or complete the ID, or rename the agent. Otherwise, without IDs and seconds, only the
+            // agent can tell two logs' calls apart.
+            let is_same_line = !is_same_source && old.line == new.line && new.line > 0;
             let is_same_id = match [old, &new].map(|report| report.call_id.is_empty()) {
                 [false, false] if old.call_id == new.call_id => true,
-                [true, true] => old.agent.matches(new.agent) || !(stored.lacks_seconds || other.lacks_seconds),
-                _ => {
-                    !is_same_source
-                        && old.line == new.line
-                        && new.line > 0
-                        && old.call_id.bytes().zip(new.call_id.bytes()).all(|(old, new)| old == new)
+                [true, true] => {
+                    is_same_line || old.agent.matches(new.agent) || !(stored.lacks_seconds || other.lacks_seconds)
                 }
+                _ => is_same_line && old.call_id.bytes().zip(new.call_id.bytes()).all(|(old, new)| old == new),
             };
             is_same_id && !is_other_row && at_ms - old_ms < if other.lacks_seconds { 60_000 } else { SAME_CALL_MS }
         };

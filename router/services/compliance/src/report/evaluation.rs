@@ -94,6 +94,9 @@ impl ComplianceService {
         let chosen_start_ms = (!has_default_start).then(|| times.start() + DAY_MS - 1);
         let mut period = self.start_period((log, behind), dir, times, chosen_start_ms).await?;
         period.omissions.merge(&call_omissions);
+        // An opt-out that was entered while the log was closed may date from this period.
+        let mut closures = period.coverage.unlogged.iter().filter(|[from_ms, _]| *from_ms > 0);
+        tally.safe_harbor.lacks_opt_outs |= closures.any(|[_, until_ms]| until_ms >= period.times.start());
         let mut evaluation = PeriodEvaluation {
             period,
             reader: EventReader::new(&self.cluster.snapshot().catalog),

@@ -50,10 +50,7 @@ impl ListsApi {
     ) -> Result<Responses<v1::ImportEvent>> {
         let (slot, imports) = (self.imports.try_acquire_slot()?, self.imports.clone());
         Ok(with_progress(async move |events| {
-            let result = imports
-                .run_and_record(slot, parts, import::Progress::new(events))
-                .await
-                .map_err(super::import_error)?;
+            let result = imports.run(slot, parts, import::Progress::new(events)).await.map_err(super::import_error)?;
             Ok(v1::ImportEvent { event: Some(v1::import_event::Event::Result(result)) })
         }))
     }

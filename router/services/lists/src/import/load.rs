@@ -35,7 +35,9 @@ use super::scope::{self, ImportScope};
 use super::stage::{StagedDiff, StagedVersion, Stager};
 use super::timeline::Timeline;
 use super::version::StagingVersion;
-use super::{Imports, Progress, additions, areas, edit_plan, line_type, lost, read, report, truncation, version};
+use super::{
+    Imports, Progress, additions, areas, edit_plan, line_type, lost, read, record, report, truncation, version,
+};
 use crate::registries::gaps;
 use crate::spool::SpooledList;
 
@@ -163,9 +165,11 @@ impl Imports {
         progress.set_done(1);
         self.prune_signal.notify_one();
         let skipped_deletions = delta.skipped_deletions();
-        let result =
-            report::import_result(registry.name, staging.version, &content, &changes, &parsed.lists, &parsed.scope);
+        let name = registry.name.clone();
+        let result = report::import_result(name, staging.version, &content, &changes, &parsed.lists, &parsed.scope);
         let mut notes = parsed.notes(skipped_deletions, &empty_areas, &content.unconfirmed);
+        let receipt = if parsed.add { Default::default() } else { record::receipt(&parsed.lists, &content.coverage) };
+        notes.extend(record::write(&self.cluster, &registry, &result, &receipt).boxed().await);
         let snapshot = self.cluster.snapshot();
         if let Some(updated) = snapshot.catalog.registries.get(&registry.id) {
             notes.extend(gaps::notes(updated, &gaps::uncovered(&snapshot.catalog, updated), clock::now().today));

@@ -1,43 +1,44 @@
 //! Adds list imports to the import history of the registry's owner, or of the default tenant for a shared registry.
+//!
+//! The receipt of a full list identifies its numbers, so that it is recognized after its version has been deleted.
 
+use std::collections::BTreeMap;
+
+use dnc_cluster::SharedCluster;
+use dnc_core::area::Area;
+use dnc_core::registry::{Coverage, Registry};
 use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_optouts::history::{CompletedJob, History, RECORD_TIMEOUT};
+use dnc_diagnostic::Diagnostic;
+use dnc_optouts::history::{History, RECORD_TIMEOUT};
 use dnc_proto::v1;
-use futures::Stream;
-use tonic::Status;
+use jiff::civil::Date;
 
-use super::{Error, ImportSlot, Imports, Progress};
+use super::read::{Entries, ParsedLists};
+use super::scope::area_checksums;
 
-impl Imports {
-    /// Calls [`Imports::run`], and records a successful import unless it is a dry run.
-    pub async fn run_and_record(
-        &self,
-        slot: ImportSlot,
-        parts: impl Stream<Item = Result<v1::ImportRequest, Status>> + Send + Unpin,
-        progress: Progress,
-    ) -> Result<v1::ImportResult, Error> {
-        let mut result = self.run(slot, parts, progress).await?;
-        let owner = self.cluster.snapshot().catalog.registry_named(&result.registry).map(|registry| registry.owner);
-        if !result.dry_run
-            && let Some(owner) = owner
-        {
-            let history = History::new(self.cluster.clone(), RECORD_TIMEOUT);
-            let record = history.record(owner.unwrap_or(DEFAULT_TENANT_ID), describe(&result)).await;
-            result.notes.extend(dnc_diagnostic::messages(&record.diagnostics));
-            result.diagnostics.extend(record.diagnostics);
-        }
-        Ok(result)
-    }
+/// By area code, the checksum of a full list's numbers and the list's date.
+pub type ListReceipt = BTreeMap<String, (u64, Date)>;
+
+pub fn receipt(lists: &ParsedLists, coverage: &Coverage) -> ListReceipt {
+    let Entries::Full(blocks) = &lists.entries else { return ListReceipt::new() };
+    let entry = |(area, checksum): (Area, u64)| Some((area.to_string(), (checksum, coverage.source(area)?.list_date)));
+    area_checksums(blocks).into_iter().filter_map(entry).collect()
 }
 
-fn describe(result: &v1::ImportResult) -> CompletedJob {
+/// Records an import that is active. Returns a warning if that fails.
+pub async fn write(
+    cluster: &SharedCluster,
+    registry: &Registry,
+    result: &v1::ImportResult,
+    receipt: &ListReceipt,
+) -> Vec<Diagnostic> {
     let names = Vec::from_iter(result.files.iter().map(|file| file.name.as_str())).join(", ");
     let start = v1::StartImportRecordRequest {
         kind: "list".into(),
         file_name: names[..names.floor_char_boundary(MAX_TEXT_BYTES)].into(),
         sha256: if let [file] = result.files.as_slice() { file.sha256.clone() } else { String::new() },
-        source: format!("{}, version {}", result.registry, result.version),
+        source: format!("{}{}", source_prefix(registry), result.version),
         ..Default::default()
     };
     let counts = [
@@ -47,5 +48,22 @@ fn describe(result: &v1::ImportResult) -> CompletedJob {
         ("rejected", result.failed),
     ];
     let counts = counts.map(|(name, count)| v1::ImportCount { name: name.into(), count }).into();
-    (start, v1::FinishImportRecordRequest { counts, ..Default::default() })
+    let receipt = serde_json::to_string(receipt).ok().filter(|_| !receipt.is_empty()).unwrap_or_default();
+    let job = (start, v1::FinishImportRecordRequest { counts, receipt, ..Default::default() });
+    let history = History::new(cluster.clone(), RECORD_TIMEOUT);
+    history.record(registry.owner.unwrap_or(DEFAULT_TENANT_ID), job).await.diagnostics
+}
+
+/// The receipts of the registry's latest full lists.
+pub async fn read_receipts(
+    cluster: &SharedCluster,
+    registry: &Registry,
+) -> Result<Vec<ListReceipt>, dnc_optouts::suppress::Error> {
+    let history = History::new(cluster.clone(), RECORD_TIMEOUT);
+    let texts = history.list_receipts(registry.owner.unwrap_or(DEFAULT_TENANT_ID), &source_prefix(registry)).await?;
+    Ok(texts.iter().filter_map(|text| serde_json::from_str(text).ok()).collect())
+}
+
+fn source_prefix(registry: &Registry) -> String {
+    format!("{}, version ", registry.name)
 }

@@ -25,6 +25,7 @@ use sha2::{Digest, Sha256};
 
 pub use self::dates::is_undated;
 pub use self::declaration::Declaration;
+pub use self::unchanged::area_checksums;
 use super::areas::{self, AreaCounts};
 use super::error::Error;
 use super::read::{Entries, ParsedFile, ParsedLists};

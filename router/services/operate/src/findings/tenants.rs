@@ -62,6 +62,16 @@ fn settings_findings(
                 .with_subject(Some(tenant.id), ""),
         );
     }
+    for (name, source) in tenant.options.exemption_sources.iter().filter(|(_, source)| source.is_overdue(inputs.today))
+    {
+        let date = source.imported_on.to_string();
+        let message = format!("the exemptions of source {name:?} do not apply, because its last import was on {date}");
+        let fix = format!("import its current export: dnc exempt import FILE --source {name:?}{tenant_flag}");
+        findings.push(
+            Finding::new(Warning, reason!("exemption_source_overdue", source = name, date), message, fix)
+                .with_subject(Some(tenant.id), name),
+        );
+    }
     for (id, stage) in &tenant.rollout {
         let Some(registry) = inputs.catalog.registries.get(id).filter(|registry| !registry.retired) else { continue };
         let name = &registry.name;

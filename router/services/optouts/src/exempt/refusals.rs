@@ -6,7 +6,7 @@ use dnc_core::command::{Refusals, ShardCommand, ShardReply};
 use dnc_core::exemption::{Basis, Refusal};
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::{RequestId, ShardId, TenantId};
-use dnc_core::scope_name;
+use dnc_core::scope_name::DeclaredNames;
 use dnc_core::suppression::{ENTRY_OVERHEAD_BYTES, MAX_TEXT_BYTES};
 use dnc_proto::v1;
 use tokio::time::Instant;
@@ -27,8 +27,10 @@ impl Exemptions {
         InvalidField::require("source", &source, MAX_TEXT_BYTES)?;
         InvalidField::check_len("recorded_by", &author, MAX_ID_BYTES)?;
         check_count("items", items.len())?;
-        let items =
-            Vec::from_iter(items.iter().enumerate().map(|(index, item)| parse(item, ids::for_item(tenant, id, index))));
+        let catalog = &self.cluster.snapshot().catalog;
+        let brands = catalog.tenants.get(&tenant).map(|tenant| tenant.options.brands.clone()).unwrap_or_default();
+        let parse_item = |(index, item)| parse(item, ids::for_item(tenant, id, index), &brands);
+        let items = Vec::from_iter(items.iter().enumerate().map(parse_item));
         check_items(&items, /* partial */ false)?;
         history.require_ready().await?;
         let import = history.exemption_import(tenant, &import_id, |job| job.details.source == source).await?;
@@ -58,16 +60,16 @@ impl Exemptions {
     }
 }
 
-fn parse(item: &v1::ConsentRefusal, id: RequestId) -> Result<Refusal, InvalidField> {
+fn parse(item: &v1::ConsentRefusal, id: RequestId, brands: &DeclaredNames) -> Result<Refusal, InvalidField> {
     InvalidField::check_len("brand", &item.brand, MAX_ID_BYTES)?;
     let date = (!item.date.is_empty()).then(|| item.date.parse()).transpose();
     let date = date.map_err(|_| InvalidField::new("date", "must be a date in YYYY-MM-DD format"))?;
     if date > Some(latest_today()) {
         return Err(InvalidField::new("date", "must not be in the future").with_code("date_in_future"));
     }
-    // A placeholder must not weaken a refusal.
+    // A placeholder or an undeclared brand must not weaken a refusal.
     let date = date.filter(|date| !Basis::WrittenConsent.is_placeholder(*date));
-    let brand = scope_name::key(&item.brand).map_or("", |_| item.brand.trim()).into();
+    let brand = brands.resolve(&item.brand).map_or("", |_| item.brand.trim()).into();
     Ok(Refusal { id, number: parse_number(&item.phone_number)?, date, brand })
 }
 

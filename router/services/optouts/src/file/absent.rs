@@ -35,7 +35,7 @@ pub(super) async fn active_exemptions(
     let mut found = Vec::new();
     for number in searches {
         let on_page = |page: Vec<v1::Exemption>| {
-            for v1::Exemption { phone_number, exemption_id, source, ground, since, .. } in page {
+            for v1::Exemption { phone_number, exemption_id, source, ground, since, brand, .. } in page {
                 if phone_number.parse().is_ok_and(|number| numbers.contains(&number)) {
                     found.push(v1::Exemption {
                         phone_number,
@@ -43,6 +43,7 @@ pub(super) async fn active_exemptions(
                         source,
                         ground,
                         since,
+                        brand,
                         ..Default::default()
                     });
                 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use dnc_api::upload::UploadedFile;
-use dnc_core::exemption::{Basis, excludes_marketing, is_same_source};
+use dnc_core::exemption::{Basis, RelationshipMonths, excludes_marketing, is_same_source};
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
@@ -44,6 +44,8 @@ pub struct ExemptionFile {
     /// The rows that say no, and the columns in which they do.
     pub refusals: Vec<ConsentRefusal>,
     pub(super) refusing_columns: BTreeSet<String>,
+    /// The refusing numbers whose person asked not to be called.
+    pub(super) do_not_call: BTreeSet<PhoneNumber>,
     pub layout: Arc<Layout>,
     pub(super) record: StartImportRecordRequest,
     /// Warnings, such as about skipped rows.
@@ -110,10 +112,13 @@ pub fn read(
     .remove(0);
     let (times, mut notes) = (times.unwrap_or_default(), table.diagnostics());
     let (mut rows, mut unreadable, mut undated) = (Vec::new(), BTreeSet::new(), 0_u64);
-    let (mut refusals, mut refusing_columns) = (Vec::new(), BTreeSet::new());
+    let (mut refusals, mut refusing_columns, mut do_not_call) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
     for_each_record(file, &mut |record| {
         refusals.extend(parse_refusals(&record, &times, options.today));
-        refusing_columns.extend(record.refusal.as_ref().map(|refusal| refusal.column.clone()));
+        if let Some(refusal) = &record.refusal {
+            refusing_columns.insert(refusal.column.clone());
+            do_not_call.extend(refusal.numbers.iter().filter(|number| refusal.is_do_not_call && is_dialable(number)));
+        }
         match parse_record(&record, &times, options) {
             _ if record.numbers.is_empty() && record.error.is_none() => {}
             Ok(parsed) if parsed.is_empty() => undated += 1,
@@ -153,6 +158,16 @@ pub fn read(
         );
     }
 
+    let RelationshipMonths { purchase, inquiry } = RelationshipMonths::default();
+    let has_lapsed = |row: &&ExemptionRow| {
+        let months = if row.basis == Basis::Purchase { purchase } else { inquiry };
+        !row.basis.is_consent() && row.since.saturating_add(i64::from(months).months()) <= options.today
+    };
+    if let count @ 1.. = rows.iter().filter(has_lapsed).count() {
+        notes.push(reason!("relationships_lapsed", count).message(format!(
+            "purchases older than {purchase} months and inquiries older than {inquiry}, which do not override the National DNC Registry: {count}"
+        )));
+    }
     let is_unclear = |row: &&ExemptionRow| {
         let purpose = row.field(|extra| &extra.purpose).to_lowercase();
         row.basis.is_consent() && !purpose.is_empty() && !purpose.contains("marketing") && !excludes_marketing(&purpose)
@@ -173,6 +188,7 @@ pub fn read(
         rows,
         refusals,
         refusing_columns,
+        do_not_call,
         layout: table.layout,
         record: Default::default(),
         notes,
@@ -211,10 +227,14 @@ fn parse_refusals(record: &Record, times: &TimeParser, today: Date) -> Vec<Conse
         refusal.dates.iter().map(|date| times.day(date).ok().filter(|date| *date <= today)).collect();
     let date = dates.into_iter().flatten().max().map(|date| date.to_string()).unwrap_or_default();
     let brand = Some(record.get(Field::Brand)).filter(|brand| brand.len() <= MAX_ID_BYTES).unwrap_or_default();
-    let numbers = refusal.numbers.iter().filter(|number| PhoneNumber::from_u64_strict(number.to_u64()).is_ok());
+    let numbers = refusal.numbers.iter().filter(|number| is_dialable(number));
     numbers
         .map(|number| ConsentRefusal { phone_number: number.to_string(), date: date.clone(), brand: brand.into() })
         .collect()
+}
+
+fn is_dialable(number: &PhoneNumber) -> bool {
+    PhoneNumber::from_u64_strict(number.to_u64()).is_ok()
 }
 
 /// Returns an exemption for each number and date of a row.

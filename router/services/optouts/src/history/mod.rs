@@ -8,6 +8,7 @@ mod messages;
 mod preview;
 mod records;
 mod replacements;
+mod source_age;
 #[cfg(test)]
 mod tests;
 mod undo;

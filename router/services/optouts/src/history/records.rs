@@ -6,7 +6,6 @@
 use dnc_clock::now_ms;
 use dnc_cluster::actor;
 use dnc_core::command::ShardRejection;
-use dnc_core::exemption::is_same_source;
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::job::{Job, JobKind, JobSearch};
@@ -31,6 +30,14 @@ pub fn entry_namespace(request_id: RequestId, import: Option<RequestId>) -> Requ
     repeated.map_or(request_id, |import| request_id.namespaced(&import.0.to_be_bytes()))
 }
 
+/// The same request adds nothing twice, although its opt-outs are acknowledged again.
+fn repeated_opt_outs(job: &Job) -> Option<Diagnostic> {
+    let date = &crate::suppress::format_time(job.finished_ms.filter(|_| job.kind == JobKind::OptOuts)?)[..10];
+    Some(reason!("opt_outs_imported_before", date).message(format!(
+        "this file was already imported on {date}, and adds nothing twice; if it should have new opt-outs, check its export"
+    )))
+}
+
 impl History {
     /// Starts or resumes a job's record. The ID is empty if the cluster cannot keep one, which must not stop the job.
     pub async fn start(
@@ -46,11 +53,11 @@ impl History {
             Some(error) if error.code == "call_log_times_differ" => {
                 return Ok(v1::StartImportRecordResponse { import_id: String::new(), diagnostics: vec![error] });
             }
-            None => self.renewal_warning(tenant, &request).await,
+            None => self.source_age_warning(tenant, &request).await,
             warning => warning,
         };
         let (import_id, diagnostics) = match self.try_start(tenant, request).await {
-            Ok(id) => (id.to_string(), Vec::from_iter(warning)),
+            Ok(job) => (job.id.to_string(), Vec::from_iter(warning.or_else(|| repeated_opt_outs(&job)))),
             Err(Error::LevelTooLow(_)) => Default::default(),
             Err(Error::Restoring) => unrecorded("the cluster is not restored yet"),
             Err(Error::Rejected(ShardRejection::HistoryFull)) => unrecorded("the tenant's history is full"),
@@ -96,23 +103,7 @@ impl History {
         }))
     }
 
-    /// Warns if a source that has a maximum age imports a file again, as a job does whose export has stopped.
-    async fn renewal_warning(&self, tenant: TenantId, request: &v1::StartImportRecordRequest) -> Option<Diagnostic> {
-        let (catalog, source) = (&self.cluster.snapshot().catalog, &request.source);
-        let renews =
-            request.kind == JobKind::Exemptions.as_str() && !request.withdrawals_only && !request.sha256.is_empty();
-        let sources = &catalog.tenants.get(&tenant).filter(|_| renews)?.options.exemption_sources;
-        sources.keys().find(|name| is_same_source(name, source))?;
-        let jobs = self.latest(tenant, JobKind::Exemptions).await.ok()?;
-        let is_same = |job: &&Job| job.details.sha256 == request.sha256 && is_same_source(&job.details.source, source);
-        let date =
-            &crate::suppress::format_time(jobs.iter().filter(is_same).filter_map(|job| job.finished_ms).min()?)[..10];
-        Some(reason!("unchanged_file_renewed_source", source, date).message(format!(
-            "this file is unchanged since {date}, but it renewed the maximum age of the source {source:?}; check that its export still runs"
-        )))
-    }
-
-    async fn try_start(&self, tenant: TenantId, request: v1::StartImportRecordRequest) -> Result<RequestId, Error> {
+    async fn try_start(&self, tenant: TenantId, request: v1::StartImportRecordRequest) -> Result<Job, Error> {
         let (kind, request_id) = (parse_kind(&request.kind)?, request_id_or_new(&request.request_id)?);
         let details = parse_details(request, actor::current().key)?;
         self.require_ready().await?;
@@ -127,8 +118,9 @@ impl History {
                     (job.started_ms, job.finished_ms) = (new.started_ms, None);
                 }
             };
-            if self.update(&new, resume).await?.undo.is_none() {
-                return Ok(id);
+            let job = self.update(&new, resume).await?;
+            if job.undo.is_none() {
+                return Ok(job);
             }
         }
         Err(Error::Rejected(ShardRejection::RequestReused))
@@ -194,8 +186,19 @@ impl History {
         Ok(jobs.iter().filter(|job| job.details.sha256 == sha256).filter_map(|job| job.finished_ms).min())
     }
 
-    /// The tenant's newest records of a kind.
-    async fn latest(&self, tenant: TenantId, kind: JobKind) -> Result<Vec<Job>, Error> {
+    /// The receipts of the tenant's newest list imports whose source starts with `prefix`.
+    pub async fn list_receipts(&self, tenant: TenantId, prefix: &str) -> Result<Vec<String>, Error> {
+        let mut receipts = Vec::new();
+        for job in self.latest(tenant, JobKind::List).await? {
+            if job.details.source.starts_with(prefix) {
+                receipts.extend(self.read(tenant, job.id).await?.map(|job| job.details.receipt));
+            }
+        }
+        Ok(receipts)
+    }
+
+    /// The tenant's newest records of a kind, without their layouts and receipts.
+    pub(super) async fn latest(&self, tenant: TenantId, kind: JobKind) -> Result<Vec<Job>, Error> {
         if self.cluster.snapshot().catalog.level < LEVEL_6 {
             return Ok(Vec::new());
         }

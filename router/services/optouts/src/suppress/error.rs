@@ -112,7 +112,7 @@ pub enum Error {
     #[error("this import has finished or was undone, or its record has another kind, source or mode; start a new one")]
     ImportNotRunning,
     #[error(
-        "only imports of opt-outs, exemptions and calls can be undone, but this record's kind is {0}; to reverse a removal, add its numbers again from a new file"
+        "only imports of opt-outs, exemptions and calls can be undone, but this record's kind is {0}; to reverse a removal, search the removed opt-outs, and add only those numbers again"
     )]
     NotUndoable(&'static str),
     #[error("the number has no such opt-out")]

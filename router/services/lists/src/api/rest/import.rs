@@ -185,7 +185,7 @@ pub async fn import(
     // `_events` is dropped.
     let (sender, _events) = mpsc::channel(1);
     let imports = api.imports.clone();
-    let task = async move { imports.run_and_record(slot, ReceiverStream::new(receiver), Progress::new(sender)).await };
+    let task = async move { imports.run(slot, ReceiverStream::new(receiver), Progress::new(sender)).await };
     let task = tokio::spawn(actor::inherit(task).in_current_span());
     let forward = async {
         let sent = match form_or_body {

@@ -19,6 +19,7 @@ use crate::import::additions::read_page;
 use crate::import::areas::{AreaCounts, count_by_area};
 use crate::import::error::Error;
 use crate::import::read::{Entries, ParsedFile, ParsedLists};
+use crate::import::record::{self, ListReceipt};
 
 /// The wrapping sum of the block checksums in each area that has numbers.
 type AreaChecksums = BTreeMap<Area, u64>;
@@ -58,37 +59,64 @@ impl ImportScope {
         kept_date.map(unchanged_note)
     }
 
-    /// Resets lists that have the same numbers as an earlier version to its date, unless their names have a date.
-    /// Returns a note if any date was reset.
+    /// Resets lists that have the same numbers as an earlier one to its date, unless their names have a date.
+    /// Returns a note if any date was reset, and a warning if the import history cannot be read.
     pub async fn keep_dates_of_unchanged_numbers(
         &mut self,
         cluster: &SharedCluster,
         registry: &Registry,
         lists: &ParsedLists,
         today: Date,
-    ) -> Option<Diagnostic> {
-        let Entries::Full(blocks) = &lists.entries else { return None };
+    ) -> Vec<Diagnostic> {
+        let Entries::Full(blocks) = &lists.entries else { return Vec::new() };
         let undated: BTreeSet<[u8; 32]> =
             lists.files.iter().filter(|file| !has_date(file, today)).map(|file| file.sha256).collect();
         if undated.is_empty() || activated_versions(registry).next().is_none() {
-            return None;
+            return Vec::new();
         }
-        let mut area_lists = self.areas_by_list();
+        let (mut area_lists, checksums) = (self.areas_by_list(), area_checksums(blocks));
+        let (receipts, warning) = match record::read_receipts(cluster, registry).await {
+            Ok(receipts) => (receipts, None),
+            Err(error) => {
+                let message = format!(
+                    "WARNING: this list was not compared with deleted versions, so it may be an old one: {error}"
+                );
+                (Vec::new(), Some(reason!("list_history_unavailable").message(message)))
+            }
+        };
         let kept_date = match self {
             ImportScope::Everywhere(source) => {
                 let checksum = total_checksum(blocks);
                 let same = activated_versions(registry).filter(|(_, content)| content.checksum == checksum);
-                source.backdate(same.filter_map(|(_, content)| content.coverage.oldest_list_date()).max()?)
+                let stored = same.filter_map(|(_, content)| content.coverage.oldest_list_date()).max();
+                let recorded = recorded_date(&receipts, &Vec::from_iter(checksums.keys().copied()), &checksums);
+                stored.max(recorded).and_then(|date| source.backdate(date))
             }
             ImportScope::Areas(sources) => {
                 let is_undated = |area: &Area| sources[area].files.iter().any(|(_, hash)| undated.contains(hash));
                 area_lists.retain(|areas| areas.iter().any(is_undated));
-                let dates = earlier_dates(cluster, registry, &area_lists, blocks).await;
+                let mut dates = earlier_dates(cluster, registry, &area_lists, blocks).await;
+                for areas in &area_lists {
+                    let Some(recorded) = recorded_date(&receipts, areas, &checksums) else { continue };
+                    for area in areas {
+                        dates.entry(*area).and_modify(|date| *date = recorded.max(*date)).or_insert(recorded);
+                    }
+                }
                 sources.iter_mut().filter_map(|(area, source)| source.backdate(*dates.get(area)?)).min()
             }
         };
-        kept_date.map(unchanged_note)
+        kept_date.map(unchanged_note).into_iter().chain(warning).collect()
     }
+}
+
+/// The latest date of a recorded import that had the same numbers in all of `areas`.
+fn recorded_date(receipts: &[ListReceipt], areas: &[Area], checksums: &AreaChecksums) -> Option<Date> {
+    let date = |receipt: &ListReceipt| {
+        let entries = areas.iter().map(|area| (receipt.get(&area.to_string()), checksums.get(area)));
+        let is_same = entries.clone().all(|(entry, checksum)| entry.map(|(recorded, _)| recorded) == checksum);
+        entries.filter(|_| is_same).filter_map(|(entry, _)| Some(entry?.1)).min()
+    };
+    receipts.iter().filter_map(date).max()
 }
 
 impl AreaSource {
@@ -120,8 +148,7 @@ async fn earlier_dates(
     lists: &[Vec<Area>],
     blocks: &[(BlockId, Block)],
 ) -> BTreeMap<Area, Date> {
-    let (counts, total, mut checksums) = (count_by_area(blocks), total_checksum(blocks), AreaChecksums::new());
-    add_checksums(&mut checksums, blocks);
+    let (counts, total, checksums) = (count_by_area(blocks), total_checksum(blocks), area_checksums(blocks));
     let count = |counts: &AreaCounts, area: &Area| counts.get(area).copied().unwrap_or(0);
     let (versions, mut dates) = (Vec::from_iter(activated_versions(registry)), BTreeMap::new());
     for (version, content) in versions {
@@ -165,6 +192,12 @@ async fn read_checksums(
         }
     }
     Ok(checksums)
+}
+
+pub fn area_checksums(blocks: &[(BlockId, Block)]) -> AreaChecksums {
+    let mut checksums = AreaChecksums::new();
+    add_checksums(&mut checksums, blocks);
+    checksums
 }
 
 fn add_checksums(checksums: &mut AreaChecksums, blocks: &[(BlockId, Block)]) {

@@ -138,3 +138,15 @@ async fn resaved_litigation_list_keeps_its_date_despite_manual_additions() {
     load(&fake, v1::ImportHeader { add: true, ..undated() }, "8185550100\n").await.expect("added");
     assert_eq!(loaded_date(&fake, undated(), &resaved(&old)).await, days_ago(20));
 }
+
+#[tokio::test]
+async fn resaved_list_is_held_after_its_version_was_deleted() {
+    let (fake, old) = (FakeCluster::at_latest_level(), list(201, 555..556, 50));
+    load(&fake, covering(&[201], 20), &old).await.expect("imported");
+    load(&fake, covering(&[201], 9), &list(201, 555..556, 51)).await.expect("imported");
+    for area in [212, 609, 732, 818] {
+        load(&fake, covering(&[area], 9), &list(area, 555..556, 5)).await.expect("imported");
+    }
+    let (_, objections) = held(load(&fake, covering(&[201], 1), &resaved(&old)).await);
+    assert!(matches!(objections[..], [Objection::Older { .. }]), "{objections:?}");
+}

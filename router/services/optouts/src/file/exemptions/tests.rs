@@ -259,3 +259,27 @@ fn only_the_persons_own_no_is_a_refusal() {
     assert_eq!(parse_file(text, &mobile_only).refusals.len(), 2);
     assert!(read("Phone,Consent\n2015550100,No\n201555010,No\n", "Consent=Yes").error.is_some());
 }
+
+#[test]
+fn list_of_withdrawals_needs_no_option_but_one_of_opt_outs_is_rejected() {
+    let file = parse_file("Phone,Revoked Date\n2015550100,2026-05-01\n", &Job::default());
+    assert!(file.error.is_none() && file.rows.is_empty() && file.do_not_call.is_empty());
+    assert_eq!(file.refusals[0].date, "2026-05-01");
+    assert!(try_parse("Phone,Opt Out Date\n2015550100,2026-05-01\n", &Job::default()).is_err());
+}
+
+#[test]
+fn ignored_refusals_and_lapsed_purchases_get_warnings() {
+    let warns = |text: &str, column: &str, code: &str| {
+        let file = parse_file(text, &Job { ignored: vec![column.into()], ..Job::default() });
+        file.notes.iter().any(|note| note.code == code)
+    };
+    for (column, value, expected) in [("Consent", "No", true), ("Consent", "Yes", false), ("Opted Out", "Yes", true)] {
+        let text = format!("Phone,Consent Date,{column}\n2015550100,2026-05-01,{value}\n");
+        assert_eq!(warns(&text, column, "refusals_ignored"), expected, "{text}");
+    }
+    for (date, expected) in [("2024-12-01", true), ("2024-12-02", false)] {
+        let text = format!("Phone,Purchase Date,Tier\n2015550100,{date},A\n");
+        assert_eq!(warns(&text, "Tier", "relationships_lapsed"), expected, "{text}");
+    }
+}

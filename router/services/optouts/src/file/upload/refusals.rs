@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use dnc_core::exemption::{Basis, is_same_source};
+use dnc_core::scope_name;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 
@@ -53,20 +54,55 @@ impl Upload<'_> {
         let columns = Vec::from_iter(file.refusing_columns.iter().cloned());
         self.tally.notes.extend((count > 0).then(|| {
             reason!("consent_refused", count, ended, columns).message(format!(
-                "numbers that say no in {}: {count}; consents from any source that they {verb}: {ended}",
+                "numbers that refuse calls in {}: {count}; consents from any source that they {verb}: {ended}",
                 columns.join(", ")
             ))
         }));
+        if let count @ 1.. = file.do_not_call.len() {
+            self.tally.notes.push(reason!("do_not_call_without_opt_out", count).message(format!(
+                "people who asked not to be called, and can still be CLEAR, because this import adds no opt-out: {count}; import these rows as opt-outs too"
+            )));
+        }
+        if !job.dry_run {
+            self.warn_about_other_brands(&refusals).await;
+        }
         Ok(())
     }
+
+    /// A CRM and a web form often have different names for one brand.
+    async fn warn_about_other_brands(&mut self, refusals: &[v1::ConsentRefusal]) {
+        let branded = Vec::from_iter(refusals.iter().filter(|refusal| !refusal.brand.is_empty()));
+        let refused = BTreeSet::from_iter(branded.iter().map(|no| (&no.phone_number, scope_name::key(&no.brand))));
+        let numbers = branded.iter().filter_map(|refusal| refusal.phone_number.parse().ok()).collect();
+        let is_other = |consent: &&v1::Exemption| {
+            is_consent(consent)
+                && !consent.brand.is_empty()
+                && !refused.contains(&(&consent.phone_number, scope_name::key(&consent.brand)))
+        };
+        let count = match active_exemptions(self.destination, &numbers).await {
+            Ok(active) => BTreeSet::from_iter(active.iter().filter(is_other).map(|it| &it.phone_number)).len(),
+            Err(error) => {
+                let message = format!("people who said no may keep a consent for another brand: {error:#}");
+                return self.tally.notes.push(reason!("effect_unknown").message(message));
+            }
+        };
+        self.tally.notes.extend((count > 0).then(|| {
+            reason!("other_brand_consent_stays", count).message(format!(
+                "numbers that keep a consent for another brand than the one that they refused: {count}; if both names mean the same brand, correct the file and import it again"
+            ))
+        }));
+    }
+}
+
+fn is_consent(exemption: &v1::Exemption) -> bool {
+    exemption.ground.parse().is_ok_and(Basis::is_consent)
 }
 
 /// Drops the date of a refusal if it is that of the source's own consent, because a CRM that changes a yes to a no often keeps
 /// it. Returns a warning if other refusals leave a later consent active.
 fn settle_dates(refusals: &mut [v1::ConsentRefusal], active: &[v1::Exemption], source: &str) -> Option<Diagnostic> {
     let (mut consents, mut outdated) = (BTreeMap::<&str, Vec<&v1::Exemption>>::new(), BTreeSet::new());
-    let bases = [Basis::WrittenConsent, Basis::ExpressConsent].map(Basis::as_str);
-    for consent in active.iter().filter(|exemption| bases.contains(&exemption.ground.as_str())) {
+    for consent in active.iter().filter(|exemption| is_consent(exemption)) {
         consents.entry(&consent.phone_number).or_default().push(consent);
     }
     for refusal in refusals.iter_mut().filter(|refusal| !refusal.date.is_empty()) {

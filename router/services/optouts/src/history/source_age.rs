@@ -1,0 +1,43 @@
+//! Warns about an exemption import that defeats the maximum age of a source, which protects against a job that has stopped.
+
+use dnc_core::exemption::is_same_source;
+use dnc_core::ids::TenantId;
+use dnc_core::job::JobKind;
+use dnc_diagnostic::{Diagnostic, reason};
+use dnc_proto::v1;
+
+use super::History;
+use crate::suppress::format_time;
+
+impl History {
+    pub(super) async fn source_age_warning(
+        &self,
+        tenant: TenantId,
+        request: &v1::StartImportRecordRequest,
+    ) -> Option<Diagnostic> {
+        let (catalog, source) = (&self.cluster.snapshot().catalog, &request.source);
+        let grants = request.kind == JobKind::Exemptions.as_str() && !request.withdrawals_only;
+        let sources = &catalog.tenants.get(&tenant).filter(|_| grants)?.options.exemption_sources;
+        let other = sources.keys().next()?;
+        let mut jobs = self.latest(tenant, JobKind::Exemptions).await.ok()?;
+        jobs.retain(|job| is_same_source(&job.details.source, source));
+        let Some((_, limit)) = sources.iter().find(|(name, _)| is_same_source(name, source)) else {
+            return jobs.is_empty().then(|| {
+                reason!("source_without_max_age", source).message(format!(
+                    "the source {source:?} is new and has no maximum age, unlike {other:?}; check its spelling"
+                ))
+            });
+        };
+        if limit.is_overdue(dnc_clock::today()) && !request.replace {
+            let date = limit.imported_on.to_string();
+            return Some(reason!("overdue_source_renewed", source, date).message(format!(
+                "the source {source:?} was last imported on {date}, and this import makes all of its exemptions apply again, even those that are not in this file; if its regular job has stopped, replace the source with a full export"
+            )));
+        }
+        let same = jobs.iter().filter(|job| !request.sha256.is_empty() && job.details.sha256 == request.sha256);
+        let date = &format_time(same.filter_map(|job| job.finished_ms).min()?)[..10];
+        Some(reason!("unchanged_file_renewed_source", source, date).message(format!(
+            "this file is unchanged since {date}, but it renewed the maximum age of the source {source:?}; check that its export still runs"
+        )))
+    }
+}
