@@ -35,6 +35,9 @@ pub struct Refusal {
     pub date: Option<Date>,
     /// The only brand that was refused, or empty.
     pub brand: String,
+    /// Whether the person asked not to be called, which ends their business relationships too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_do_not_call: bool,
 }
 
 /// The legal basis of an exemption.
@@ -258,9 +261,11 @@ impl Exemption {
 
     /// Whether both are consents, and can apply to the same call.
     pub fn overlaps_consent(&self, other: &Exemption) -> bool {
-        self.basis.is_consent()
-            && other.basis.is_consent()
-            && (other.brand().is_empty() || self.applies_to_brand(Some(&other.brand())))
+        self.basis.is_consent() && other.basis.is_consent() && self.overlaps_brand(other)
+    }
+
+    pub fn overlaps_brand(&self, other: &Exemption) -> bool {
+        other.brand().is_empty() || self.applies_to_brand(Some(&other.brand()))
     }
 
     /// Whether it ends earlier than `other`, or allows fewer kinds of call.

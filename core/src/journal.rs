@@ -87,6 +87,8 @@ pub enum JournalEvent {
     Refused {
         date: jiff::civil::Date,
         brand: String,
+        #[serde(default)]
+        is_do_not_call: bool,
         recorded_by: String,
         /// When a written consent with a later date was first recorded, in Unix milliseconds.
         renewed_ms: Option<u64>,

@@ -10,7 +10,7 @@ use super::values;
 
 pub fn refusal() -> ShardCommand {
     let (id, date) = (RequestId(1 << 90), Some(jiff::civil::date(2026, 12, 1)));
-    let items = vec![Refusal { id, number: values::number(), date, brand: "North".into() }];
+    let items = vec![Refusal { id, number: values::number(), date, brand: "North".into(), is_do_not_call: true }];
     let (source, author) = ("crm".into(), "a".into());
     ShardCommand::Refuse(Refusals { tenant: TenantId(2), items, source, author, at_ms: 7, import: Some(id) })
 }

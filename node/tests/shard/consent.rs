@@ -69,7 +69,8 @@ async fn only_consents_dated_after_the_latest_no_are_active_in_any_source() {
                 choice @ 2..5 => {
                     let day = (choice > 2).then_some(day);
                     model.refuse(day.unwrap_or(today));
-                    let items = vec![Refusal { id, number, date: day.map(date), brand: String::new() }];
+                    let items =
+                        vec![Refusal { id, number, date: day.map(date), brand: String::new(), is_do_not_call: false }];
                     // An undated refusal that one source repeats keeps its first date, so each has a source of its own.
                     let (source, author) = (format!("file {today}"), String::new());
                     ShardCommand::Refuse(Refusals { tenant, items, source, author, at_ms, import: Some(id) })

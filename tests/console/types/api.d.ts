@@ -19,6 +19,7 @@ declare namespace Api {
     'GET /api/v1/dnc/audit/records/{id}/proof': Record<string, unknown>;
     'GET /api/v1/dnc/coverage': TenantCoverage;
     'GET /api/v1/dnc/exemptions': FoundExemptions;
+    'GET /api/v1/dnc/exemptions/{phone}': Exemptions;
     'GET /api/v1/dnc/findings': Findings;
     'GET /api/v1/dnc/history': ListImportRecordsResponse;
     'GET /api/v1/dnc/history/{id}': ImportRecord;
@@ -26,6 +27,7 @@ declare namespace Api {
     'GET /api/v1/dnc/keys': Keys;
     'GET /api/v1/dnc/layouts': ListLayoutsResponse;
     'GET /api/v1/dnc/policies': Policies;
+    'GET /api/v1/dnc/readiness': Readiness;
     'GET /api/v1/dnc/registries': Registries;
     'GET /api/v1/dnc/registries/{id}': Registry;
     'GET /api/v1/dnc/registries/{id}/syncs': Syncs;
@@ -61,6 +63,7 @@ declare namespace Api {
     'POST /api/v1/dnc/keys': CreatedKey;
     'POST /api/v1/dnc/keys/{id}/rotate': CreatedKey;
     'POST /api/v1/dnc/registries': Registry;
+    'POST /api/v1/dnc/registries/{id}/discard': DiscardVersionResponse;
     'POST /api/v1/dnc/registries/{id}/rollback': Activated;
     'POST /api/v1/dnc/registries/{id}/sync': StartedSync;
     'POST /api/v1/dnc/registries/{id}/versions/{version}/activate': Activated;
@@ -170,6 +173,7 @@ declare namespace Api {
   }
   interface ClusterStatus {
     cluster_id: string;
+    depends_on_one_machine: boolean;
     failures_tolerated: number;
     findings: Array<Finding>;
     healthy: boolean;
@@ -225,6 +229,10 @@ declare namespace Api {
   interface FoundExemptions {
     cursor: string | null;
     exemptions: Array<Exemption>;
+  }
+  interface Exemptions {
+    exemptions: Array<Exemption>;
+    phone_number: string;
   }
   interface Findings {
     findings: Array<Finding>;
@@ -286,6 +294,9 @@ declare namespace Api {
     state_rules: string;
     state_waivers: Array<StateWaiver>;
     version: string;
+  }
+  interface Readiness {
+    groups: Array<AreaReadiness>;
   }
   interface Registries {
     registries: Array<Registry>;
@@ -527,6 +538,9 @@ declare namespace Api {
     key?: ApiKey | null;
     notes?: Array<string>;
     secret: string;
+  }
+  interface DiscardVersionResponse {
+    revision: number;
   }
   interface Activated {
     before: number | null;
@@ -902,6 +916,16 @@ declare namespace Api {
   interface StateWaiver {
     reason: string;
     state: string;
+  }
+  interface AreaReadiness {
+    areas: Array<string>;
+    hours: CallingHours;
+    lacks_consent: boolean;
+    lacks_state_list: boolean;
+    missing_lists: Array<string>;
+    reasons: Array<string>;
+    region: string;
+    verdict: string;
   }
   interface RunningSync {
     done: number;

@@ -147,6 +147,11 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
     cli.expect_error(&format!("calls import short.csv --time-zone UTC --replace {id} --reason cut"), "only 1 rows")?;
     cli.run(&format!("imports undo {id} --reason test~data"))?;
     assert_eq!(report(&cli)?["calls"], 2);
+    cli.write("old.csv", &format!("to,time\n3125559005,{} 12:00:01\n", days_ago(3)))?;
+    cli.expect_error(
+        &format!("calls import old.csv --time-zone UTC --replace {right} --reason typo"),
+        "NOT withdrawn",
+    )?;
     cli.dev.stop().await
 }
 
@@ -208,6 +213,18 @@ async fn an_unknown_value_or_an_undone_exemption_makes_a_call_undetermined() -> 
     cli.run("calls import seller.csv")?;
     expected["06"] = json!("brand");
     assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), expected);
+    cli.run("tenant update default --company-name Harbor~Group")?;
+    cli.run("suppress add 3125559010 --reason stop --added-by kim --brand Acme")?;
+    cli.run("check 3125559010 3125559011 --brand Harbor")?;
+    let rows = format!("3125559010,Roofing,NA,{:.3}\n3125559011,,NA,{0:.3}\n", Timestamp::now());
+    cli.write("agency.csv", &format!("phone,seller,status,time\n{rows}"))?;
+    cli.run("calls import agency.csv")?;
+    // A request that only an earlier call's disposition has.
+    cli.write("asked.csv", &format!("phone,status,time\n3125559011,DNC,{}T15:00:01Z\n", days_ago(60)))?;
+    cli.run("calls import asked.csv")?;
+    (expected["10"], expected["11"]) = (json!("brand"), json!("request_not_entered"));
+    assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), expected);
+    evidence(&cli, "3125559011", &["says not to call again"])?;
     let (before, minute) = (report(&cli)?["calls"].as_u64(), Timestamp::now().strftime("%F %R").to_string());
     for agent in ["ann", "Ann Lee"] {
         cli.write("agents.csv", &format!("phone,time,agent\n3125559007,{minute},{agent}\n"))?;

@@ -177,20 +177,21 @@ async fn a_tenants_rules_and_campaigns_do_not_replace_each_other() -> Result<()>
 }
 
 #[tokio::test]
-async fn do_not_call_row_ends_its_sources_purchase_and_an_undeclared_brand_does_not_weaken_a_no() -> Result<()> {
+async fn do_not_call_row_ends_a_purchase_and_an_undeclared_brand_does_not_weaken_a_no() -> Result<()> {
     let (cli, customer, consenting, day) = (DevCli::start().await?, "3125550100", "3125550101", days_ago(30));
     let import = |flag: &str| {
         let rows = format!("{customer},{day},{flag}\n3125550102,{day},No\n");
         cli.write("shop.csv", &format!("Phone,Purchase Date,Do Not Call\n{rows}"))?;
-        cli.run("exempt import shop.csv --granted-by job --source shop --where Do~Not~Call=No -o json")
+        cli.run("exempt import shop.csv --granted-by job --source shop -o json")
     };
     import("No")?;
     cli.check(customer, "clear")?;
     let output = import("Yes")?;
     ensure!(output.contains("adds no opt-out: 1"), "{output}");
+    import("No")?;
     cli.check(customer, "listed")?;
     let id = output.split("\"import_id\":").nth(1).and_then(|rest| rest.split('"').nth(1)).unwrap_or_default();
-    cli.run(&format!("imports undo {id} --reason wrong~file"))?;
+    cli.expect_output(&format!("imports undo {id} --reason wrong~file"), "can become CLEAR again: 1")?;
     cli.check(customer, "clear")?;
 
     cli.run(&format!("exempt grant {consenting} --basis consent --since {day} --granted-by web --brand Harbor"))?;

@@ -172,7 +172,7 @@ fn print(tally: &UploadTally, rows: u64, format: OutputFormat) -> Result<()> {
     }
     print_failures(tally)?;
     print_counts(&[
-        (tally.removed, "withdrawn, because the file omits them, has an earlier date or says not to call"),
+        (tally.removed, "withdrawn, because the file omits them or has an earlier date"),
         (tally.superseded, &format!("not applied: {SUPERSEDED}")),
         (tally.rejected, "rejected"),
         (unconfirmed, "not confirmed"),

@@ -29,11 +29,15 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
             None if filtered.contains(&index) => Status,
             // A list of withdrawn consents. One of opt-outs is on the wrong command.
             None if !has_grants && sample.is_named(&names.revocation) && sample.is_dates() => Objection,
+            None if has_grants && is_own_flag(sample) => DoNotCall,
             None if chosen.columns[index].name.is_empty() => Empty,
             None if is_harmless && !sample.is_yes_or_no() => NotPhone,
             None => Undecided,
         };
         proposal.set(index, field);
+    }
+    if !has_grants && proposal.layout.has(Objection) {
+        proposal.set_all(&proposal.guessed(|field, sample| field == Undecided && !sample.is_yes_or_no()), NotPhone);
     }
     phones::pair_with_phones(proposal);
     let mut ignored = proposal.columns(|field, sample| field == Ignore && has_refusal(sample));
@@ -94,6 +98,12 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         reason!("consent_phone_unclear", columns)
             .message(format!("select the phone columns that the consent is for (candidates: {})", columns.join(", ")))
     })
+}
+
+/// Whether a column is the company's own do-not-call flag, and has only yes, no and empty cells.
+fn is_own_flag(sample: &ColumnSample) -> bool {
+    VOCABULARY.names.own_do_not_call.matches(&sample.name.key)
+        && sample.cells.iter().all(|cell| Phrase::new(cell).yes_or_no().is_some())
 }
 
 fn has_refusal(sample: &ColumnSample) -> bool {

@@ -383,11 +383,15 @@ fn a_last_row_that_is_cut_in_its_deciding_cell_is_invalid() {
 }
 
 #[test]
-fn customer_export_is_not_taken_for_removals_and_is_suspect_as_opt_outs() {
+fn customers_and_withdrawals_are_not_taken_for_removals_or_opt_outs() {
     let text = "Name,Phone,Last Purchase Date\nAda,2015550100,2026-05-01\n";
     let problem = |choices| inspect("file", Cursor::new(text), &options(Removals, choices)).unwrap().problem;
     assert_eq!(problem("").unwrap().code, "looks_like_customers");
     assert!(problem("ignore Last Purchase Date").is_none());
+    for name in ["Consent Withdrawn On", "Withdrawal Date", "Revocation Date"] {
+        let text = format!("Phone,{name}\n2015550100,2026-05-01\n");
+        assert!(all_records(text, &options(Removals, "")).unwrap()[0].numbers.is_empty(), "{name}");
+    }
     let notes = inspect("file", Cursor::new(text), &options(OptOuts, "")).unwrap().notes;
     assert_eq!(Vec::from_iter(notes.iter().map(|note| &note.code)), ["looks_like_customers"]);
 }

@@ -1,7 +1,7 @@
 //! Applies refusals: a person's "no" ends their consents up to its date, whichever source has them.
 //!
 //! A refusal is stored as a consent of that date that has already ended, so backups, erasure and undo treat it like any
-//! other exemption.
+//! other exemption. A request not to be called is stored as a purchase instead, and ends exemptions of every basis.
 
 use std::collections::BTreeMap;
 
@@ -38,19 +38,14 @@ fn valid_refusals(existing: &[StoredExemption]) -> impl Iterator<Item = &Exempti
     existing.iter().filter(is_valid).map(|(record, _)| record)
 }
 
-/// Whether the exemption's source has reported a refusal since it granted the exemption. That may have been a request not
-/// to be called, which withdraws a business relationship too.
-pub(super) fn is_refused_by_source(exemption: &Exemption, existing: &[StoredExemption]) -> bool {
-    !exemption.basis.is_consent()
-        && valid_refusals(existing).any(|record| {
-            record.granted_ms > exemption.granted_ms && is_same_source(&record.source(), &exemption.source())
-        })
+/// Whether the record of a refusal applies to an exemption, apart from their dates.
+fn covers(record: &Exemption, exemption: &Exemption) -> bool {
+    (exemption.basis.is_consent() || !record.basis.is_consent()) && record.overlaps_brand(exemption)
 }
 
-/// Rejects a consent that is dated on or before a refusal.
+/// Rejects an exemption that is dated on or before a refusal.
 pub(super) fn reject_refused(new: &Exemption, existing: &[StoredExemption]) -> Result<(), ShardRejection> {
-    let latest =
-        valid_refusals(existing).filter(|record| record.overlaps_consent(new)).map(|record| record.since).max();
+    let latest = valid_refusals(existing).filter(|record| covers(record, new)).map(|record| record.since).max();
     latest.filter(|day| new.since <= *day).map_or(Ok(()), |day| Err(ShardRejection::Revoked(day)))
 }
 
@@ -95,7 +90,7 @@ fn to_record(refusal: &Refusal, batch: &Refusals) -> Exemption {
     Exemption {
         id: refusal.id,
         tenant: batch.tenant,
-        basis: Basis::WrittenConsent,
+        basis: if refusal.is_do_not_call { Basis::Purchase } else { Basis::WrittenConsent },
         since: refusal.date.unwrap_or(latest_day(batch.at_ms)),
         expires_ms: None,
         granted_ms: batch.at_ms,
@@ -117,13 +112,13 @@ fn plan_refusal(
         let is_still_undated = refusal.date.is_none()
             && old.since == latest_day(old.granted_ms)
             && is_same_source(&old.source(), &record.source())
-            && !existing.iter().any(|(other, _)| other.since > old.since && other.overlaps_consent(old));
-        old.brand() == refusal.brand && (old.since == record.since || is_still_undated)
+            && !existing.iter().any(|(other, _)| other.since > old.since && covers(old, other));
+        old.basis == record.basis && old.brand() == refusal.brand && (old.since == record.since || is_still_undated)
     };
     let repeated = valid_refusals(existing).find(is_repeat).map(|old| old.id);
     for (old, end) in existing.iter_mut() {
         match end {
-            None if old.since <= record.since && old.overlaps_consent(&record) => {
+            None if old.since <= record.since && covers(&record, old) => {
                 edits.push(Edit::End(refusal.number, old.clone(), end.insert(removal.clone()).clone()));
             }
             // The record now stands for two acts, so undoing the first must not take it back.
@@ -146,6 +141,7 @@ fn plan_refusal(
         let event = JournalEvent::Refused {
             date: record.since,
             brand: refusal.brand.clone(),
+            is_do_not_call: refusal.is_do_not_call,
             recorded_by: removal.removed_by.clone(),
             renewed_ms: renewals.map(|(later, _)| later.granted_ms).min(),
         };

@@ -19,7 +19,7 @@ use super::erase::{active_suppressions, removed_suppressions};
 use super::exemptions::all_exemptions;
 use super::exemptions_many::{check_batch_size, reject_withdrawn};
 use super::opt_outs::ConsumerOptOuts;
-use super::refusals::{is_refusal_record, is_refused_by_source};
+use super::refusals::is_refusal_record;
 use super::suppressions::{EntryQuota, try_increment};
 use super::{ApplyError, ApplyResult, ApplyRules};
 use crate::shard::keys::ExemptionKey;
@@ -164,7 +164,6 @@ impl Planner<'_> {
             };
             let is_grantable = !exemption.has_expired(self.undo.at_ms)
                 && opt_outs.reject_earlier(&exemption, &others).is_ok()
-                && !is_refused_by_source(&exemption, &others)
                 && reject_withdrawn(&exemption, &others, ApplyRules::Level6).is_ok();
             let mut reserve = || {
                 try_increment(&mut active, MAX_TENANT_ENTRIES).is_ok()

@@ -39,6 +39,7 @@ const warningsOf = ({ hours, hours_rule: rule, consent, state_findings: findings
 
 /** A verdict here is from the past, so it has no color. @param {Api.AuditRecord} it */
 function eventOf({ event, verdict, details = {} }) {
+  if (event === 'call') return 'Call reported';
   if (!verdict) return sentence(words(event)).slice(0, -1);
   const warned = [
     details.hours === 'broken' && 'NOT NOW',
@@ -146,6 +147,11 @@ export default function evidence(page) {
               link('Upload a call log', '#/calls'),
             ),
     ),
+    records.some((it) => it.event === 'call')
+      ? hint(
+          'A call appears here each time it was uploaded, even if that upload was undone. The evidence file counts each call once, and says whether it was allowed.',
+        )
+      : '',
     cursor ? row(button('Next page', () => history.run({ ...query, cursor }))) : '',
   ];
   const file = (/** @type {History} */ { query, zone }) =>

@@ -113,7 +113,7 @@ export function callLogs(logs, change, done) {
     Correction: (it) =>
       it.rejected + it.filtered && it.import_id && may('dnc:write')
         ? button('Dismiss', () => dismiss(it), `the rows of ${it.file_name}`)
-        : it.correction && [it.reason, hint(time(it.corrected_at), ' ', it.corrected_by)],
+        : it.correction && [it.reason, hint([time(it.corrected_at), ' ', it.corrected_by])],
   });
   return logs.length ? card('Unread rows and corrections', rows) : '';
 }

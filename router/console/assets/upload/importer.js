@@ -91,7 +91,9 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
     return [
       achieved(kind, it, next),
       hint(layoutUsed(it.layout_name)),
-      otherNotes(it).map((it) => hint(explainedInGrid(it))),
+      otherNotes(it).map((it) =>
+        is(it, 'do_not_call_without_opt_out') ? note('warn', explainedInGrid(it)) : hint(explainedInGrid(it)),
+      ),
       badRows(it),
       it.import_id && mayUndo(kind) ? row(button('Undo this import', undo)) : '',
     ];

@@ -37,6 +37,8 @@ pub const OPT_OUT_REMOVED: &str = "opt_out_removed";
 pub const EXEMPTION_GRANTED: &str = "exemption_granted";
 pub const EXEMPTION_ENDED: &str = "exemption_ended";
 pub const CONSENT_REFUSED: &str = "consent_refused";
+/// A detail of that event: the person asked not to be called.
+pub const DO_NOT_CALL: &str = "do_not_call";
 pub const REFUSAL_UNDONE: &str = "refusal_undone";
 pub const VERSION_ACTIVATED: &str = "version_activated";
 pub const SYNC_ENDED: &str = "sync_ended";
@@ -168,11 +170,14 @@ pub fn event_outcome(event: &JournalEvent, tenant: TenantId, catalog: &Catalog) 
             .with("granted_by", granted_by)
             .with("proof_sha256", proof_sha256),
         JournalEvent::ExemptionEnded(removal) => removal_outcome(EXEMPTION_ENDED, removal),
-        JournalEvent::Refused { date, brand, recorded_by, renewed_ms } => RecordOutcome::new(CONSENT_REFUSED)
-            .with("since", date)
-            .with("limited_to_brand", brand)
-            .with("added_by", recorded_by)
-            .with("renewed_at", or_empty(renewed_ms.map(format_rfc3339))),
+        JournalEvent::Refused { date, brand, is_do_not_call, recorded_by, renewed_ms } => {
+            RecordOutcome::new(CONSENT_REFUSED)
+                .with(DO_NOT_CALL, or_empty(is_do_not_call.then_some(true)))
+                .with("since", date)
+                .with("limited_to_brand", brand)
+                .with("added_by", recorded_by)
+                .with("renewed_at", or_empty(renewed_ms.map(format_rfc3339)))
+        }
         JournalEvent::RefusalUndone(removal) => removal_outcome(REFUSAL_UNDONE, removal),
         JournalEvent::Erased => RecordOutcome::new("words_erased"),
     }

@@ -42,8 +42,12 @@ pub async fn add_opt_out(client: &Client, number: &str, reason: &str) -> Result<
 
 /// Adds an old refusal, a consent and a purchase.
 pub async fn add_exemptions(client: &Client, number: &str) -> Result<()> {
-    let items =
-        vec![v1::ConsentRefusal { phone_number: number.into(), date: days_ago(20).to_string(), brand: "North".into() }];
+    let items = vec![v1::ConsentRefusal {
+        phone_number: number.into(),
+        date: days_ago(20).to_string(),
+        brand: "North".into(),
+        do_not_call: true,
+    }];
     let (source, recorded_by) = ("survey".into(), personal("agent"));
     client
         .record_refusals(v1::RecordRefusalsRequest {

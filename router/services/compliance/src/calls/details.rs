@@ -8,6 +8,8 @@ pub const CALL: &str = "call";
 pub const IMPORT_WITHDRAWN: &str = "call_import_withdrawn";
 pub const ROWS_DISMISSED: &str = "call_rows_dismissed";
 pub const EXEMPTIONS_UNDONE: &str = "exemption_import_undone";
+/// A call's disposition says that the person asked not to be called again.
+pub const STOP_DISPOSITION: &str = "call_asked_to_stop";
 /// The gate records this.
 pub const ROLLOUT_PASS: &str = "call_let_pass";
 
@@ -26,6 +28,8 @@ pub const DEFAULT_PROFILE: &str = "call_kind_default";
 pub const STATES: &str = "states";
 pub const UNDECLARED_NAMES: [&str; 2] = ["brand_undeclared", "campaign_undeclared"];
 pub const ACROSS_CAMPAIGNS: &str = "opt_outs_across_campaigns";
+/// Set if the call has no brand, and its seller is neither the company nor a known brand.
+pub const OTHER_SELLER: &str = "seller_unknown";
 pub const CASES: &str = "cases";
 
 // Details of a call, and of each of its cases.

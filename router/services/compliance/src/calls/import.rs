@@ -11,6 +11,7 @@ use dnc_files::{ReadAs, RejectTable, SkipReason};
 use dnc_optouts::file::upload::describe;
 use dnc_proto::v1::{self, ReportCallLogRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
 use futures::future::BoxFuture;
+use jiff::{SignedDuration, Timestamp};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use xxhash_rust::xxh3::xxh3_128;
@@ -26,6 +27,8 @@ const BATCH_SIZE: usize = 1_800;
 const MAX_LISTED_ERRORS: usize = 20;
 /// Leaves space for the ID of the replacing import.
 const MAX_REASON_BYTES: usize = 800;
+/// How far a wrong time zone can have moved the calls of a replaced import.
+const MAX_ZONE_SHIFT: SignedDuration = SignedDuration::from_hours(16);
 
 /// A call log, and how to read it.
 pub struct CallLog<R> {
@@ -59,16 +62,17 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
     /// A replaced import is withdrawn last, so that a failure leaves no call out.
     pub async fn import<D: CallDestination>(self, cluster: &D) -> Result<UploadResult, D::Error> {
         let (withdrawal, dry_run) = (self.withdrawal().map_err(Error::from)?, self.dry_run);
-        let mut replaced_calls = 0;
+        let (mut replaced, mut first_call) = (v1::UndoResult::default(), None);
         if let Some(request) = withdrawal.clone() {
-            let preview = cluster.undo(v1::UndoImportRequest { dry_run: true, ..request }).await?;
-            let notes = preview.diagnostics;
-            replaced_calls = preview.calls_withdrawn;
-            notes.iter().find(|note| note.code == "call_log_withdrawn").ok_or(Error::NotCallLog)?;
-            if let Some(error) = notes.into_iter().find(|note| note.code == "call_log_already_withdrawn") {
-                return Err(Error::File(error).into());
+            replaced = cluster.undo(v1::UndoImportRequest { dry_run: true, ..request }).await?;
+            let note = |code: &str| replaced.diagnostics.iter().find(|note| note.code == code);
+            let first = note("call_log_withdrawn").ok_or(Error::NotCallLog)?.params.get("first_call");
+            first_call = first.and_then(|time| time.to_string().parse::<Timestamp>().ok());
+            if let Some(error) = note("call_log_already_withdrawn") {
+                return Err(Error::File(error.clone()).into());
             }
         }
+        let v1::UndoResult { calls_withdrawn: replaced_calls, rows_dismissed, .. } = replaced;
         let (log, reader, table, start) = spawn_blocking(|| self.prepare()).await.map_err(Error::from)??;
         if reader.rows < replaced_calls {
             let (count, rows) = (replaced_calls, reader.rows);
@@ -90,7 +94,8 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             inbound += batch.unread_rows.iter().filter(|row| row.kind == RowKind::Inbound.as_str()).count() as u64;
             add(&mut total, cluster.send(ReportCallLogRequest { import_id: import_id.clone(), ..batch }).await?);
         }
-        let mut result = UploadResult { applied: total.recorded, import_id, ..reader.await.map_err(Error::from)?? };
+        let (result, span) = reader.await.map_err(Error::from)??;
+        let mut result = UploadResult { applied: total.recorded, import_id, ..result };
         if withdrawal.is_some() {
             (total.repeated, total.changed) = (0, 0);
         }
@@ -118,11 +123,20 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 )
                 .into());
             }
+            if let Some((time, (first, last))) = first_call.zip(span)
+                && first.duration_since(time).max(time.duration_since(last)) > MAX_ZONE_SHIFT
+            {
+                let id = request.import_id;
+                return Err(Error::File(reason!("replacement_of_other_days", id).message(format!(
+                    "this file was imported, but import {id} was NOT withdrawn, because its calls are from other days; if its dates were wrong, undo it"
+                )))
+                .into());
+            }
             let (id, reason) =
                 (request.import_id.clone(), format!("{} (replaced by import {})", request.reason, result.import_id));
             cluster.undo(v1::UndoImportRequest { reason, ..request }).await?;
             result.diagnostics.push(reason!("call_log_replaced", id).message(format!(
-                "import {id} is withdrawn; its calls ({replaced_calls}) stay in the audit log and the evidence"
+                "import {id} is withdrawn; its calls ({replaced_calls}) and its rejected and skipped rows ({rows_dismissed}) no longer count, but stay in the audit log and the evidence"
             )));
         }
         Ok(UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result })
@@ -155,7 +169,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         mut reader: RowReader,
         table: &ReadAs,
         batches: &mpsc::Sender<ReportCallLogRequest>,
-    ) -> Result<UploadResult, Error> {
+    ) -> Result<(UploadResult, Option<(Timestamp, Timestamp)>), Error> {
         // The result lists all columns, so the summary need not name the called number's.
         let diagnostics = ReadAs { columns: Vec::new(), ..table.clone() }.diagnostics();
         let mut result =
@@ -212,7 +226,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         result.diagnostics.extend(
             (result.valid == 0).then(|| reason!("nothing_applied").message("the file has no valid outbound calls")),
         );
-        Ok(UploadResult {
+        let result = UploadResult {
             columns: table
                 .layout
                 .meanings()
@@ -222,7 +236,8 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             rejected: rejects.rows,
             rejects: String::from_utf8_lossy(&rejects.take()).into_owned(),
             ..result
-        })
+        };
+        Ok((result, reader.span))
     }
 }
 

@@ -33,7 +33,7 @@ pub struct RowReader {
     /// `line N at TIME` for the first row that has a time.
     pub first_time: String,
     /// The times of the earliest and the latest valid call.
-    span: Option<(Timestamp, Timestamp)>,
+    pub span: Option<(Timestamp, Timestamp)>,
     inbound: u64,
     ambiguous_times: u64,
     times_without_seconds: u64,

@@ -49,6 +49,8 @@ pub struct ReportedCall {
     lacks_seconds: bool,
     id: String,
     brand: String,
+    /// See [`details::OTHER_SELLER`].
+    has_other_seller: bool,
     campaign: String,
     options: CallOptions,
     /// The remaining non-empty fields, by name.
@@ -148,6 +150,7 @@ impl ReportedCall {
             lacks_seconds: at_ms.is_multiple_of(60_000) && !TimeParser::default().has_seconds(&call.called_at),
             id: call.call_id,
             brand: call.brand,
+            has_other_seller: false,
             campaign: call.campaign,
             options,
             details,

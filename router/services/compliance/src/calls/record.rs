@@ -20,7 +20,7 @@ use dnc_proof::records::{Record, RecordsBuilder};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
-use super::details::{FILE, FROM_REJECTS, IMPORT_ID, LINE, REPORTED_AT, flag};
+use super::details::{FILE, FROM_REJECTS, IMPORT_ID, LINE, REPORTED_AT, STOP_DISPOSITION, flag};
 use super::history::CallHistory;
 use super::known::Fingerprint;
 use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, REQUIRED_FIELDS, ReportedCall, RowKind};
@@ -178,8 +178,10 @@ impl RecordBatch {
         history: &CallHistory,
         response: &mut v1::ReportCallsResponse,
     ) -> Vec<Fingerprint> {
-        for call in calls.iter_mut().filter(|call| call.brand.is_empty()) {
-            call.brand = history.seller_as_brand(call).unwrap_or_default();
+        calls.iter_mut().for_each(|call| history.apply_seller(call));
+        // Earlier releases do not know these records.
+        if history.snapshot.catalog.level >= LEVEL_6 {
+            self.add_stop_dispositions(&calls);
         }
         let (verdicts, mut outcomes, mut fingerprints) = (history.evaluate(&calls), BTreeMap::new(), Vec::new());
         for (mut call, verdict) in calls.into_iter().zip(&verdicts) {
@@ -210,6 +212,19 @@ impl RecordBatch {
             self.push(RecordKind::Calls, &Record { at_ms, micros: 0, number, id, context: &context.encode(), outcome });
         }
         fingerprints
+    }
+
+    /// Such a request matters to all later calls, so it is stored among the changes, which every report reads.
+    fn add_stop_dispositions(&mut self, calls: &[ReportedCall]) {
+        let (context, mut known) = (&convert::actor_context(&self.actor).encode(), BTreeMap::new());
+        for call in calls {
+            let Some(disposition) = call.details.get("disposition") else { continue };
+            if *known.entry(disposition).or_insert_with(|| dnc_files::is_stop_disposition(disposition)) {
+                let outcome = RecordOutcome::new(STOP_DISPOSITION).with("requested_at", format_rfc3339(call.end_ms()));
+                let (at_ms, number, outcome) = (self.actor.at_ms, call.number.to_u64(), &self.encode(outcome));
+                self.push(RecordKind::Changes, &Record { at_ms, micros: 0, number, id: &call.id, context, outcome });
+            }
+        }
     }
 
     /// A skipped row with a time is stored among the calls of its day. Any other can matter to several days or numbers,

@@ -71,6 +71,7 @@ struct MomentVerdict {
     is_undeclared: [bool; 2],
     opt_outs_across_campaigns: bool,
     has_address: bool,
+    has_other_seller: bool,
     lacks_seconds: bool,
 }
 
@@ -174,6 +175,7 @@ impl CallVerdict {
             .with(policy::ADDRESS_PROVIDED, flag(first.has_address))
             .with(UNDECLARED_NAMES[0], flag(first.is_undeclared[0]))
             .with(UNDECLARED_NAMES[1], flag(first.is_undeclared[1]))
+            .with(OTHER_SELLER, flag(first.has_other_seller))
             .with(ACROSS_CAMPAIGNS, flag(first.opt_outs_across_campaigns))
     }
 }
@@ -215,20 +217,26 @@ impl CallHistory {
         verdicts
     }
 
-    /// A call's seller, if that is a declared brand, or one that the number's opt-outs or exemptions name. Any other seller
-    /// may be the company behind all brands.
-    pub fn seller_as_brand(&self, call: &ReportedCall) -> Option<String> {
-        let seller = call.details.get("seller")?;
-        let brands = &self.snapshot.catalog.tenants.get(&self.tenant)?.options.brands;
-        let [named, _] =
-            self.numbers.get(&call.number).and_then(|number| relevant_names(number, call)).unwrap_or_default();
-        if named.is_empty() && brands.spellings().len() == 0 {
-            return None;
+    /// Takes a call's seller for its brand, if that is a declared brand or one that the number's opt-outs or exemptions
+    /// name. Any other seller is the company behind all brands, unless the company has another name.
+    pub fn apply_seller(&self, call: &mut ReportedCall) {
+        let seller = call.details.get("seller").filter(|_| call.brand.is_empty());
+        let (Some(seller), Some(tenant)) = (seller, self.snapshot.catalog.tenants.get(&self.tenant)) else { return };
+        let (brands, history) = (&tenant.options.brands, self.numbers.get(&call.number));
+        let [named, _] = history.and_then(|number| relevant_names(number, call)).unwrap_or_default();
+        let has_declared = brands.spellings().len() > 0;
+        if named.is_empty() && !has_declared {
+            return;
         }
-        let key = brands.resolve(seller)?;
-        let is_brand =
-            brands.spellings().len() > 0 || named.iter().any(|name| scope_name::key(name).as_ref() == Some(&key));
-        (is_brand && scope_name::key(self.company_name()) != Some(key)).then(|| seller.clone())
+        let [key, company] = [seller.as_str(), self.company_name()].map(scope_name::key);
+        if key.is_none() || key == company {
+            return;
+        }
+        if (has_declared && brands.resolve(seller).is_some()) || named.iter().any(|name| scope_name::key(name) == key) {
+            call.brand = seller.clone();
+        } else {
+            call.has_other_seller = company.is_some() && !named.is_empty();
+        }
     }
 
     /// The start of a call's second or minute, and each change within it.
@@ -300,6 +308,7 @@ impl EpochEvaluator<'_> {
             }),
             opt_outs_across_campaigns: options.opt_outs_across_campaigns,
             has_address: !call.options.address.is_empty(),
+            has_other_seller: call.has_other_seller,
             lacks_seconds: call.lacks_seconds,
         }
     }

@@ -34,7 +34,7 @@ use jiff::tz::TimeZone;
 use tokio::time::Instant;
 
 use self::sentences::SentenceWriter;
-use crate::calls::details::{IMPORT_WITHDRAWN, ROLLOUT_PASS, ROWS_DISMISSED};
+use crate::calls::details::{IMPORT_WITHDRAWN, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION};
 use crate::calls::history::query_history;
 use crate::findings::corrections::UnreadRow;
 use crate::findings::events::{self, EventReader, ReportEvent};
@@ -48,7 +48,8 @@ const MAX_RECORDS_READ: usize = 100_000;
 const MAX_RECORDS_SHOWN: usize = 1_000;
 /// The change events that affect whether a number may be called, and the erasure of its personal details
 /// (`words_erased`).
-const RELEVANT_EVENTS: [&str; 7] = [
+const RELEVANT_EVENTS: [&str; 8] = [
+    STOP_DISPOSITION,
     convert::CONSENT_REFUSED,
     convert::REFUSAL_UNDONE,
     convert::OPT_OUT_ADDED,

@@ -6,7 +6,7 @@ use dnc_proto::v1::{AuditRecord, Evidence};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::calls::details::{CAUSE, FILE, LINE, REPORTED_AT, ROLLOUT_PASS, VERDICT};
+use crate::calls::details::{CAUSE, FILE, LINE, REPORTED_AT, ROLLOUT_PASS, STOP_DISPOSITION, VERDICT};
 use crate::findings::events::{SCRUB_ID_PREFIX, is_review, original_added_ms};
 use crate::findings::stored::StoredVerdict;
 use crate::html::describe_reason;
@@ -269,8 +269,17 @@ impl SentenceWriter<'_> {
             convert::CONSENT_REFUSED => {
                 let (terms, date) =
                     (self.terms(detail(record, "limited_to_brand"), false, false), detail(record, "since"));
-                format!("Consent{terms} was refused or withdrawn, as of {date}. This was recorded{}.", by("added_by"))
+                let what = match detail(record, convert::DO_NOT_CALL) {
+                    "" => format!("Consent{terms} was refused or withdrawn"),
+                    _ => format!("A customer file said not to call{terms}"),
+                };
+                format!("{what}, as of {date}. This was recorded{}.", by("added_by"))
             }
+            STOP_DISPOSITION => format!(
+                "The disposition of the call on {}{} says not to call again. That adds no opt-out.",
+                self.detail_time(record, "requested_at").unwrap_or_default(),
+                self.describe_origin(record)
+            ),
             convert::REFUSAL_UNDONE => {
                 format!("The import of a refusal was undone{}.{}", by("removed_by"), given_reason())
             }

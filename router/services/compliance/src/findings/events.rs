@@ -20,7 +20,7 @@ use super::addresses::CheckAddresses;
 use super::facts::{ScopeHash, StatedFacts, TextHash};
 use super::profiles::ProfileSet;
 use super::stored::{ListDay, StoredCall, StoredCheck};
-use crate::calls::details::{FILE, OTHER, REPORTED_AT};
+use crate::calls::details::{FILE, IMPORT_ID, OTHER, REPORTED_AT, STOP_DISPOSITION};
 
 /// The call ID prefix of the checks from a lead file scrub.
 pub const SCRUB_ID_PREFIX: &str = "scrub";
@@ -45,6 +45,18 @@ pub enum EventKind {
     /// A refusal of consent, for the period in which it had not been entered yet.
     Refusal(Box<OptOutEvent>),
     Removal(RemovalEvent),
+    StopDisposition(Box<StopRequest>),
+}
+
+/// A request not to be called that a call log or a customer file has, and that may never have become an opt-out.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct StopRequest {
+    pub id: TextHash,
+    pub names: ScopeHash,
+    pub at_ms: u64,
+    /// The call log, and when it was imported.
+    pub import: Option<RequestId>,
+    pub reported_ms: u64,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -82,6 +94,8 @@ pub struct OptOutEvent {
     pub is_undeclared: bool,
     pub is_by_consumer: bool,
     pub is_review: bool,
+    /// Whether a refusal is a request not to be called.
+    pub is_do_not_call: bool,
     /// When the opt-out was entered into this system.
     pub entered_ms: u64,
     /// When it took effect, which is before `entered_ms` for an imported one.
@@ -303,6 +317,7 @@ impl EventKind {
                 is_undeclared: !outcome.detail(convert::UNDECLARED_SCOPE).is_empty(),
                 is_by_consumer: outcome.detail("origin") != "company",
                 is_review: is_review(outcome.detail("origin"), outcome.detail("added_by")),
+                is_do_not_call: !outcome.detail(convert::DO_NOT_CALL).is_empty(),
                 entered_ms,
                 from_ms,
                 requested_ms: requested_ms
@@ -333,6 +348,13 @@ impl EventKind {
                 at_ms: entered_ms,
                 is_undo: !outcome.detail(convert::UNDONE).is_empty(),
             }),
+            STOP_DISPOSITION => Self::StopDisposition(Box::new(StopRequest {
+                // Another report of the same call can be a second later.
+                at_ms: detail_ms(outcome, "requested_at")? + 1_000,
+                import: outcome.detail(IMPORT_ID).parse().ok(),
+                reported_ms: entered_ms,
+                ..StopRequest::default()
+            })),
             convert::REFUSAL_UNDONE => Self::Removal(RemovalEvent { id, at_ms: 0, is_undo: true }),
             _ => return None,
         })

@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 
 use super::checks::Check;
 use super::corrections::{Corrections, UnreadRow};
-use super::events::{CallEvent, Dictionary, EventKind, ReportEvent};
+use super::events::{CallEvent, Dictionary, EventKind, ReportEvent, StopRequest};
 use super::facts::TextHash;
 use super::readings::{CallReport, CheckGap, NumberRecords, call_id};
 use super::stored::CheckResult;
@@ -54,7 +54,16 @@ impl<'a> Matcher<'a> {
         let records = &mut self.records;
         match kind {
             EventKind::OptOut(opt_out) => records.opt_outs.push((record, *opt_out)),
-            EventKind::Refusal(refusal) => records.refusals.push((record, *refusal)),
+            EventKind::Refusal(refusal) => {
+                let (id, names, at_ms) = (refusal.id, refusal.names, refusal.requested_ms[0]);
+                let request = StopRequest { id, names, at_ms, ..StopRequest::default() };
+                records.stop_requests.extend(refusal.is_do_not_call.then_some(request));
+                records.refusals.push((record, *refusal));
+            }
+            EventKind::StopDisposition(request) => {
+                let is_withdrawn = self.corrections.withdrawal(request.import, request.reported_ms).is_some();
+                records.stop_requests.extend((!is_withdrawn).then_some(*request));
+            }
             EventKind::Removal(removal) => records.removals.push(removal),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
             EventKind::Check(event) => {
@@ -77,6 +86,7 @@ impl<'a> Matcher<'a> {
         self.records.opt_outs.clear();
         self.records.refusals.clear();
         self.records.removals.clear();
+        self.records.stop_requests.clear();
         self.records.checks.clear();
     }
 

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use super::addresses::CheckAddresses;
 use super::assessment::{Assessment, FederalAge, OptOutStatus};
 use super::checks::{Check, CheckWindow, Link};
-use super::events::{CallEvent, OptOutEvent, RemovalEvent};
+use super::events::{CallEvent, OptOutEvent, RemovalEvent, StopRequest};
 use super::facts::{CallFacts, FACTS, FactSource, ScopeHash, StatedFacts, TextHash};
 use super::policy::PolicyInputs;
 use super::profiles::ProfileSet;
@@ -35,6 +35,7 @@ pub struct NumberRecords {
     pub opt_outs: Vec<(RecordId, OptOutEvent)>,
     pub refusals: Vec<(RecordId, OptOutEvent)>,
     pub removals: Vec<RemovalEvent>,
+    pub stop_requests: Vec<StopRequest>,
     pub checks: VecDeque<Check>,
     /// This and the following are the same for every number.
     pub gaps: Vec<CheckGap>,
@@ -138,6 +139,17 @@ impl NumberRecords {
         self.removals.iter().any(|removal| removal.id == request.id && (removal.is_undo || request.is_review))
     }
 
+    /// Whether the person had asked not to be called, and no opt-out has been removed since.
+    fn has_stop_request(&self, at_ms: u64, names: ScopeHash) -> bool {
+        self.stop_requests.iter().any(|request| {
+            let ends = |removal: &RemovalEvent| match removal.is_undo {
+                true => removal.id == request.id,
+                false => (request.at_ms..=at_ms).contains(&removal.at_ms),
+            };
+            request.at_ms < at_ms && request.names.matches(names) && !self.removals.iter().any(ends)
+        })
+    }
+
     pub fn end_ms(&self, request: &OptOutEvent) -> u64 {
         self.removals
             .iter()
@@ -238,7 +250,7 @@ impl Reading<'_> {
         let name = |names: ScopeHash| Some(names.0[part]).filter(|name| !name.is_empty());
         let stated = self.reports.iter().map(|report| report.event.facts).chain(check.map(|check| check.event.facts));
         let mut names = SmallVec::from_iter(stated.filter_map(|facts| name(facts.names)));
-        if names.is_empty() {
+        if names.is_empty() || (part == 0 && self.reports.iter().all(|report| report.stored.has_other_seller)) {
             let requests = self.records.opt_outs.iter().chain(&self.records.refusals).map(|(_, request)| request.names);
             names.extend(self.base.stored.cases.iter().map(|case| case.names).chain(requests).filter_map(name));
             names.push(TextHash::OTHER);
@@ -379,6 +391,10 @@ impl Reading<'_> {
             }
             OptOutStatus::OtherCampaign => result.doubts.insert(UndeterminedCause::OtherCampaign),
             _ => {}
+        }
+        if result.opt_out < OptOutStatus::Requested && self.records.has_stop_request(self.base.at_ms, names) {
+            result.opt_out = OptOutStatus::Unknown;
+            result.doubts.insert(UndeterminedCause::RequestNotEntered);
         }
     }
 

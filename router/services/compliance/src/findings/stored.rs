@@ -62,6 +62,7 @@ pub struct StoredCall {
     /// Whether the tenant had declared other brands, or other campaigns, but not the call's.
     pub is_undeclared: [bool; 2],
     pub opt_outs_across_campaigns: bool,
+    pub has_other_seller: bool,
     pub lacks_seconds: bool,
     /// A bit for each of the [`REQUIRED_FIELDS`] that the call lacks.
     pub missing: u16,
@@ -229,6 +230,7 @@ impl StoredCall {
             location: location(outcome),
             rules: TextHash::new(outcome.detail(RULES_VERSION)),
             is_undeclared: UNDECLARED_NAMES.map(has),
+            has_other_seller: has(OTHER_SELLER),
             opt_outs_across_campaigns: has(ACROSS_CAMPAIGNS),
             lacks_seconds: outcome.detail(TIME_PRECISION) == MINUTE,
             missing: bitmask(REQUIRED_FIELDS.into_iter(), |field| {

@@ -94,7 +94,7 @@ impl Exemptions {
         let items = request.items.iter().map(parse_revocation).collect();
         // Only a withdrawal belongs to an import. A revocation is never undone.
         let (history, import_id) = (self.history(), if request.left_out { request.import_id.as_str() } else { "" });
-        let import = history.exemption_import(tenant, import_id, |_| true).await?;
+        let import = history.exemption_import(tenant, import_id, |job| job.details.replace).await?;
         let removal = Removal {
             request: (!request.left_out).then_some(request_id),
             reason: if request.left_out && request.corrected { SUPERSEDED_REASON.into() } else { request.reason },

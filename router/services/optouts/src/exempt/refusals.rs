@@ -70,12 +70,14 @@ fn parse(item: &v1::ConsentRefusal, id: RequestId, brands: &DeclaredNames) -> Re
     // A placeholder or an undeclared brand must not weaken a refusal.
     let date = date.filter(|date| !Basis::WrittenConsent.is_placeholder(*date));
     let brand = brands.resolve(&item.brand).map_or("", |_| item.brand.trim()).into();
-    Ok(Refusal { id, number: parse_number(&item.phone_number)?, date, brand })
+    Ok(Refusal { id, number: parse_number(&item.phone_number)?, date, brand, is_do_not_call: item.do_not_call })
 }
 
-/// Keeps the latest refusal of each number and brand, which covers the earlier ones.
+/// Keeps the latest refusal of each number, brand and kind, which covers the earlier ones.
 fn latest_of_each(items: impl Iterator<Item = Refusal>) -> Vec<Refusal> {
     let mut items = Vec::from_iter(items);
     items.sort_by_key(|item| (item.date.is_none(), item.date));
-    BTreeMap::from_iter(items.into_iter().map(|item| ((item.number, item.brand.clone()), item))).into_values().collect()
+    BTreeMap::from_iter(items.into_iter().map(|item| ((item.number, item.brand.clone(), item.is_do_not_call), item)))
+        .into_values()
+        .collect()
 }

@@ -44,8 +44,6 @@ pub struct ExemptionFile {
     /// The rows that say no, and the columns in which they do.
     pub refusals: Vec<ConsentRefusal>,
     pub(super) refusing_columns: BTreeSet<String>,
-    /// The refusing numbers whose person asked not to be called.
-    pub(super) do_not_call: BTreeSet<PhoneNumber>,
     pub layout: Arc<Layout>,
     pub(super) record: StartImportRecordRequest,
     /// Warnings, such as about skipped rows.
@@ -110,15 +108,16 @@ pub fn read(
         Ok(())
     })?
     .remove(0);
+    if options.replaced_source.is_some() && table.layout.select(Field::is_exemption_date).is_empty() {
+        let message = "this file has only refusals, so it cannot replace a source; import it without replacing";
+        return Err(reason!("refusals_cannot_replace").message(message).into());
+    }
     let (times, mut notes) = (times.unwrap_or_default(), table.diagnostics());
     let (mut rows, mut unreadable, mut undated) = (Vec::new(), BTreeSet::new(), 0_u64);
-    let (mut refusals, mut refusing_columns, mut do_not_call) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut refusals, mut refusing_columns) = (Vec::new(), BTreeSet::new());
     for_each_record(file, &mut |record| {
         refusals.extend(parse_refusals(&record, &times, options.today));
-        if let Some(refusal) = &record.refusal {
-            refusing_columns.insert(refusal.column.clone());
-            do_not_call.extend(refusal.numbers.iter().filter(|number| refusal.is_do_not_call && is_dialable(number)));
-        }
+        refusing_columns.extend(record.refusal.as_ref().map(|refusal| refusal.column.clone()));
         match parse_record(&record, &times, options) {
             _ if record.numbers.is_empty() && record.error.is_none() => {}
             Ok(parsed) if parsed.is_empty() => undated += 1,
@@ -188,7 +187,6 @@ pub fn read(
         rows,
         refusals,
         refusing_columns,
-        do_not_call,
         layout: table.layout,
         record: Default::default(),
         notes,
@@ -227,14 +225,15 @@ fn parse_refusals(record: &Record, times: &TimeParser, today: Date) -> Vec<Conse
         refusal.dates.iter().map(|date| times.day(date).ok().filter(|date| *date <= today)).collect();
     let date = dates.into_iter().flatten().max().map(|date| date.to_string()).unwrap_or_default();
     let brand = Some(record.get(Field::Brand)).filter(|brand| brand.len() <= MAX_ID_BYTES).unwrap_or_default();
-    let numbers = refusal.numbers.iter().filter(|number| is_dialable(number));
+    let numbers = refusal.numbers.iter().filter(|number| PhoneNumber::from_u64_strict(number.to_u64()).is_ok());
     numbers
-        .map(|number| ConsentRefusal { phone_number: number.to_string(), date: date.clone(), brand: brand.into() })
+        .map(|number| ConsentRefusal {
+            phone_number: number.to_string(),
+            date: date.clone(),
+            brand: brand.into(),
+            do_not_call: refusal.is_do_not_call,
+        })
         .collect()
-}
-
-fn is_dialable(number: &PhoneNumber) -> bool {
-    PhoneNumber::from_u64_strict(number.to_u64()).is_ok()
 }
 
 /// Returns an exemption for each number and date of a row.

@@ -6,13 +6,12 @@ use std::ops::ControlFlow;
 
 use anyhow::{Context, Result, ensure};
 use dnc_core::digits::thousands;
-use dnc_core::exemption::{Basis, is_same_source};
+use dnc_core::exemption::Basis;
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_proto::v1::{BulkRevokeExemptionsRequest, Exemption, NamedExemption, SearchExemptionsRequest, WriteOutcome};
 use jiff::civil::Date;
 
-use super::absent::active_exemptions;
 use super::exemptions::ExemptionRow;
 use super::upload::{Batch, Destination, UploadTally};
 
@@ -102,23 +101,6 @@ async fn unknown_source_warning(store: &dyn Destination, source: &str) -> Result
 // === impl Withdrawals ===
 
 impl Withdrawals {
-    /// Adds the source's business relationships with people who asked not to be called. Their consents end by refusal.
-    pub(super) async fn add_do_not_call(
-        &mut self,
-        store: &dyn Destination,
-        source: &str,
-        numbers: &BTreeSet<PhoneNumber>,
-    ) -> Result<()> {
-        let active = active_exemptions(store, numbers).await;
-        for exemption in active.context("failed to read the exemptions of people who asked not to be called")? {
-            let Exemption { phone_number, exemption_id, source: own, ground, .. } = exemption;
-            if is_same_source(&own, source) && !ground.parse().is_ok_and(Basis::is_consent) {
-                self.to_withdraw.push(NamedExemption { phone_number, exemption_id });
-            }
-        }
-        Ok(())
-    }
-
     fn classify(&mut self, exemption: Exemption, dates: &FileDates) -> Result<()> {
         let context = || "cannot parse an exemption that the router returned";
         let key = (

@@ -16,6 +16,7 @@ use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::suppression::Removal;
 use dnc_core::undo::{Undo, UndoCounts, UndoState, UndoTarget};
+use dnc_diagnostic::reason;
 use dnc_proto::v1;
 use futures::{StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
@@ -67,9 +68,15 @@ impl History {
         if let Some(cause) = failure {
             return Err(Error::UndoStopped(cause));
         }
-        self.mark(job, request, /* is_complete */ true).await?;
+        let job = self.mark(job, request, /* is_complete */ true).await?;
         tracing::info!(write = %target.id(), dry_run, ?counts, "undo of an import finished");
-        Ok(undo_result(counts, dry_run))
+        let mut result = undo_result(counts, dry_run);
+        result.diagnostics.extend(job.details.counts.iter().find(|(name, _)| *name == "refusals").map(|(_, count)| {
+            reason!("undo_takes_back_refusals", count = *count).message(format!(
+                "numbers that refused calls in this file, and can become CLEAR again: {count}; if their refusals were real, import those rows again"
+            ))
+        }));
+        Ok(result)
     }
 
     /// Undoes one opt-out, whether it is active or removed.

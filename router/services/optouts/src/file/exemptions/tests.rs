@@ -262,8 +262,8 @@ fn only_the_persons_own_no_is_a_refusal() {
 
 #[test]
 fn list_of_withdrawals_needs_no_option_but_one_of_opt_outs_is_rejected() {
-    let file = parse_file("Phone,Revoked Date\n2015550100,2026-05-01\n", &Job::default());
-    assert!(file.error.is_none() && file.rows.is_empty() && file.do_not_call.is_empty());
+    let file = parse_file("Phone,Revoked Date,Reason\n2015550100,2026-05-01,moved\n", &Job::default());
+    assert!(file.error.is_none() && file.rows.is_empty() && !file.refusals[0].do_not_call);
     assert_eq!(file.refusals[0].date, "2026-05-01");
     assert!(try_parse("Phone,Opt Out Date\n2015550100,2026-05-01\n", &Job::default()).is_err());
 }

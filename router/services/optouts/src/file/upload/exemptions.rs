@@ -69,11 +69,7 @@ impl Upload<'_> {
         if let Some(note) = unrecorded.filter(|_| withdrawals_only && withdrawals.count() == 0) {
             bail!(note.clone());
         }
-        let mut refused = self.apply_refusals(file, job).await;
-        // A replacement withdraws these anyway, and a dry run also works without a cluster.
-        if !replace && (!job.dry_run || self.tally.refusals > 0) {
-            refused = refused.and(withdrawals.add_do_not_call(destination, &source, &file.do_not_call).await);
-        }
+        let refused = self.apply_refusals(file, job).await;
         // This comes first, because a retry finds no absent number once its exemption is withdrawn.
         AbsentNumbers::find(destination, withdrawals.items(), file, &source)
             .await?
@@ -84,7 +80,7 @@ impl Upload<'_> {
             true => self.tally.removed = withdrawals.count(),
             false => withdrawals.apply(destination, &source, &granted_by, &mut self.tally).await?,
         }
-        refused.context("exemptions that this file refuses may still be active, and none were granted")?;
+        refused.context("consents that this file refuses may still be active, and none were granted")?;
 
         let (rows, defaults) = (
             if withdrawals_only { &[][..] } else { &file.rows },

@@ -54,11 +54,11 @@ impl Upload<'_> {
         let columns = Vec::from_iter(file.refusing_columns.iter().cloned());
         self.tally.notes.extend((count > 0).then(|| {
             reason!("consent_refused", count, ended, columns).message(format!(
-                "numbers that refuse calls in {}: {count}; consents from any source that they {verb}: {ended}",
+                "numbers that refuse calls in {}: {count}; exemptions from any source that they {verb}: {ended}",
                 columns.join(", ")
             ))
         }));
-        if let count @ 1.. = file.do_not_call.len() {
+        if let count @ 1.. = refusals.iter().filter(|refusal| refusal.do_not_call).count() {
             self.tally.notes.push(reason!("do_not_call_without_opt_out", count).message(format!(
                 "people who asked not to be called, and can still be CLEAR, because this import adds no opt-out: {count}; import these rows as opt-outs too"
             )));
@@ -134,7 +134,7 @@ mod tests {
         });
         for (source, date, warns) in [("CRM", "", false), ("survey", "2026-03-01", true)] {
             let mut refusals =
-                [v1::ConsentRefusal { phone_number: phone_number(), date: "2026-03-01".into(), brand: String::new() }];
+                [v1::ConsentRefusal { phone_number: phone_number(), date: "2026-03-01".into(), ..Default::default() }];
             assert_eq!(settle_dates(&mut refusals, &active, source).is_some(), warns);
             assert_eq!(refusals[0].date, date);
         }
