@@ -96,7 +96,10 @@ fn print(result: &UndoResult, format: OutputFormat) -> Result<ExitCode> {
         return output::json(result).map(|()| ExitCode::SUCCESS);
     }
     let is_empty = result.opt_outs_undone + result.exemptions_undone + result.exemptions_restored == 0
-        && result.diagnostics.iter().all(|note| note.code != "call_log_withdrawn");
+        && result
+            .diagnostics
+            .iter()
+            .all(|note| !matches!(&*note.code, "call_log_withdrawn" | "undo_takes_back_refusals"));
     output::line(match (is_empty, result.dry_run) {
         (true, _) => "there is nothing that can be undone",
         (false, true) => "dry run: nothing was changed. The undo would have this effect:",

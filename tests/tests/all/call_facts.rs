@@ -111,7 +111,10 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
     let replace =
         format!("calls import cdr.csv --time-zone UTC --replace {wrong} --reason wrong~zone --rejects bad.csv -o json");
     let right = import_id(&cli.expect_error(&replace, "call_log_replaced")?)?;
-    cli.expect_error(&replace.replace("UTC", "Europe/Paris"), "already withdrawn or replaced")?;
+    cli.expect_error(
+        &replace.replace("UTC", "Europe/Paris").replace("bad.csv", "other.csv"),
+        "already withdrawn or replaced",
+    )?;
     let open = report(&cli)?;
     assert_eq!((&open["calls"], states(&open)[1]), (&json!(1), "no_evidence"), "{open}");
     cli.expect_error("report --strict", "not evaluated: 2")?;
@@ -225,6 +228,12 @@ async fn an_unknown_value_or_an_undone_exemption_makes_a_call_undetermined() -> 
     (expected["10"], expected["11"]) = (json!("brand"), json!("request_not_entered"));
     assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), expected);
     evidence(&cli, "3125559011", &["says not to call again"])?;
+    // The call in which the person asked is lawful.
+    cli.run("check 3125559012")?;
+    cli.write("last.csv", &format!("phone,status,time\n3125559012,DNC,{:.3}\n", Timestamp::now()))?;
+    cli.run("calls import last.csv")?;
+    cli.run("suppress bulk-add last.csv --reason asked --added-by kim --column requested_at=time")?;
+    evidence(&cli, "3125559012", &["Violations: 0", "CLEAR and scrubbed"])?;
     let (before, minute) = (report(&cli)?["calls"].as_u64(), Timestamp::now().strftime("%F %R").to_string());
     for agent in ["ann", "Ann Lee"] {
         cli.write("agents.csv", &format!("phone,time,agent\n3125559007,{minute},{agent}\n"))?;

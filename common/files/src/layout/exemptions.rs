@@ -27,9 +27,10 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
             Some(PhoneNumber) if chosen.has(PhoneNumber) => Undecided,
             Some(field) => field,
             None if filtered.contains(&index) => Status,
-            // A list of withdrawn consents. One of opt-outs is on the wrong command.
-            None if !has_grants && sample.is_named(&names.revocation) && sample.is_dates() => Objection,
             None if has_grants && is_own_flag(sample) => DoNotCall,
+            None if sample.is_named(&names.revocation) && sample.is_dates() => Objection,
+            // Without grants, this is a list of opt-outs on the wrong command.
+            None if has_grants && is_opt_out_date(sample) => Objection,
             None if chosen.columns[index].name.is_empty() => Empty,
             None if is_harmless && !sample.is_yes_or_no() => NotPhone,
             None => Undecided,
@@ -104,6 +105,10 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
 fn is_own_flag(sample: &ColumnSample) -> bool {
     VOCABULARY.names.own_do_not_call.matches(&sample.name.key)
         && sample.cells.iter().all(|cell| Phrase::new(cell).yes_or_no().is_some())
+}
+
+fn is_opt_out_date(sample: &ColumnSample) -> bool {
+    FileKind::OptOuts.field_named(&sample.name) == Some(OptOutDate) && (sample.is_dates() || sample.cells.is_empty())
 }
 
 fn has_refusal(sample: &ColumnSample) -> bool {

@@ -239,8 +239,8 @@ fn assign_stored_fields(proposal: &mut Proposal) {
     }
     if !proposal.layout.has(RequestedAt) && !proposal.layout.has(OptOutDate) {
         let is_unflagged = proposal.layout.select(Field::is_flag).is_empty() && proposal.layout.filters.is_empty();
-        proposal.warn(&proposal.guessed(|_, sample| is_unflagged && is_purchase_date(sample)), customer_file);
-        let is_date = |sample: &ColumnSample| is_event_date(sample) && !is_purchase_date(sample);
+        proposal.warn(&proposal.guessed(|_, sample| is_unflagged && is_customer_data(sample)), customer_file);
+        let is_date = |sample: &ColumnSample| is_event_date(sample) && !is_customer_data(sample);
         proposal.warn(&proposal.guessed(|field, sample| !field.is_stored() && is_date(sample)), |columns| {
             let column = &columns[0];
             reason!("date_column_unused", column).message(format!(
@@ -368,9 +368,11 @@ fn find_opt_in_date(proposal: &mut Proposal) -> Result<(), Diagnostic> {
     let is = |index: &usize, terms| proposal.samples[*index].is_named(terms);
     let is_opt_in = |index: &usize| is(index, &names.opt_in) || (dates.len() == 1 && is(index, &names.event_time));
     let opt_ins = Vec::from_iter(dates.iter().copied().filter(is_opt_in));
-    let purchases = proposal.guessed(|field, sample| field != Ignore && is_purchase_date(sample));
+    let purchases = proposal.guessed(|field, sample| field != Ignore && is_customer_data(sample));
     match opt_ins[..] {
-        [] if !purchases.is_empty() => proposal.ask(&purchases, customer_file)?,
+        _ if !purchases.is_empty() && !opt_ins.iter().any(|index| is(index, &names.opt_in)) => {
+            proposal.ask(&purchases, customer_file)?
+        }
         [] => proposal.warn(&dates, |columns| {
             let column = &columns[0];
             reason!("opt_in_date_unused", column).message(format!(
@@ -395,8 +397,9 @@ fn is_event_date(sample: &ColumnSample) -> bool {
     sample.any(TimeParser::is_date) && !sample.is_named(&VOCABULARY.names.not_request_date)
 }
 
-fn is_purchase_date(sample: &ColumnSample) -> bool {
+fn is_customer_data(sample: &ColumnSample) -> bool {
     matches!(FileKind::Exemptions.field_named(&sample.name), Some(PurchaseDate | InquiryDate))
+        || sample.is_named(&VOCABULARY.names.customer_data)
 }
 
 fn customer_file(columns: Vec<String>) -> Diagnostic {

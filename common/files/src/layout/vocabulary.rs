@@ -48,7 +48,7 @@ term_lists! { Names:
     do_not_call dnc may_call objection about_flag date not_request_date opt_in event_time not_call_start utc text_channel mail_channel
     action status identifier never_called state_or_zip approves asks_approval keeps negation generic own_flag
     callable_sheet harmless company restricting consent withdrawal revocation own_do_not_call scrub_output address_state address
-    voice_channel not_an_answer modified message remark request
+    voice_channel not_an_answer modified message remark reason request customer_data
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total

@@ -92,6 +92,9 @@ impl RowRules {
         remarks.retain(|&index| {
             layout.columns[index].field == Notes || VOCABULARY.names.remark.matches(&layout.columns[index].name)
         });
+        // In dnc's own export, the reason is that of the opt-out.
+        let is_export = layout.columns.iter().any(|column| column.name == "suppression_id");
+        let reasons = named(&|field| is_note(field) && !is_export, &VOCABULARY.names.reason);
         Self {
             remarks,
             messages: named(&can_object, &VOCABULARY.names.message),
@@ -103,7 +106,7 @@ impl RowRules {
             countries: layout.indexes(Country),
             filtered: layout.filtered_columns(),
             watched: layout.select(|field| watches && is_text(field)),
-            objecting: [layout.select(can_object), named(&is_note, &VOCABULARY.names.remark)].concat(),
+            objecting: [layout.select(can_object), named(&is_note, &VOCABULARY.names.remark), reasons].concat(),
             layout: Arc::new(layout),
             parser,
         }

@@ -392,6 +392,14 @@ fn customers_and_withdrawals_are_not_taken_for_removals_or_opt_outs() {
         let text = format!("Phone,{name}\n2015550100,2026-05-01\n");
         assert!(all_records(text, &options(Removals, "")).unwrap()[0].numbers.is_empty(), "{name}");
     }
+    for (reason, count) in
+        [("stop calling", 0), ("withdrew consent", 0), ("opted out by mistake", 1), ("new customer", 1)]
+    {
+        let text = format!("Phone,Date,Reason\n2015550100,2026-05-01,{reason}\n");
+        assert_eq!(all_records(text, &options(Removals, "")).unwrap()[0].numbers.len(), count, "{reason}");
+    }
+    let orders = "Phone,Date,Order Number\n2015550100,2026-05-01,A1\n";
+    assert_eq!(outcome(orders, &options(Removals, "")), "looks_like_customers");
     let notes = inspect("file", Cursor::new(text), &options(OptOuts, "")).unwrap().notes;
     assert_eq!(Vec::from_iter(notes.iter().map(|note| &note.code)), ["looks_like_customers"]);
 }

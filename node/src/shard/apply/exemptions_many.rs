@@ -18,7 +18,7 @@ use dnc_core::undo::{MAX_LISTINGS, UndoState};
 use super::edits::{self, Edit};
 use super::exemptions::{all_exemptions, end_exemptions};
 use super::opt_outs::{mark_reconciled_if_empty, reject_if_predates_revocation};
-use super::refusals::is_refusal;
+use super::refusals::{is_refusal, is_refusal_record};
 use super::replacement::{adds_brand, classify, is_same_subject, reject_widening, supersede};
 use super::suppressions::EntryQuota;
 use super::{ApplyError, ApplyResult, ApplyRules};
@@ -189,7 +189,7 @@ impl BatchState {
     /// still restore one only if the row permits at least as much, and was not granted in its place.
     fn update_restorable(&mut self, number: PhoneNumber, row: &Exemption, is_granted: bool, edits: &mut Vec<Edit>) {
         for (old, removal) in self.exemptions.get_mut(&(number, row.tenant)).into_iter().flatten() {
-            let Some(removal) = removal else { continue };
+            let Some(removal) = removal.as_mut().filter(|removal| !is_refusal_record(old, removal)) else { continue };
             let UndoState::Restorable { ended_by, listed_by } = &mut removal.undo else { continue };
             if row.import == Some(*ended_by) || !(is_same_subject(old, row) || adds_brand(old, row)) {
                 continue;

@@ -55,7 +55,7 @@ const EXEMPTIONS: EntryKind = EntryKind {
     evidence: &[
         "to informational calls only for the brand North",
         "with an open contract for the brand North",
-        "Consent for the brand North was refused",
+        "said not to call for the brand North",
     ],
 };
 

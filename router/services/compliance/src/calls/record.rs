@@ -24,6 +24,7 @@ use super::details::{FILE, FROM_REJECTS, IMPORT_ID, LINE, REPORTED_AT, STOP_DISP
 use super::history::CallHistory;
 use super::known::Fingerprint;
 use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, REQUIRED_FIELDS, ReportedCall, RowKind};
+use crate::findings::DAY_MS;
 use crate::{ComplianceService, Error};
 
 /// The maximum number of calls, and of unread rows, in one request.
@@ -240,7 +241,10 @@ impl RecordBatch {
                 .map(convert::millis)
                 .map_err(|_| invalid("earliest and latest must be times with a UTC offset"))
         };
-        let latest = parse(&row.latest)?.min(now_ms + MAX_CLOCK_SKEW_MS);
+        // The days of a row without a time must not depend on when it is imported, because they identify it.
+        let limit_ms =
+            if row.earliest == row.latest { now_ms + MAX_CLOCK_SKEW_MS } else { (now_ms / DAY_MS + 3) * DAY_MS };
+        let latest = parse(&row.latest)?.min(limit_ms);
         let earliest = parse(&row.earliest)?.clamp(latest.saturating_sub(MAX_AGE_MS), latest);
         let is_among_calls = kind != RowKind::Rejected && earliest == latest && latest + MAX_AGE_MS >= now_ms;
         let times = [("earliest", earliest), ("latest", latest)].into_iter().filter(|_| !is_among_calls);

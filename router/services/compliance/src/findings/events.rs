@@ -176,6 +176,11 @@ impl PartialOrd for ReportEvent {
     }
 }
 
+impl StopRequest {
+    /// A disposition's request is dated this long after its call, because another report of that call can be later.
+    pub const MARGIN_MS: u64 = 1_000;
+}
+
 impl CallDetails {
     pub fn line(&self) -> u32 {
         self.line.parse().unwrap_or(0)
@@ -349,8 +354,7 @@ impl EventKind {
                 is_undo: !outcome.detail(convert::UNDONE).is_empty(),
             }),
             STOP_DISPOSITION => Self::StopDisposition(Box::new(StopRequest {
-                // Another report of the same call can be a second later.
-                at_ms: detail_ms(outcome, "requested_at")? + 1_000,
+                at_ms: detail_ms(outcome, "requested_at")? + StopRequest::MARGIN_MS,
                 import: outcome.detail(IMPORT_ID).parse().ok(),
                 reported_ms: entered_ms,
                 ..StopRequest::default()

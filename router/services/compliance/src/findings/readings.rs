@@ -365,7 +365,8 @@ impl Reading<'_> {
         let mut requests = self.records.opt_outs.iter().map(|(_, request)| request);
         let is_pending = !case.pending_opt_out.is_empty()
             && !requests.clone().any(|request| {
-                request.id == case.pending_opt_out && (request.is_review || self.records.is_void(request))
+                request.id == case.pending_opt_out
+                    && (request.is_review || self.records.is_void(request) || self.is_from_this_call(request))
             });
         let stored = match result.verdict {
             verdict if verdict.is_opted_out() => OptOutStatus::InForce,
@@ -398,6 +399,14 @@ impl Reading<'_> {
         }
     }
 
+    /// Whether the person made a request during this call: the request has the call's time, and its disposition says so.
+    fn is_from_this_call(&self, request: &OptOutEvent) -> bool {
+        let (start_ms, [earliest_ms, _]) = (self.base.at_ms, request.requested_ms);
+        let start = start_ms / 1_000 * 1_000..=latest_start_ms(start_ms, self.base.stored.lacks_seconds);
+        start.contains(&earliest_ms)
+            && self.records.stop_requests.iter().any(|stop| stop.at_ms == start.end() + StopRequest::MARGIN_MS)
+    }
+
     /// Returns the status by the strictest of some requests, and its entry if that came after the call was reported.
     fn strictest(
         &self,
@@ -416,7 +425,9 @@ impl Reading<'_> {
             _ if at_ms < request.requested_ms[0] || at_ms >= self.records.end_ms(request) || !applies(request, 0) => {
                 OptOutStatus::None
             }
-            _ if at_ms < request.from_ms && self.records.is_void(request) => OptOutStatus::None,
+            _ if at_ms < request.from_ms && (self.records.is_void(request) || self.is_from_this_call(request)) => {
+                OptOutStatus::None
+            }
             _ if !applies(request, 1) && request.is_by_consumer => OptOutStatus::OtherCampaign,
             _ if !applies(request, 1) => OptOutStatus::None,
             _ if at_ms < request.requested_ms[1] || (at_ms < request.from_ms && request.is_review) => {

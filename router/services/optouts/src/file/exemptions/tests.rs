@@ -265,6 +265,10 @@ fn list_of_withdrawals_needs_no_option_but_one_of_opt_outs_is_rejected() {
     let file = parse_file("Phone,Revoked Date,Reason\n2015550100,2026-05-01,moved\n", &Job::default());
     assert!(file.error.is_none() && file.rows.is_empty() && !file.refusals[0].do_not_call);
     assert_eq!(file.refusals[0].date, "2026-05-01");
+    let customers =
+        "Phone,Purchase Date,Do Not Call,Opt Out Date\n2015550100,2026-04-01,Yes,2026-05-01\n2015550101,2026-04-01,,\n";
+    let file = parse_file(customers, &Job::default());
+    assert_eq!((file.rows.len(), &*file.refusals[0].date, file.refusals[0].do_not_call), (1, "2026-05-01", true));
     assert!(try_parse("Phone,Opt Out Date\n2015550100,2026-05-01\n", &Job::default()).is_err());
 }
 
