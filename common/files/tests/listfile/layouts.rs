@@ -208,7 +208,8 @@ fn unknown_yes_or_no_needs_a_decision_in_a_file_that_allows_calls() {
         &[
             (consents, "", "unknown_columns_without_brand"),
             ("phone,consent_date,Do Not Call/~1,2026-05-01,Unknown", "ignore *", "yes_no_column_undecided"),
-            ("phone,purchase_date,Revoked At/~1,2026-05-01,2026-05-02", "ignore *", "yes_no_column_undecided"),
+            ("phone,purchase_date,Revoked At/~1,2026-05-01,2026-05-02/~2,2026-05-01,", "", "0102:purchase:2026-05-01"),
+            ("phone,purchase_date,Revoked At/~1,2026-05-01,last week", "ignore *", "yes_no_column_undecided"),
             (
                 "phone,consent_date,Check/~1,2026-05-01,No/~2,2026-05-01,ok",
                 "ignore *",
