@@ -61,6 +61,9 @@ async fn a_mistaken_import_is_undone_after_a_restore_and_can_be_imported_again()
         import_id: import_id.into(),
     };
     ensure!(admin.preview_suppressions(opt_outs("")).await?.exemptions_ended == 450);
+    let repeated =
+        v1::BulkAddSuppressionsRequest { items: vec![suppression_request(customer); 10_000], ..opt_outs("") };
+    ensure!(admin.preview_suppressions(repeated).await?.exemptions_ended == 1);
     ensure!(verdicts(&cluster, sample).await? == [Clear; 5]);
     let mistake = admin.start_import_record(upload.clone()).await?.import_id;
     admin.bulk_add_suppressions(opt_outs(&mistake)).await?;

@@ -10,7 +10,8 @@
 //! These rules run when a log entry is applied, in that entry's transaction, so no API or import can bypass them, and
 //! log order decides which came first.
 
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use dnc_consensus::{ApplyTransaction, Keyspace};
@@ -43,7 +44,8 @@ pub(super) const PLACEHOLDER_NOTES: &str = "no exemption, but a revocation while
 /// Tracks the exemptions ended by one command's opt-outs. Each is ended once, by the first opt-out that applies.
 #[derive(Default)]
 pub(super) struct EndedExemptions {
-    seen: BTreeSet<(PhoneNumber, TenantId, RequestId)>,
+    /// The exemptions that a further opt-out can still change. A batch may repeat a number, which is read only once.
+    unchanged: BTreeMap<(PhoneNumber, TenantId), Vec<StoredExemption>>,
     /// For each opt-out that ended exemptions, how many it ended.
     pub counts: Vec<(RequestId, u64)>,
 }
@@ -99,21 +101,29 @@ impl EndedExemptions {
         if !suppression.origin.revokes_exemptions() {
             return Ok(edits);
         }
-        for (exemption, removal) in all_exemptions(loaded, (number, tenant))? {
-            match removal {
-                _ if !suppression.revokes_exemption_dated(exemption.since) => {}
-                None if self.seen.insert((number, tenant, exemption.id)) => {
+        let unchanged = match self.unchanged.entry((number, tenant)) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => match all_exemptions(loaded, (number, tenant))? {
+                none if none.is_empty() => return Ok(edits),
+                all => entry.insert(all),
+            },
+        };
+        let is_affected = |(exemption, removal): &mut StoredExemption| {
+            // An opt-out from an export keeps its old time, so an undo could not tell that it arrived later.
+            let becomes_final =
+                |removal: &Removal| removal.undo.restorable_by().is_some() && suppression.day() < exemption.since;
+            removal.as_ref().is_none_or(becomes_final) && suppression.revokes_exemption_dated(exemption.since)
+        };
+        for (exemption, removal) in unchanged.extract_if(.., is_affected) {
+            edits.push(match removal {
+                None => {
                     let undo = UndoState::after((rules >= ApplyRules::Level6).then_some(id));
                     let removal = Removal { undo, ..opt_out_removal(suppression, &exemption)? };
-                    edits.push(Edit::End(number, exemption, removal));
                     ended += 1;
+                    Edit::End(number, exemption, removal)
                 }
-                // An opt-out from an export keeps its old time, so an undo could not tell that it arrived later.
-                Some(removal) if removal.undo.restorable_by().is_some() && suppression.day() < exemption.since => {
-                    edits.push(Edit::PutEnded(number, exemption, removal.with_undo(UndoState::Final)));
-                }
-                _ => {}
-            }
+                Some(removal) => Edit::PutEnded(number, exemption, removal.with_undo(UndoState::Final)),
+            });
         }
         if ended > 0 {
             self.counts.push((id, ended));
