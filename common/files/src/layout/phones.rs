@@ -357,6 +357,11 @@ fn finish_removals(proposal: &mut Proposal) -> Result<(), Diagnostic> {
     }
     let decisions = proposal.layout.select(|field| matches!(field, Approved | Keep | Objection));
     proposal.note("columns that decide whether a row is removed", &decisions);
+    proposal.warn(&proposal.guessed(|_, sample| sample.name.key == "suppressionid"), |_| {
+        reason!("removal_file_is_export").message(
+            "this file is an export of the internal DNC list, and every opt-out in it is removed; if you meant to keep them, add the file as opt-outs",
+        )
+    });
     proposal.ask(&unknown, yes_or_no_error)?;
     if proposal.layout.has(OptedInAt) { Ok(()) } else { find_opt_in_date(proposal) }
 }

@@ -19,7 +19,7 @@ use super::error::{Error, format_objections};
 use super::history::{self, Job};
 use super::ready::{self, ExpectedContent};
 use super::version::{PROPOSE_TIMEOUT, cancel_preload, propagate};
-use super::{Imports, REGISTRY_WAIT_TIMEOUT};
+use super::{Imports, REGISTRY_WAIT_TIMEOUT, record};
 
 /// How many times an activation is proposed if the meta group does not respond.
 const MAX_ACTIVATE_ATTEMPTS: usize = 3;
@@ -103,7 +103,11 @@ impl Imports {
                 message = format!("{message}, forced: {}", format_objections(&objections));
             }
         }
-        self.switch_to(&registry, version, content, &message).await
+        let mut activation = self.switch_to(&registry, version, content, &message).await?;
+        if was_never_active {
+            activation.notes.extend(Box::pin(record::write_activation(&self.cluster, &registry, version)).await);
+        }
+        Ok(activation)
     }
 
     /// Reactivates the parent of the active version. If `from` is set, it must be the active version, except that the

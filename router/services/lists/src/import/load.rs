@@ -157,19 +157,22 @@ impl Imports {
         let mut stored = content.clone();
         truncation::make_storable(&self.cluster, stored.report.objections.get_or_insert_default()).await;
         staging.seal(&self.cluster, stored).await?;
+        let name = registry.name.clone();
+        let result = report::import_result(name, staging.version, &content, &changes, &parsed.lists, &parsed.scope);
+        let receipt = if parsed.add { Default::default() } else { record::receipt(&parsed.lists, &content.coverage) };
         if !objections.is_empty() && !request.force {
             version::cancel_preload(&self.cluster, registry.id, staging.version).await;
+            for error in record::write(&self.cluster, &registry, &result, &receipt, /* is_held */ true).boxed().await {
+                tracing::warn!(registry = registry.name, %error, "failed to record a held list");
+            }
             return Err(Error::Held { registry: registry.name, version: staging.version, objections });
         }
         let revision = staging.activate(&self.cluster).await?;
         progress.set_done(1);
         self.prune_signal.notify_one();
         let skipped_deletions = delta.skipped_deletions();
-        let name = registry.name.clone();
-        let result = report::import_result(name, staging.version, &content, &changes, &parsed.lists, &parsed.scope);
         let mut notes = parsed.notes(skipped_deletions, &empty_areas, &content.unconfirmed);
-        let receipt = if parsed.add { Default::default() } else { record::receipt(&parsed.lists, &content.coverage) };
-        notes.extend(record::write(&self.cluster, &registry, &result, &receipt).boxed().await);
+        notes.extend(record::write(&self.cluster, &registry, &result, &receipt, /* is_held */ false).boxed().await);
         let snapshot = self.cluster.snapshot();
         if let Some(updated) = snapshot.catalog.registries.get(&registry.id) {
             notes.extend(gaps::notes(updated, &gaps::uncovered(&snapshot.catalog, updated), clock::now().today));

@@ -1,21 +1,29 @@
 //! Adds list imports to the import history of the registry's owner, or of the default tenant for a shared registry.
 //!
-//! The receipt of a full list identifies its numbers, so that it is recognized after its version has been deleted.
+//! The receipt of a full list identifies its numbers, so that it is recognized after its version has been deleted. A held
+//! list has a record too, but its receipt counts only once an activation has copied it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
 use dnc_core::area::Area;
+use dnc_core::ids::{TenantId, VersionId};
 use dnc_core::registry::{Coverage, Registry};
 use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_diagnostic::Diagnostic;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_optouts::history::{History, RECORD_TIMEOUT};
 use dnc_proto::v1;
 use jiff::civil::Date;
 
 use super::read::{Entries, ParsedLists};
 use super::scope::area_checksums;
+
+/// The time limit for reading all receipts of a registry.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// Marks the counts of a held list, which has changed nothing yet.
+const HELD_PREFIX: &str = "would_be_";
 
 /// By area code, the checksum of a full list's numbers and the list's date.
 pub type ListReceipt = BTreeMap<String, (u64, Date)>;
@@ -26,19 +34,20 @@ pub fn receipt(lists: &ParsedLists, coverage: &Coverage) -> ListReceipt {
     area_checksums(blocks).into_iter().filter_map(entry).collect()
 }
 
-/// Records an import that is active. Returns a warning if that fails.
+/// Records an import that is active or held. Returns a warning if that fails.
 pub async fn write(
     cluster: &SharedCluster,
     registry: &Registry,
     result: &v1::ImportResult,
     receipt: &ListReceipt,
+    is_held: bool,
 ) -> Vec<Diagnostic> {
     let names = Vec::from_iter(result.files.iter().map(|file| file.name.as_str())).join(", ");
     let start = v1::StartImportRecordRequest {
         kind: "list".into(),
         file_name: names[..names.floor_char_boundary(MAX_TEXT_BYTES)].into(),
         sha256: if let [file] = result.files.as_slice() { file.sha256.clone() } else { String::new() },
-        source: format!("{}{}", source_prefix(registry), result.version),
+        source: source(registry, result.version, is_held),
         ..Default::default()
     };
     let counts = [
@@ -47,11 +56,37 @@ pub async fn write(
         ("removed", result.dropped),
         ("rejected", result.failed),
     ];
-    let counts = counts.map(|(name, count)| v1::ImportCount { name: name.into(), count }).into();
+    let prefix = if is_held { HELD_PREFIX } else { "" };
+    let counts = counts.map(|(name, count)| v1::ImportCount { name: [prefix, name].concat(), count }).into();
     let receipt = serde_json::to_string(receipt).ok().filter(|_| !receipt.is_empty()).unwrap_or_default();
     let job = (start, v1::FinishImportRecordRequest { counts, receipt, ..Default::default() });
     let history = History::new(cluster.clone(), RECORD_TIMEOUT);
-    history.record(registry.owner.unwrap_or(DEFAULT_TENANT_ID), job).await.diagnostics
+    history.record(owner(registry), job).await.diagnostics
+}
+
+/// Records that a held version is now active. Returns a warning if that fails.
+pub async fn write_activation(cluster: &SharedCluster, registry: &Registry, version: VersionId) -> Vec<Diagnostic> {
+    let (history, held) = (History::new(cluster.clone(), RECORD_TIMEOUT), source(registry, version.0, true));
+    let details = match history.list_imports(owner(registry), |source| source == held).await {
+        Ok(jobs) => jobs.into_iter().next().map(|job| job.details),
+        Err(error) => {
+            let message = format!("this list is active, but its activation has no history record: {error}");
+            return vec![reason!("import_not_recorded").message(message)];
+        }
+    };
+    // A list that was held below feature level 6 has no record.
+    let Some(details) = details else { return Vec::new() };
+    let start = v1::StartImportRecordRequest {
+        kind: "list".into(),
+        file_name: details.file_name,
+        sha256: details.sha256,
+        source: source(registry, version.0, false),
+        ..Default::default()
+    };
+    let applied = |(name, count): (String, u64)| v1::ImportCount { name: name.replace(HELD_PREFIX, ""), count };
+    let counts = details.counts.into_iter().map(applied).collect();
+    let finish = v1::FinishImportRecordRequest { counts, receipt: details.receipt, ..Default::default() };
+    history.record(owner(registry), (start, finish)).await.diagnostics
 }
 
 /// The receipts of the registry's latest full lists.
@@ -59,11 +94,15 @@ pub async fn read_receipts(
     cluster: &SharedCluster,
     registry: &Registry,
 ) -> Result<Vec<ListReceipt>, dnc_optouts::suppress::Error> {
-    let history = History::new(cluster.clone(), RECORD_TIMEOUT);
-    let texts = history.list_receipts(registry.owner.unwrap_or(DEFAULT_TENANT_ID), &source_prefix(registry)).await?;
-    Ok(texts.iter().filter_map(|text| serde_json::from_str(text).ok()).collect())
+    let (history, prefix) = (History::new(cluster.clone(), READ_TIMEOUT), source(registry, "", false));
+    let jobs = history.list_imports(owner(registry), |source| source.starts_with(&prefix)).await?;
+    Ok(jobs.iter().filter_map(|job| serde_json::from_str(&job.details.receipt).ok()).collect())
 }
 
-fn source_prefix(registry: &Registry) -> String {
-    format!("{}, version ", registry.name)
+fn owner(registry: &Registry) -> TenantId {
+    registry.owner.unwrap_or(DEFAULT_TENANT_ID)
+}
+
+fn source(registry: &Registry, version: impl std::fmt::Display, is_held: bool) -> String {
+    format!("{}, {}version {version}", registry.name, if is_held { "held " } else { "" })
 }

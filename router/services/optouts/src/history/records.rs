@@ -8,11 +8,12 @@ use dnc_cluster::actor;
 use dnc_core::command::ShardRejection;
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::job::{Job, JobKind, JobSearch};
-use dnc_core::query::{MAX_PAGE_SIZE, ShardQuery};
+use dnc_core::job::{self, Job, JobKind, JobSearch};
+use dnc_core::query::{MAX_PAGE_SIZE, QueryResponse, ShardQuery};
 use dnc_core::release::LEVEL_6;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
+use tokio::time::Instant;
 
 use super::History;
 use super::messages::{check_result, parse_details, parse_id, parse_kind, record_to_proto};
@@ -186,15 +187,18 @@ impl History {
         Ok(jobs.iter().filter(|job| job.details.sha256 == sha256).filter_map(|job| job.finished_ms).min())
     }
 
-    /// The receipts of the tenant's newest list imports whose source starts with `prefix`.
-    pub async fn list_receipts(&self, tenant: TenantId, prefix: &str) -> Result<Vec<String>, Error> {
-        let mut receipts = Vec::new();
-        for job in self.latest(tenant, JobKind::List).await? {
-            if job.details.source.starts_with(prefix) {
-                receipts.extend(self.read(tenant, job.id).await?.map(|job| job.details.receipt));
+    /// The tenant's newest list imports whose source passes a test, with their receipts.
+    pub async fn list_imports(&self, tenant: TenantId, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<Job>, Error> {
+        let (deadline, shard) = (Instant::now() + self.timeout, job::shard_of(tenant, self.shards()));
+        let (mut wanted, mut jobs) = (self.latest(tenant, JobKind::List).await?, Vec::new());
+        wanted.retain(|job| is_wanted(&job.details.source));
+        for Job { id, .. } in wanted {
+            match self.cluster.query(shard, &ShardQuery::Job { tenant, id }, deadline).await? {
+                QueryResponse::Jobs(found) => jobs.extend(found),
+                _ => return Err(Error::Unexpected),
             }
         }
-        Ok(receipts)
+        Ok(jobs)
     }
 
     /// The tenant's newest records of a kind, without their layouts and receipts.

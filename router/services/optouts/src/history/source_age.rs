@@ -19,7 +19,14 @@ impl History {
         let grants = request.kind == JobKind::Exemptions.as_str() && !request.withdrawals_only;
         let sources = &catalog.tenants.get(&tenant).filter(|_| grants)?.options.exemption_sources;
         let other = sources.keys().next()?;
-        let mut jobs = self.latest(tenant, JobKind::Exemptions).await.ok()?;
+        let mut jobs = match self.latest(tenant, JobKind::Exemptions).await {
+            Ok(jobs) => jobs,
+            Err(error) => {
+                return Some(reason!("source_history_unavailable", source).message(format!(
+                    "this file was not compared with earlier imports of the source {source:?}, so it may renew an outdated export: {error}"
+                )));
+            }
+        };
         jobs.retain(|job| is_same_source(&job.details.source, source));
         let Some((_, limit)) = sources.iter().find(|(name, _)| is_same_source(name, source)) else {
             return jobs.is_empty().then(|| {

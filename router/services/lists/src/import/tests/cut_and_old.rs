@@ -141,12 +141,21 @@ async fn resaved_litigation_list_keeps_its_date_despite_manual_additions() {
 
 #[tokio::test]
 async fn resaved_list_is_held_after_its_version_was_deleted() {
-    let (fake, old) = (FakeCluster::at_latest_level(), list(201, 555..556, 50));
-    load(&fake, covering(&[201], 20), &old).await.expect("imported");
-    load(&fake, covering(&[201], 9), &list(201, 555..556, 51)).await.expect("imported");
-    for area in [212, 609, 732, 818] {
-        load(&fake, covering(&[area], 9), &list(area, 555..556, 5)).await.expect("imported");
+    // The second list ends early, so it is held and then confirmed.
+    for (exchange, was_held) in [(555, false), (201, true)] {
+        let (fake, old) = (FakeCluster::at_latest_level(), list(201, exchange..exchange + 1, 1_000));
+        let first = load(&fake, covering(&[201], 20), &old).await;
+        let version = if was_held { held(first).0 } else { VersionId(first.expect("imported").version) };
+        let imports = Imports::new(fake.shared(), Arc::new(Options::default()), CancellationToken::new());
+        imports.activate("federal", version, true).await.expect("active");
+        load(&fake, covering(&[201], 9), &list(201, exchange..exchange + 1, 1_001)).await.expect("imported");
+        for area in [212, 609, 732, 818, 908, 973, 856, 551] {
+            load(&fake, covering(&[area], 9), &list(area, 555..556, 5)).await.expect("imported");
+        }
+        let registry = || fake.snapshot().catalog.registry_named("federal").expect("created").clone();
+        crate::import::prune::prune(&fake.shared(), registry().id).await.expect("pruned");
+        assert!(!registry().versions.contains_key(&version));
+        let (_, objections) = held(load(&fake, covering(&[201], 1), &resaved(&old)).await);
+        assert!(matches!(objections[..], [Objection::Older { .. }]), "{objections:?}");
     }
-    let (_, objections) = held(load(&fake, covering(&[201], 1), &resaved(&old)).await);
-    assert!(matches!(objections[..], [Objection::Older { .. }]), "{objections:?}");
 }
