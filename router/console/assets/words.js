@@ -106,6 +106,7 @@ export const UNDETERMINED = {
   line_type: 'Not known whether it is a cell phone',
   state_list: 'A state’s list or rule was not checked',
   call_id: 'Call ID missing',
+  check_after_start: 'Checked just after the call started',
   checks_expired: 'The scrubs of that time were deleted',
   check_not_logged: 'The audit log lacks scrubs of that time',
 };

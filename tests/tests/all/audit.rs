@@ -88,7 +88,8 @@ async fn proof_verifies_offline_and_witness_detects_archive_rollback() -> Result
     expect_cli(&cluster, "audit search --cluster", 0, &["audit_opened", "version_activated", "sync_ended"]).await?;
     expect_cli(&cluster, "report --html report.html", 0, &["Violations: opted_out", "c-1"]).await?;
     ensure!(
-        std::fs::read_to_string(cluster.dir().join("report.html"))?.contains("<td>opted_out (consumer_opt_out)</td>")
+        std::fs::read_to_string(cluster.dir().join("report.html"))?
+            .contains("<td>Called after an opt-out (the consumer had asked not to be called)</td>")
     );
     expect_cli(&cluster, "audit export --kind checks", 0, &["id,at,event", &number]).await?;
     expect_cli(&cluster, &format!("audit prove {number} proof.json"), 0, &[": proof of record"]).await?;

@@ -24,7 +24,7 @@ import {
   submit,
   table,
 } from '../ui.js';
-import { BASES, listName, reasonText, ruleText, sentence } from '../words.js';
+import { BASES, UNDETERMINED, VIOLATIONS, listName, reasonText, ruleText, sentence } from '../words.js';
 import { auditStatus, auditWarnings } from './audit.js';
 
 /** What the policies had against a check or a call, even if they only warned. @param {Record<string, string>} details */
@@ -81,6 +81,24 @@ function detailsOf({ reasons = [], evidence = [], details = {}, checked_by: chec
   ];
 }
 
+/** @type {Record<string, string>} */
+const CALL_RESULTS = {
+  violation: 'Violation',
+  undetermined: 'Cannot be determined',
+  clear: 'CLEAR and scrubbed',
+  withdrawn: 'Withdrawn with its upload',
+};
+
+/** @param {Api.EvidenceCall} it */
+function findingsOf({ reasons, warnings, assumed }) {
+  const describe = (/** @type {string} */ code) =>
+    code.startsWith('possibly_')
+      ? `Possibly ${VIOLATIONS[code.replace('possibly_', '')].toLowerCase()}`
+      : (VIOLATIONS[code] ?? UNDETERMINED[code] ?? code);
+  const findings = [...new Set([...reasons, ...warnings])].map(describe);
+  return [...findings, ...(assumed ? ['Assumes your default way of calling'] : [])].join('; ');
+}
+
 /** @param {Page} page */
 export default function evidence(page) {
   const first = { phone_number: phone(takeHandover()) };
@@ -111,6 +129,14 @@ export default function evidence(page) {
           : '',
         it.omissions.map(sentence).join(' '),
       ),
+      it.call_results?.length
+        ? table('Calls, worst first', it.call_results, {
+            Time: (it) => time(it.called_at),
+            Result: (it) => html`<b>${CALL_RESULTS[it.result]}</b>`,
+            Findings: findingsOf,
+            'Call ID': (it) => it.call_id,
+          })
+        : '',
       it.proof_has_other_numbers
         ? note('warn', 'The proofs have digits that the page withholds. Review them before sharing.')
         : '',
@@ -149,7 +175,7 @@ export default function evidence(page) {
     ),
     records.some((it) => it.event === 'call')
       ? hint(
-          'A call appears here each time it was uploaded, even if that upload was undone. The evidence file counts each call once, and says whether it was allowed.',
+          'A call appears here each time it was uploaded, even if that upload was undone. Prepare the evidence below to see each call once, and whether it was allowed.',
         )
       : '',
     cursor ? row(button('Next page', () => history.run({ ...query, cursor }))) : '',

@@ -14,6 +14,7 @@ mod period;
 mod report;
 #[cfg(test)]
 mod tests;
+mod unlogged;
 
 use std::path::Path;
 use std::sync::Arc;

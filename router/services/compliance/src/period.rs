@@ -62,6 +62,11 @@ impl LogCoverage {
         Self { start_ms, unlogged: ran_before.then_some([0, start_ms]).into_iter().chain(closures).collect() }
     }
 
+    /// When the log was last opened again after it had been closed.
+    pub fn last_reopened_ms(&self) -> Option<u64> {
+        self.unlogged.iter().filter(|[from_ms, _]| *from_ms > 0).map(|[_, until_ms]| *until_ms).max()
+    }
+
     pub fn started_at(&self) -> String {
         format_rfc3339(self.start_ms / 1_000 * 1_000)
     }

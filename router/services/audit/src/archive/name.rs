@@ -25,7 +25,7 @@ pub struct BlockName {
 }
 
 /// Identifies a record by its block's log index and its row in that block.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct RecordId(pub u64, pub usize);
 
 /// The directory for a tenant's day. Blocks and keys use the same layout.

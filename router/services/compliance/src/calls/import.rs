@@ -285,8 +285,9 @@ fn notes(total: &ReportCallsResponse, unread: u64, inbound: u64) -> Vec<Diagnost
         .map(|(count, reason, text)| reason.message(format!("{text}: {count}")));
     let undetermined = total.undetermined.iter().map(|(cause, count)| {
         let reason = UndeterminedCause::parse(cause).map_or(cause.as_str(), |parsed| parsed.explanation());
-        reason!("calls_undetermined", count, doubt = cause)
-            .message(format!("calls that cannot be determined, because {reason}: {count}"))
+        reason!("calls_undetermined", count, doubt = cause).message(format!(
+            "calls that cannot be determined unless they were reported before, because {reason}: {count}"
+        ))
     });
     counts.chain(undetermined).collect()
 }

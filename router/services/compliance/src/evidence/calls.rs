@@ -1,12 +1,13 @@
 //! Describes a number's calls and unread rows, for the evidence page.
 
 use dnc_core::ids::RequestId;
-use dnc_proto::v1::AuditRecord;
+use dnc_proto::v1::{AuditRecord, EvidenceCall};
 
 use super::sentences::{SentenceWriter, detail};
 use super::{Dossier, record_time_ms};
 use crate::calls::RowKind;
 use crate::calls::details::{MINUTE, OTHER, TIME_PRECISION};
+use crate::findings::events::UNLOGGED;
 use crate::findings::facts::{CallFacts, FACTS, FactSource};
 use crate::findings::profiles::PROFILE_FIELDS;
 use crate::findings::stored::StoredVerdict;
@@ -23,8 +24,6 @@ pub struct CallBox {
 
 /// The calls that count, worst first, and then the withdrawn ones.
 pub fn call_boxes(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<CallBox> {
-    let mut calls = Vec::from_iter(&dossier.findings);
-    calls.sort_by_key(|call| call.result.conclusion());
     let withdrawn = dossier.withdrawn.iter().map(|(call, import)| {
         let mut original = call_box(dossier, call, writer);
         original.lines.insert(
@@ -36,7 +35,36 @@ pub fn call_boxes(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<CallBox
         );
         CallBox { class: "doubt", status: "WITHDRAWN".into(), ..original }
     });
-    calls.into_iter().map(|call| call_box(dossier, call, writer)).chain(withdrawn).collect()
+    worst_first(dossier).map(|call| call_box(dossier, call, writer)).chain(withdrawn).collect()
+}
+
+/// The same calls, for the API.
+pub fn call_results(dossier: &Dossier) -> Vec<EvidenceCall> {
+    let convert = |CallFinding { at_ms, call_id, record, result, .. }: &CallFinding| {
+        let (name, reasons) = match result.conclusion() {
+            Conclusion::Violation(_) => ("violation", result.violations.codes()),
+            Conclusion::Undetermined(_) => ("undetermined", result.doubts.codes()),
+            Conclusion::Compliant => ("clear", Vec::new()),
+        };
+        EvidenceCall {
+            called_at: dnc_clock::format_rfc3339(*at_ms),
+            call_id: call_id.to_string(),
+            call_record: record.to_string(),
+            result: name.into(),
+            reasons,
+            warnings: result.warnings().map(String::from).collect(),
+            assumed: result.is_assumed,
+        }
+    };
+    let withdrawn =
+        dossier.withdrawn.iter().map(|(call, _)| EvidenceCall { result: "withdrawn".into(), ..convert(call) });
+    worst_first(dossier).map(convert).chain(withdrawn).collect()
+}
+
+fn worst_first(dossier: &Dossier) -> impl Iterator<Item = &CallFinding> {
+    let mut calls = Vec::from_iter(&dossier.findings);
+    calls.sort_by_key(|call| call.result.conclusion());
+    calls.into_iter()
 }
 
 pub fn unread_rows(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<Vec<String>> {
@@ -77,7 +105,7 @@ fn correction(dossier: &Dossier, import: Option<RequestId>, writer: &SentenceWri
 }
 
 fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_>) -> CallBox {
-    let (record, result) = (&dossier.records[&finding.record], &finding.result);
+    let (record, result) = (&dossier.records[&finding.results_from.unwrap_or(finding.record)], &finding.result);
     let (class, status, conclusion) = match result.conclusion() {
         Conclusion::Compliant => {
             (if result.warnings().next().is_some() { "doubt" } else { "" }, "CLEAR and scrubbed", None)
@@ -100,9 +128,16 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
         [result.facts_check, result.check, result.address_check].map(|id| dossier.records.get(&id?));
     let mut lines = Vec::from_iter(conclusion.into_iter().chain(writer.describe_call_verdict(record, result.verdict)));
     lines.extend(result.amendment.map(|(at_ms, id)| {
+        let (time, what) =
+            (writer.time(at_ms), "an earlier opt-out or refusal was entered after the call had been reported");
+        match id {
+            UNLOGGED => format!("Amended by {time}: {what}, while the audit log was closed."),
+            _ => format!("Amended on {time}: {what} (record {id})."),
+        }
+    }));
+    lines.extend(finding.results_from.map(|id| {
         format!(
-            "Amended on {}: an earlier opt-out or refusal was entered after the call had been reported (record {id}).",
-            writer.time(at_ms)
+            "The lists and settings of that time are known from the call's earlier, withdrawn report (record {id})."
         )
     }));
     lines.push(describe_facts(result.facts, &Vec::from_iter(reports.clone().chain(source).chain(address)), writer));

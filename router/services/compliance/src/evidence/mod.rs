@@ -99,7 +99,8 @@ impl ComplianceService {
             let (log, behind) = self.audit.prepare_read(&dir, "evidence", Instant::now() + CATCH_UP_TIMEOUT).await?;
             let mut period = self.start_period((&log, behind), &dir, times, chosen_start_ms).await?;
             let mut reader = EventReader::new(&snapshot.catalog);
-            let (events, records) = self.read_number(&log, &dir, number, &mut period, &mut reader).await?;
+            let (mut events, records) = self.read_number(&log, &dir, number, &mut period, &mut reader).await?;
+            events.extend(self.unlogged_events(tenant, &period, [number.to_u64()]).await?);
             let (checkpoint, missing_witnesses) = self.audit.archiver()?.cosign(&log).await;
             let company = snapshot.view.tenant(tenant).map(|tenant| tenant.options.company_name.clone());
             let company = company.filter(|name| !name.is_empty()).unwrap_or_else(|| format!("tenant {dir}"));
@@ -139,6 +140,7 @@ impl ComplianceService {
                 calls: dossier.findings.len() as u64,
                 violations,
                 undetermined,
+                call_results: calls::call_results(&dossier),
                 proof_has_other_numbers: dossier.has_other_numbers(),
                 omissions: dnc_diagnostic::messages(&dossier.omissions),
                 diagnostics: dossier.omissions,
@@ -259,6 +261,7 @@ impl Dossier {
                     .iter()
                     .copied()
                     .chain([call.record])
+                    .chain(call.results_from)
                     .chain(call.result.check)
                     .chain(call.result.facts_check)
                     .chain(call.result.address_check)

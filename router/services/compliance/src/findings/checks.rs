@@ -13,6 +13,8 @@ use super::{CHECK_VALIDITY_MS, TOLERANCE_MS};
 
 /// A check with a call ID may belong to a call without one if it is at most this much earlier.
 const MAX_CHECK_LEAD_MS: u64 = 3_600_000;
+/// A check with a call's ID may have preceded the ringing if it is at most this much later than the call's start.
+pub const MAX_CHECK_LAG_MS: u64 = 60_000;
 /// Limits the checks with different facts that one call is compared with.
 const MAX_LINKS: usize = 16;
 
@@ -82,6 +84,18 @@ impl<'a> CheckWindow<'a> {
             links.extend(candidates.next().map(|conflicting| link(conflicting, false)));
         }
         links
+    }
+
+    /// Whether the call's own check may be just after its start, as when a switch checks during call setup or a clock is off.
+    pub fn has_late_check(self, names: ScopeHash) -> bool {
+        let mut later = self.checks.iter().rev().take_while(|check| check.at_ms > self.at_ms);
+        later.any(|Check { at_ms, event: CheckEvent { call_id, facts, stored }, .. }| {
+            *at_ms <= self.at_ms + MAX_CHECK_LAG_MS
+                && !call_id.is_empty()
+                && call_id.matches(self.call_id)
+                && facts.names.matches(names)
+                && matches!(stored.result, CheckResult::Clear(_))
+        })
     }
 
     /// The latest check that has the person's address, whichever call it was for.

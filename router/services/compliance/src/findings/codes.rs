@@ -1,8 +1,8 @@
 //! The types of violation, and the causes of an undetermined call.
 
-/// Declares an enum with an API name and an explanation for each variant, and a set of its values.
+/// Declares an enum with an API name, a label and an explanation for each variant, and a set of its values.
 macro_rules! codes {
-    ($(#[$doc:meta])* $name:ident, $set:ident { $($variant:ident = $code:literal, $explanation:literal;)+ }) => {
+    ($(#[$doc:meta])* $name:ident, $set:ident { $($variant:ident = $code:literal, $label:literal, $explanation:literal;)+ }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
         pub enum $name { $($variant),+ }
@@ -21,6 +21,10 @@ macro_rules! codes {
                 match self { $(Self::$variant => $code),+ }
             }
 
+            pub fn label(self) -> &'static str {
+                match self { $(Self::$variant => $label),+ }
+            }
+
             /// A clause about the call.
             pub fn explanation(self) -> &'static str {
                 match self { $(Self::$variant => $explanation),+ }
@@ -36,6 +40,10 @@ macro_rules! codes {
                 $name::ALL.get(self.0.trailing_zeros() as usize).copied()
             }
 
+            pub fn codes(self) -> Vec<String> {
+                self.iter().map(|value| value.as_str().into()).collect()
+            }
+
             pub fn iter(self) -> impl Iterator<Item = $name> {
                 $name::ALL.iter().copied().filter(move |value| self.0 >> *value as u32 & 1 == 1)
             }
@@ -46,44 +54,45 @@ macro_rules! codes {
 codes! {
     /// Why a call is a violation. The worst comes first.
     ViolationKind, ViolationKinds {
-        OptedOut = "opted_out", "the number was on the internal DNC list at the time of the call";
-        AfterRequest = "after_request", "the consumer had asked not to be called, and the request had not been entered yet";
-        Listed = "listed", "the number was LISTED when it was checked, or at the time of the call";
-        NoConsent = "no_consent", "the company enforces consent, and the consent on record was not enough for this kind of call";
-        OutsideHours = "outside_hours", "the calling hours, which the company enforces, did not allow the call";
-        StateRules = "state_rules", "the company enforces state rules, and the state did not recognize the business relationship";
-        Unknown = "unknown", "the number could not be verified when it was checked, or at the time of the call";
-        Stale = "stale", "a list or exemption that was relied on had expired by the time of the call";
-        Unchecked = "unchecked", "the number was not checked with this system, for the call's brand and campaign, in the 31 days before the call";
+        OptedOut = "opted_out", "Called after an opt-out", "the number was on the internal DNC list at the time of the call";
+        AfterRequest = "after_request", "Called after a request that was not entered yet", "the consumer had asked not to be called, and the request had not been entered yet";
+        Listed = "listed", "On a DNC list", "the number was LISTED when it was checked, or at the time of the call";
+        NoConsent = "no_consent", "No consent", "the company enforces consent, and the consent on record was not enough for this kind of call";
+        OutsideHours = "outside_hours", "Outside calling hours", "the calling hours, which the company enforces, did not allow the call";
+        StateRules = "state_rules", "Against a state rule", "the company enforces state rules, and the state did not recognize the business relationship";
+        Unknown = "unknown", "Could not be verified", "the number could not be verified when it was checked, or at the time of the call";
+        Stale = "stale", "A list or exemption had expired", "a list or exemption that was relied on had expired by the time of the call";
+        Unchecked = "unchecked", "Not scrubbed before the call", "the number was not checked with this system, for the call's brand and campaign, in the 31 days before the call";
     }
 }
 
 codes! {
     /// Why it is not known whether a call was allowed.
     UndeterminedCause, UndeterminedCauses {
-        ListDeleted = "list_deleted", "a list version in force at that time had been deleted when the call was reported";
-        BeforeHistory = "before_history", "the system has no record of the lists and settings of that time";
-        Unavailable = "unavailable", "a part of the system was unavailable when the call was reported";
-        NotRecorded = "not_recorded", "the call was reported to a release that stored no verdict";
-        WrongClock = "wrong_clock", "an opt-out or exemption of the number was changed while the system's clock was ahead";
-        SameSecond = "same_second", "the number's status changed within the second of the call, whose time has no milliseconds";
-        SameMinute = "same_minute", "the number was checked, or its status changed, within the minute of the call, whose time has no seconds";
-        RequestTime = "request_time", "the consumer asked not to be called on the day of the call, and the time of that request is not known";
-        ReplyInReview = "reply_in_review", "a reply that the consumer sent before the call arrived later, and has not been reviewed";
-        RequestNotEntered = "request_not_entered", "an earlier call's disposition or a customer file says not to call, but no opt-out was entered for that request";
-        ConsentWithdrawn = "consent_withdrawn", "the call relied on a consent whose withdrawal was entered only later, and may predate the call";
-        ExemptionUndone = "exemption_undone", "the call relied on a consent or business relationship whose import was later undone as a mistake";
-        Brand = "brand", "the result depends on the call's brand, which is missing or in conflict";
-        Campaign = "campaign", "the result depends on the call's campaign, which is missing or in conflict";
-        OtherCampaign = "other_campaign", "the consumer had opted out of another campaign, which FCC rules apply to all of a seller's marketing";
-        Technology = "technology", "the result depends on the call's technology (manual, autodialer or prerecorded), which is missing or in conflict";
-        Purpose = "purpose", "the result depends on the call's purpose (marketing or informational), which is missing or in conflict";
-        Channel = "channel", "the result depends on the call's channel (voice or text), which is missing or in conflict";
-        Address = "address", "the result depends on the called party's state or time zone, which was not reported with the call or is in conflict";
-        LineType = "line_type", "the result depends on the line type (wireless or landline), which is not known";
-        StateList = "state_list", "a state's own list was not checked, or the rules of a state where the called party may be forbid the call";
-        CallId = "call_id", "the number had several checks with different results, and the call has no call ID to identify its own";
-        ChecksExpired = "checks_expired", "checks from the 31 days before the call are past their retention period";
-        CheckNotLogged = "check_not_logged", "no valid check is on record, but the audit log does not have all checks of the 31 days before the call";
+        ListDeleted = "list_deleted", "The list of that time was deleted", "a list version in force at that time had been deleted when the call was reported";
+        BeforeHistory = "before_history", "The lists of that time are not on record", "the system has no record of the lists and settings of that time";
+        Unavailable = "unavailable", "A server was unavailable", "a part of the system was unavailable when the call was reported";
+        NotRecorded = "not_recorded", "Reported before verdicts were stored", "the call was reported to a release that stored no verdict";
+        WrongClock = "wrong_clock", "The clock was wrong", "an opt-out or exemption of the number was changed while the system's clock was ahead";
+        SameSecond = "same_second", "Its status changed in the same second", "the number's status changed within the second of the call, whose time has no milliseconds";
+        SameMinute = "same_minute", "The time has no seconds", "the number was checked, or its status changed, within the minute of the call, whose time has no seconds";
+        RequestTime = "request_time", "Opted out that day, at an unknown time", "the consumer asked not to be called on the day of the call, and the time of that request is not known";
+        ReplyInReview = "reply_in_review", "An earlier text reply needs review", "a reply that the consumer sent before the call arrived later, and has not been reviewed";
+        RequestNotEntered = "request_not_entered", "Marked do-not-call earlier, but never opted out", "an earlier call's disposition or a customer file says not to call, but no opt-out was entered for that request";
+        ConsentWithdrawn = "consent_withdrawn", "Consent may have been withdrawn", "the call relied on a consent whose withdrawal was entered only later, and may predate the call";
+        ExemptionUndone = "exemption_undone", "The import of its exemption was undone", "the call relied on a consent or business relationship whose import was later undone as a mistake";
+        Brand = "brand", "Brand missing or in conflict", "the result depends on the call's brand, which is missing or in conflict";
+        Campaign = "campaign", "Campaign missing or in conflict", "the result depends on the call's campaign, which is missing or in conflict";
+        OtherCampaign = "other_campaign", "Opted out of another campaign", "the consumer had opted out of another campaign, which FCC rules apply to all of a seller's marketing";
+        Technology = "technology", "Dialing technology missing or in conflict", "the result depends on the call's technology (manual, autodialer or prerecorded), which is missing or in conflict";
+        Purpose = "purpose", "Purpose missing or in conflict", "the result depends on the call's purpose (marketing or informational), which is missing or in conflict";
+        Channel = "channel", "Not known whether it was a call or a text", "the result depends on the call's channel (voice or text), which is missing or in conflict";
+        Address = "address", "State or time zone missing or in conflict", "the result depends on the called party's state or time zone, which was not reported with the call or is in conflict";
+        LineType = "line_type", "Not known whether it is a cell phone", "the result depends on the line type (wireless or landline), which is not known";
+        StateList = "state_list", "A state's list or rule was not checked", "a state's own list was not checked, or the rules of a state where the called party may be forbid the call";
+        CallId = "call_id", "Call ID missing", "the number had several checks with different results, and the call has no call ID to identify its own";
+        CheckAfterStart = "check_after_start", "Checked just after the call started", "its check is dated up to a minute after the call's start, so a clock may be off, or the check ran during call setup";
+        ChecksExpired = "checks_expired", "The scrubs of that time were deleted", "checks from the 31 days before the call are past their retention period";
+        CheckNotLogged = "check_not_logged", "The audit log lacks scrubs of that time", "no valid check is on record, but the audit log does not have all checks of the 31 days before the call";
     }
 }

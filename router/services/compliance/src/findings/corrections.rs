@@ -14,7 +14,7 @@ use jiff::civil::Date;
 
 use super::events::EventContext;
 use super::facts::TextHash;
-use super::{DAY_MS, MAX_SPREAD_MS};
+use super::{DAY_MS, TOLERANCE_MS};
 use crate::calls::RowKind;
 use crate::calls::details::{
     CALL, EXEMPTIONS_UNDONE, FILE, FROM_REJECTS, IMPORT_ID, IMPORT_WITHDRAWN, REPORTED_AT, ROWS_DISMISSED,
@@ -209,7 +209,7 @@ impl Corrections {
                             && *self.line_fixes.entry((number, head.at_ms, line)).or_insert(row.checksum)
                                 == row.checksum
                     };
-                    (first..last + MAX_SPREAD_MS).contains(&head.at_ms)
+                    (first..last + 60_000 + TOLERANCE_MS).contains(&head.at_ms)
                         && row.call_id.matches(id)
                         && ((has_time && (has_number || has_id)) || is_same_line())
                         && self.fixes.insert((row.import, number, head.at_ms))

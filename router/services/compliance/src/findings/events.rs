@@ -24,6 +24,8 @@ use crate::calls::details::{FILE, IMPORT_ID, OTHER, REPORTED_AT, STOP_DISPOSITIO
 
 /// The call ID prefix of the checks from a lead file scrub.
 pub const SCRUB_ID_PREFIX: &str = "scrub";
+/// The record ID of an entry that was read from the shards. It sorts after the entry's own record, if the log has one.
+pub const UNLOGGED: RecordId = RecordId(u64::MAX, 0);
 /// The limit on each table of a [`Dictionary`].
 const MAX_SHARED: usize = if cfg!(test) { 16 } else { 20_000 };
 

@@ -7,10 +7,10 @@ use smallvec::SmallVec;
 
 use super::checks::Check;
 use super::corrections::{Corrections, UnreadRow};
-use super::events::{CallEvent, Dictionary, EventKind, ReportEvent, StopRequest};
+use super::events::{CallEvent, Dictionary, EventKind, ReportEvent, StopRequest, StoredCallRef, UNLOGGED};
 use super::facts::TextHash;
 use super::readings::{CallReport, CheckGap, NumberRecords, call_id};
-use super::stored::CheckResult;
+use super::stored::{CheckResult, StoredCall};
 use super::{CallFinding, Finding, MAX_SPREAD_MS};
 
 /// Two reports of a call differ by less than this if only one of them has milliseconds.
@@ -53,6 +53,9 @@ impl<'a> Matcher<'a> {
         self.close_calls(at_ms.saturating_sub(MAX_SPREAD_MS));
         let records = &mut self.records;
         match kind {
+            EventKind::OptOut(entry) | EventKind::Refusal(entry)
+                if record == UNLOGGED
+                    && records.opt_outs.iter().chain(&records.refusals).any(|(_, logged)| logged.id == entry.id) => {}
             EventKind::OptOut(opt_out) => records.opt_outs.push((record, *opt_out)),
             EventKind::Refusal(refusal) => {
                 let (id, names, at_ms) = (refusal.id, refusal.names, refusal.requested_ms[0]);
@@ -64,6 +67,7 @@ impl<'a> Matcher<'a> {
                 let is_withdrawn = self.corrections.withdrawal(request.import, request.reported_ms).is_some();
                 records.stop_requests.extend((!is_withdrawn).then_some(*request));
             }
+            EventKind::Removal(removal) if records.removals.contains(&removal) => {}
             EventKind::Removal(removal) => records.removals.push(removal),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
             EventKind::Check(event) => {
@@ -95,7 +99,31 @@ impl<'a> Matcher<'a> {
         self.finished.drain(..)
     }
 
-    fn add_report(&mut self, at_ms: u64, record: RecordId, new: CallEvent) {
+    /// A log can be replaced after the lists of its time are gone. The withdrawn report's results then still hold, unless
+    /// the correction changed one of their inputs.
+    fn withdrawn_results(&self, at_ms: u64, new: &CallEvent) -> Option<StoredCall> {
+        let stored =
+            Some(self.dictionary.stored(new)).filter(|stored| !stored.has_verdict() && stored.skipped.is_none())?;
+        let inputs = |call: &StoredCall| {
+            (call.states, call.location, call.has_address, call.has_other_seller, call.lacks_seconds)
+        };
+        let mut withdrawn = self.open.iter().filter(|call| call.withdrawal.is_some()).flat_map(|call| &call.reports);
+        withdrawn.find_map(|(old_ms, record, old)| {
+            let results = self.dictionary.stored(old);
+            let is_same = (*old_ms, old.facts.names, inputs(results)) == (at_ms, new.facts.names, inputs(stored));
+            (is_same && results.has_verdict()).then(|| StoredCall {
+                import: stored.import,
+                missing: stored.missing,
+                results_from: results.results_from.or(Some(*record)),
+                ..results.clone()
+            })
+        })
+    }
+
+    fn add_report(&mut self, at_ms: u64, record: RecordId, mut new: CallEvent) {
+        if let Some(results) = self.withdrawn_results(at_ms, &new) {
+            new.stored = StoredCallRef::Own(results.into());
+        }
         let (dictionary, stored) = (self.dictionary, self.dictionary.stored(&new));
         let withdrawal = self.corrections.withdrawal(stored.import, new.reported_ms);
         let is_same = |(old_ms, _, old): &(u64, RecordId, CallEvent)| {
@@ -189,6 +217,7 @@ impl<'a> Matcher<'a> {
             result: self.records.assess(&reports),
             agent: reports.iter().map(|report| report.event.agent).find(|agent| !agent.is_empty()).unwrap_or_default(),
             other_reports: reports.iter().map(|report| report.record).filter(|record| *record != main.record).collect(),
+            results_from: main.stored.results_from,
             missing: reports.iter().fold(u16::MAX, |missing, report| missing & report.stored.missing),
         };
         Some(match main.stored.import.filter(|_| call.withdrawal.is_some()) {

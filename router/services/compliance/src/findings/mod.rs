@@ -41,7 +41,7 @@ pub const CHECK_VALIDITY_MS: u64 = CHECK_VALIDITY_DAYS as u64 * DAY_MS;
 /// clocks.
 const TOLERANCE_MS: u64 = 2_000;
 /// The reports and checks of a call are at most this much later than its earliest report, which may have no seconds.
-pub const MAX_SPREAD_MS: u64 = 60_000 + TOLERANCE_MS;
+pub const MAX_SPREAD_MS: u64 = 60_000 + checks::MAX_CHECK_LAG_MS;
 
 /// Selects which calls to list or export.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -90,6 +90,8 @@ pub struct CallFinding {
     pub agent: TextHash,
     /// The call's reports that state something else than `record`.
     pub other_reports: Box<[RecordId]>,
+    /// See [`stored::StoredCall::results_from`].
+    pub results_from: Option<RecordId>,
     /// A bit for each required field that the call lacks.
     pub missing: u16,
 }
@@ -124,16 +126,16 @@ impl CallFinding {
             ) => (kind.as_str(), warnings()),
             _ if selection == Selection::PolicyWarnings => ("policy_warning", warnings()),
             Conclusion::Violation(kind) => (kind.as_str(), result.verdict.reasons().map(String::from).collect()),
-            Conclusion::Undetermined(_) => {
-                ("undetermined", result.doubts.iter().map(|cause| cause.as_str().into()).collect())
-            }
+            Conclusion::Undetermined(_) => ("undetermined", result.doubts.codes()),
             Conclusion::Compliant => ("", Vec::new()),
         };
-        let (amended_at, amendment_record) =
-            result.amendment.map(|(ms, record)| (timestamp(ms).to_string(), record.to_string())).unwrap_or_default();
+        let (amended_ms, amendment) = result.amendment.unzip();
+        let amended_at = amended_ms.map(|ms| timestamp(ms).to_string()).unwrap_or_default();
+        let amendment_record =
+            amendment.filter(|id| *id != events::UNLOGGED).map(|id| id.to_string()).unwrap_or_default();
         v1::Violation {
             kind: kind.into(),
-            kinds: result.violations.iter().map(|kind| kind.as_str().into()).collect(),
+            kinds: result.violations.codes(),
             phone_number: format!("+{}", self.number),
             called_at: timestamp(self.at_ms).to_string(),
             call_id: self.call_id.into(),

@@ -323,7 +323,12 @@ impl Reading<'_> {
             let other = scrub.is_none().then(|| self.window.scrub(any_campaign, None))??;
             matches!(other.event.stored.result, CheckResult::Clear(_)).then_some(UndeterminedCause::Campaign)
         };
-        let doubt = fault.and_then(|_| self.doubt_about(scrub, is_own, verdict).or_else(other_campaign));
+        let late_check = || {
+            (!is_own && self.window.has_late_check(result.facts.stated.names))
+                .then_some(UndeterminedCause::CheckAfterStart)
+        };
+        let doubt =
+            fault.and_then(|_| self.doubt_about(scrub, is_own, verdict).or_else(other_campaign).or_else(late_check));
         result.federal_age = match (result.federal_age, checked_age) {
             (FederalAge::Unknown, Some(age)) if is_too_old && doubt.is_none() => age,
             (own, _) if is_too_old && doubt.is_some() && !own.is_too_old() => own.max(FederalAge::Unknown),

@@ -1,5 +1,6 @@
 //! Parses the results in the records of calls and checks, from any release.
 
+use dnc_audit::archive::name::RecordId;
 use dnc_audit::convert::policy::*;
 use dnc_audit::convert::{self, detail_ms};
 use dnc_core::exemption::Basis;
@@ -67,6 +68,8 @@ pub struct StoredCall {
     /// A bit for each of the [`REQUIRED_FIELDS`] that the call lacks.
     pub missing: u16,
     pub import: Option<RequestId>,
+    /// The withdrawn report that these results are from, if the lists of the call's time were gone when it was replaced.
+    pub results_from: Option<RecordId>,
     /// Set for a skipped row of a call log.
     pub skipped: Option<RowKind>,
 }
@@ -237,6 +240,7 @@ impl StoredCall {
                 missing.is_empty() || missing.split(", ").any(|name| name == field)
             }),
             import: outcome.detail(IMPORT_ID).parse().ok(),
+            results_from: None,
             skipped: RowKind::from_event(&outcome.event),
         }
     }

@@ -8,6 +8,8 @@ use super::stored::{Case, CheckResult, StoredCall, StoredCheck, StoredVerdict};
 use super::*;
 
 const CALLED_MS: u64 = 40 * DAY_MS;
+/// An import that was withdrawn.
+const WITHDRAWN: RequestId = RequestId(1);
 const CLEAR: CheckResult = CheckResult::Clear(None);
 
 fn brand(name: &str) -> StatedFacts {
@@ -41,7 +43,11 @@ fn findings(kinds: impl IntoIterator<Item = (u64, EventKind)>) -> Vec<CallFindin
     let event = |(row, (at_ms, kind))| ReportEvent { number: 1, at_ms, record: RecordId(1, row), kind };
     let mut events = Vec::from_iter(kinds.into_iter().enumerate().map(event));
     events.sort();
-    let (dictionary, corrections) = Default::default();
+    let (dictionary, mut corrections) = (Dictionary::default(), corrections::Corrections::default());
+    let (record, author, reason) = Default::default();
+    corrections
+        .by_import
+        .insert(WITHDRAWN, corrections::Correction { is_withdrawal: true, at_ms: 0, record, author, reason });
     let mut matcher = matcher::Matcher::new(&dictionary, &corrections, Vec::new());
     events.into_iter().for_each(|event| matcher.push(event));
     matcher.finish();
@@ -189,4 +195,38 @@ fn a_second_report_does_not_turn_the_defaults_of_a_legacy_call_into_facts() {
         (1, call_with("c", facts, StoredCall { cases: vec![Case::default()], is_legacy, ..Default::default() }))
     });
     assert_eq!(findings(reports.into_iter().chain([(0, EventKind::Check(check))]))[0].result.facts.stated, brand(""));
+}
+
+#[test]
+fn own_check_just_after_the_start_leaves_a_call_undetermined() {
+    let (late, unchecked) =
+        (Conclusion::Undetermined(UndeterminedCause::CheckAfterStart), Conclusion::Violation(Unchecked));
+    for (lag_ms, id, result, expected) in [
+        (2_001, "c", CLEAR, late),
+        (60_000, "c", CLEAR, late),
+        (60_001, "c", CLEAR, unchecked),
+        (5_000, "d", CLEAR, unchecked),
+        (5_000, "c", CheckResult::Listed, unchecked),
+    ] {
+        let stored = StoredCheck { result, ..Default::default() };
+        let check = EventKind::Check(CheckEvent { call_id: TextHash::new(id), stored, ..Default::default() });
+        let found = findings([call(CALLED_MS, "c", StoredVerdict::Clear), (CALLED_MS + lag_ms, check)]);
+        assert_eq!(found[0].result.conclusion(), expected, "{lag_ms} {id}");
+    }
+}
+
+#[test]
+fn replacing_a_log_after_its_lists_are_gone_keeps_the_results_of_unchanged_calls() {
+    let report = |at_ms, name, verdict, import| {
+        let cases = vec![Case { verdict, ..Default::default() }];
+        (at_ms, call_with("c", brand(name), StoredCall { cases, import: Some(import), ..Default::default() }))
+    };
+    let (listed, gone) = (StoredVerdict::Listed(4), StoredVerdict::Undetermined(UndeterminedCause::BeforeHistory));
+    for (shift_ms, name, expected) in [(0, "Acme", listed), (1_000, "Acme", gone), (0, "Other", gone)] {
+        let found = findings([
+            report(CALLED_MS, "Acme", listed, WITHDRAWN),
+            report(CALLED_MS + shift_ms, name, gone, RequestId(2)),
+        ]);
+        assert_eq!(Vec::from_iter(found.iter().map(|call| call.result.verdict)), [expected]);
+    }
 }

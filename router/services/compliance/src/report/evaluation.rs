@@ -12,6 +12,7 @@ use dnc_audit::archive::name::BlockName;
 use dnc_audit::archive::{Log, Omissions, ScanScope};
 use dnc_audit::{Error, convert};
 use dnc_core::generate::mix;
+use dnc_core::ids::TenantId;
 use dnc_proof::block::Block;
 use dnc_proof::entry::{GapCause, RecordKind};
 use fastbloom::BloomFilter;
@@ -56,7 +57,7 @@ impl ComplianceService {
     pub(super) async fn read_period(
         &self,
         (log, behind): (&Arc<Log>, bool),
-        dir: &str,
+        (tenant, dir): (TenantId, &str),
         days: RangeInclusive<Date>,
         has_default_start: bool,
     ) -> Result<PeriodEvaluation, Error> {
@@ -95,8 +96,7 @@ impl ComplianceService {
         let mut period = self.start_period((log, behind), dir, times, chosen_start_ms).await?;
         period.omissions.merge(&call_omissions);
         // An opt-out that was entered while the log was closed may date from this period.
-        let mut closures = period.coverage.unlogged.iter().filter(|[from_ms, _]| *from_ms > 0);
-        tally.safe_harbor.lacks_opt_outs |= closures.any(|[_, until_ms]| until_ms >= period.times.start());
+        tally.safe_harbor.lacks_opt_outs |= period.coverage.last_reopened_ms() >= Some(*period.times.start());
         let mut evaluation = PeriodEvaluation {
             period,
             reader: EventReader::new(&self.cluster.snapshot().catalog),
@@ -117,9 +117,14 @@ impl ComplianceService {
         for (kind, days) in scopes {
             let mut scan = self.audit.scan(log, ScanScope::new(dir, days, Some(kind))).await?;
             while let Some((name, Some(block))) = scan.next().await? {
-                evaluation =
-                    tokio::task::spawn_blocking(move || evaluation.add_block(&name, &block).map(|()| evaluation))
-                        .await??;
+                let calls = if kind == RecordKind::Calls { block.records().len() } else { 0 };
+                let called = Vec::from_iter((0..calls).map(|row| block.records().row(row).0));
+                let unlogged = self.unlogged_events(tenant, &evaluation.period, called).await?;
+                let task = tokio::task::spawn_blocking(move || {
+                    unlogged.into_iter().try_for_each(|event| evaluation.events.push(event))?;
+                    evaluation.add_block(&name, &block).map(|()| evaluation)
+                });
+                evaluation = task.await??;
             }
             evaluation.period.add_omissions(kind, scan.omissions());
         }

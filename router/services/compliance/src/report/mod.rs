@@ -81,7 +81,7 @@ impl ComplianceService {
             (filter::parse_date("start_date", &period.start_date)?, filter::parse_date("end_date", &period.end_date)?);
         let (log, behind) =
             self.audit.prepare_read(&dir, "report", Instant::now() + CATCH_UP_TIMEOUT.min(timeout / 2)).await?;
-        let mut evaluation = self.read_period((&log, behind), &dir, first..=last, has_default_start).await?;
+        let mut evaluation = self.read_period((&log, behind), (tenant, &dir), first..=last, has_default_start).await?;
         // Include only the shared registries that are visible to the tenant. A retired one appears only in the sync
         // history.
         let is_visible = |registry: &str| {

@@ -9,10 +9,10 @@ use dnc_proto::v1;
 pub use super::tables::tables;
 use crate::findings::{UndeterminedCause, ViolationKind};
 pub use crate::html::Table;
-use crate::html::{NOT_MET, Summary, UNDETERMINED, call_counts, describe_reason, log_coverage};
+use crate::html::{NOT_MET, Summary, UNDETERMINED, call_counts, log_coverage};
 
 /// Terms and their meanings, under headings.
-type Legend<'a> = [(&'static str, Vec<(&'a str, String)>); 4];
+type Legend = [(&'static str, Vec<(&'static str, String)>); 3];
 
 #[derive(Template)]
 #[template(path = "report.html")]
@@ -22,7 +22,7 @@ struct ReportPage<'a> {
     generated: String,
     summary: Summary,
     tables: Vec<Table>,
-    legend: Legend<'a>,
+    legend: Legend,
     audit: &'a v1::AuditReport,
 }
 
@@ -124,31 +124,21 @@ pub fn render(report: &v1::ComplianceReport) -> String {
     .to_string()
 }
 
-fn legend(audit: &v1::AuditReport) -> Legend<'_> {
+fn legend(audit: &v1::AuditReport) -> Legend {
     let statuses = [
         ("met", "The records show the evidence stated next to it. That alone does not establish the Telemarketing Sales Rule (TSR) safe harbor.".into()),
         (NOT_MET, "The records show at least one failure.".into()),
         (UNDETERMINED, "The records show no failure, but are not enough to rule one out.".into()),
     ];
-    let kinds = ViolationKind::ALL.iter().map(|kind| (kind.as_str(), sentence(kind.explanation())));
+    let kinds = ViolationKind::ALL.iter().map(|kind| (kind.label(), sentence(kind.explanation())));
     let causes =
         audit.first_undetermined.iter().flat_map(|call| &call.reasons).chain(audit.undetermined_by_cause.keys());
     let causes = BTreeSet::from_iter(causes.filter_map(|code| UndeterminedCause::parse(code)));
-    let causes = causes.into_iter().map(|cause| (cause.as_str(), sentence(cause.explanation())));
-    let check_reasons = audit.listed_by_reason.keys().chain(audit.unknown_by_cause.keys());
-    let used: BTreeSet<&String> =
-        check_reasons.chain(audit.first_violations.iter().flat_map(|violation| &violation.reasons)).collect();
-    let reasons = used
-        .into_iter()
-        .filter(|name| {
-            describe_reason(name) != *name && ViolationKind::parse(name).is_none_or(|kind| kind == ViolationKind::Stale)
-        })
-        .map(|name| (name.as_str(), sentence(describe_reason(name))));
+    let causes = causes.into_iter().map(|cause| (cause.label(), sentence(cause.explanation())));
     [
         ("Status of a requirement", statuses.into()),
         ("Types of violation", kinds.collect()),
         ("Why it cannot be determined whether a call was allowed", causes.collect()),
-        ("Why a number was not CLEAR", reasons.collect()),
     ]
 }
 

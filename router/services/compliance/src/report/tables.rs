@@ -6,29 +6,29 @@ use std::collections::BTreeMap;
 use dnc_core::digits::thousands;
 use dnc_proto::v1;
 
-use crate::findings::DAY_MS;
-use crate::html::{NOT_MET, Table, UNDETERMINED};
+use crate::findings::{DAY_MS, UndeterminedCause, ViolationKind};
+use crate::html::{NOT_MET, Table, UNDETERMINED, describe_reason};
 
 /// Returns the non-empty tables of the audit section, or none if that section is incomplete.
 pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
     let row = |label: &str, count: u64| vec![label.to_owned(), thousands(count)];
-    let breakdown = |label: &str, counts: &BTreeMap<String, u64>| {
-        counts.iter().map(|(name, count)| row(&format!("{label}: {name}"), *count)).collect::<Vec<_>>()
+    let breakdown = |label: &str, counts: &BTreeMap<String, u64>, describe: fn(&str) -> &str| {
+        counts.iter().map(|(name, count)| row(&format!("{label}: {}", describe(name)), *count)).collect::<Vec<_>>()
     };
     let opt_outs = audit.opt_outs.unwrap_or_default();
     let figures = [
         vec![row("Checks recorded", audit.checks), row("CLEAR", audit.clear), row("LISTED", audit.listed)],
-        breakdown("LISTED", &audit.listed_by_reason),
+        breakdown("LISTED", &audit.listed_by_reason, describe_reason),
         vec![row("UNKNOWN", audit.unknown)],
-        breakdown("UNKNOWN", &audit.unknown_by_cause),
+        breakdown("UNKNOWN", &audit.unknown_by_cause, describe_reason),
         vec![
             row("Check records erased (not included above)", audit.erased_checks),
             row("Calls reported", audit.calls),
             row("Violations", audit.violations),
         ],
-        breakdown("Violations", &audit.violations_by_kind),
+        breakdown("Violations", &audit.violations_by_kind, finding_label),
         vec![row("Calls that cannot be determined", audit.undetermined)],
-        breakdown("Cannot be determined", &audit.undetermined_by_cause),
+        breakdown("Cannot be determined", &audit.undetermined_by_cause, finding_label),
         vec![
             row("Opt-outs added to the internal DNC list", opt_outs.added),
             row("Opt-outs removed from the internal DNC list", opt_outs.removed),
@@ -49,7 +49,7 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
         vec![item.requirement.clone(), status.into(), item.evidence.clone()]
     };
     let missing = |item: &v1::MissingField| {
-        vec![item.record.replace("t_o", "t-o").replace('_', " "), item.field.clone(), thousands(item.missing)]
+        vec![item.record.replace("t_o", "t-o").replace('_', " "), field_label(&item.field), thousands(item.missing)]
     };
     let list_use = |item: &v1::ListUse| {
         vec![
@@ -109,7 +109,8 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
     };
     let call = |item: &v1::Violation| {
         let reasons = Vec::from_iter(item.reasons.iter().filter(|reason| !item.kinds.contains(reason)).cloned());
-        let finding = match [&item.kinds, &reasons].map(|codes| codes.join(", ")) {
+        let describe = |codes: &Vec<String>| Vec::from_iter(codes.iter().map(|code| finding_label(code))).join("; ");
+        let finding = match [&item.kinds, &reasons].map(describe) {
             [kinds, reasons] if kinds.is_empty() || reasons.is_empty() => kinds + &reasons,
             [kinds, reasons] => format!("{kinds} ({reasons})"),
         };
@@ -197,6 +198,21 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
             rows: audit.call_logs.iter().filter(|log| !log.correction.is_empty()).map(correction).collect(),
         },
     ]
+}
+
+/// The words for a type of violation, a cause of doubt, a policy warning or the reason for a verdict.
+fn finding_label(code: &str) -> &str {
+    let cause = || UndeterminedCause::parse(code).map(UndeterminedCause::label);
+    ViolationKind::parse(code).map(ViolationKind::label).or_else(cause).unwrap_or_else(|| match code {
+        "possibly_outside_hours" => "Possibly outside calling hours",
+        "possibly_no_consent" => "Possibly no consent",
+        "possibly_state_rules" => "Possibly against a state rule",
+        _ => describe_reason(code),
+    })
+}
+
+fn field_label(field: &str) -> String {
+    field.trim_end_matches("_s").replace("_id", "_ID").replace('_', " ")
 }
 
 fn format_delay(ms: u64) -> String {

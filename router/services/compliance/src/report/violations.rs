@@ -112,8 +112,9 @@ impl ComplianceService {
                 calls - count >= CALLS_PER_PAGE
             });
             let last = next_page_day.and_then(|(day, _)| day.yesterday().ok()).unwrap_or(*days.end());
-            let evaluation =
-                self.read_period((&log, behind), &dir, convert::utc_date(from.0)..=last, request.default_start).await?;
+            let evaluation = self
+                .read_period((&log, behind), (tenant, &dir), convert::utc_date(from.0)..=last, request.default_start)
+                .await?;
             let keep = move |earliest: &mut FirstCalls<()>, finding: &CallFinding| {
                 if finding.is_in(selection) && (finding.at_ms, finding.record) >= from {
                     earliest.push((), finding);
@@ -150,7 +151,7 @@ impl ComplianceService {
         let work = async {
             let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "violations", Instant::now() + CATCH_UP_TIMEOUT).await?;
-            let evaluation = self.read_period((&log, behind), &dir, days, has_default_start).await?;
+            let evaluation = self.read_period((&log, behind), (tenant, &dir), days, has_default_start).await?;
             let keep = move |sorter: &mut Sorter<CallFinding>, finding: &CallFinding| {
                 if finding.is_in(selection) { sorter.push(finding.clone()) } else { Ok(()) }
             };

@@ -58,6 +58,27 @@ async fn report_calls(fixture: &AuditFixture, numbers: &[&str]) -> v1::AuditRepo
     fixture.report(convert::utc_date(called_ms())..=convert::utc_date(called_ms())).await
 }
 
+/// Adds an opt-out of `ANN` to its shard, without an audit record.
+async fn store_opt_out(fixture: &AuditFixture, added_ms: u64, requested_ms: Option<u64>) {
+    let catalog = &fixture.fake.snapshot().catalog;
+    let suppression = Suppression {
+        id: RequestId(1),
+        tenant: DEFAULT_TENANT_ID,
+        scope: dnc_core::suppression::Scope::Tenant,
+        origin: Origin::Consumer,
+        added_ms,
+        requested_ms,
+        expires_ms: None,
+        verified_ms: added_ms,
+        details: Vec::new(),
+        import: None,
+    };
+    let registry = catalog.registry_named("internal").expect("created").id;
+    let shard = ShardId(number(ANN).block().shard(catalog.shard_map.shards()));
+    let command = ShardCommand::Suppress(Addition { number: number(ANN), registry, suppression });
+    fixture.fake.shared().write(shard, &command, Instant::now() + JOB_TIMEOUT).await.expect("written");
+}
+
 fn safe_harbor_states(report: &v1::AuditReport) -> Vec<&str> {
     report.safe_harbor.iter().map(|requirement| &*requirement.state).collect()
 }
@@ -206,23 +227,7 @@ async fn report_and_evidence_warn_if_recording_was_off() {
 async fn a_call_is_not_clear_if_its_number_opted_out_while_the_clock_was_ahead() {
     let fixture = fixture_with_history().await;
     record_clear_check(&fixture, ANN, None).await;
-    let (added_ms, catalog) = (now_ms() + 2_200 * DAY_MS, &fixture.fake.snapshot().catalog);
-    let suppression = Suppression {
-        id: RequestId(1),
-        tenant: DEFAULT_TENANT_ID,
-        scope: dnc_core::suppression::Scope::Tenant,
-        origin: Origin::Consumer,
-        added_ms,
-        requested_ms: None,
-        expires_ms: None,
-        verified_ms: added_ms,
-        details: Vec::new(),
-        import: None,
-    };
-    let registry = catalog.registry_named("internal").expect("created").id;
-    let shard = ShardId(number(ANN).block().shard(catalog.shard_map.shards()));
-    let command = ShardCommand::Suppress(Addition { number: number(ANN), registry, suppression });
-    fixture.fake.shared().write(shard, &command, Instant::now() + JOB_TIMEOUT).await.expect("written");
+    store_opt_out(&fixture, now_ms() + 2_200 * DAY_MS, None).await;
     let report = report_calls(&fixture, &[ANN]).await;
     assert_eq!(report.undetermined_by_cause.get("wrong_clock"), Some(&1), "{report:?}");
     assert_eq!(safe_harbor_states(&report)[..3], ["no_evidence"; 3]);
@@ -337,5 +342,25 @@ async fn a_legal_hold_keeps_the_31_oldest_replaced_list_versions() {
             (federal().retained_versions().len(), report_calls(&fixture, &[called]).await.undetermined),
             (kept, undetermined as u64)
         );
+    }
+}
+
+#[tokio::test]
+async fn an_opt_out_entered_while_the_log_was_closed_amends_an_earlier_call_on_every_page() {
+    let fixture = fixture_with_history().await;
+    for phone_number in [ANN, BOB] {
+        record_clear_check(&fixture, phone_number, None).await;
+    }
+    assert_eq!(violations(&report_calls(&fixture, &[ANN, BOB]).await), []);
+    store_opt_out(&fixture, now_ms(), Some(called_ms() - 60_000)).await;
+    let coverage = Some(period::LogCoverage { start_ms: 0, unlogged: vec![[now_ms(), now_ms() + 1]] });
+    let (service, day) = (ComplianceService { coverage, ..fixture.compliance() }, convert::utc_date(called_ms()));
+    let report = ComplianceExt::report(&service, day..=day).await;
+    assert_eq!((violations(&report), report.amendments), (vec![(ANN, "after_request")], 1));
+    assert_eq!(report.first_violations[0].amendment_record, "");
+    for (phone_number, result) in [(ANN, "violation"), (BOB, "clear")] {
+        let evidence = ComplianceExt::evidence(&service, phone_number).await.expect("built");
+        assert_eq!(Vec::from_iter(evidence.call_results.iter().map(|call| &call.result)), [result]);
+        assert_eq!(evidence.html.contains("while the audit log was closed"), phone_number == ANN);
     }
 }
