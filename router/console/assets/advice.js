@@ -39,7 +39,7 @@ const MESSAGES = {
   line_types_missing:
     'Every number counts as wireless, because the tenant is not subscribed to a current list of line types. You can add them under DNC lists.',
   list_unchanged: (it) =>
-    `This file is identical to the list dated ${date(it.date)}, so it keeps that date. Download the current list. If it really has not changed, the person who runs dnc can confirm that.`,
+    `This file is identical to the list dated ${date(it.date)}, or to a part of it, so it keeps that date. Download the current list. If it really has not changed, the person who runs dnc can confirm that.`,
   no_final_line_ending: 'A file has no final line ending, so the download may have been cut off.',
   list_may_be_incomplete: ({ areas }) =>
     `The list may be incomplete: it has no number in exchanges 900 to 999 of area code ${listed(areas)}, as if the download was cut off. Missing numbers show as safe to call, so download the file again and compare its size.`,

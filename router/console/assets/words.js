@@ -93,7 +93,7 @@ export const UNDETERMINED = {
   same_minute: 'The time has no seconds',
   request_time: 'Opted out that day, at an unknown time',
   reply_in_review: 'An earlier text reply needs review',
-  request_not_entered: 'Marked do-not-call earlier, but never opted out',
+  request_not_entered: 'Marked do-not-call earlier, with no opt-out dated by then',
   consent_withdrawn: 'Consent may have been withdrawn',
   exemption_undone: 'The import of its exemption was undone',
   other_campaign: 'Opted out of another campaign',

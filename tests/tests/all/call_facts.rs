@@ -247,3 +247,39 @@ async fn an_unknown_value_or_an_undone_exemption_makes_a_call_undetermined() -> 
     cli.expect_output("calls import zone.csv --time-zone UTC", "or in another time zone")?;
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("check 3125559001 3125559002 3125559003 3125559004")?;
+    let (now, own) = (Timestamp::now(), "3125550000");
+    let rows = [
+        format!("{own},3125559001,out,DNCL,"),
+        format!("{own},3125559002,out,Answered,Take me off your list"),
+        format!("3125559003,{own},inbound,DNC,"),
+        format!("{own},3125559004,out,Blocked,"),
+    ];
+    let rows = rows.map(|row| format!("{row},{now:.3}\n")).concat();
+    cli.write("first.csv", &format!("from,to,direction,disposition,agent notes,time\n{rows}"))?;
+    let first = import_id(&cli.run("calls import first.csv -o json")?)?;
+    let open = report(&cli)?;
+    assert_eq!((&open["opt_outs"]["not_entered"], states(&open)[2]), (&json!(3), "no_evidence"), "{open}");
+
+    let later = now + jiff::SignedDuration::from_secs(61);
+    let redials = [1, 2, 3, 4].map(|line| format!("312555900{line},{later:.3}\n")).concat();
+    cli.write("later.csv", &format!("to,time\n{redials}"))?;
+    cli.expect_error(&format!("calls import later.csv --replace {first} --reason fix"), "no call in common")?;
+    evidence(&cli, "3125559004", &["CLEAR and scrubbed: 2"])?;
+    for number in ["3125559001", "3125559002", "3125559003"] {
+        evidence(&cli, number, &["Cannot be determined: 1"])?;
+    }
+
+    // The preview of a file whose opt-outs were removed matches its import, which adds none again.
+    cli.write("asked.txt", "3125559001\n3125559002\n3125559003\n")?;
+    let add = "suppress bulk-add asked.txt --reason asked --added-by kim";
+    cli.run(add)?;
+    assert_eq!(report(&cli)?["opt_outs"]["not_entered"], Value::Null);
+    cli.run("suppress bulk-remove asked.txt --reason mistake")?;
+    cli.expect_output(&format!("{add} --dry-run"), "would add 0")?;
+    cli.dev.stop().await
+}

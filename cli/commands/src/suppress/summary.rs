@@ -32,7 +32,13 @@ pub fn print_dry_run(scan: &ScanReport, tally: &UploadTally, is_removal: bool, f
         }
         Some(effect) => {
             let [added, ended] = [effect.applied, effect.exemptions_ended].map(thousands);
-            output::line(format_args!("would add {added} opt-outs and end {ended} exemptions"))?
+            output::line(format_args!("would add {added} opt-outs and end {ended} exemptions"))?;
+            if effect.rejected > 0 {
+                output::line(format_args!(
+                    "{} would be rejected; if this file added them before and they were removed, save it again to add them again",
+                    thousands(effect.rejected)
+                ))?;
+            }
         }
         None => {}
     }

@@ -4,7 +4,7 @@ use dnc_diagnostic::{Diagnostic, reason};
 
 use super::Field::{self, *};
 use super::sample::ColumnSample;
-use super::vocabulary::{Phrase, VOCABULARY};
+use super::vocabulary::{Phrase, VOCABULARY, is_stop_disposition};
 use super::{Proposal, phones};
 use crate::cells::{TimeParser, count_digits, is_clock_time};
 use crate::{FileKind, Options};
@@ -51,6 +51,13 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         sample.any(|cell| cell.len() > 1 && is_outbound(cell) == Some(true))
             && (is_named || sample.all(|cell| cell.len() <= "outbound".len() && is_outbound(cell).is_some()))
     });
+    assign(proposal, Technology, |sample| sample.any(|cell| values.automated.matches(cell)));
+    let may_ask_to_stop = |sample: &ColumnSample| {
+        sample.is_named(&names.own_do_not_call)
+            || (sample.is_named(&names.call_outcome) && !sample.is_named(&names.date) && !sample.is_named(&names.dnc))
+            || sample.any(is_stop_disposition)
+    };
+    proposal.set_all(&candidates(proposal, may_ask_to_stop), Objection);
     phones::pair_with_phones(proposal);
 
     let is_partly_known = |sample: &ColumnSample| sample.any(|cell| is_outbound(cell).is_none());

@@ -113,9 +113,9 @@ fn is_opt_out_date(sample: &ColumnSample) -> bool {
 
 fn has_refusal(sample: &ColumnSample) -> bool {
     let is_withdrawal = sample.name.is_withdrawal();
-    sample.name.may_be_answer()
-        && (is_withdrawal || sample.is_named(&VOCABULARY.names.consent))
-        && sample.any(|cell| Phrase::new(cell).flag_blocks(is_withdrawal) == Some(true))
+    let is_flag = is_withdrawal || sample.is_named(&VOCABULARY.names.consent);
+    let refuses = |cell: Phrase| cell.objects() || (is_flag && cell.flag_blocks(is_withdrawal) == Some(true));
+    sample.name.may_be_answer() && sample.any(|cell| refuses(Phrase::new(cell)))
 }
 
 fn unknown_columns(columns: &[String], has_brand: bool, has_yes_or_no: bool) -> Diagnostic {
@@ -124,7 +124,7 @@ fn unknown_columns(columns: &[String], has_brand: bool, has_yes_or_no: bool) -> 
     let (columns, message) = (
         columns.to_vec(),
         format!(
-            "unknown column {names}: every row in the file gets an exemption{rows}. Say what each means (such as the purchase date), choose the rows that count, or ignore each of these columns"
+            "unknown column {names}: every row in the file would get an exemption{rows}. Say what each means (such as the purchase date), choose the rows that count, or ignore each of these columns"
         ),
     );
     match has_brand {

@@ -124,7 +124,7 @@ impl Layout {
                 "selects the rows".into()
             }
             (kind, field) if field.is_unused() && kind != FileKind::Exemptions => "not used".into(),
-            (FileKind::Calls, field) => field.name(),
+            (FileKind::Calls, field) if field != Field::Objection => field.name(),
             (FileKind::OptOuts, Field::OptOutDate) => "stored as requested_at".into(),
             (FileKind::OptOuts, field) if field.is_stored() => format!("stored as {}", field.name()),
             (kind, field) => field.label(kind).unwrap_or_default().into(),

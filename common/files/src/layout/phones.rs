@@ -49,7 +49,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     proposal.note("chosen by content", &by_content);
     match kind {
         FileKind::Leads => {}
-        FileKind::Removals => finish_removals(proposal)?,
+        FileKind::Removals => finish_removals(proposal, options)?,
         _ => finish_list(proposal)?,
     }
     let unread = proposal.columns(|field, sample| field == FreeText || (field != PhoneNumber && sample.phones > 0));
@@ -312,13 +312,22 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
         .set_all(&proposal.guessed(|field, sample| field == Action || (field == Status && !has_marks(sample))), unused);
     proposal.set_all(&proposal.guessed(|field, sample| field == Unused && has_marks(sample)), Status);
     let mut flags = proposal.layout.select(|field| field.is_flag() || matches!(field, Objection | Status));
+    // Notes count whenever a flag does.
+    let notes = proposal.guessed(|field, sample| {
+        matches!(field, NotPhone | FreeText) && sample.is_named(&names.remark) && has_marks(sample)
+    });
     if options.layout.applies_flags && flags.is_empty() {
+        proposal.set_all(&notes, Status);
+    }
+    if options.layout.applies_flags && flags.is_empty() && notes.is_empty() {
         return Err(
             reason!("column_missing", field = "do_not_call").message("cannot find a do-not-call column; select it")
         );
     }
+    let is_any_applied = options.layout.applies_flags || flags.iter().any(|index| proposal.is_chosen[*index]);
     flags.retain(|index| !proposal.is_chosen[*index] && !options.layout.applies_flags);
-    let unfiltered = Vec::from_iter(proposal.guessed(|_, _| true).into_iter().filter(|index| flags.contains(index)));
+    let mut unfiltered = proposal.guessed(|_, _| true);
+    unfiltered.retain(|index| flags.contains(index) || (notes.contains(index) && !is_any_applied));
     proposal.warn(&unfiltered, |columns| {
         reason!("do_not_call_column_unused", columns)
             .message(format!("the file's own do-not-call columns were not applied: {}", some_of(&columns)))
@@ -332,7 +341,7 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
 }
 
 /// Finds the columns that say which rows to remove. Any other yes/no column needs a decision.
-fn finish_removals(proposal: &mut Proposal) -> Result<(), Diagnostic> {
+fn finish_removals(proposal: &mut Proposal, options: &Options) -> Result<(), Diagnostic> {
     let (names, mut unknown) = (&VOCABULARY.names, Vec::new());
     for index in proposal.guessed(|field, _| matches!(field, Unused | FreeText | NotPhone | Status)) {
         let sample = &proposal.samples[index];
@@ -357,6 +366,17 @@ fn finish_removals(proposal: &mut Proposal) -> Result<(), Diagnostic> {
     }
     let decisions = proposal.layout.select(|field| matches!(field, Approved | Keep | Objection));
     proposal.note("columns that decide whether a row is removed", &decisions);
+    // Without an answer about calls, this may be a file of email preferences.
+    let layout = &proposal.layout;
+    if options.csv_column.is_none()
+        && layout.filters.is_empty()
+        && layout.select(|field| field.is_flag() || matches!(field, Approved | Keep)).is_empty()
+    {
+        unknown.extend(proposal.guessed(|field, sample| match field {
+            Ignore => sample.is_named(&names.mail_channel),
+            _ => sample.name.key.contains("channel") && sample.any(|cell| names.mail_channel.matches(cell)),
+        }));
+    }
     proposal.warn(&proposal.guessed(|_, sample| sample.name.key == "suppressionid"), |_| {
         reason!("removal_file_is_export").message(
             "this file is an export of the internal DNC list, and every opt-out in it is removed; if you meant to keep them, add the file as opt-outs",

@@ -67,11 +67,13 @@ fn automatic(head: &[u8], options: &Options, matches: Vec<(&Layout, Header)>) ->
     let build = |saved: Option<&Layout>| Proposal::new(head, header.clone(), options, saved);
     let (detected, mut saved) = (build(None)?, (*first).clone());
     if matches.len() == 1 && !needs_confirmation(&saved, &detected) {
-        // Keep watching for phone numbers that the sample does not show.
+        // Keep watching for phone numbers and objections that the sample does not show.
         for (column, guess) in saved.columns.iter_mut().zip(&detected.layout.columns) {
-            if column.field == Field::Ignore && guess.field.is_unused() && !saved.kind.allows_calls() {
-                column.field = guess.field;
-            }
+            column.field = match (column.field, guess.field) {
+                (Field::Ignore, Field::Undecided | Field::Notes) if saved.kind == FileKind::Exemptions => Field::Unused,
+                (Field::Ignore, guess) if guess.is_unused() && guess != Field::Empty => guess,
+                (field, _) => field,
+            };
         }
         return build(Some(&saved)).map(Some);
     }

@@ -48,12 +48,12 @@ term_lists! { Names:
     do_not_call dnc may_call objection about_flag date not_request_date opt_in event_time not_call_start utc text_channel mail_channel
     action status identifier never_called state_or_zip approves asks_approval keeps negation generic own_flag
     callable_sheet harmless company restricting consent withdrawal revocation own_do_not_call scrub_output address_state address
-    voice_channel not_an_answer modified message remark reason request customer_data
+    voice_channel not_an_answer modified message remark reason request customer_data person call_outcome
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
     outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword complaint restriction contact disclosure
-    unwilling calling removal_reason renewed_objection stop_disposition
+    unwilling calling removal_reason renewed_objection stop_disposition not_a_stop_request automated
 }
 
 #[derive(Default, Deserialize)]
@@ -74,7 +74,10 @@ pub(crate) struct Phrase {
 
 /// Whether a call's disposition says that the person asked not to be called again.
 pub fn is_stop_disposition(text: &str) -> bool {
-    VOCABULARY.values.stop_disposition.matches(text)
+    let values = &VOCABULARY.values;
+    text.split([';', ',', '|']).map(Phrase::new).any(|phrase| {
+        (phrase.has(&values.stop_disposition) || phrase.objects()) && !phrase.has(&values.not_a_stop_request)
+    })
 }
 
 impl FieldDefinition {

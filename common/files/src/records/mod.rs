@@ -44,6 +44,8 @@ pub struct Record {
     pub refusal: Option<RowRefusal>,
     /// Set only with [`Options::returns_skipped_calls`].
     pub skipped: Option<SkipReason>,
+    /// In a call log, the column that says not to call again.
+    pub stop_column: Option<usize>,
     pub layout: Arc<Layout>,
     /// One cell for each column. A row that does not fit them is whole in its first phone column.
     pub cells: Vec<String>,
@@ -75,13 +77,23 @@ pub fn records(
         while let Some(row) = table.next(input)? {
             let (refusal, skipped) =
                 (table.refusal.take(), table.skipped.take().filter(|_| options.returns_skipped_calls));
+            let stop_column = table.stop_column.take();
             if row.error.is_some() || refusal.is_some() || skipped.is_some() || !table.numbers().is_empty() {
                 let (mut numbers, layout) = (table.numbers().to_vec(), Arc::clone(table.layout()));
                 numbers.retain(|number| !objected.contains(number));
                 let error = row.error.or((numbers.len() < table.numbers().len()).then_some(LineError::Contradicted));
                 let error = error.or(refusal.as_ref().and_then(|refusal| refusal.error));
-                on_record(Record { line: row.line, numbers, error, refusal, skipped, layout, cells: table.cells() })
-                    .map_err(ListFileError::Sink)?;
+                on_record(Record {
+                    line: row.line,
+                    numbers,
+                    error,
+                    refusal,
+                    skipped,
+                    stop_column,
+                    layout,
+                    cells: table.cells(),
+                })
+                .map_err(ListFileError::Sink)?;
             }
         }
         tables.push(table.finish());
@@ -168,12 +180,17 @@ impl Record {
         }
     }
 
-    /// The number that an invalid or skipped row seems to have, even behind a dial prefix.
+    /// The number that an invalid or skipped row seems to have, even behind a dial prefix. For an inbound request not to
+    /// be called, it is the caller's.
     pub fn likely_number(&self) -> Option<PhoneNumber> {
-        let (cell, parser) = (
-            &self.cells[self.layout.position(Field::PhoneNumber)?],
-            self.layout.phone_parser(&Options::default()).ok()?,
-        );
+        let (layout, called) = (&self.layout, self.layout.position(Field::PhoneNumber)?);
+        // A column such as `Phone` has the customer in either direction, but `To` does not.
+        let caller = layout.position(Field::CallingNumber).filter(|_| {
+            self.stop_column.is_some()
+                && self.skipped == Some(SkipReason::Inbound)
+                && (layout.header_row == 0 || VOCABULARY.names.called_party.matches(&layout.columns[called].name))
+        });
+        let (cell, parser) = (&self.cells[caller.unwrap_or(called)], layout.phone_parser(&Options::default()).ok()?);
         let digits = String::from_iter(cell.chars().filter(char::is_ascii_digit));
         let without_prefix = || {
             parser.parse_one(&digits.as_bytes()[(11..=14).contains(&digits.len()).then(|| digits.len() - 10)?..]).ok()

@@ -73,7 +73,7 @@ impl RowRules {
         let (is_new, is_consent) = (!layout.has(ExemptionId), layout.may_grant_consent());
         let can_object = |field| match layout.kind {
             FileKind::ListRemoval => false,
-            FileKind::Calls => field == Disposition,
+            FileKind::Calls => matches!(field, Disposition | Objection),
             FileKind::Leads => matches!(field, Objection | Status),
             FileKind::Removals => is_text(field) || field == Approved,
             FileKind::Exemptions => is_text(field) || (is_new && (field == Notes || (is_note(field) && is_consent))),
@@ -95,6 +95,20 @@ impl RowRules {
         // In dnc's own export, the reason is that of the opt-out.
         let is_export = layout.columns.iter().any(|column| column.name == "suppression_id");
         let reasons = named(&|field| is_note(field) && !is_export, &VOCABULARY.names.reason);
+        let reads_text = match layout.kind {
+            FileKind::Leads => !layout.select(|field| field.is_flag() || can_object(field)).is_empty(),
+            kind => is_new && !is_export && !matches!(kind, FileKind::Calls | FileKind::ListRemoval),
+        };
+        let is_name = |field| matches!(field, ConsumerName | FirstName | LastName);
+        let mut texts = layout.select(|field| {
+            reads_text && !can_object(field) && (is_name(field) || matches!(field, Unused | FreeText | NotPhone))
+        });
+        texts.retain(|index| {
+            let column = &layout.columns[*index];
+            is_name(column.field)
+                || VOCABULARY.names.person.matches(&column.name)
+                || (layout.kind == FileKind::Leads && remarks.contains(index))
+        });
         Self {
             remarks,
             messages: named(&can_object, &VOCABULARY.names.message),
@@ -106,7 +120,7 @@ impl RowRules {
             countries: layout.indexes(Country),
             filtered: layout.filtered_columns(),
             watched: layout.select(|field| watches && is_text(field)),
-            objecting: [layout.select(can_object), named(&is_note, &VOCABULARY.names.remark), reasons].concat(),
+            objecting: [layout.select(can_object), named(&is_note, &VOCABULARY.names.remark), reasons, texts].concat(),
             layout: Arc::new(layout),
             parser,
         }
@@ -179,7 +193,7 @@ impl RowRules {
         let selection = match kind {
             FileKind::Calls if self.is_inbound(cells) => Selection::Inbound,
             FileKind::Calls if phones.is_empty() => return Err(LineError::Missing),
-            FileKind::Calls => self.objection(cells).map_or(Selection::Counts, Selection::Overruled),
+            FileKind::Calls => Selection::Counts,
             FileKind::Leads => self.mark_leads(cells, phones),
             _ if phones.is_empty() && self.has_misplaced_number(cells) => return Err(LineError::Columns),
             _ if phones.is_empty() => Selection::NoNumber,
@@ -363,6 +377,11 @@ impl RowRules {
 
     pub fn objections(&self, cells: &Splitter) -> impl Iterator<Item = usize> {
         self.objecting.iter().copied().filter(|&index| !cells.cell(index).is_empty()).filter(|&index| {
+            if self.layout.kind == FileKind::Calls {
+                let (cell, names) = (text_of(cells.cell(index)), &VOCABULARY.names);
+                return crate::is_stop_disposition(&cell)
+                    || (VOCABULARY.values.yes.matches(&cell) && names.own_do_not_call.matches(&self.names[index]));
+            }
             let (phrase, values) = (cells.phrase(index), &VOCABULARY.values);
             let is_date =
                 || phrase.key.contains(|c| matches!(c, '1'..='9')) && !is_placeholder_date(&text_of(cells.cell(index)));
@@ -409,7 +428,7 @@ impl RowRules {
     pub fn skip_reason(&self, cells: &Splitter) -> super::SkipReason {
         let says_inbound = |&index: &usize| {
             ["in", "inbound", "incoming", "internal"].contains(&&*cells.phrase(index).key)
-                && self.layout.columns[index].field.is_unused()
+                && !self.layout.columns[index].field.is_stored()
         };
         if self.is_inbound(cells) || self.filtered.iter().any(says_inbound) {
             super::SkipReason::Inbound

@@ -42,7 +42,8 @@ pub(crate) struct Table {
     statuses: Vec<(usize, Option<bool>)>,
     /// By column, the rows in which it objects to a call.
     objections: BTreeMap<usize, u64>,
-    filtered_objections: u64,
+    /// By column, the first line and the count of the filtered rows in which it objects.
+    filtered_objections: BTreeMap<usize, (u64, u64)>,
     unclear_answers: u64,
     /// By column, the first line and the count of the rows whose note may object to their consent.
     doubts: BTreeMap<usize, (u64, u64)>,
@@ -55,6 +56,8 @@ pub(crate) struct Table {
     /// In an exemption file, what the current row refuses.
     pub refusal: Option<super::RowRefusal>,
     pub skipped: Option<super::SkipReason>,
+    /// In a call log, the column of the current row that says not to call again.
+    pub stop_column: Option<usize>,
     pub read_as: ReadAs,
 }
 
@@ -108,13 +111,14 @@ impl Table {
             first_width: None,
             statuses: statuses.into_iter().map(|index| (index, None)).collect(),
             objections: BTreeMap::new(),
-            filtered_objections: 0,
+            filtered_objections: BTreeMap::new(),
             unclear_answers: 0,
             doubts: BTreeMap::new(),
             unread_notes: 0,
             may_lack_flag: false,
             refusal: None,
             skipped: None,
+            stop_column: None,
             mentions: BTreeMap::new(),
             read_as: ReadAs { layout: Arc::clone(&rules.layout), ..read_as },
             rules,
@@ -211,6 +215,8 @@ impl Table {
         {
             self.mentions.entry(column).or_insert((self.line, 0)).1 += 1;
         }
+        self.stop_column = (kind == FileKind::Calls).then(|| self.rules.objection(&self.rows.splitter)).flatten();
+        self.stop_column.inspect(|column| *self.objections.entry(*column).or_default() += 1);
         if kind == FileKind::Calls && matches!(selection, Ok(Selection::Inbound | Selection::Filtered)) {
             self.skipped = Some(self.rules.skip_reason(&self.rows.splitter));
         }
@@ -236,8 +242,11 @@ impl Table {
                 self.read_as.refusing += u64::from(self.refusal.is_some());
                 self.unclear_answers +=
                     u64::from(self.refusal.is_none() && self.rules.has_unclear_answer(&self.rows.splitter));
-                self.filtered_objections +=
-                    u64::from(kind == FileKind::OptOuts && self.rules.objection(&self.rows.splitter).is_some());
+                if kind == FileKind::OptOuts
+                    && let Some(column) = self.rules.objection(&self.rows.splitter)
+                {
+                    self.filtered_objections.entry(column).or_insert((self.line, 0)).1 += 1;
+                }
             }
         }
         if !matches!(selection, Ok(Selection::Counts | Selection::Overruled(_))) {
@@ -365,9 +374,11 @@ impl Table {
     }
 
     pub fn finish(mut self) -> ReadAs {
-        if let count @ 1.. = self.filtered_objections {
-            let message = format!("rows that the row filter skips although they say not to call: {count}");
-            self.read_as.warnings.push(reason!("opt_outs_filtered", count).message(message));
+        for (&index, &(line, count)) in &self.filtered_objections {
+            let column = self.rules.layout.label(index);
+            self.read_as.warnings.push(reason!("opt_outs_filtered", column, count, line).message(format!(
+                "rows that the row filter skips although they say not to call: {count}, in column {column:?} from line {line}; they get no opt-out until the filter includes them"
+            )));
         }
         if let count @ 1.. = self.unclear_answers {
             self.read_as.warnings.push(reason!("consent_answer_unclear", count).message(format!(

@@ -404,3 +404,35 @@ fn customers_and_withdrawals_are_not_taken_for_removals_or_opt_outs() {
     let notes = inspect("file", Cursor::new(text), &options(OptOuts, "")).unwrap().notes;
     assert_eq!(Vec::from_iter(notes.iter().map(|note| &note.code)), ["looks_like_customers"]);
 }
+
+#[test]
+fn an_objection_counts_in_a_name_a_note_or_a_column_that_an_automatic_layout_ignores() {
+    let allowed = |content: &str, options: &Options| {
+        let records = all_records(expand(content), options).unwrap();
+        Vec::from_iter(records.iter().flat_map(|record| &record.numbers).map(|number| number.to_u64() % 10))
+    };
+    let named = "Name,Phone,Purchase Date/Ann (DO NOT CALL),~1,2026-11-15/Bo,~2,2026-11-15";
+    assert_eq!(allowed(named, &options(Exemptions, "")), [2]);
+    let (first, mut automatic) = ("Phone,Purchase Date,Status/~1,2026-11-15,Active", options(Exemptions, ""));
+    automatic.layout.saved = vec![save(Exemptions, first, "ignore Status")];
+    assert_eq!(allowed(&format!("{first}/~2,2026-11-15,Do Not Call/~3,2026-11-15,Failed"), &automatic), [1]);
+    check(OptOuts, &[], &[("Name,Phone,Do Not Call/Ann (DO NOT CALL),~1,No/Bo,~2,No/Cy,~3,Yes", "", "0101 0103")]);
+    let flagged = outcome(expand("Phone,DNC/~1,Y/~2,N"), &options(Leads, "apply flags"));
+    for content in ["Phone,DNC,Notes/~1,,do not call/~2,N,", "Phone,Notes/~1,do not call/~2,"] {
+        check(Leads, &[], &[(content, "apply flags", &flagged)]);
+    }
+}
+
+#[test]
+fn email_preferences_remove_no_opt_out_without_a_decision() {
+    check(
+        Removals,
+        &[],
+        &[
+            ("Phone,Email Opt-In/~1,Yes/~2,No", "", "yes_no_column_undecided"),
+            ("Phone,Channel/~1,Phone/~2,Email", "", "yes_no_column_undecided"),
+            ("Phone,Channel/~1,Phone/~2,Email", "where Channel=Phone", "0101"),
+            ("Phone,Remove,Email Opt-In/~1,Yes,No", "", "0101"),
+        ],
+    );
+}

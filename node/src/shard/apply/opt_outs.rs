@@ -213,7 +213,7 @@ fn opt_out_removal(opt_out: &Suppression, exemption: &Exemption) -> Result<Remov
     })
 }
 
-fn consumer_opt_outs(
+pub(super) fn consumer_opt_outs(
     loaded: &LoadedState,
     number: PhoneNumber,
     tenant: TenantId,

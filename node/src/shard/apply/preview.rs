@@ -2,12 +2,13 @@
 
 use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
 
-use super::opt_outs::EndedExemptions;
+use super::opt_outs::{EndedExemptions, consumer_opt_outs};
 use super::{ApplyError, ApplyResult, ApplyRules};
+use crate::shard::records::{EntryState, suppression_state};
 use crate::shard::{Shard, ShardError};
 
 impl Shard {
-    /// Previews `SuppressMany`, `GrantMany`, `Refuse` or `Undo`. Every opt-out is taken to be new.
+    /// Previews `SuppressMany`, `GrantMany`, `Refuse` or `Undo`. An opt-out counts unless it was added and then removed.
     pub(in crate::shard) fn preview(&self, command: &ShardCommand) -> Result<ShardReply, ShardError> {
         // Unlike a command, a preview can run during a write, and briefly see the index disagree with the store.
         match self.try_preview(command).or_else(|_| self.try_preview(command)) {
@@ -23,12 +24,18 @@ impl Shard {
     fn try_preview(&self, command: &ShardCommand) -> ApplyResult {
         match command {
             ShardCommand::SuppressMany { additions, .. } => {
-                let (loaded, mut ended) = (self.loaded_state()?, EndedExemptions::default());
+                let (loaded, mut ended, mut added) = (self.loaded_state()?, EndedExemptions::default(), 0);
                 for addition in additions {
                     let key = self.validate_addition(addition)?;
-                    ended.add_opt_out(&loaded, key, &addition.suppression, ApplyRules::Level6)?;
+                    // After an undo, the same upload gets new IDs.
+                    if !matches!(suppression_state(&loaded, key)?, EntryState::Removed)
+                        || consumer_opt_outs(&loaded, key.number, key.tenant)?.undone.contains(&key.id)
+                    {
+                        ended.add_opt_out(&loaded, key, &addition.suppression, ApplyRules::Level6)?;
+                        added += 1;
+                    }
                 }
-                Ok(ShardReply::SuppressedMany { added: additions.len() as u64, exemptions_ended: ended.counts })
+                Ok(ShardReply::SuppressedMany { added, exemptions_ended: ended.counts })
             }
             ShardCommand::GrantMany { grants, restore_withdrawn } => {
                 Ok(self.plan_grants(grants.clone(), !restore_withdrawn, ApplyRules::Level6)?.0)

@@ -65,12 +65,14 @@ const zoneChoices = (zone) => [
 ];
 
 /** @param {Api.AuditRecord} it */
-function detailsOf({ reasons = [], evidence = [], details = {}, checked_by: checker, key }) {
+function detailsOf({ event, reasons = [], evidence = [], details = {}, checked_by: checker, key }) {
   const lists = evidence.filter((it) => it.version).map((it) => `${listName(it)} of ${date(it.list_date)}`);
   const by = details.added_by || details.removed_by || details.granted_by || checker || key;
   const what = [
     ...reasons.filter((it) => !(it.endsWith('outside_hours') && details.hours === 'broken')).map(reasonText),
-    ...warningsOf(details),
+    // A call's record lacks the facts of its check, so only the evidence has its result.
+    ...(event === 'call' ? [] : warningsOf(details)),
+    details.requested_at && `Requested on ${date(details.requested_at.slice(0, 10))} (UTC)`,
     details.reason,
     BASES[details.ground],
     details.verdict && `Was ${details.verdict}`,

@@ -45,7 +45,7 @@ export const GRID_ADVICE = {
   opt_in_date_unused: 'To do so, choose “Opt-in date” in the menu above it.',
   date_column_unused: 'To do so, choose “Date of the request” in the menu above it.',
   brand_column_unused: 'To do so, choose “Brand” in the menu above it.',
-  looks_like_customers: ignoreOne,
+  looks_like_customers: 'Only if you are sure, choose “Ignore this column” in the menu above it.',
   refusals_ignored: `Choose ${ONLY_ROWS} in the menu above it.`,
   do_not_call_without_opt_out: 'To do so, drop this file on the page of your internal DNC list.',
   several_brand_columns: ignoreOne,

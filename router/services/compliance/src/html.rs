@@ -7,6 +7,9 @@ use dnc_core::digits::thousands;
 pub const NOT_MET: &str = "NOT MET";
 pub const UNDETERMINED: &str = "cannot be determined";
 
+pub const REQUESTS_NOT_ENTERED: &str =
+    "Calls in which the person asked not to be called, with no opt-out entered so far or within 14 days";
+
 /// One table of a page.
 pub struct Table {
     /// The heading above the table.

@@ -57,7 +57,12 @@ export default function history(page) {
       {
         File: (it) => [html`<b>${nameOf(it)}</b>`, hint(KINDS[it.kind] ?? it.kind)],
         When: (it) => [time(it.started_at), hint((it.author || it.key) && `by ${it.author || it.key}`)],
-        Result: (it) => [badge(...(STATES[it.state] ?? ['', it.state])), hint(countsOf(it))],
+        Result: (it) => [
+          it.counts.some(({ name }) => name.startsWith('would_be_'))
+            ? badge('warn', 'Was put on hold')
+            : badge(...(STATES[it.state] ?? ['', it.state])),
+          hint(countsOf(it)),
+        ],
         Actions: actions,
       },
       cursor

@@ -86,6 +86,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         if let Some(error) = diagnostics.iter().find(|note| note.code == "call_log_times_differ") {
             return Err(Error::File(error.clone()).into());
         }
+        let own_first_call = reader.first_time.split_once(" at ").and_then(|(_, time)| time.parse::<Timestamp>().ok());
         let (sender, mut batches) = mpsc::channel(1);
         let reader = spawn_blocking(move || log.read(reader, &table, &sender));
         let (mut total, mut unread, mut inbound) = (ReportCallsResponse::default(), 0, 0);
@@ -96,6 +97,13 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         }
         let (result, span) = reader.await.map_err(Error::from)??;
         let mut result = UploadResult { applied: total.recorded, import_id, ..result };
+        // A corrected log repeats a call, or starts at the same time in another zone. Zones differ by quarter hours.
+        let is_related = replaced_calls == 0
+            || total.repeated + total.changed + total.not_compared > 0
+            || first_call.zip(own_first_call).is_none_or(|(old, new)| {
+                let unit_s = if old.as_second() % 60 == 0 { 60 } else { 1 };
+                (new.as_second() / unit_s * unit_s - old.as_second()) % 900 == 0
+            });
         if withdrawal.is_some() {
             (total.repeated, total.changed) = (0, 0);
         }
@@ -129,6 +137,13 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 let id = request.import_id;
                 return Err(Error::File(reason!("replacement_of_other_days", id).message(format!(
                     "this file was imported, but import {id} was NOT withdrawn, because its calls are from other days; if its dates were wrong, undo it"
+                )))
+                .into());
+            }
+            if !is_related {
+                let id = request.import_id;
+                return Err(Error::File(reason!("replacement_unrelated", id).message(format!(
+                    "this file was imported, but import {id} was NOT withdrawn, because they seem to have no call in common; check the ID, and if it is right, undo that import"
                 )))
                 .into());
             }

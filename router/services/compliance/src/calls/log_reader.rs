@@ -147,6 +147,11 @@ impl RowReader {
                 *self.truncated.entry(column.field).or_default() += 1;
             }
         }
+        // Notes stay out of the audit log, so only the request is kept.
+        if let Some(column) = record.stop_column.filter(|_| !dnc_files::is_stop_disposition(&call.disposition)) {
+            let text = format!("do not call, by the column {}; {}", record.layout.label(column), call.disposition);
+            fields::set_field(&mut call, Field::Disposition, text.trim_end_matches("; "));
+        }
         ReportedCall::parse(call.clone(), self.now_ms).map_err(|error| error.diagnostic())?;
         self.span = Some(self.span.map_or((time, time), |(first, last)| (first.min(time), last.max(time))));
         self.ambiguous_times += u64::from(is_ambiguous);
@@ -186,6 +191,7 @@ impl RowReader {
             latest,
             reason: reason.into(),
             checksum: checksum(record),
+            do_not_call: record.stop_column.is_some(),
         }
     }
 

@@ -215,17 +215,22 @@ impl RecordBatch {
         fingerprints
     }
 
-    /// Such a request matters to all later calls, so it is stored among the changes, which every report reads.
     fn add_stop_dispositions(&mut self, calls: &[ReportedCall]) {
-        let (context, mut known) = (&convert::actor_context(&self.actor).encode(), BTreeMap::new());
+        let mut known = BTreeMap::new();
         for call in calls {
             let Some(disposition) = call.details.get("disposition") else { continue };
             if *known.entry(disposition).or_insert_with(|| dnc_files::is_stop_disposition(disposition)) {
-                let outcome = RecordOutcome::new(STOP_DISPOSITION).with("requested_at", format_rfc3339(call.end_ms()));
-                let (at_ms, number, outcome) = (self.actor.at_ms, call.number.to_u64(), &self.encode(outcome));
-                self.push(RecordKind::Changes, &Record { at_ms, micros: 0, number, id: &call.id, context, outcome });
+                self.add_stop_request(call.number, &call.id, call.end_ms());
             }
         }
+    }
+
+    /// Such a request matters to all later calls, so it is stored among the changes, which every report reads.
+    fn add_stop_request(&mut self, number: PhoneNumber, id: &str, requested_ms: u64) {
+        let outcome =
+            &self.encode(RecordOutcome::new(STOP_DISPOSITION).with("requested_at", format_rfc3339(requested_ms)));
+        let (at_ms, context) = (self.actor.at_ms, &convert::actor_context(&self.actor).encode());
+        self.push(RecordKind::Changes, &Record { at_ms, micros: 0, number: number.to_u64(), id, context, outcome });
     }
 
     /// A skipped row with a time is stored among the calls of its day. Any other can matter to several days or numbers,
@@ -246,6 +251,11 @@ impl RecordBatch {
             if row.earliest == row.latest { now_ms + MAX_CLOCK_SKEW_MS } else { (now_ms / DAY_MS + 3) * DAY_MS };
         let latest = parse(&row.latest)?.min(limit_ms);
         let earliest = parse(&row.earliest)?.clamp(latest.saturating_sub(MAX_AGE_MS), latest);
+        // Without a time, a rejected row's request would cast doubt on its own call once that is fixed.
+        let has_request = row.do_not_call && (earliest == latest || kind != RowKind::Rejected);
+        if let Some(number) = PhoneNumber::parse(&row.phone_number).ok().filter(|_| has_request) {
+            self.add_stop_request(number, &row.call_id, earliest);
+        }
         let is_among_calls = kind != RowKind::Rejected && earliest == latest && latest + MAX_AGE_MS >= now_ms;
         let times = [("earliest", earliest), ("latest", latest)].into_iter().filter(|_| !is_among_calls);
         let call = times

@@ -71,6 +71,7 @@ struct Dossier {
     withdrawn: Vec<(CallFinding, RequestId)>,
     /// The rejected and skipped rows that have this number.
     rows: Vec<UnreadRow>,
+    requests_not_entered: u64,
     /// Those calls, their checks, the range's other checks, and all opt-outs and exemptions.
     records: BTreeMap<RecordId, v1::AuditRecord>,
     /// The number's opt-outs and exemptions in the shards, which include those from before the audit log. Reading them
@@ -114,6 +115,7 @@ impl ComplianceService {
                 findings,
                 withdrawn,
                 rows,
+                requests_not_entered: 0,
                 records,
                 stored,
                 omissions,
@@ -240,6 +242,7 @@ impl Dossier {
                 Finding::Call(call) => self.findings.push(call),
                 Finding::Withdrawn(call, import) => self.withdrawn.push((call, import)),
                 Finding::Skipped(row) => self.rows.push(row),
+                Finding::RequestNotEntered { .. } => self.requests_not_entered += 1,
                 Finding::ClearAfterOptOut { .. } => {}
             }
         }

@@ -41,7 +41,7 @@ impl SentenceWriter<'_> {
         });
         let consent = finding.policies[1].map(|compliance| {
             let start = match compliance {
-                Compliance::Compliant => "The call had any consent that this kind of call needs",
+                Compliance::Compliant => "The consent rules were met: this kind of call needed no consent, or had it",
                 Compliance::Indeterminate => "The call may have lacked the consent that it needed",
                 Compliance::Violated => "The call LACKED THE CONSENT that it needed",
             };

@@ -87,6 +87,11 @@ impl<'a> Matcher<'a> {
     /// Finalizes the findings of the current number.
     pub fn finish(&mut self) {
         self.close_calls(u64::MAX);
+        if !self.records.stop_requests.is_empty() {
+            self.finished.extend(
+                self.records.requests_not_entered().into_iter().map(|at_ms| Finding::RequestNotEntered { at_ms }),
+            );
+        }
         self.records.opt_outs.clear();
         self.records.refusals.clear();
         self.records.removals.clear();

@@ -37,6 +37,8 @@ pub const DAY_MS: u64 = 86_400_000;
 /// How long a check can count: 16 CFR 310.4(b)(3)(iv).
 pub const CHECK_VALIDITY_DAYS: u16 = 31;
 pub const CHECK_VALIDITY_MS: u64 = CHECK_VALIDITY_DAYS as u64 * DAY_MS;
+/// FCC rules allow at most 10 business days to honor a request: 47 CFR 64.1200(d)(3).
+pub const MAX_DELAY_MS: u64 = 14 * DAY_MS;
 /// A check up to this long after a call still counts as before it, because dialers log whole seconds and use their own
 /// clocks.
 const TOLERANCE_MS: u64 = 2_000;
@@ -72,6 +74,10 @@ pub enum Finding {
     /// A call of an import that was withdrawn.
     Withdrawn(CallFinding, RequestId),
     Skipped(UnreadRow),
+    /// The person asked during a call not to be called again, and no opt-out was entered in time.
+    RequestNotEntered {
+        at_ms: u64,
+    },
     /// A check was CLEAR this long after the request of an opt-out that was in force.
     ClearAfterOptOut {
         at_ms: u64,
@@ -101,7 +107,7 @@ impl Finding {
         match self {
             Self::Call(call) | Self::Withdrawn(call, _) => call.at_ms,
             Self::Skipped(row) => row.times[0],
-            Self::ClearAfterOptOut { at_ms, .. } => *at_ms,
+            Self::ClearAfterOptOut { at_ms, .. } | Self::RequestNotEntered { at_ms } => *at_ms,
         }
     }
 }

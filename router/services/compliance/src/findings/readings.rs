@@ -14,7 +14,7 @@ use super::facts::{CallFacts, FACTS, FactSource, ScopeHash, StatedFacts, TextHas
 use super::policy::PolicyInputs;
 use super::profiles::ProfileSet;
 use super::stored::{Case, CheckResult, StoredCall, StoredVerdict};
-use super::{CHECK_VALIDITY_MS, UndeterminedCause, ViolationKind};
+use super::{CHECK_VALIDITY_MS, MAX_DELAY_MS, UndeterminedCause, ViolationKind};
 use crate::calls::latest_start_ms;
 
 /// Limits the checks and changes within a call's minute, and the call's earlier reports, that are considered one by one.
@@ -148,6 +148,18 @@ impl NumberRecords {
             };
             request.at_ms < at_ms && request.names.matches(names) && !self.removals.iter().any(ends)
         })
+    }
+
+    /// The start, in whole seconds, of each call with a request that did not become an opt-out in time.
+    pub fn requests_not_entered(&self) -> BTreeSet<u64> {
+        let in_calls = self.stop_requests.iter().filter(|request| request.id.is_empty());
+        let is_entered = |at_ms: u64| {
+            let mut opt_outs =
+                self.opt_outs.iter().map(|(_, opt_out)| opt_out).filter(|opt_out| !self.is_void(opt_out));
+            opt_outs.any(|opt_out| opt_out.from_ms <= at_ms + MAX_DELAY_MS && at_ms < self.end_ms(opt_out))
+        };
+        let times = in_calls.map(|request| (request.at_ms - StopRequest::MARGIN_MS) / 1_000 * 1_000);
+        times.filter(|at_ms| !is_entered(*at_ms)).collect()
     }
 
     pub fn end_ms(&self, request: &OptOutEvent) -> u64 {

@@ -8,11 +8,9 @@ use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 use foldhash::HashMap;
 
-use crate::findings::DAY_MS;
 use crate::findings::facts::TextHash;
+use crate::findings::{DAY_MS, MAX_DELAY_MS};
 
-/// FCC rules allow at most 10 business days to honor a request: 47 CFR 64.1200(d)(3).
-const MAX_DELAY_MS: u64 = 14 * DAY_MS;
 /// Further opt-outs still count after they are undone.
 const MAX_TRACKED: usize = 400_000;
 

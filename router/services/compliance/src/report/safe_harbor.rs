@@ -5,6 +5,7 @@ use dnc_core::registry::FEDERAL_MAX_AGE_DAYS;
 use dnc_proto::v1;
 
 use super::tally::Totals;
+use crate::html::REQUESTS_NOT_ENTERED;
 
 /// The requirements that no record of this system shows.
 pub const NOT_ASSESSED: [&str; 5] = [
@@ -28,7 +29,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
         counted(facts.unread_rows, "Call log rows that were not evaluated"),
     ];
     let missing_opt_outs = [
-        when(calls == 0, "No calls were reported for this period."),
+        when(calls == 0, "The records have no call that counts in this period."),
         when(facts.lacks_opt_outs, "Opt-out records of this period or later may be missing."),
     ];
     // `caveats` keep a requirement from being met.
@@ -83,6 +84,10 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                     report.policy_breaches,
                     "This requirement does not cover policies that were not enforced. Calls that broke one",
                 ),
+                counted(
+                    report.call_logs.iter().map(|log| log.withdrawn_violations).sum(),
+                    "It does not cover withdrawn imports. Their reports that showed a violation",
+                ),
                 counted(state_findings, "It does not cover state rules. Calls that may have broken one"),
             ],
             &[
@@ -107,6 +112,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                 &[
                     counted(facts.calls_without_opt_outs, "Reported calls whose opt-out status is unknown"),
                     counted(opt_outs.calls_in_other_campaign, "Reported calls after an opt-out of another campaign"),
+                    counted(opt_outs.not_entered, REQUESTS_NOT_ENTERED),
                     counted(opt_outs.entered_late, "Opt-outs entered more than 14 days after the request"),
                 ],
             ],

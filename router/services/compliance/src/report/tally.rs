@@ -213,6 +213,7 @@ impl Tally {
                 log.withdrawn_violations += u64::from(call.result.is_violation());
             }
             Finding::Skipped(row) => self.add_rows(*row, 1),
+            Finding::RequestNotEntered { .. } => self.opt_outs.not_entered += 1,
             Finding::ClearAfterOptOut { delay_ms, .. } => {
                 self.opt_outs.honoured_within_ms = self.opt_outs.honoured_within_ms.max(*delay_ms)
             }

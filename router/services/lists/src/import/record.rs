@@ -1,7 +1,7 @@
 //! Adds list imports to the import history of the registry's owner, or of the default tenant for a shared registry.
 //!
 //! The receipt of a full list identifies its numbers, so that it is recognized after its version has been deleted. A held
-//! list has a record too, but its receipt counts only once an activation has copied it.
+//! list has a record too, which its activation copies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -89,14 +89,20 @@ pub async fn write_activation(cluster: &SharedCluster, registry: &Registry, vers
     history.record(owner(registry), (start, finish)).await.diagnostics
 }
 
-/// The receipts of the registry's latest full lists.
+/// The receipts of the registry's latest full lists that were active, and of those that were held.
 pub async fn read_receipts(
     cluster: &SharedCluster,
     registry: &Registry,
-) -> Result<Vec<ListReceipt>, dnc_optouts::suppress::Error> {
-    let (history, prefix) = (History::new(cluster.clone(), READ_TIMEOUT), source(registry, "", false));
-    let jobs = history.list_imports(owner(registry), |source| source.starts_with(&prefix)).await?;
-    Ok(jobs.iter().filter_map(|job| serde_json::from_str(&job.details.receipt).ok()).collect())
+) -> Result<[Vec<ListReceipt>; 2], dnc_optouts::suppress::Error> {
+    let (history, prefixes) =
+        (History::new(cluster.clone(), READ_TIMEOUT), [false, true].map(|is_held| source(registry, "", is_held)));
+    let jobs = history
+        .list_imports(owner(registry), |source| prefixes.iter().any(|prefix| source.starts_with(prefix)))
+        .await?;
+    Ok(prefixes.map(|prefix| {
+        let jobs = jobs.iter().filter(|job| job.details.source.starts_with(&prefix));
+        jobs.filter_map(|job| serde_json::from_str(&job.details.receipt).ok()).collect()
+    }))
 }
 
 fn owner(registry: &Registry) -> TenantId {

@@ -91,6 +91,7 @@ impl History {
         let job = jobs.filter(|job| is_same(job) || may_be_edited(job)).max_by_key(|job| (is_same(job), shift_s(job)));
         Ok(job.map(|job| {
             let (id, date) = (job.id.to_string(), &crate::suppress::format_time(job.started_ms)[..10]);
+            let verb = if job.finished_ms.is_some() { "imported" } else { "tried" };
             match shift_s(&job).is_some() {
                 true if !is_same(&job) => reason!("call_log_may_be_shifted", id, date).message(format!(
                     "this file's first call differs by whole hours from that of import {id} on {date}; if that was the same log in another time zone, its calls count twice until you undo it"
@@ -99,7 +100,7 @@ impl History {
                     "this file was already imported on {date} with another time zone or format, so its calls would count twice; nothing was recorded. To correct the times, replace import {id}"
                 )),
                 false => reason!("call_log_imported_before", id, date)
-                    .message(format!("this file was already imported on {date}, as import {id}; no call counts twice")),
+                    .message(format!("this file was already {verb} on {date}, as import {id}; no call counts twice")),
             }
         }))
     }
@@ -219,7 +220,7 @@ impl History {
         Ok(self.cluster.wait_for_level(LEVEL_6).await.then_some(id))
     }
 
-    /// A preview does not use these IDs, but rejects malformed ones, as the write would.
+    /// A preview rejects malformed IDs, as the write would.
     pub(crate) fn check_preview_ids(request_id: &str, import_id: &str) -> Result<(), Error> {
         for (field, id) in [("request_id", request_id), ("import_id", import_id)] {
             if !id.is_empty() {

@@ -12,28 +12,30 @@ use super::bulk::{check_count, check_items, parse_item, parse_removals};
 use super::remove::RemovalReason;
 use super::reused_file::{date_old_rows, is_undated_file};
 use super::target::{internal_registry, name_or_default};
-use super::{Bulk, BulkRemoval, Error, Suppressions, new_request_id};
+use super::{Bulk, BulkRemoval, Error, Suppressions, ids, request_id_or_new};
 use crate::history::History;
 
 impl Suppressions {
     /// Counts the valid opt-outs of a request, and the exemptions that they would end.
     pub async fn preview_additions(&self, tenant: TenantId, request: Bulk) -> Result<BulkEffect, Error> {
-        let (count, id, now) = (request.items.len(), new_request_id(), now_ms());
+        let (count, now) = (request.items.len(), now_ms());
         check_count("items", count)?;
         History::check_preview_ids(&request.request_id, &request.import_id)?;
         let snapshot = self.await_registries(&[]).await?;
-        let items = Vec::from_iter(request.items.into_iter().map(|item| parse_item(&snapshot, tenant, item, id, now)));
+        let id = request_id_or_new(&request.request_id)?;
+        let parse = |(position, item)| parse_item(&snapshot, tenant, item, ids::for_item(tenant, id, position), now);
+        let items = Vec::from_iter(request.items.into_iter().enumerate().map(parse));
         check_items(&items, request.partial)?;
         let mut additions = Vec::from_iter(items.into_iter().flatten());
         additions.iter_mut().for_each(|addition| addition.suppression.details.clear());
-        let mut effect = BulkEffect { rejected: (count - additions.len()) as u64, ..BulkEffect::default() };
+        let mut effect = BulkEffect::default();
         let command = |additions| ShardCommand::SuppressMany { request: id, additions };
         for reply in self.history().preview_all(additions, |addition| addition.number, command).await? {
             let ShardReply::SuppressedMany { added, exemptions_ended } = reply else { return Err(Error::Unexpected) };
             effect.applied += added;
             effect.exemptions_ended += exemptions_ended.iter().map(|(_, ended)| ended).sum::<u64>();
         }
-        Ok(effect)
+        Ok(BulkEffect { rejected: count as u64 - effect.applied, ..effect })
     }
 
     /// Counts the opt-outs that a request would remove.

@@ -21,6 +21,9 @@ use crate::import::error::Error;
 use crate::import::read::{Entries, ParsedFile, ParsedLists};
 use crate::import::record::{self, ListReceipt};
 
+/// A new list of this size always has a number that an earlier one lacked.
+const MIN_CHANGING_SIZE: u64 = 1_000;
+
 /// The wrapping sum of the block checksums in each area that has numbers.
 type AreaChecksums = BTreeMap<Area, u64>;
 
@@ -71,37 +74,42 @@ impl ImportScope {
         let Entries::Full(blocks) = &lists.entries else { return Vec::new() };
         let undated: BTreeSet<[u8; 32]> =
             lists.files.iter().filter(|file| !has_date(file, today)).map(|file| file.sha256).collect();
-        if undated.is_empty() || activated_versions(registry).next().is_none() {
+        if undated.is_empty() {
             return Vec::new();
         }
-        let (mut area_lists, checksums) = (self.areas_by_list(), area_checksums(blocks));
+        let (counts, checksums) = (count_by_area(blocks), area_checksums(blocks));
         let (receipts, warning) = match record::read_receipts(cluster, registry).await {
             Ok(receipts) => (receipts, None),
             Err(error) => {
                 let message = format!(
                     "WARNING: this list was not compared with deleted versions, so it may be an old one: {error}"
                 );
-                (Vec::new(), Some(reason!("list_history_unavailable").message(message)))
+                (Default::default(), Some(reason!("list_history_unavailable").message(message)))
             }
         };
-        let kept_date = match self {
-            ImportScope::Everywhere(source) => {
-                let checksum = total_checksum(blocks);
-                let same = activated_versions(registry).filter(|(_, content)| content.checksum == checksum);
-                let stored = same.filter_map(|(_, content)| content.coverage.oldest_list_date()).max();
-                let recorded = recorded_date(&receipts, &Vec::from_iter(checksums.keys().copied()), &checksums);
-                stored.max(recorded).and_then(|date| source.backdate(date))
+        let is_everywhere = matches!(self, ImportScope::Everywhere(_));
+        let mut area_lists =
+            if is_everywhere { vec![Vec::from_iter(counts.keys().copied())] } else { self.areas_by_list() };
+        // One of several files or archive members can be old, so each area that may have its own is also compared alone.
+        let sizes = Vec::from_iter(lists.files.iter().flat_map(|file| &file.lists).map(|list| list.numbers));
+        let may_be_own_list = |count: &u64| *count >= MIN_CHANGING_SIZE || (!is_everywhere && sizes.contains(count));
+        area_lists.extend(
+            counts.iter().filter(|(_, count)| sizes.len() > 1 && may_be_own_list(count)).map(|(area, _)| vec![*area]),
+        );
+        if let ImportScope::Areas(sources) = self {
+            let is_undated = |source: &AreaSource| source.files.iter().any(|(_, hash)| undated.contains(hash));
+            area_lists.retain(|areas| areas.iter().filter_map(|area| sources.get(area)).any(is_undated));
+        }
+        let mut dates = earlier_dates(cluster, registry, &area_lists, blocks).await;
+        for areas in &area_lists {
+            let Some(recorded) = recorded_date(&receipts, areas, &checksums) else { continue };
+            for area in areas {
+                dates.entry(*area).and_modify(|date| *date = recorded.max(*date)).or_insert(recorded);
             }
+        }
+        let kept_date = match self {
+            ImportScope::Everywhere(source) => dates.into_values().min().and_then(|date| source.backdate(date)),
             ImportScope::Areas(sources) => {
-                let is_undated = |area: &Area| sources[area].files.iter().any(|(_, hash)| undated.contains(hash));
-                area_lists.retain(|areas| areas.iter().any(is_undated));
-                let mut dates = earlier_dates(cluster, registry, &area_lists, blocks).await;
-                for areas in &area_lists {
-                    let Some(recorded) = recorded_date(&receipts, areas, &checksums) else { continue };
-                    for area in areas {
-                        dates.entry(*area).and_modify(|date| *date = recorded.max(*date)).or_insert(recorded);
-                    }
-                }
                 sources.iter_mut().filter_map(|(area, source)| source.backdate(*dates.get(area)?)).min()
             }
         };
@@ -109,14 +117,14 @@ impl ImportScope {
     }
 }
 
-/// The latest date of a recorded import that had the same numbers in all of `areas`.
-fn recorded_date(receipts: &[ListReceipt], areas: &[Area], checksums: &AreaChecksums) -> Option<Date> {
+/// The latest date of a recorded import that had the same numbers in all of `areas`. A held list renews nothing.
+fn recorded_date([active, held]: &[Vec<ListReceipt>; 2], areas: &[Area], checksums: &AreaChecksums) -> Option<Date> {
     let date = |receipt: &ListReceipt| {
         let entries = areas.iter().map(|area| (receipt.get(&area.to_string()), checksums.get(area)));
         let is_same = entries.clone().all(|(entry, checksum)| entry.map(|(recorded, _)| recorded) == checksum);
         entries.filter(|_| is_same).filter_map(|(entry, _)| Some(entry?.1)).min()
     };
-    receipts.iter().filter_map(date).max()
+    active.iter().filter_map(date).max().or_else(|| held.iter().filter_map(date).min())
 }
 
 impl AreaSource {
@@ -141,27 +149,37 @@ fn activated_versions(registry: &Registry) -> impl Iterator<Item = (VersionId, &
 }
 
 /// Returns the latest date that each area of an unchanged list has had. `lists` has the areas of each list. A list is
-/// compared as a whole, because a small area often stays the same in a new list.
+/// compared as a whole, because a small area often stays the same in a new list. A large list that has only lost
+/// numbers counts as unchanged.
 async fn earlier_dates(
     cluster: &SharedCluster,
     registry: &Registry,
     lists: &[Vec<Area>],
     blocks: &[(BlockId, Block)],
 ) -> BTreeMap<Area, Date> {
-    let (counts, total, checksums) = (count_by_area(blocks), total_checksum(blocks), area_checksums(blocks));
+    let (counts, total) = (count_by_area(blocks), total_checksum(blocks));
     let count = |counts: &AreaCounts, area: &Area| counts.get(area).copied().unwrap_or(0);
     let (versions, mut dates) = (Vec::from_iter(activated_versions(registry)), BTreeMap::new());
     for (version, content) in versions {
         let date = |area: &Area| content.coverage.source(*area).map(|source| source.list_date);
         let mut same: Vec<&Vec<Area>> = lists.iter().collect();
-        same.retain(|areas| areas.iter().all(|area| count(&counts, area) == count(&content.by_area, area)));
+        let has_counts =
+            |areas: &[Area], other: &AreaCounts| areas.iter().all(|area| count(&counts, area) == count(other, area));
+        let may_be_part = |areas: &[Area]| {
+            areas.iter().map(|area| count(&counts, area)).sum::<u64>() >= MIN_CHANGING_SIZE
+                && areas.iter().all(|area| count(&counts, area) <= count(&content.by_area, area))
+        };
+        same.retain(|areas| has_counts(areas, &content.by_area) || may_be_part(areas));
         same.retain(|areas| areas.iter().any(|area| date(area) > dates.get(area).copied()));
         if content.checksum != total {
             let areas: Vec<Area> = same.iter().copied().flatten().copied().collect();
-            match read_checksums(cluster, (registry.id, version), &areas).await {
-                Ok(stored) => same.retain(|areas| areas.iter().all(|area| stored.get(area) == checksums.get(area))),
+            match count_common(cluster, (registry.id, version), &areas, blocks).await {
+                Ok(common) => same.retain(|areas| has_counts(areas, &common)),
                 // A recovered shard may lack the version, which must neither block imports nor make a list fresh.
-                Err(error) => warn!(%version, %error, "failed to read version; lists of its size keep their dates"),
+                Err(error) => {
+                    warn!(%version, %error, "failed to read version; lists of its size keep their dates");
+                    same.retain(|areas| has_counts(areas, &content.by_area));
+                }
             }
         }
         for area in same.into_iter().flatten() {
@@ -172,41 +190,46 @@ async fn earlier_dates(
     dates
 }
 
-/// Reads a version's checksums from the shards. Only those of `areas` are complete.
-async fn read_checksums(
+/// Counts the numbers of `blocks` that a stored version has too. Only the counts of `areas` are complete.
+async fn count_common(
     cluster: &SharedCluster,
     (registry, version): (RegistryId, VersionId),
     areas: &[Area],
-) -> Result<AreaChecksums, Error> {
+    blocks: &[(BlockId, Block)],
+) -> Result<AreaCounts, Error> {
     let ranges: Vec<_> = areas.iter().flat_map(|area| area.block_ranges()).collect();
     let first_wanted = |from: BlockId| {
         ranges.iter().filter(|range| *range.end() >= from.0).map(|range| BlockId(from.0.max(*range.start()))).min()
     };
-    let (shards, mut checksums) = (cluster.snapshot().catalog.shard_map.shards(), AreaChecksums::new());
+    let (shards, mut common) = (cluster.snapshot().catalog.shard_map.shards(), AreaCounts::new());
     for shard in 0..shards {
         let mut next = Some(BlockId(0));
         while let Some(from) = next.and_then(first_wanted) {
-            let blocks;
-            (blocks, next) = read_page(cluster, ShardId(shard), ShardQuery::Blocks { registry, version, from }).await?;
-            add_checksums(&mut checksums, &blocks);
+            let page;
+            (page, next) = read_page(cluster, ShardId(shard), ShardQuery::Blocks { registry, version, from }).await?;
+            for (id, stored) in page {
+                let (Some(area), Ok(index)) = (id.area(), blocks.binary_search_by_key(&id, |(id, _)| *id)) else {
+                    continue;
+                };
+                let new = &blocks[index].1;
+                let count =
+                    if *new == stored { new.len() } else { new.iter().filter(|line| stored.contains(*line)).count() };
+                *common.entry(area).or_default() += count as u64;
+            }
         }
     }
-    Ok(checksums)
+    Ok(common)
 }
 
 pub fn area_checksums(blocks: &[(BlockId, Block)]) -> AreaChecksums {
     let mut checksums = AreaChecksums::new();
-    add_checksums(&mut checksums, blocks);
-    checksums
-}
-
-fn add_checksums(checksums: &mut AreaChecksums, blocks: &[(BlockId, Block)]) {
     for (id, block) in blocks {
         if let Some(area) = id.area().filter(|_| !block.is_empty()) {
             let sum = checksums.entry(area).or_default();
             *sum = sum.wrapping_add(block.checksum(*id));
         }
     }
+    checksums
 }
 
 /// The checksum that every release stores for a version with exactly these blocks.
@@ -216,7 +239,7 @@ fn total_checksum(blocks: &[(BlockId, Block)]) -> u64 {
 
 fn unchanged_note(date: Date) -> Diagnostic {
     reason!("list_unchanged", date = date.to_string()).message(format!(
-        "WARNING: this file's numbers are identical to the list dated {date}, so it keeps that date. Download the \
-         current list or, if the publisher's list really is unchanged, import it again and confirm that"
+        "WARNING: this file's numbers are identical to the list dated {date}, or to a part of it, so it keeps that date. \
+         Download the current list or, if the publisher's list really is unchanged, import it again and confirm that"
     ))
 }

@@ -159,3 +159,22 @@ async fn resaved_list_is_held_after_its_version_was_deleted() {
         assert!(matches!(objections[..], [Objection::Older { .. }]), "{objections:?}");
     }
 }
+
+#[tokio::test]
+async fn old_list_keeps_its_date_after_a_hold_without_some_lines_and_beside_a_new_file() {
+    let (fake, old) = (FakeCluster::at_latest_level(), list(201, 201..202, 1_100));
+    held(load(&fake, covering(&[201], 20), &old).await);
+    assert_eq!(loaded_date(&fake, v1::ImportHeader { force: true, ..covering(&[201], 1) }, &old).await, days_ago(20));
+    assert_eq!(loaded_date(&fake, covering(&[201], 1), &list(201, 201..202, 1_095)).await, days_ago(20));
+
+    let imports = Imports::new(fake.shared(), Arc::new(Options::default()), CancellationToken::new());
+    let mut parts = parts(covering(&[201, 212], 1), &[("new.txt", "2125550100\n"), ("old.txt", "")]);
+    parts.push(Ok(v1::ImportRequest { part: Some(Part::Chunk(old.into_bytes().into())) }));
+    run_parts(&imports, parts).await.0.expect("imported");
+    let snapshot = fake.snapshot();
+    let (_, content) =
+        snapshot.catalog.registry_named("federal").and_then(|registry| registry.active_version()).expect("active");
+    let date =
+        |area: &str| content.coverage.source(area.parse().expect("an area")).expect("covered").list_date.to_string();
+    assert_eq!([date("201"), date("212")], [days_ago(20), days_ago(1)]);
+}
