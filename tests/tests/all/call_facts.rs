@@ -266,13 +266,20 @@ async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Re
     assert_eq!((&open["opt_outs"]["not_entered"], states(&open)[2]), (&json!(3), "no_evidence"), "{open}");
 
     let later = now + jiff::SignedDuration::from_secs(61);
-    let redials = [1, 2, 3, 4].map(|line| format!("312555900{line},{later:.3}\n")).concat();
-    cli.write("later.csv", &format!("to,time\n{redials}"))?;
-    cli.expect_error(&format!("calls import later.csv --replace {first} --reason fix"), "no call in common")?;
+    let redials = [1, 2, 3, 4].map(|line| format!("312555900{line},{later:.3},\n")).concat();
+    cli.write("later.csv", &format!("to,time,notes\n{redials}"))?;
+    let replace = format!("calls import later.csv --replace {first} --reason fix");
+    cli.expect_error(&replace, "has 3 requests not to be called")?;
+    cli.expect_error(&format!("{replace} --ignore-column notes"), "no call in common")?;
     evidence(&cli, "3125559004", &["CLEAR and scrubbed: 2"])?;
     for number in ["3125559001", "3125559002", "3125559003"] {
         evidence(&cli, number, &["Cannot be determined: 1"])?;
     }
+
+    assert_eq!(open["open_requests"][2]["phone_number"], "+13125559003");
+    cli.run(&format!("imports undo {first} --reason test"))?;
+    assert_eq!(report(&cli)?["opt_outs"]["withdrawn_requests"], 3);
+    cli.run("calls import first.csv")?;
 
     // The preview of a file whose opt-outs were removed matches its import, which adds none again.
     cli.write("asked.txt", "3125559001\n3125559002\n3125559003\n")?;

@@ -53,7 +53,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     });
     assign(proposal, Technology, |sample| sample.any(|cell| values.automated.matches(cell)));
     let may_ask_to_stop = |sample: &ColumnSample| {
-        sample.is_named(&names.own_do_not_call)
+        sample.name.is_stop_flag()
             || (sample.is_named(&names.call_outcome) && !sample.is_named(&names.date) && !sample.is_named(&names.dnc))
             || sample.any(is_stop_disposition)
     };

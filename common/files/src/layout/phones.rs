@@ -307,27 +307,42 @@ fn finish_list(proposal: &mut Proposal) -> Result<(), Diagnostic> {
 
 fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagnostic> {
     let (names, unused) = (&VOCABULARY.names, if options.csv_column.is_some() { Ignore } else { Unused });
-    let has_marks = |sample: &ColumnSample| sample.any(|cell| Phrase::new(cell).objects());
-    proposal
-        .set_all(&proposal.guessed(|field, sample| field == Action || (field == Status && !has_marks(sample))), unused);
+    let (is_requested, has_marks) =
+        (options.layout.applies_flags, |sample: &ColumnSample| sample.any(|cell| Phrase::new(cell).objects()));
+    // A status can say not to call in a row that the sample lacks.
+    let is_unused =
+        |field, sample: &ColumnSample| field == Action || (field == Status && !is_requested && !has_marks(sample));
+    proposal.set_all(&proposal.guessed(is_unused), unused);
     proposal.set_all(&proposal.guessed(|field, sample| field == Unused && has_marks(sample)), Status);
     let mut flags = proposal.layout.select(|field| field.is_flag() || matches!(field, Objection | Status));
     // Notes count whenever a flag does.
-    let notes = proposal.guessed(|field, sample| {
-        matches!(field, NotPhone | FreeText) && sample.is_named(&names.remark) && has_marks(sample)
-    });
-    if options.layout.applies_flags && flags.is_empty() {
+    let mut notes = proposal
+        .guessed(|field, sample| matches!(field, Unused | NotPhone | FreeText) && sample.is_named(&names.remark));
+    if is_requested && flags.is_empty() {
+        if notes.is_empty() {
+            return Err(
+                reason!("column_missing", field = "do_not_call").message("cannot find a do-not-call column; select it")
+            );
+        }
         proposal.set_all(&notes, Status);
     }
-    if options.layout.applies_flags && flags.is_empty() && notes.is_empty() {
-        return Err(
-            reason!("column_missing", field = "do_not_call").message("cannot find a do-not-call column; select it")
-        );
+    if is_requested || flags.iter().any(|index| proposal.is_chosen[*index]) {
+        let texts = if proposal.layout.select(Field::is_flag).is_empty() {
+            [&flags[..], &notes].concat()
+        } else {
+            notes.clone()
+        };
+        proposal.warn(&texts, |columns| {
+            reason!("objections_by_keyword", columns).message(format!(
+                "only common wording of an objection is recognized in these columns, so read them: {}",
+                some_of(&columns)
+            ))
+        });
+        notes.clear();
     }
-    let is_any_applied = options.layout.applies_flags || flags.iter().any(|index| proposal.is_chosen[*index]);
-    flags.retain(|index| !proposal.is_chosen[*index] && !options.layout.applies_flags);
+    flags.retain(|index| !proposal.is_chosen[*index] && !is_requested);
     let mut unfiltered = proposal.guessed(|_, _| true);
-    unfiltered.retain(|index| flags.contains(index) || (notes.contains(index) && !is_any_applied));
+    unfiltered.retain(|index| flags.contains(index) || (notes.contains(index) && has_marks(&proposal.samples[*index])));
     proposal.warn(&unfiltered, |columns| {
         reason!("do_not_call_column_unused", columns)
             .message(format!("the file's own do-not-call columns were not applied: {}", some_of(&columns)))

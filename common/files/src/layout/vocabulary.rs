@@ -53,7 +53,7 @@ term_lists! { Names:
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
     outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword complaint restriction contact disclosure
-    unwilling calling removal_reason renewed_objection stop_disposition not_a_stop_request automated
+    unwilling calling removal_reason renewed_objection stop_disposition not_a_stop_request incidental automated
 }
 
 #[derive(Default, Deserialize)]
@@ -76,7 +76,8 @@ pub(crate) struct Phrase {
 pub fn is_stop_disposition(text: &str) -> bool {
     let values = &VOCABULARY.values;
     text.split([';', ',', '|']).map(Phrase::new).any(|phrase| {
-        (phrase.has(&values.stop_disposition) || phrase.objects()) && !phrase.has(&values.not_a_stop_request)
+        let asks = |phrase: &Phrase| phrase.has(&values.stop_disposition) || phrase.objects();
+        asks(&phrase) && !phrase.has(&values.not_a_stop_request) && asks(&phrase.without_incidental())
     })
 }
 
@@ -204,6 +205,31 @@ impl Phrase {
             || (self.has(&values.unwilling) && self.has(&values.calling))
             || self.words.first().is_some_and(|word| names.dnc.words.contains(word))
             || (self.has(&names.dnc) && !self.has(&names.negation))
+    }
+
+    /// Removes words such as "DNC scrubbed" and "opted out of the warranty", so that a real objection beside them remains.
+    pub fn without_incidental(&self) -> Self {
+        let (values, mut rest, mut words) = (&VOCABULARY.values, &self.words[..], Vec::new());
+        let is_about_calls = self.has(&values.contact)
+            || ["all", "everything"].iter().any(|all| self.words.iter().any(|word| word == all));
+        while let Some(first) = rest.first() {
+            let is_incidental =
+                |run: String| values.incidental.words.contains(&run) || (run == "optedoutof" && !is_about_calls);
+            let length = (1..=rest.len().min(3)).find(|&length| is_incidental(rest[..length].concat()));
+            words.extend(length.is_none().then(|| first.clone()));
+            rest = &rest[length.unwrap_or(1)..];
+        }
+        Self { key: words.concat(), words }
+    }
+
+    /// Whether a yes in a call log's column of this name is a request not to be called.
+    pub fn is_stop_flag(&self) -> bool {
+        let names = &VOCABULARY.names;
+        (self.has(&names.dnc) || self.has(&names.do_not_call))
+            && self.is_withdrawal()
+            && self.may_be_answer()
+            && !self.has(&names.about_flag)
+            && self.without_incidental().key == self.key
     }
 
     /// Whether a note casts doubt on a consent, even if it does not clearly withdraw it.

@@ -13,7 +13,7 @@ use crate::lists::lines::is_title;
 use crate::name::printable_name;
 use crate::rows::split::{is_blank, without_end};
 use crate::{Encoding, Field, FileKind, Format, Layout, LineError, ListFileError, Options, ReadAs, SinkError, format};
-use dnc_diagnostic::Diagnostic;
+use dnc_diagnostic::{Diagnostic, reason};
 
 /// A table of a lead file.
 #[derive(Clone, Debug, Default)]
@@ -146,6 +146,12 @@ fn read_table(
     let titles = (titles > 0).then(|| format!("title and blank lines skipped above the table: {titles}"));
     about.notes = crate::reading_notes(saved.into_iter().chain(table.read_as.notes.clone()).chain(titles));
     about.notes.extend(table.read_as.warnings.clone());
+    let blocked_sheet = part.sheet.filter(|sheet| crate::is_stop_disposition(sheet) && options.sheet.is_none());
+    about.notes.extend(blocked_sheet.map(|sheet| {
+        reason!("sheet_may_be_opt_outs", sheet).message(format!(
+            "the sheet {sheet:?} is scrubbed like the leads, although its name says not to call; import it as opt-outs, and scrub again"
+        ))
+    }));
     sink.table(about).map_err(ListFileError::Sink)?;
     while let Some(row) = table.next(input)? {
         table.mark_do_not_call(objected);

@@ -50,7 +50,8 @@ impl RowRules {
         let by_flag = self.phones.iter().filter_map(|&phone| self.blocking_flag(phone, cells).ok()?);
         let by_text = self
             .objections(cells)
-            .filter(|&index| name(index).may_be_answer() && !cells.phrase(index).has(&VOCABULARY.values.not_a_refusal));
+            .filter(|&index| name(index).may_be_answer() && !cells.phrase(index).has(&VOCABULARY.values.not_a_refusal))
+            .filter(|&index| !cells.phrase(index).objects() || cells.phrase(index).without_incidental().objects());
         let columns =
             Vec::from_iter(by_filter.chain(by_flag).chain(by_text).filter(|&index| !is_blank(cells.cell(index))));
         let (column, mut phones) = (layout.label(*columns.first()?), Vec::new());

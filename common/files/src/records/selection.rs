@@ -109,6 +109,7 @@ impl RowRules {
                 || VOCABULARY.names.person.matches(&column.name)
                 || (layout.kind == FileKind::Leads && remarks.contains(index))
         });
+        texts.extend(layout.select(|field| field == PhoneNumber && reads_text && layout.kind == FileKind::Leads));
         Self {
             remarks,
             messages: named(&can_object, &VOCABULARY.names.message),
@@ -378,9 +379,10 @@ impl RowRules {
     pub fn objections(&self, cells: &Splitter) -> impl Iterator<Item = usize> {
         self.objecting.iter().copied().filter(|&index| !cells.cell(index).is_empty()).filter(|&index| {
             if self.layout.kind == FileKind::Calls {
-                let (cell, names) = (text_of(cells.cell(index)), &VOCABULARY.names);
+                let cell = text_of(cells.cell(index));
                 return crate::is_stop_disposition(&cell)
-                    || (VOCABULARY.values.yes.matches(&cell) && names.own_do_not_call.matches(&self.names[index]));
+                    || (VOCABULARY.values.yes.matches(&cell)
+                        && Phrase::new(&self.layout.columns[index].name).is_stop_flag());
             }
             let (phrase, values) = (cells.phrase(index), &VOCABULARY.values);
             let is_date =

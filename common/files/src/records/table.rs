@@ -40,8 +40,8 @@ pub(crate) struct Table {
     first_width: Option<usize>,
     /// For each status column of a file in which all rows count: whether its first value was an opt-out.
     statuses: Vec<(usize, Option<bool>)>,
-    /// By column, the rows in which it objects to a call.
-    objections: BTreeMap<usize, u64>,
+    /// By column, the first line and the count of the rows in which it objects to a call.
+    objections: BTreeMap<usize, (u64, u64)>,
     /// By column, the first line and the count of the filtered rows in which it objects.
     filtered_objections: BTreeMap<usize, (u64, u64)>,
     unclear_answers: u64,
@@ -216,7 +216,9 @@ impl Table {
             self.mentions.entry(column).or_insert((self.line, 0)).1 += 1;
         }
         self.stop_column = (kind == FileKind::Calls).then(|| self.rules.objection(&self.rows.splitter)).flatten();
-        self.stop_column.inspect(|column| *self.objections.entry(*column).or_default() += 1);
+        if let Some(column) = self.stop_column {
+            self.objections.entry(column).or_insert((self.line, 0)).1 += 1;
+        }
         if kind == FileKind::Calls && matches!(selection, Ok(Selection::Inbound | Selection::Filtered)) {
             self.skipped = Some(self.rules.skip_reason(&self.rows.splitter));
         }
@@ -232,7 +234,7 @@ impl Table {
             Ok(Selection::Counts) => self.check_statuses(file)?,
             Ok(Selection::Doubtful(column)) => self.doubts.entry(column).or_insert((self.line, 0)).1 += 1,
             Ok(Selection::Overruled(column) | Selection::Objected(column)) => {
-                *self.objections.entry(column).or_default() += 1
+                self.objections.entry(column).or_insert((self.line, 0)).1 += 1
             }
             Ok(Selection::NoNumber) => self.read_as.blank += 1,
             Ok(Selection::Callable) => self.read_as.callable += 1,
@@ -419,15 +421,15 @@ impl Table {
                 "rows that mention another phone number in column {column:?}: {count}, from line {line}; those numbers get no opt-out, so add them if the consumer asked for that"
             )));
         }
-        for (index, count) in self.objections {
+        for (index, (line, count)) in self.objections {
             let column = self.rules.layout.label(index);
             self.read_as.warnings.push(match self.rules.layout.kind {
                 FileKind::Exemptions => reason!("rows_marked_do_not_call", column, count)
-                    .message(format!("rows that get no exemption, because column {column:?} says not to call: {count}")),
+                    .message(format!("rows that get no exemption, because column {column:?} says not to call: {count}, from line {line}")),
                 FileKind::Calls => reason!("calls_marked_do_not_call", column, count)
-                    .message(format!("calls whose {column:?} says not to call again: {count}; a call log adds no opt-outs")),
+                    .message(format!("calls whose {column:?} says not to call again: {count}, from line {line}; a call log adds no opt-outs")),
                 _ => reason!("flag_overruled", column, count).message(format!(
-                    "rows that count although their flag does not say so, because column {column:?} says not to call: {count}"
+                    "rows that count although their flag does not say so, because column {column:?} says not to call: {count}, from line {line}"
                 )),
             });
         }

@@ -436,3 +436,33 @@ fn email_preferences_remove_no_opt_out_without_a_decision() {
         ],
     );
 }
+
+#[test]
+fn a_call_logs_requests_are_told_from_remarks_that_only_mention_lists() {
+    for (column, cell, is_request) in [
+        ("DNC Requested", "Yes", true),
+        ("DNC Requested", "No", false),
+        ("DNC Checked", "Yes", false),
+        ("Federal DNC", "Yes", false),
+        ("Notes", "wants to be removed", true),
+        ("Notes", "opted out of all marketing", true),
+        ("Notes", "on national DNC and said stop calling", true),
+        ("Notes", "on national DNC but existing customer", false),
+        ("Notes", "opted out of extended warranty", false),
+        ("Notes", "don't call until Monday", false),
+        ("Wrap-up Code", "Wrong Number", false),
+    ] {
+        let text = format!("Phone,Time,Result,{column}\n2015550101,2026-12-01 10:00:05,Answered,{cell}\n");
+        assert_eq!(
+            all_records(text, &options(Calls, "")).unwrap()[0].stop_column.is_some(),
+            is_request,
+            "{column}: {cell}"
+        );
+    }
+}
+
+#[test]
+fn a_scrub_applies_a_status_that_first_objects_beyond_the_sample() {
+    let text = expand(&format!("Phone,DNC,Status/{}~2,N,Do Not Call", "~1,N,New/".repeat(1_001)));
+    assert!(!outcome(text, &options(Leads, "apply flags")).contains("0102"));
+}

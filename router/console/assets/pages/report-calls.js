@@ -62,6 +62,18 @@ export const otherCalls = (audit) => [
         ranking('Day', audit.violations_by_day, date),
       )
     : '',
+  audit.open_requests?.length
+    ? card(
+        'Requests without an opt-out',
+        hint(
+          'A call log suggests that these people asked not to be called. Add each to your internal DNC list within 14 days.',
+        ),
+        table('Requests without an opt-out', audit.open_requests, {
+          Number: (it) => phone(it.phone_number),
+          Time: (it) => time(it.called_at),
+        }),
+      )
+    : '',
   callCard(
     'Broke a policy that only warns',
     'These calls may be unlawful. They are not counted as violations, because the policy was not enforced.',

@@ -8,7 +8,9 @@ pub const NOT_MET: &str = "NOT MET";
 pub const UNDETERMINED: &str = "cannot be determined";
 
 pub const REQUESTS_NOT_ENTERED: &str =
-    "Calls in which the person asked not to be called, with no opt-out entered so far or within 14 days";
+    "Calls whose log suggests a request not to be called, with no opt-out from the following 14 days";
+pub const WITHDRAWN_REQUESTS: &str =
+    "Requests not to be called that were withdrawn with their call log, and never entered";
 
 /// One table of a page.
 pub struct Table {

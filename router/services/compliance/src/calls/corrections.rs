@@ -46,7 +46,8 @@ impl ComplianceService {
         }
         let v1::UndoImportRequest { reason, undone_by, dry_run, .. } = request;
         let first_call = job.details.source.split_once(" at ").map_or("", |(_, time)| time);
-        let note = reason!("call_log_withdrawn", first_call).message("withdrawn calls no longer count, unless another import has them too; they stay in the audit log and the evidence");
+        let requests = count(&job, &[super::import::REQUESTS_COUNT]);
+        let note = reason!("call_log_withdrawn", first_call, requests).message("withdrawn calls no longer count, unless another import has them too; they stay in the audit log and the evidence");
         let (calls_withdrawn, rows_dismissed) = (count(&job, &["applied"]), count(&job, &["rejected", "skipped"]));
         let earlier = job.undo.as_ref().filter(|undo| undo.is_complete).map(|_| {
             reason!("call_log_already_withdrawn", id = job.id.to_string()).message(format!(

@@ -11,13 +11,13 @@ use dnc_files::{ReadAs, RejectTable, SkipReason};
 use dnc_optouts::file::upload::describe;
 use dnc_proto::v1::{self, ReportCallLogRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
 use futures::future::BoxFuture;
-use jiff::{SignedDuration, Timestamp};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::RowKind;
 use super::log_reader::{RowReader, for_each_record};
+use super::replacement::ReplacedImport;
 use crate::Error;
 use crate::findings::UndeterminedCause;
 
@@ -27,8 +27,8 @@ const BATCH_SIZE: usize = 1_800;
 const MAX_LISTED_ERRORS: usize = 20;
 /// Leaves space for the ID of the replacing import.
 const MAX_REASON_BYTES: usize = 800;
-/// How far a wrong time zone can have moved the calls of a replaced import.
-const MAX_ZONE_SHIFT: SignedDuration = SignedDuration::from_hours(16);
+/// The name in the import history for the count of rows that say not to call again.
+pub(super) const REQUESTS_COUNT: &str = "do_not_call_requests";
 
 /// A call log, and how to read it.
 pub struct CallLog<R> {
@@ -62,31 +62,19 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
     /// A replaced import is withdrawn last, so that a failure leaves no call out.
     pub async fn import<D: CallDestination>(self, cluster: &D) -> Result<UploadResult, D::Error> {
         let (withdrawal, dry_run) = (self.withdrawal().map_err(Error::from)?, self.dry_run);
-        let (mut replaced, mut first_call) = (v1::UndoResult::default(), None);
-        if let Some(request) = withdrawal.clone() {
-            replaced = cluster.undo(v1::UndoImportRequest { dry_run: true, ..request }).await?;
-            let note = |code: &str| replaced.diagnostics.iter().find(|note| note.code == code);
-            let first = note("call_log_withdrawn").ok_or(Error::NotCallLog)?.params.get("first_call");
-            first_call = first.and_then(|time| time.to_string().parse::<Timestamp>().ok());
-            if let Some(error) = note("call_log_already_withdrawn") {
-                return Err(Error::File(error.clone()).into());
-            }
+        let mut replaced = None;
+        if let Some(request) = withdrawal {
+            let preview = cluster.undo(v1::UndoImportRequest { dry_run: true, ..request.clone() }).await?;
+            replaced = Some(ReplacedImport::new(request, &preview)?);
         }
-        let v1::UndoResult { calls_withdrawn: replaced_calls, rows_dismissed, .. } = replaced;
         let (log, reader, table, start) = spawn_blocking(|| self.prepare()).await.map_err(Error::from)??;
-        if reader.rows < replaced_calls {
-            let (count, rows) = (replaced_calls, reader.rows);
-            return Err(Error::File(reason!("replacement_too_short", count, rows).message(format!(
-                "the import to replace has {count} calls, but this file has only {rows} rows, so nothing was recorded; check the ID and the file, or else undo that import and then import this file"
-            )))
-            .into());
-        }
+        let ignores_column = !log.file.read_options.layout.ignored.is_empty();
+        replaced.iter().try_for_each(|old| old.check_file(&reader, ignores_column)).map_err(Error::File)?;
         let v1::StartImportRecordResponse { import_id, diagnostics } =
             if dry_run { Default::default() } else { cluster.start(start).await? };
         if let Some(error) = diagnostics.iter().find(|note| note.code == "call_log_times_differ") {
             return Err(Error::File(error.clone()).into());
         }
-        let own_first_call = reader.first_time.split_once(" at ").and_then(|(_, time)| time.parse::<Timestamp>().ok());
         let (sender, mut batches) = mpsc::channel(1);
         let reader = spawn_blocking(move || log.read(reader, &table, &sender));
         let (mut total, mut unread, mut inbound) = (ReportCallsResponse::default(), 0, 0);
@@ -95,16 +83,10 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             inbound += batch.unread_rows.iter().filter(|row| row.kind == RowKind::Inbound.as_str()).count() as u64;
             add(&mut total, cluster.send(ReportCallLogRequest { import_id: import_id.clone(), ..batch }).await?);
         }
-        let (result, span) = reader.await.map_err(Error::from)??;
+        let (result, reader) = reader.await.map_err(Error::from)??;
         let mut result = UploadResult { applied: total.recorded, import_id, ..result };
-        // A corrected log repeats a call, or starts at the same time in another zone. Zones differ by quarter hours.
-        let is_related = replaced_calls == 0
-            || total.repeated + total.changed + total.not_compared > 0
-            || first_call.zip(own_first_call).is_none_or(|(old, new)| {
-                let unit_s = if old.as_second() % 60 == 0 { 60 } else { 1 };
-                (new.as_second() / unit_s * unit_s - old.as_second()) % 900 == 0
-            });
-        if withdrawal.is_some() {
+        let replacement = replaced.filter(|_| !dry_run).map(|old| (old.check_calls(&reader, &total), old.withdrawal));
+        if replacement.is_some() {
             (total.repeated, total.changed) = (0, 0);
         }
         result.diagnostics.extend(diagnostics.into_iter().chain(notes(&total, unread, inbound)));
@@ -114,6 +96,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             ("rejected", result.rejected),
             ("listed", total.listed),
             ("skipped", skipped),
+            (REQUESTS_COUNT, reader.requests),
         ];
         let counts = counts.map(|(name, count)| v1::ImportCount { name: name.into(), count }).into();
         let finish =
@@ -124,35 +107,10 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                     .message("this import is complete, but its history record may be unfinished"),
             );
         }
-        if let Some(request) = withdrawal.filter(|_| !dry_run) {
-            if result.applied == 0 {
-                return Err(Error::File(
-                    reason!("nothing_applied").message("the file has no valid outbound calls, so it replaces nothing"),
-                )
-                .into());
-            }
-            if let Some((time, (first, last))) = first_call.zip(span)
-                && first.duration_since(time).max(time.duration_since(last)) > MAX_ZONE_SHIFT
-            {
-                let id = request.import_id;
-                return Err(Error::File(reason!("replacement_of_other_days", id).message(format!(
-                    "this file was imported, but import {id} was NOT withdrawn, because its calls are from other days; if its dates were wrong, undo it"
-                )))
-                .into());
-            }
-            if !is_related {
-                let id = request.import_id;
-                return Err(Error::File(reason!("replacement_unrelated", id).message(format!(
-                    "this file was imported, but import {id} was NOT withdrawn, because they seem to have no call in common; check the ID, and if it is right, undo that import"
-                )))
-                .into());
-            }
-            let (id, reason) =
-                (request.import_id.clone(), format!("{} (replaced by import {})", request.reason, result.import_id));
+        if let Some((note, request)) = replacement {
+            result.diagnostics.push(note.map_err(Error::File)?);
+            let reason = format!("{} (replaced by import {})", request.reason, result.import_id);
             cluster.undo(v1::UndoImportRequest { reason, ..request }).await?;
-            result.diagnostics.push(reason!("call_log_replaced", id).message(format!(
-                "import {id} is withdrawn; its calls ({replaced_calls}) and its rejected and skipped rows ({rows_dismissed}) no longer count, but stay in the audit log and the evidence"
-            )));
         }
         Ok(UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result })
     }
@@ -175,7 +133,8 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         // The same file with the same options resumes its record, so that one withdrawal covers all of its runs.
         let options = format!("{} {:?} {}", start.layout, self.defaults, self.replaces);
         start.request_id = RequestId(xxh3_128(options.as_bytes())).to_string();
-        (start.source, start.replace) = (reader.first_time.clone(), !self.replaces.is_empty());
+        start.source = reader.first_time.map(|(line, time)| format!("line {line} at {time}")).unwrap_or_default();
+        start.replace = !self.replaces.is_empty();
         Ok((self, reader, table, start))
     }
 
@@ -184,7 +143,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         mut reader: RowReader,
         table: &ReadAs,
         batches: &mpsc::Sender<ReportCallLogRequest>,
-    ) -> Result<(UploadResult, Option<(Timestamp, Timestamp)>), Error> {
+    ) -> Result<(UploadResult, RowReader), Error> {
         // The result lists all columns, so the summary need not name the called number's.
         let diagnostics = ReadAs { columns: Vec::new(), ..table.clone() }.diagnostics();
         let mut result =
@@ -252,7 +211,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             rejects: String::from_utf8_lossy(&rejects.take()).into_owned(),
             ..result
         };
-        Ok((result, reader.span))
+        Ok((result, reader))
     }
 }
 

@@ -30,8 +30,10 @@ pub struct RowReader {
     /// Whether all times have 0 seconds, as after a spreadsheet has dropped them.
     has_whole_minutes: bool,
     pub rows: u64,
-    /// `line N at TIME` for the first row that has a time.
-    pub first_time: String,
+    /// The count of rows that say not to call again.
+    pub requests: u64,
+    /// The line and the time of the first row that has one.
+    pub first_time: Option<(u64, Timestamp)>,
     /// The times of the earliest and the latest valid call.
     pub span: Option<(Timestamp, Timestamp)>,
     inbound: u64,
@@ -79,10 +81,11 @@ impl RowReader {
     pub fn scan(file: &mut UploadedFile<impl Read + Seek>, settings: &[String]) -> Result<(RowReader, ReadAs), Error> {
         let (mut defaults, mut times, mut samples) = (MadeCall::default(), None, BTreeMap::new());
         settings.iter().try_for_each(|setting| fields::set_default(&mut defaults, setting)).map_err(Error::File)?;
-        let (mut has_seconds, mut minutes, mut rows) = (false, BTreeSet::new(), 0);
+        let (mut has_seconds, mut minutes, mut rows, mut requests) = (false, BTreeSet::new(), 0, 0);
         let mut table = for_each_record(file, &mut |record| {
             let time = record.call_time();
             rows += 1;
+            requests += u64::from(record.stop_column.is_some());
             times.get_or_insert_with(|| record.layout.time_parser()).observe(&time);
             if let Some(seconds) =
                 time.find(':').and_then(|colon| time.get(colon + 3..)?.strip_prefix(':')).filter(|_| !has_seconds)
@@ -102,7 +105,7 @@ impl RowReader {
         }
         let first = samples.values().filter_map(|(line, time)| Some((line, times.instant(time).ok()?.0))).min();
         let reader = RowReader {
-            first_time: first.map(|(line, time)| format!("line {line} at {time}")).unwrap_or_default(),
+            first_time: first.map(|(line, time)| (*line, time)),
             has_whole_minutes: !has_seconds && minutes.len() >= if table.is_sheet { 1 } else { 3 },
             is_sheet: table.is_sheet,
             inbound: table.inbound,
@@ -110,6 +113,7 @@ impl RowReader {
             times,
             defaults,
             rows,
+            requests,
             ..RowReader::default()
         };
         Ok((reader, table))
@@ -149,7 +153,8 @@ impl RowReader {
         }
         // Notes stay out of the audit log, so only the request is kept.
         if let Some(column) = record.stop_column.filter(|_| !dnc_files::is_stop_disposition(&call.disposition)) {
-            let text = format!("do not call, by the column {}; {}", record.layout.label(column), call.disposition);
+            let text =
+                format!("read as do not call from the column {}; {}", record.layout.label(column), call.disposition);
             fields::set_field(&mut call, Field::Disposition, text.trim_end_matches("; "));
         }
         ReportedCall::parse(call.clone(), self.now_ms).map_err(|error| error.diagnostic())?;

@@ -10,6 +10,7 @@ pub mod known;
 mod log_reader;
 mod policy;
 mod record;
+mod replacement;
 pub mod verdict;
 
 use std::collections::BTreeMap;

@@ -72,6 +72,7 @@ struct Dossier {
     /// The rejected and skipped rows that have this number.
     rows: Vec<UnreadRow>,
     requests_not_entered: u64,
+    withdrawn_requests: u64,
     /// Those calls, their checks, the range's other checks, and all opt-outs and exemptions.
     records: BTreeMap<RecordId, v1::AuditRecord>,
     /// The number's opt-outs and exemptions in the shards, which include those from before the audit log. Reading them
@@ -116,6 +117,7 @@ impl ComplianceService {
                 withdrawn,
                 rows,
                 requests_not_entered: 0,
+                withdrawn_requests: 0,
                 records,
                 stored,
                 omissions,
@@ -242,6 +244,7 @@ impl Dossier {
                 Finding::Call(call) => self.findings.push(call),
                 Finding::Withdrawn(call, import) => self.withdrawn.push((call, import)),
                 Finding::Skipped(row) => self.rows.push(row),
+                Finding::RequestNotEntered { is_withdrawn: true, .. } => self.withdrawn_requests += 1,
                 Finding::RequestNotEntered { .. } => self.requests_not_entered += 1,
                 Finding::ClearAfterOptOut { .. } => {}
             }

@@ -30,6 +30,7 @@ pub struct Matcher<'a> {
     dictionary: &'a Dictionary,
     corrections: &'a Corrections,
     records: NumberRecords,
+    withdrawn_requests: Vec<StopRequest>,
     open: VecDeque<OpenCall>,
     finished: Vec<Finding>,
 }
@@ -42,7 +43,14 @@ impl<'a> Matcher<'a> {
             undone_imports: corrections.undone_exemptions.clone(),
             ..NumberRecords::default()
         };
-        Self { dictionary, corrections, records, open: VecDeque::new(), finished: Vec::new() }
+        Self {
+            dictionary,
+            corrections,
+            records,
+            withdrawn_requests: Vec::new(),
+            open: VecDeque::new(),
+            finished: Vec::new(),
+        }
     }
 
     pub fn push(&mut self, ReportEvent { number, at_ms, record, kind }: ReportEvent) {
@@ -65,7 +73,7 @@ impl<'a> Matcher<'a> {
             }
             EventKind::StopDisposition(request) => {
                 let is_withdrawn = self.corrections.withdrawal(request.import, request.reported_ms).is_some();
-                records.stop_requests.extend((!is_withdrawn).then_some(*request));
+                if is_withdrawn { &mut self.withdrawn_requests } else { &mut records.stop_requests }.push(*request);
             }
             EventKind::Removal(removal) if records.removals.contains(&removal) => {}
             EventKind::Removal(removal) => records.removals.push(removal),
@@ -87,11 +95,13 @@ impl<'a> Matcher<'a> {
     /// Finalizes the findings of the current number.
     pub fn finish(&mut self) {
         self.close_calls(u64::MAX);
-        if !self.records.stop_requests.is_empty() {
-            self.finished.extend(
-                self.records.requests_not_entered().into_iter().map(|at_ms| Finding::RequestNotEntered { at_ms }),
-            );
+        let (number, is_withdrawn) = (self.records.number, self.records.stop_requests.is_empty());
+        let requests = if is_withdrawn { &self.withdrawn_requests } else { &self.records.stop_requests };
+        if !requests.is_empty() {
+            let times = self.records.requests_not_entered(requests).into_iter();
+            self.finished.extend(times.map(|at_ms| Finding::RequestNotEntered { number, is_withdrawn, at_ms }));
         }
+        self.withdrawn_requests.clear();
         self.records.opt_outs.clear();
         self.records.refusals.clear();
         self.records.removals.clear();

@@ -76,6 +76,9 @@ pub enum Finding {
     Skipped(UnreadRow),
     /// The person asked during a call not to be called again, and no opt-out was entered in time.
     RequestNotEntered {
+        number: u64,
+        /// Whether only withdrawn imports have a request for this number.
+        is_withdrawn: bool,
         at_ms: u64,
     },
     /// A check was CLEAR this long after the request of an opt-out that was in force.
@@ -107,7 +110,7 @@ impl Finding {
         match self {
             Self::Call(call) | Self::Withdrawn(call, _) => call.at_ms,
             Self::Skipped(row) => row.times[0],
-            Self::ClearAfterOptOut { at_ms, .. } | Self::RequestNotEntered { at_ms } => *at_ms,
+            Self::ClearAfterOptOut { at_ms, .. } | Self::RequestNotEntered { at_ms, .. } => *at_ms,
         }
     }
 }

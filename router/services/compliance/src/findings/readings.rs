@@ -151,8 +151,8 @@ impl NumberRecords {
     }
 
     /// The start, in whole seconds, of each call with a request that did not become an opt-out in time.
-    pub fn requests_not_entered(&self) -> BTreeSet<u64> {
-        let in_calls = self.stop_requests.iter().filter(|request| request.id.is_empty());
+    pub fn requests_not_entered(&self, requests: &[StopRequest]) -> BTreeSet<u64> {
+        let in_calls = requests.iter().filter(|request| request.id.is_empty());
         let is_entered = |at_ms: u64| {
             let mut opt_outs =
                 self.opt_outs.iter().map(|(_, opt_out)| opt_out).filter(|opt_out| !self.is_void(opt_out));

@@ -9,7 +9,7 @@ use dnc_proto::v1;
 pub use super::tables::tables;
 use crate::findings::{UndeterminedCause, ViolationKind};
 pub use crate::html::Table;
-use crate::html::{NOT_MET, Summary, UNDETERMINED, call_counts, log_coverage};
+use crate::html::{NOT_MET, Summary, UNDETERMINED, WITHDRAWN_REQUESTS, call_counts, log_coverage};
 
 /// Terms and their meanings, under headings.
 type Legend = [(&'static str, Vec<(&'static str, String)>); 3];
@@ -56,6 +56,7 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
             "Call reports that were withdrawn with their import (a call that another import has too still counts above)",
             total(|log| log.withdrawn_calls),
         ),
+        (WITHDRAWN_REQUESTS, audit.opt_outs.unwrap_or_default().withdrawn_requests),
         ("Withdrawn reports that showed a violation", total(|log| log.withdrawn_violations)),
         ("Call log rows skipped as inbound or internal", total(|log| log.inbound)),
         ("Call log rows that were dismissed", total(|log| log.dismissed)),
@@ -108,6 +109,7 @@ pub fn render(report: &v1::ComplianceReport) -> String {
         () if !audit.policy_warnings.is_empty() || audit.call_logs.iter().any(|log| log.withdrawn_violations > 0) => {
             "doubt"
         }
+        () if audit.opt_outs.is_some_and(|opt_outs| opt_outs.withdrawn_requests > 0) => "doubt",
         () => "",
     };
     let summary = Summary { class, lines: summary(&audit) };

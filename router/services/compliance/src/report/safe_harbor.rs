@@ -5,7 +5,7 @@ use dnc_core::registry::FEDERAL_MAX_AGE_DAYS;
 use dnc_proto::v1;
 
 use super::tally::Totals;
-use crate::html::REQUESTS_NOT_ENTERED;
+use crate::html::{REQUESTS_NOT_ENTERED, WITHDRAWN_REQUESTS};
 
 /// The requirements that no record of this system shows.
 pub const NOT_ASSESSED: [&str; 5] = [
@@ -85,7 +85,12 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                     "This requirement does not cover policies that were not enforced. Calls that broke one",
                 ),
                 counted(
-                    report.call_logs.iter().map(|log| log.withdrawn_violations).sum(),
+                    report
+                        .call_logs
+                        .iter()
+                        .filter(|_| report.violations == 0)
+                        .map(|log| log.withdrawn_violations)
+                        .sum(),
                     "It does not cover withdrawn imports. Their reports that showed a violation",
                 ),
                 counted(state_findings, "It does not cover state rules. Calls that may have broken one"),
@@ -102,10 +107,13 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
         safeguard(
             "Internal DNC list maintained and honored (iii)",
             opt_outs.calls_after + opt_outs.calls_after_request > 0,
-            &[Some(format!(
-                "Opt-outs added: {}. Reported calls after an opt-out: {}. Between a request and its entry: {}.",
-                opt_outs.added, opt_outs.calls_after, opt_outs.calls_after_request
-            ))],
+            &[
+                Some(format!(
+                    "Opt-outs added: {}. Reported calls after an opt-out: {}. Between a request and its entry: {}.",
+                    opt_outs.added, opt_outs.calls_after, opt_outs.calls_after_request
+                )),
+                counted(opt_outs.withdrawn_requests, WITHDRAWN_REQUESTS),
+            ],
             &[
                 &missing_calls,
                 &missing_opt_outs,

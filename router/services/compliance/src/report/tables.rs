@@ -151,11 +151,9 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
             .into_iter()
             .filter(|(_, count)| *count > 0)
             .map(|(label, count)| format!("{label} {}", thousands(count)));
-        let (file, effect) =
-            (format!("{} (import {})", log.file_name, log.import_id), Vec::from_iter(effects).join("; "));
-        [&log.corrected_at, &file, &effect, &log.reason, &log.corrected_by, &log.correction_record]
-            .map(String::clone)
-            .into()
+        let effect = format!("{} (import {}): {}", log.file_name, log.import_id, Vec::from_iter(effects).join("; "));
+        let source = labeled(&[("by", &log.corrected_by), ("record", &log.correction_record)]);
+        vec![log.corrected_at.clone(), effect, format!("{} ({source})", log.reason)]
     };
     vec![
         calls(
@@ -188,13 +186,22 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
             &audit.first_rollout_passes,
         ),
         Table {
+            title: "Requests in call logs that were not entered as opt-outs (up to 1,000)",
+            head: &["Called at", "Number"],
+            rows: audit
+                .open_requests
+                .iter()
+                .map(|call| vec![call.called_at.clone(), call.phone_number.clone()])
+                .collect(),
+        },
+        Table {
             title: "Call log rows that were not evaluated",
             head: &["File", "Import", "Rejected", "Filtered out", "Inbound or internal"],
             rows: audit.call_logs.iter().filter_map(unread).collect(),
         },
         Table {
             title: "Corrections of call logs",
-            head: &["Corrected at", "File", "Effect on this period", "Reason", "By", "Record"],
+            head: &["Corrected at", "File, and effect on this period", "Reason"],
             rows: audit.call_logs.iter().filter(|log| !log.correction.is_empty()).map(correction).collect(),
         },
     ]

@@ -213,7 +213,13 @@ impl Tally {
                 log.withdrawn_violations += u64::from(call.result.is_violation());
             }
             Finding::Skipped(row) => self.add_rows(*row, 1),
-            Finding::RequestNotEntered { .. } => self.opt_outs.not_entered += 1,
+            Finding::RequestNotEntered { is_withdrawn: true, .. } => self.opt_outs.withdrawn_requests += 1,
+            Finding::RequestNotEntered { number, at_ms, .. } => {
+                self.opt_outs.not_entered += 1;
+                let request =
+                    || v1::OpenRequest { phone_number: format!("+{number}"), called_at: format_rfc3339(*at_ms) };
+                self.report.open_requests.extend((self.opt_outs.not_entered <= DEFAULT_PAGE_SIZE.into()).then(request));
+            }
             Finding::ClearAfterOptOut { delay_ms, .. } => {
                 self.opt_outs.honoured_within_ms = self.opt_outs.honoured_within_ms.max(*delay_ms)
             }

@@ -90,12 +90,13 @@ impl ImportScope {
         let is_everywhere = matches!(self, ImportScope::Everywhere(_));
         let mut area_lists =
             if is_everywhere { vec![Vec::from_iter(counts.keys().copied())] } else { self.areas_by_list() };
-        // One of several files or archive members can be old, so each area that may have its own is also compared alone.
+        // Only a part of the import can be old, so each area that may be from its own download is also compared alone.
         let sizes = Vec::from_iter(lists.files.iter().flat_map(|file| &file.lists).map(|list| list.numbers));
-        let may_be_own_list = |count: &u64| *count >= MIN_CHANGING_SIZE || (!is_everywhere && sizes.contains(count));
-        area_lists.extend(
-            counts.iter().filter(|(_, count)| sizes.len() > 1 && may_be_own_list(count)).map(|(area, _)| vec![*area]),
-        );
+        let may_be_own_list = |count: u64| match is_everywhere {
+            true => count >= MIN_CHANGING_SIZE && sizes.len() > 1,
+            false => count >= MIN_CHANGING_SIZE || (sizes.len() > 1 && sizes.contains(&count)),
+        };
+        area_lists.extend(counts.iter().filter(|(_, count)| may_be_own_list(**count)).map(|(area, _)| vec![*area]));
         if let ImportScope::Areas(sources) = self {
             let is_undated = |source: &AreaSource| source.files.iter().any(|(_, hash)| undated.contains(hash));
             area_lists.retain(|areas| areas.iter().filter_map(|area| sources.get(area)).any(is_undated));
@@ -107,13 +108,27 @@ impl ImportScope {
                 dates.entry(*area).and_modify(|date| *date = recorded.max(*date)).or_insert(recorded);
             }
         }
-        let kept_date = match self {
-            ImportScope::Everywhere(source) => dates.into_values().min().and_then(|date| source.backdate(date)),
-            ImportScope::Areas(sources) => {
-                sources.iter_mut().filter_map(|(area, source)| source.backdate(*dates.get(area)?)).min()
+        match self {
+            ImportScope::Everywhere(source) => {
+                let claimed = source.list_date;
+                dates.retain(|_, date| *date < claimed);
+                source.list_date = dates.values().copied().min().unwrap_or(claimed);
             }
-        };
-        kept_date.map(unchanged_note).into_iter().chain(warning).collect()
+            ImportScope::Areas(sources) => {
+                dates.retain(|area, date| sources.get_mut(area).and_then(|source| source.backdate(*date)).is_some())
+            }
+        }
+        let note = dates.values().min().map(|date| {
+            if dates.len() >= counts.len() {
+                return unchanged_note(*date);
+            }
+            let (areas, date) = (Vec::from_iter(dates.keys().map(Area::to_string)), date.to_string());
+            reason!("area_codes_unchanged", areas, date).message(format!(
+                "WARNING: these area codes have no new number since the list dated {date}, so they keep their date; download them again: {}",
+                areas.join(", ")
+            ))
+        });
+        note.into_iter().chain(warning).collect()
     }
 }
 
@@ -190,31 +205,33 @@ async fn earlier_dates(
     dates
 }
 
-/// Counts the numbers of `blocks` that a stored version has too. Only the counts of `areas` are complete.
+/// Counts the numbers of `blocks` that a stored version has too. Stops reading an area at its first new number.
 async fn count_common(
     cluster: &SharedCluster,
     (registry, version): (RegistryId, VersionId),
     areas: &[Area],
     blocks: &[(BlockId, Block)],
 ) -> Result<AreaCounts, Error> {
-    let ranges: Vec<_> = areas.iter().flat_map(|area| area.block_ranges()).collect();
-    let first_wanted = |from: BlockId| {
-        ranges.iter().filter(|range| *range.end() >= from.0).map(|range| BlockId(from.0.max(*range.start()))).min()
+    let mut common = AreaCounts::from_iter(areas.iter().map(|area| (*area, 0)));
+    let first_wanted = |from: BlockId, common: &AreaCounts| {
+        let ranges = common.keys().flat_map(|area| area.block_ranges()).filter(|range| *range.end() >= from.0);
+        ranges.map(|range| BlockId(from.0.max(*range.start()))).min()
     };
-    let (shards, mut common) = (cluster.snapshot().catalog.shard_map.shards(), AreaCounts::new());
+    let shards = cluster.snapshot().catalog.shard_map.shards();
     for shard in 0..shards {
         let mut next = Some(BlockId(0));
-        while let Some(from) = next.and_then(first_wanted) {
+        while let Some(from) = next.and_then(|from| first_wanted(from, &common)) {
             let page;
             (page, next) = read_page(cluster, ShardId(shard), ShardQuery::Blocks { registry, version, from }).await?;
             for (id, stored) in page {
-                let (Some(area), Ok(index)) = (id.area(), blocks.binary_search_by_key(&id, |(id, _)| *id)) else {
-                    continue;
-                };
+                let area = id.area().filter(|area| common.contains_key(area));
+                let (Some(area), Ok(index)) = (area, blocks.binary_search_by_key(&id, |(id, _)| *id)) else { continue };
                 let new = &blocks[index].1;
-                let count =
-                    if *new == stored { new.len() } else { new.iter().filter(|line| stored.contains(*line)).count() };
-                *common.entry(area).or_default() += count as u64;
+                if *new == stored || new.iter().all(|line| stored.contains(line)) {
+                    *common.entry(area).or_default() += new.len() as u64;
+                } else {
+                    common.remove(&area);
+                }
             }
         }
     }
