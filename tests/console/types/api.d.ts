@@ -205,6 +205,7 @@ declare namespace Api {
     waiting_changes: number;
   }
   interface NumberEvidence {
+    call_results?: Array<EvidenceCall>;
     calls: number;
     diagnostics?: Array<Diagnostic>;
     html: string;
@@ -812,6 +813,15 @@ declare namespace Api {
     keep_checks_days: number;
     recording: string;
   }
+  interface EvidenceCall {
+    assumed: boolean;
+    call_id: string;
+    call_record: string;
+    called_at: string;
+    reasons: Array<string>;
+    result: string;
+    warnings: Array<string>;
+  }
   interface AuditRecord {
     api?: string;
     at: string;
@@ -962,6 +972,7 @@ declare namespace Api {
     not_assessed: Array<string>;
     note: string;
     omissions: Array<string>;
+    open_requests?: Array<OpenRequest>;
     opt_outs?: OptOutReport | null;
     policy_breaches?: number;
     policy_warnings: Record<string, number>;
@@ -1328,6 +1339,10 @@ declare namespace Api {
     missing: number;
     record: string;
   }
+  interface OpenRequest {
+    called_at: string;
+    phone_number: string;
+  }
   interface OptOutReport {
     added: number;
     calls_after: number;
@@ -1335,7 +1350,9 @@ declare namespace Api {
     calls_in_other_campaign?: number;
     entered_late?: number;
     honoured_within_ms: number;
+    not_entered?: number;
     removed: number;
+    withdrawn_requests?: number;
   }
   interface Safeguard {
     evidence: string;

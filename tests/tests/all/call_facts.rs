@@ -227,7 +227,7 @@ async fn an_unknown_value_or_an_undone_exemption_makes_a_call_undetermined() -> 
     cli.run("calls import asked.csv")?;
     (expected["10"], expected["11"]) = (json!("brand"), json!("request_not_entered"));
     assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), expected);
-    evidence(&cli, "3125559011", &["says not to call again"])?;
+    evidence(&cli, "3125559011", &["suggests a request not to call again"])?;
     // The call in which the person asked is lawful.
     cli.run("check 3125559012")?;
     cli.write("last.csv", &format!("phone,status,time\n3125559012,DNC,{:.3}\n", Timestamp::now()))?;
@@ -288,5 +288,12 @@ async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Re
     assert_eq!(report(&cli)?["opt_outs"]["not_entered"], Value::Null);
     cli.run("suppress bulk-remove asked.txt --reason mistake")?;
     cli.expect_output(&format!("{add} --dry-run"), "would add 0")?;
+
+    cli.run("check 3125559005")?;
+    let rows = format!("3125559005,{later:.3},,{}\n3125559006,,DNC,\n", days_ago(16));
+    cli.write("dated.csv", &format!("to,time,result,opt out date\n{rows}"))?;
+    cli.expect_error("calls import dated.csv", "calls recorded: 1")?;
+    evidence(&cli, "3125559005", &["Cannot be determined: 1"])?;
+    assert_eq!(report(&cli)?["opt_outs"]["not_entered"], 2);
     cli.dev.stop().await
 }

@@ -17,7 +17,8 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     }
     let has_phones = |sample: &ColumnSample| sample.phones + sample.mentions > 0 && !sample.is_dates();
     let has_times = |sample: &ColumnSample| sample.any(TimeParser::is_call_time);
-    let is_start = |sample: &ColumnSample| !sample.is_named(&names.not_call_start);
+    let is_start =
+        |sample: &ColumnSample| !sample.is_named(&names.not_call_start) && sample.name.stop_answer().is_none();
     let is_days = |sample: &ColumnSample| {
         sample.is_dates() && sample.all(|cell| !cell.trim_end_matches("T00:00:00").contains(':'))
     };
@@ -53,11 +54,14 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     });
     assign(proposal, Technology, |sample| sample.any(|cell| values.automated.matches(cell)));
     let may_ask_to_stop = |sample: &ColumnSample| {
-        sample.name.is_stop_flag()
+        sample.name.stop_answer().is_some()
             || (sample.is_named(&names.call_outcome) && !sample.is_named(&names.date) && !sample.is_named(&names.dnc))
             || sample.any(is_stop_disposition)
     };
     proposal.set_all(&candidates(proposal, may_ask_to_stop), Objection);
+    let has_notes =
+        |field, sample: &ColumnSample| field == Objection && sample.is_named(&names.remark) && !sample.cells.is_empty();
+    proposal.warn(&proposal.columns(has_notes), phones::keyword_warning);
     phones::pair_with_phones(proposal);
 
     let is_partly_known = |sample: &ColumnSample| sample.any(|cell| is_outbound(cell).is_none());

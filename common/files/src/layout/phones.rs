@@ -332,12 +332,7 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
         } else {
             notes.clone()
         };
-        proposal.warn(&texts, |columns| {
-            reason!("objections_by_keyword", columns).message(format!(
-                "only common wording of an objection is recognized in these columns, so read them: {}",
-                some_of(&columns)
-            ))
-        });
+        proposal.warn(&texts, keyword_warning);
         notes.clear();
     }
     flags.retain(|index| !proposal.is_chosen[*index] && !is_requested);
@@ -381,14 +376,14 @@ fn finish_removals(proposal: &mut Proposal, options: &Options) -> Result<(), Dia
     }
     let decisions = proposal.layout.select(|field| matches!(field, Approved | Keep | Objection));
     proposal.note("columns that decide whether a row is removed", &decisions);
-    // Without an answer about calls, this may be a file of email preferences.
+    // Without an answer about calls, this may be a file of opt-ins to email.
     let layout = &proposal.layout;
     if options.csv_column.is_none()
         && layout.filters.is_empty()
         && layout.select(|field| field.is_flag() || matches!(field, Approved | Keep)).is_empty()
     {
         unknown.extend(proposal.guessed(|field, sample| match field {
-            Ignore => sample.is_named(&names.mail_channel),
+            Ignore => sample.is_named(&names.mail_channel) && sample.is_named(&names.opt_in),
             _ => sample.name.key.contains("channel") && sample.any(|cell| names.mail_channel.matches(cell)),
         }));
     }
@@ -452,6 +447,13 @@ fn customer_file(columns: Vec<String>) -> Diagnostic {
 pub(super) fn yes_or_no_error(columns: Vec<String>) -> Diagnostic {
     reason!("yes_no_column_undecided", column = columns[0]).message(format!(
         "this file allows calls, and these columns may say which rows count: {}; for each, choose the value that counts, or ignore the column",
+        some_of(&columns)
+    ))
+}
+
+pub(super) fn keyword_warning(columns: Vec<String>) -> Diagnostic {
+    reason!("objections_by_keyword", columns).message(format!(
+        "only common wording of an objection is recognized in these columns, so read them: {}",
         some_of(&columns)
     ))
 }

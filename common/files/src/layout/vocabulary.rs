@@ -213,23 +213,24 @@ impl Phrase {
         let is_about_calls = self.has(&values.contact)
             || ["all", "everything"].iter().any(|all| self.words.iter().any(|word| word == all));
         while let Some(first) = rest.first() {
-            let is_incidental =
-                |run: String| values.incidental.words.contains(&run) || (run == "optedoutof" && !is_about_calls);
-            let length = (1..=rest.len().min(3)).find(|&length| is_incidental(rest[..length].concat()));
+            let is_incidental = |run: String| {
+                values.incidental.words.contains(&run)
+                    || (["optedoutof", "optoutof"].contains(&run.as_str()) && !is_about_calls)
+            };
+            let length = (1..=rest.len().min(4)).find(|&length| is_incidental(rest[..length].concat()));
             words.extend(length.is_none().then(|| first.clone()));
             rest = &rest[length.unwrap_or(1)..];
         }
         Self { key: words.concat(), words }
     }
 
-    /// Whether a yes in a call log's column of this name is a request not to be called.
-    pub fn is_stop_flag(&self) -> bool {
+    /// If this names a call log's flag, the answer in it that asks not to be called. A date counts as a yes.
+    pub fn stop_answer(&self) -> Option<bool> {
         let names = &VOCABULARY.names;
-        (self.has(&names.dnc) || self.has(&names.do_not_call))
-            && self.is_withdrawal()
-            && self.may_be_answer()
-            && !self.has(&names.about_flag)
-            && self.without_incidental().key == self.key
+        let is_own = self.may_be_answer() && !self.has(&names.about_flag) && self.without_incidental().key == self.key;
+        let blocks = (self.has(&names.dnc) || self.has(&names.do_not_call)) && self.is_withdrawal();
+        // A person who has not opted in has not asked for anything.
+        (is_own && (blocks || (self.has(&names.may_call) && !self.has(&names.opt_in)))).then_some(blocks)
     }
 
     /// Whether a note casts doubt on a consent, even if it does not clearly withdraw it.

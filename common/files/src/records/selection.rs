@@ -32,6 +32,8 @@ pub(super) struct RowRules {
     pub answers: Vec<usize>,
     /// The columns with remarks about the person.
     pub remarks: Vec<usize>,
+    /// In a call log, each column's [`Phrase::stop_answer`].
+    stop_answers: Vec<Option<bool>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -112,6 +114,12 @@ impl RowRules {
         texts.extend(layout.select(|field| field == PhoneNumber && reads_text && layout.kind == FileKind::Leads));
         Self {
             remarks,
+            stop_answers: layout
+                .columns
+                .iter()
+                .filter(|_| layout.kind == FileKind::Calls)
+                .map(|column| Phrase::new(&column.name).stop_answer())
+                .collect(),
             messages: named(&can_object, &VOCABULARY.names.message),
             answers: layout.consent_answers(),
             names: layout.columns.iter().map(|column| plain_name(&column.name)).collect(),
@@ -380,9 +388,12 @@ impl RowRules {
         self.objecting.iter().copied().filter(|&index| !cells.cell(index).is_empty()).filter(|&index| {
             if self.layout.kind == FileKind::Calls {
                 let cell = text_of(cells.cell(index));
-                return crate::is_stop_disposition(&cell)
-                    || (VOCABULARY.values.yes.matches(&cell)
-                        && Phrase::new(&self.layout.columns[index].name).is_stop_flag());
+                let is_date = || crate::TimeParser::is_date(&cell) && !is_placeholder_date(&cell);
+                let answer = cells.phrase(index).yes_or_no().or_else(|| is_date().then_some(true));
+                return match answer {
+                    Some(_) => answer == self.stop_answers[index],
+                    None => crate::is_stop_disposition(&cell),
+                };
             }
             let (phrase, values) = (cells.phrase(index), &VOCABULARY.values);
             let is_date =

@@ -442,6 +442,11 @@ fn a_call_logs_requests_are_told_from_remarks_that_only_mention_lists() {
     for (column, cell, is_request) in [
         ("DNC Requested", "Yes", true),
         ("DNC Requested", "No", false),
+        ("OK to Call", "N", true),
+        ("Opt In", "N", false),
+        ("Opt Out Date", "11/15/2026", true),
+        ("DNC Scrub Date", "11/15/2026", false),
+        ("Notes", "not on the DNC list", false),
         ("DNC Checked", "Yes", false),
         ("Federal DNC", "Yes", false),
         ("Notes", "wants to be removed", true),

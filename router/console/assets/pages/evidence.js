@@ -74,6 +74,7 @@ function detailsOf({ event, reasons = [], evidence = [], details = {}, checked_b
     ...(event === 'call' ? [] : warningsOf(details)),
     details.requested_at && `Requested on ${date(details.requested_at.slice(0, 10))} (UTC)`,
     details.reason,
+    details.file && `From ${details.file}`,
     BASES[details.ground],
     details.verdict && `Was ${details.verdict}`,
   ];

@@ -55,6 +55,11 @@ impl ComplianceService {
                 job.id
             ))
         });
+        let warning = (requests > 0).then(|| {
+            reason!("call_requests_withdrawn", count = requests).message(format!(
+                "this log has requests not to be called, which are withdrawn too: {requests}; enter the real ones as opt-outs"
+            ))
+        });
         if !dry_run && earlier.is_none() {
             let mut batch = self.start_records(actor::current(), Some(job.clone()))?;
             batch.add_correction(
@@ -69,7 +74,7 @@ impl ComplianceService {
             dry_run,
             calls_withdrawn,
             rows_dismissed,
-            diagnostics: [note].into_iter().chain(earlier).collect(),
+            diagnostics: [note].into_iter().chain(earlier).chain(warning).collect(),
             ..Default::default()
         })
     }

@@ -179,6 +179,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                     }
                 },
             };
+            batch.dated_requests.extend(reader.dated_request(&record));
             match unread {
                 Some(row) if row.earliest.is_empty() => undated.push(row),
                 row => batch.unread_rows.extend(row),
@@ -186,7 +187,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             if undated.len() == BATCH_SIZE {
                 send_undated(&mut undated, &reader, false);
             }
-            if batch.calls.len() + batch.unread_rows.len() == BATCH_SIZE {
+            if batch.calls.len() + batch.unread_rows.len() + batch.dated_requests.len() >= BATCH_SIZE {
                 send(std::mem::take(&mut batch));
             }
         })?;

@@ -9,7 +9,7 @@ use dnc_clock::format_rfc3339;
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, TimeParser};
-use dnc_proto::v1::{MadeCall, UnreadCallRow};
+use dnc_proto::v1::{DatedRequest, MadeCall, UnreadCallRow};
 use jiff::Timestamp;
 
 use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, ReportedCall, RowKind, fields};
@@ -152,7 +152,10 @@ impl RowReader {
             }
         }
         // Notes stay out of the audit log, so only the request is kept.
-        if let Some(column) = record.stop_column.filter(|_| !dnc_files::is_stop_disposition(&call.disposition)) {
+        if let Some(column) = record
+            .stop_column
+            .filter(|_| !dnc_files::is_stop_disposition(&call.disposition) && self.dated_request(record).is_none())
+        {
             let text =
                 format!("read as do not call from the column {}; {}", record.layout.label(column), call.disposition);
             fields::set_field(&mut call, Field::Disposition, text.trim_end_matches("; "));
@@ -162,6 +165,15 @@ impl RowReader {
         self.ambiguous_times += u64::from(is_ambiguous);
         self.times_without_seconds += u64::from(lacks_seconds);
         Ok((call, if lacks_seconds || record.line <= MAX_STORED_LINE { line_of(record) } else { 0 }))
+    }
+
+    /// The request in a column such as `Opt Out Date`. One with only the date of its call counts as made in that call.
+    pub fn dated_request(&self, record: &Record) -> Option<DatedRequest> {
+        let cell = &record.cells[record.stop_column?];
+        let requested = self.times.earliest(cell).ok()?;
+        let is_in_call = self.instant(cell).is_err() && self.times.day(cell) == self.times.day(&record.call_time());
+        let phone_number = record.likely_number().filter(|_| !is_in_call)?.to_string();
+        Some(DatedRequest { phone_number, requested_at: requested.to_string() })
     }
 
     /// Its times are empty if not even its date can be read.
@@ -196,7 +208,7 @@ impl RowReader {
             latest,
             reason: reason.into(),
             checksum: checksum(record),
-            do_not_call: record.stop_column.is_some(),
+            do_not_call: record.stop_column.is_some() && self.dated_request(record).is_none(),
         }
     }
 

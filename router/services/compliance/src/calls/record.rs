@@ -77,9 +77,14 @@ impl ComplianceService {
         request: v1::ReportCallLogRequest,
         timeout: Duration,
     ) -> Result<v1::ReportCallsResponse, Error> {
-        let (v1::ReportCallLogRequest { import_id, calls, lines, mut unread_rows }, deadline) =
+        let (v1::ReportCallLogRequest { import_id, calls, lines, mut unread_rows, mut dated_requests }, deadline) =
             (request, Instant::now() + timeout);
-        let counts = [("calls", calls.len()), ("lines", lines.len()), ("unread_rows", unread_rows.len())];
+        let counts = [
+            ("calls", calls.len()),
+            ("lines", lines.len()),
+            ("unread_rows", unread_rows.len()),
+            ("dated_requests", dated_requests.len()),
+        ];
         if let Some((field, _)) = counts.into_iter().find(|(_, count)| *count > MAX_CALLS) {
             return Err(InvalidField::new(field, format!("must have at most {MAX_CALLS} items")).into());
         }
@@ -106,14 +111,16 @@ impl ComplianceService {
             return Err(suppress::Error::ImportNotRunning.into());
         }
         // Earlier releases would read such a record as a call.
-        if !unread_rows.is_empty() && !self.cluster.wait_for_level(LEVEL_6).await {
+        if unread_rows.len() + dated_requests.len() > 0 && !self.cluster.wait_for_level(LEVEL_6).await {
             unread_rows.clear();
+            dated_requests.clear();
         }
         let mut batch = self.start_records(actor, import)?;
         let history = CallHistory::fetch(&self.cluster, tenant, &calls, deadline - timeout / 2).await;
         let task = tokio::task::spawn_blocking(move || {
             let mut response = v1::ReportCallsResponse { unread_rows: unread_rows.len() as u64, ..Default::default() };
             unread_rows.into_iter().try_for_each(|row| batch.add_row(row))?;
+            dated_requests.iter().try_for_each(|request| batch.add_dated_request(request))?;
             let fingerprints = batch.add_calls(calls, &history, &mut response);
             Ok::<_, InvalidField>((response, fingerprints, batch))
         });
@@ -225,6 +232,16 @@ impl RecordBatch {
         }
     }
 
+    fn add_dated_request(&mut self, request: &v1::DatedRequest) -> Result<(), InvalidField> {
+        InvalidField::check_len("dated_requests", &request.phone_number, MAX_ID_BYTES)?;
+        let invalid = |_| InvalidField::new("dated_requests", "requested_at must be a time with a UTC offset");
+        let requested_ms = convert::millis(request.requested_at.parse().map_err(invalid)?);
+        if let Ok(number) = PhoneNumber::parse(&request.phone_number) {
+            self.add_stop_request(number, "", requested_ms.min(self.actor.at_ms));
+        }
+        Ok(())
+    }
+
     /// Such a request matters to all later calls, so it is stored among the changes, which every report reads.
     fn add_stop_request(&mut self, number: PhoneNumber, id: &str, requested_ms: u64) {
         let outcome =
@@ -251,10 +268,10 @@ impl RecordBatch {
             if row.earliest == row.latest { now_ms + MAX_CLOCK_SKEW_MS } else { (now_ms / DAY_MS + 3) * DAY_MS };
         let latest = parse(&row.latest)?.min(limit_ms);
         let earliest = parse(&row.earliest)?.clamp(latest.saturating_sub(MAX_AGE_MS), latest);
-        // Without a time, a rejected row's request would cast doubt on its own call once that is fixed.
-        let has_request = row.do_not_call && (earliest == latest || kind != RowKind::Rejected);
-        if let Some(number) = PhoneNumber::parse(&row.phone_number).ok().filter(|_| has_request) {
-            self.add_stop_request(number, &row.call_id, earliest);
+        if let Some(number) = PhoneNumber::parse(&row.phone_number).ok().filter(|_| row.do_not_call) {
+            // A rejected row's request must not precede its own call, which may be fixed later.
+            let requested_ms = if kind == RowKind::Rejected { latest.min(now_ms).max(earliest) } else { earliest };
+            self.add_stop_request(number, &row.call_id, requested_ms);
         }
         let is_among_calls = kind != RowKind::Rejected && earliest == latest && latest + MAX_AGE_MS >= now_ms;
         let times = [("earliest", earliest), ("latest", latest)].into_iter().filter(|_| !is_among_calls);

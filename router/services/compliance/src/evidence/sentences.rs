@@ -276,7 +276,7 @@ impl SentenceWriter<'_> {
                 format!("{what}, as of {date}. This was recorded{}.", by("added_by"))
             }
             STOP_DISPOSITION => format!(
-                "The disposition of the call on {}{} says not to call again. That adds no opt-out.",
+                "A call report suggests a request not to call again, dated {}{}. That adds no opt-out.",
                 self.detail_time(record, "requested_at").unwrap_or_default(),
                 self.describe_origin(record)
             ),

@@ -13,7 +13,7 @@ use super::{CHECK_VALIDITY_MS, TOLERANCE_MS};
 
 /// A check with a call ID may belong to a call without one if it is at most this much earlier.
 const MAX_CHECK_LEAD_MS: u64 = 3_600_000;
-/// A check with a call's ID may have preceded the ringing if it is at most this much later than the call's start.
+/// A check may have preceded the ringing if it is at most this much later than a call's start.
 pub const MAX_CHECK_LAG_MS: u64 = 60_000;
 /// Limits the checks with different facts that one call is compared with.
 const MAX_LINKS: usize = 16;
@@ -91,7 +91,6 @@ impl<'a> CheckWindow<'a> {
         let mut later = self.checks.iter().rev().take_while(|check| check.at_ms > self.at_ms);
         later.any(|Check { at_ms, event: CheckEvent { call_id, facts, stored }, .. }| {
             *at_ms <= self.at_ms + MAX_CHECK_LAG_MS
-                && !call_id.is_empty()
                 && call_id.matches(self.call_id)
                 && facts.names.matches(names)
                 && matches!(stored.result, CheckResult::Clear(_))

@@ -91,7 +91,7 @@ codes! {
         LineType = "line_type", "Not known whether it is a cell phone", "the result depends on the line type (wireless or landline), which is not known";
         StateList = "state_list", "A state's list or rule was not checked", "a state's own list was not checked, or the rules of a state where the called party may be forbid the call";
         CallId = "call_id", "Call ID missing", "the number had several checks with different results, and the call has no call ID to identify its own";
-        CheckAfterStart = "check_after_start", "Checked just after the call started", "its check is dated up to a minute after the call's start, so a clock may be off, or the check ran during call setup";
+        CheckAfterStart = "check_after_start", "Checked just after the call started", "a check that may be its own is dated up to a minute after the call's start, so a clock may be off, or the check ran during call setup";
         ChecksExpired = "checks_expired", "The scrubs of that time were deleted", "checks from the 31 days before the call are past their retention period";
         CheckNotLogged = "check_not_logged", "The audit log lacks scrubs of that time", "no valid check is on record, but the audit log does not have all checks of the 31 days before the call";
     }

@@ -336,8 +336,10 @@ impl Reading<'_> {
             matches!(other.event.stored.result, CheckResult::Clear(_)).then_some(UndeterminedCause::Campaign)
         };
         let late_check = || {
-            (!is_own && self.window.has_late_check(result.facts.stated.names))
-                .then_some(UndeterminedCause::CheckAfterStart)
+            (!is_own
+                && matches!(fault, Some(ViolationKind::Unchecked | ViolationKind::Stale))
+                && self.window.has_late_check(result.facts.stated.names))
+            .then_some(UndeterminedCause::CheckAfterStart)
         };
         let doubt =
             fault.and_then(|_| self.doubt_about(scrub, is_own, verdict).or_else(other_campaign).or_else(late_check));

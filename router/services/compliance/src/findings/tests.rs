@@ -99,7 +99,7 @@ fn nearest_matching_check_decides() {
         (vec![(window, "acme", CLEAR)], None),
         (vec![(window - 1, "", CLEAR)], Some(Unchecked)),
         (vec![(2_000, "", CLEAR)], None),
-        (vec![(2_001, "", CLEAR)], Some(Unchecked)),
+        (vec![(60_001, "", CLEAR)], Some(Unchecked)),
         (vec![(-5, "other", CLEAR)], Some(Unchecked)),
         (vec![(-5, "", listed), (-9, "", CLEAR)], Some(Listed)),
         (vec![(-9, "", listed), (-5, "", CLEAR), (9_000, "", listed)], None),
@@ -198,11 +198,13 @@ fn a_second_report_does_not_turn_the_defaults_of_a_legacy_call_into_facts() {
 }
 
 #[test]
-fn own_check_just_after_the_start_leaves_a_call_undetermined() {
+fn check_just_after_the_start_leaves_a_call_undetermined() {
     let (late, unchecked) =
         (Conclusion::Undetermined(UndeterminedCause::CheckAfterStart), Conclusion::Violation(Unchecked));
     for (lag_ms, id, result, expected) in [
+        (2_000, "c", CLEAR, Conclusion::Compliant),
         (2_001, "c", CLEAR, late),
+        (2_001, "", CLEAR, late),
         (60_000, "c", CLEAR, late),
         (60_001, "c", CLEAR, unchecked),
         (5_000, "d", CLEAR, unchecked),

@@ -9,7 +9,9 @@ use dnc_proto::v1;
 pub use super::tables::tables;
 use crate::findings::{UndeterminedCause, ViolationKind};
 pub use crate::html::Table;
-use crate::html::{NOT_MET, Summary, UNDETERMINED, WITHDRAWN_REQUESTS, call_counts, log_coverage};
+use crate::html::{
+    NOT_MET, REQUESTS_NOT_ENTERED, Summary, UNDETERMINED, WITHDRAWN_REQUESTS, call_counts, log_coverage,
+};
 
 /// Terms and their meanings, under headings.
 type Legend = [(&'static str, Vec<(&'static str, String)>); 3];
@@ -56,6 +58,7 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
             "Call reports that were withdrawn with their import (a call that another import has too still counts above)",
             total(|log| log.withdrawn_calls),
         ),
+        (REQUESTS_NOT_ENTERED, audit.opt_outs.unwrap_or_default().not_entered),
         (WITHDRAWN_REQUESTS, audit.opt_outs.unwrap_or_default().withdrawn_requests),
         ("Withdrawn reports that showed a violation", total(|log| log.withdrawn_violations)),
         ("Call log rows skipped as inbound or internal", total(|log| log.inbound)),

@@ -101,13 +101,15 @@ impl ImportScope {
             let is_undated = |source: &AreaSource| source.files.iter().any(|(_, hash)| undated.contains(hash));
             area_lists.retain(|areas| areas.iter().filter_map(|area| sources.get(area)).any(is_undated));
         }
-        let mut dates = earlier_dates(cluster, registry, &area_lists, blocks).await;
+        let [mut dates, part_dates] = earlier_dates(cluster, registry, &area_lists, blocks).await;
         for areas in &area_lists {
             let Some(recorded) = recorded_date(&receipts, areas, &checksums) else { continue };
             for area in areas {
                 dates.entry(*area).and_modify(|date| *date = recorded.max(*date)).or_insert(recorded);
             }
         }
+        // An old list is also a part of each later one that only grew, so an exact match comes first.
+        let mut dates = BTreeMap::from_iter(part_dates.into_iter().chain(dates));
         match self {
             ImportScope::Everywhere(source) => {
                 let claimed = source.list_date;
@@ -164,17 +166,18 @@ fn activated_versions(registry: &Registry) -> impl Iterator<Item = (VersionId, &
 }
 
 /// Returns the latest date that each area of an unchanged list has had. `lists` has the areas of each list. A list is
-/// compared as a whole, because a small area often stays the same in a new list. A large list that has only lost
-/// numbers counts as unchanged.
+/// compared as a whole, because a small area often stays the same in a new list. For a large list that has only
+/// lost numbers, the second map has the earliest date of a version that contains it.
 async fn earlier_dates(
     cluster: &SharedCluster,
     registry: &Registry,
     lists: &[Vec<Area>],
     blocks: &[(BlockId, Block)],
-) -> BTreeMap<Area, Date> {
+) -> [BTreeMap<Area, Date>; 2] {
     let (counts, total) = (count_by_area(blocks), total_checksum(blocks));
     let count = |counts: &AreaCounts, area: &Area| counts.get(area).copied().unwrap_or(0);
-    let (versions, mut dates) = (Vec::from_iter(activated_versions(registry)), BTreeMap::new());
+    let (versions, mut dates, mut part_dates) =
+        (Vec::from_iter(activated_versions(registry)), BTreeMap::new(), BTreeMap::new());
     for (version, content) in versions {
         let date = |area: &Area| content.coverage.source(*area).map(|source| source.list_date);
         let mut same: Vec<&Vec<Area>> = lists.iter().collect();
@@ -197,12 +200,17 @@ async fn earlier_dates(
                 }
             }
         }
+        let (same, parts): (Vec<_>, Vec<_>) = same.into_iter().partition(|areas| has_counts(areas, &content.by_area));
+        for area in parts.into_iter().flatten() {
+            let earliest = date(area).into_iter().chain(part_dates.get(area).copied()).min();
+            part_dates.extend(earliest.map(|date| (*area, date)));
+        }
         for area in same.into_iter().flatten() {
             let latest = date(area).max(dates.get(area).copied());
             dates.extend(latest.map(|date| (*area, date)));
         }
     }
-    dates
+    [dates, part_dates]
 }
 
 /// Counts the numbers of `blocks` that a stored version has too. Stops reading an area at its first new number.
