@@ -153,12 +153,23 @@ impl Block {
 
     /// Returns the record at `row` with its salt and inclusion path, or `None` if it is out of range or erased.
     pub fn disclose(&self, row: usize) -> Option<(Record<'_>, Salt, Vec<Hash>)> {
-        let record = self.records.iter().nth(row).filter(|_| !self.is_erased(row))?;
-        let salts = self.salts();
+        self.disclose_all(&[row])?.pop()
+    }
+
+    /// The same for several ascending rows.
+    pub fn disclose_all(&self, rows: &[usize]) -> Option<Vec<(Record<'_>, Salt, Vec<Hash>)>> {
+        let (salts, mut records, mut roots) = (self.salts(), self.records.iter().enumerate(), BTreeMap::new());
         let leaves = self.leaves(&salts);
-        let subtrees = merkle::inclusion(row as u64, leaves.len() as u64).into_iter();
-        let path = subtrees.map(|range| merkle::root(&leaves[range.start as usize..range.end as usize]));
-        Some((record, salts[row], path.collect()))
+        let disclose = |&row: &usize| {
+            let (_, record) = records.find(|(index, _)| *index == row).filter(|_| !self.is_erased(row))?;
+            // The paths share their large subtrees.
+            let path = merkle::inclusion(row as u64, leaves.len() as u64).into_iter().map(|range| {
+                let (start, end) = (range.start as usize, range.end as usize);
+                *roots.entry((start, end)).or_insert_with(|| merkle::root(&leaves[start..end]))
+            });
+            Some((record, salts[row], path.collect()))
+        };
+        rows.iter().map(disclose).collect()
     }
 
     /// Returns a replacement key that omits the records of the phone number `number`, and the total count of erased

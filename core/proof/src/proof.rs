@@ -108,23 +108,30 @@ pub enum ProofError {
 impl Proof {
     /// Builds the proof for the record at `row`. Returns `None` if the row is out of range or erased.
     pub fn new(block: &Block, row: usize, log: LogInclusion) -> Option<Proof> {
-        let (Record { at_ms, micros, number, id, context, outcome }, salt, block_path) = block.disclose(row)?;
-        Some(Proof {
-            format: FORMAT.into(),
-            number,
-            at_ms,
-            micros,
-            id: id.into(),
-            context: context.into(),
-            outcome: outcome.into(),
-            salt,
-            row: row as u64,
-            block_path,
-            entry: log.entry,
-            index: log.index,
-            log_path: log.path,
-            checkpoint: log.checkpoint.to_string(),
-        })
+        Self::for_rows(block, &[row], &log)?.pop()
+    }
+
+    /// The same for several ascending rows, which hashes the block's records only once.
+    pub fn for_rows(block: &Block, rows: &[usize], log: &LogInclusion) -> Option<Vec<Proof>> {
+        let records = block.disclose_all(rows)?.into_iter().zip(rows);
+        let proofs =
+            records.map(|((Record { at_ms, micros, number, id, context, outcome }, salt, block_path), &row)| Proof {
+                format: FORMAT.into(),
+                number,
+                at_ms,
+                micros,
+                id: id.into(),
+                context: context.into(),
+                outcome: outcome.into(),
+                salt,
+                row: row as u64,
+                block_path,
+                entry: log.entry.clone(),
+                index: log.index,
+                log_path: log.path.clone(),
+                checkpoint: log.checkpoint.to_string(),
+            });
+        Some(proofs.collect())
     }
 
     /// Returns the contents of the proof file.

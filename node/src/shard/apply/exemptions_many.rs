@@ -17,7 +17,7 @@ use dnc_core::undo::{MAX_LISTINGS, UndoState};
 
 use super::edits::{self, Edit};
 use super::exemptions::{all_exemptions, end_exemptions};
-use super::opt_outs::{mark_reconciled_if_empty, reject_if_predates_revocation};
+use super::opt_outs::{ConsumerOptOuts, consumer_opt_outs, mark_reconciled_if_empty};
 use super::refusals::{is_refusal, is_refusal_record};
 use super::replacement::{adds_brand, classify, is_same_subject, reject_widening, supersede};
 use super::suppressions::EntryQuota;
@@ -60,6 +60,8 @@ pub(super) fn reject_withdrawn(
 /// The exemptions of a batch's numbers, including the batch's changes so far.
 struct BatchState {
     exemptions: BTreeMap<(PhoneNumber, TenantId), Vec<StoredExemption>>,
+    /// A batch may repeat a number, whose opt-outs are read only once.
+    opt_outs: BTreeMap<(PhoneNumber, TenantId), ConsumerOptOuts>,
     rules: ApplyRules,
 }
 
@@ -91,7 +93,8 @@ impl Shard {
             limits::check_exemption(exemption)?;
         }
         let loaded = self.loaded_state()?;
-        let (mut batch, mut quota) = (BatchState { exemptions: BTreeMap::new(), rules }, EntryQuota::default());
+        let (mut batch, mut quota) =
+            (BatchState { exemptions: BTreeMap::new(), opt_outs: BTreeMap::new(), rules }, EntryQuota::default());
         let mut edits = Vec::new();
         let mut results = Vec::with_capacity(grants.len());
         for (number, exemption) in grants {
@@ -165,7 +168,11 @@ impl BatchState {
             supersede(number, existing, &superseded, exemption, edits)?;
             return Ok(id);
         }
-        reject_if_predates_revocation(loaded, number, exemption, existing)?;
+        let opt_outs = match self.opt_outs.entry((number, tenant)) {
+            Entry::Occupied(opt_outs) => opt_outs.into_mut(),
+            Entry::Vacant(vacant) => vacant.insert(consumer_opt_outs(loaded, number, tenant)?),
+        };
+        opt_outs.reject_earlier(exemption, existing)?;
         if honor_withdrawals {
             reject_withdrawn(exemption, existing, self.rules)?;
         }

@@ -17,24 +17,26 @@ impl Audit {
         access: ReadAccess,
         request: v1::ProveRecordRequest,
     ) -> Result<v1::ProveRecordResponse, Error> {
-        let (id, dir) = (request.id.parse()?, self.archive_dir(access, request.cluster)?);
+        let (RecordId(index, row), dir) = (request.id.parse()?, self.archive_dir(access, request.cluster)?);
         let archiver = self.archiver()?;
         let log = archiver.read_log().await?;
         let (checkpoint, missing_witnesses) = archiver.cosign(&log).await;
-        let proof = self.build_proof(&log, checkpoint, &dir, id).await?.encode();
+        let proof = self.build_proofs(&log, checkpoint, &dir, index, vec![row]).await?[0].encode();
         self.record_read(&dir, "proof");
         Ok(v1::ProveRecordResponse { proof, missing_witnesses })
     }
 
-    /// Builds the proof of a record in the archive directory `dir`. `checkpoint` must be that of `log`.
-    pub async fn build_proof(
+    /// Builds a proof for each of the ascending `rows` of a block in the archive directory `dir`. `checkpoint` must be
+    /// that of `log`.
+    pub async fn build_proofs(
         &self,
         log: &Log,
         checkpoint: Checkpoint,
         dir: &str,
-        id: RecordId,
-    ) -> Result<Proof, Error> {
-        let (archiver, RecordId(index, row)) = (self.archiver()?, id);
+        index: u64,
+        rows: Vec<usize>,
+    ) -> Result<Vec<Proof>, Error> {
+        let archiver = self.archiver()?;
         let entry = log.entry(index).await?.ok_or(Error::RecordNotFound)?;
         let logged = match Entry::decode(entry.as_bytes()).map(|entry| entry.event) {
             Some(LogEvent::Block(logged)) if logged.partition.tenant == dir => logged,
@@ -52,7 +54,8 @@ impl Audit {
             if block.tree().root != logged.root {
                 return Err(Error::corrupt(name.path(), "its records do not match the hash in the log"));
             }
-            Proof::new(&block, row, LogInclusion { entry, index, path, checkpoint }).ok_or(Error::RecordNotFound)
+            Proof::for_rows(&block, &rows, &LogInclusion { entry, index, path, checkpoint })
+                .ok_or(Error::RecordNotFound)
         });
         proof.await?
     }

@@ -133,8 +133,10 @@ impl ComplianceService {
                 ),
             }
             let mut proofs = Vec::new();
-            for id in dossier.records.keys() {
-                proofs.push(self.audit.build_proof(&log, checkpoint.clone(), &dir, *id).await?);
+            let mut by_block = BTreeMap::<_, Vec<_>>::new();
+            dossier.records.keys().for_each(|&RecordId(index, row)| by_block.entry(index).or_default().push(row));
+            for (index, rows) in by_block {
+                proofs.extend(self.audit.build_proofs(&log, checkpoint.clone(), &dir, index, rows).await?);
             }
             let proof = Proof::encode_all(proofs);
             let (violations, undetermined) = dossier.counts();

@@ -87,13 +87,15 @@ impl<'a> CheckWindow<'a> {
     }
 
     /// Whether the call's own check may be just after its start, as when a switch checks during call setup or a clock is off.
-    pub fn has_late_check(self, names: ScopeHash) -> bool {
+    /// If the verdict depends on a brand or campaign, a check can be LISTED only because it lacks that name.
+    pub fn has_late_check(self, names: ScopeHash, depends_on_names: bool) -> bool {
         let mut later = self.checks.iter().rev().take_while(|check| check.at_ms > self.at_ms);
         later.any(|Check { at_ms, event: CheckEvent { call_id, facts, stored }, .. }| {
             *at_ms <= self.at_ms + MAX_CHECK_LAG_MS
                 && call_id.matches(self.call_id)
                 && facts.names.matches(names)
-                && matches!(stored.result, CheckResult::Clear(_))
+                && (matches!(stored.result, CheckResult::Clear(_))
+                    || (depends_on_names && facts.names.0.contains(&TextHash::default())))
         })
     }
 

@@ -338,7 +338,7 @@ impl Reading<'_> {
         let late_check = || {
             (!is_own
                 && matches!(fault, Some(ViolationKind::Unchecked | ViolationKind::Stale))
-                && self.window.has_late_check(result.facts.stated.names))
+                && self.window.has_late_check(result.facts.stated.names, self.base.stored.cases.len() > 1))
             .then_some(UndeterminedCause::CheckAfterStart)
         };
         let doubt =
