@@ -438,7 +438,7 @@ fn email_preferences_remove_no_opt_out_without_a_decision() {
 }
 
 #[test]
-fn a_call_logs_requests_are_told_from_remarks_that_only_mention_lists() {
+fn a_remark_that_only_mentions_a_list_is_no_request_in_a_call_log() {
     for (column, cell, is_request) in [
         ("DNC Requested", "Yes", true),
         ("DNC Requested", "No", false),
