@@ -211,7 +211,9 @@ impl Phrase {
     pub fn without_incidental(&self) -> Self {
         let (values, mut rest, mut words) = (&VOCABULARY.values, &self.words[..], Vec::new());
         let is_about_calls = self.has(&values.contact)
-            || ["all", "everything"].iter().any(|all| self.words.iter().any(|word| word == all));
+            || ["all", "everything", "promotions", "offers", "solicitations"]
+                .iter()
+                .any(|scope| self.words.iter().any(|word| word == scope));
         while let Some(first) = rest.first() {
             let is_incidental = |run: String| {
                 values.incidental.words.contains(&run)

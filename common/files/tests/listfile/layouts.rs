@@ -454,6 +454,9 @@ fn a_remark_that_only_mentions_a_list_is_no_request_in_a_call_log() {
         ("Notes", "on national DNC and said stop calling", true),
         ("Notes", "on national DNC but existing customer", false),
         ("Notes", "opted out of extended warranty", false),
+        ("Notes", "opted out of promotions", true),
+        ("Notes", "Add to national DNC", true),
+        ("Notes", "put her on state DNC", true),
         ("Notes", "don't call until Monday", false),
         ("Wrap-up Code", "Wrong Number", false),
     ] {
@@ -469,5 +472,6 @@ fn a_remark_that_only_mentions_a_list_is_no_request_in_a_call_log() {
 #[test]
 fn a_scrub_applies_a_status_that_first_objects_beyond_the_sample() {
     let text = expand(&format!("Phone,DNC,Status/{}~2,N,Do Not Call", "~1,N,New/".repeat(1_001)));
-    assert!(!outcome(text, &options(Leads, "apply flags")).contains("0102"));
+    let outcome = outcome(text, &options(Leads, "apply flags"));
+    assert!(outcome.contains("0101") && !outcome.contains("0102"), "{outcome}");
 }
