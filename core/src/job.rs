@@ -11,6 +11,9 @@ pub const MAX_JOB_BYTES: usize = 112 << 10;
 /// No record is added once a tenant's records of its kind have this size.
 pub const MAX_BYTES_PER_KIND: u64 = 256 << 20;
 
+/// Marks the counts of a held list, which has changed nothing yet.
+pub const HELD_PREFIX: &str = "would_be_";
+
 /// The record of one import or scrub. Times are Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Job {

@@ -233,7 +233,7 @@ test(
     // Only the router of dnc dev has the archive.
     await tab.goto(`${cluster.url}/#/calls`);
     const now = new Date().toISOString().slice(0, -1);
-    await drop(tab, 'cdr.csv', `to,time\n2015550160,${now}\n2015550161,${now}\nanonymous,\n`);
+    await drop(tab, 'cdr.csv', `to,time,notes\n2015550160,${now},upset\n2015550161,${now},DNC Plumbing\nanonymous,,\n`);
     await sees(tab, 'Choose it in “Time zone”');
     await choose(tab, 'Time zone', 'UTC');
     await sees(tab, '2 calls to import, 1 invalid row');
@@ -261,6 +261,15 @@ test(
     await tab.getByRole('dialog').getByLabel('Your name').fill('Kim');
     await press(tab.getByRole('dialog'), 'Dismiss');
     await rowOf(tab, 'Call logs', '1 dismissed row', 'a test call').waitFor();
+    for (const [row, action] of [
+      [rowOf(tab, 'Call logs', '1 unread note'), 'Mark as read'],
+      [rowOf(tab, 'Requests without an opt-out', '(201) 555-0161'), 'Dismiss'],
+    ]) {
+      await press(row, new RegExp(`^${action}`));
+      await answer(tab, action, { Reason: 'no request', 'Your name': 'Kim' });
+      await rowOf(tab, 'Call logs', '1 dismissed row').waitFor();
+      await row.waitFor({ state: 'detached' });
+    }
     assert.match(await downloaded(tab, 'Download the full report'), /^<!doctype html>/i);
     assert.match(await downloaded(tab, 'Export all violations'), /\+12015550161,unchecked/);
 

@@ -34,7 +34,7 @@ enum ImportsCommand {
     ///
     /// Other opt-outs and revocations stay. To resume an interrupted undo, run the command again.
     Undo(undo::UndoImportArgs),
-    /// Declare that the rejected and skipped rows of a call log were not outbound calls.
+    /// Declare that the rejected and skipped rows of a call log were not outbound calls, or settle its notes or a request.
     Dismiss(undo::DismissRowsArgs),
 }
 

@@ -48,7 +48,13 @@ struct UndoFlags {
 pub struct DismissRowsArgs {
     /// ID of the call log, from `dnc imports list` or the report.
     id: String,
-    /// Why the rows were not outbound calls, for the report and the evidence.
+    /// Instead of dismissing rows, confirm that the log's notes were read and their requests entered as opt-outs.
+    #[arg(long)]
+    notes: bool,
+    /// Instead of dismissing rows, declare that this number's request not to be called was misread.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    request: Option<String>,
+    /// Reason, for the report and the evidence.
     #[arg(long)]
     reason: String,
     /// Person or system that dismisses the rows.
@@ -60,11 +66,21 @@ pub struct DismissRowsArgs {
 
 impl DismissRowsArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let request =
-            DismissCallRowsRequest { import_id: self.id, reason: self.reason, dismissed_by: self.dismissed_by };
+        let (notes, has_request) = (self.notes, self.request.is_some());
+        let request = DismissCallRowsRequest {
+            import_id: self.id,
+            reason: self.reason,
+            dismissed_by: self.dismissed_by,
+            notes,
+            request: self.request.unwrap_or_default(),
+        };
         let result = connect(&self.client_args)?.dismiss_call_rows(request).await;
         let result = result.map_err(user_error).context("failed to dismiss the rows")?;
         match self.client_args.output {
+            OutputFormat::Text if has_request => {
+                output::line("any request that this log has for the number is dismissed")?
+            }
+            OutputFormat::Text if notes => output::line("the notes of this log are confirmed as read")?,
             OutputFormat::Text => output::line(format_args!("rows dismissed: {}", thousands(result.rows_dismissed)))?,
             _ => output::json(&result)?,
         }

@@ -11,6 +11,7 @@ type Reason =
   | 'brand_column_unused'
   | 'call_log_times_differ'
   | 'call_period'
+  | 'call_notes_unread'
   | 'calls_changed'
   | 'column_missing'
   | 'consent_phone_unclear'

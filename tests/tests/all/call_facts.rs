@@ -2,6 +2,7 @@
 //! argument.
 
 use anyhow::{Context, Result, ensure};
+use dnc_proto::v1;
 use dnc_tests::ordinary::days_ago;
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -270,7 +271,8 @@ async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Re
     cli.write("later.csv", &format!("to,time,notes\n{redials}"))?;
     let replace = format!("calls import later.csv --replace {first} --reason fix");
     cli.expect_error(&replace, "has 3 requests not to be called")?;
-    cli.expect_error(&format!("{replace} --ignore-column notes"), "no call in common")?;
+    cli.expect_error(&format!("{replace} --ignore-column notes"), "has 3 requests not to be called")?;
+    cli.run("calls import later.csv")?;
     evidence(&cli, "3125559004", &["CLEAR and scrubbed: 2"])?;
     for number in ["3125559001", "3125559002", "3125559003"] {
         evidence(&cli, number, &["Cannot be determined: 1"])?;
@@ -295,5 +297,69 @@ async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Re
     cli.expect_error("calls import dated.csv", "calls recorded: 1")?;
     evidence(&cli, "3125559005", &["Cannot be determined: 1"])?;
     assert_eq!(report(&cli)?["opt_outs"]["not_entered"], 2);
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_are_settled() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("check 3125559001")?;
+    let now = Timestamp::now();
+    cli.write("today.csv", &format!("to,time\n3125559001,{now:.3}\n"))?;
+    let today = import_id(&cli.run("calls import today.csv -o json")?)?;
+    let is_honored = || Ok::<_, anyhow::Error>(states(&report(&cli)?)[2] == "met");
+    ensure!(is_honored()?);
+
+    let log = format!(
+        "to,time,notes\n3125559002,{0}T15:00:01Z,DNC Plumbing\n3125559003,{0}T15:00:02Z,forget we exist\n",
+        days_ago(60)
+    );
+    cli.write("old.csv", &log)?;
+    let old = import_id(&cli.expect_output("calls import old.csv -o json", "call_notes_unread")?)?;
+    assert_eq!(report(&cli)?["open_requests"][0]["import_id"], old);
+    cli.run(&format!("imports dismiss {old} --request 3125559002 --reason a~company"))?;
+    ensure!(report(&cli)?["opt_outs"]["not_entered"].is_null() && !is_honored()?);
+    cli.run(&format!("imports dismiss {old} --notes --reason read"))?;
+    ensure!(is_honored()?);
+    evidence(&cli, "3125559002", &["dismissed as misread", "a company"])?;
+    // The dismissal covers another import of the same call.
+    cli.run("calls import old.csv --column objection=notes")?;
+    ensure!(is_honored()?);
+
+    // Only an opt-out that covers the call closes its request.
+    cli.write("asked.csv", &format!("to,time,result,campaign\n3125559004,{}T15:00:01Z,DNC,solar\n", days_ago(2)))?;
+    cli.run("calls import asked.csv")?;
+    for (campaign, open) in [("roofing", json!(1)), ("solar", Value::Null)] {
+        cli.run(&format!("suppress add 3125559004 --reason asked --added-by kim --campaign {campaign}"))?;
+        assert_eq!(report(&cli)?["opt_outs"]["not_entered"], open);
+    }
+
+    let client = dnc_client::Client::new([format!("http://{}", cli.dev.grpc_addr())])?;
+    let start = v1::StartImportRecordRequest { kind: "calls".into(), ..Default::default() };
+    let id = client.start_import_record(start).await?.import_id;
+    client
+        .report_call_log(v1::ReportCallLogRequest {
+            import_id: id.clone(),
+            progress: Some(Default::default()),
+            ..Default::default()
+        })
+        .await?;
+    cli.expect_error("report --strict", "still running or was interrupted")?;
+    cli.expect_error("audit evidence 3125559001 --strict", "still running or was interrupted")?;
+    cli.run(&format!("imports undo {id} --reason interrupted"))?;
+    assert_eq!(report(&cli)?["omissions"], json!([]));
+
+    // A disposition hides no earlier date, and a bare date may be before its call.
+    cli.run("check 3125559005 3125559006")?;
+    let now = Timestamp::now();
+    let rows = format!("3125559005,{now:.3},DNC,{}\n3125559006,{now:.3},Answered,{}\n", days_ago(3), days_ago(0));
+    cli.write("dated.csv", &format!("to,time,result,opt out date\n{rows}"))?;
+    for _ in 0..2 {
+        cli.expect_error(&format!("calls import dated.csv --replace {today} --reason fix"), "lack most of its calls")?;
+    }
+    evidence(&cli, "3125559005", &["Cannot be determined: 1"])?;
+    evidence(&cli, "3125559006", &["Cannot be determined: 1"])?;
+    cli.write("in.csv", &format!("from,to,direction,result,time\nanonymous,3125550000,inbound,DNC,{now:.3}\n"))?;
+    cli.expect_error("calls import in.csv", "the caller's number is missing")?;
     cli.dev.stop().await
 }

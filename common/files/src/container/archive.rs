@@ -98,7 +98,7 @@ pub(crate) fn each(
     Ok(skipped)
 }
 
-/// Rejects an export that has a member or sheet of subscribers next to others, such as one of opt-outs.
+/// Rejects an export that has a member or sheet of subscribers next to its opt-outs, or one of opt-outs next to its leads.
 pub(crate) fn reject_mixed_audience(name: &str, parts: &[String], options: &Options) -> Result<(), ListFileError> {
     let is_callable = |part: &String| {
         let name = Phrase::new(part.rsplit('/').next().unwrap_or(part));
@@ -107,6 +107,15 @@ pub(crate) fn reject_mixed_audience(name: &str, parts: &[String], options: &Opti
     let blocks_calls = matches!(options.kind, FileKind::List | FileKind::OptOuts);
     if blocks_calls && options.sheet.is_none() && parts.len() > 1 && parts.iter().any(is_callable) {
         return Err(ListFileError::MixedAudience { file: name.into(), parts: some_of(parts) });
+    }
+    let opt_outs = Vec::from_iter(parts.iter().filter(|part| part.rsplit('/').take(1).any(crate::is_stop_disposition)));
+    if options.kind == FileKind::Leads && options.sheet.is_none() && (1..parts.len()).contains(&opt_outs.len()) {
+        let message = format!(
+            "{name}: its part {:?} seems to list people who must not be called; import that as opt-outs, and then choose the part to scrub ({})",
+            opt_outs[0],
+            some_of(parts)
+        );
+        return Err(dnc_diagnostic::reason!("mixed_audience", file = name).message(message).into());
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use dnc_diagnostic::{Diagnostic, reason};
 
 use super::Field::{self, *};
 use super::sample::ColumnSample;
-use super::vocabulary::{Phrase, VOCABULARY, is_stop_disposition};
+use super::vocabulary::{Phrase, VOCABULARY, is_sentence, is_stop_disposition};
 use super::{Proposal, phones};
 use crate::cells::{TimeParser, count_digits, is_clock_time};
 use crate::{FileKind, Options};
@@ -58,10 +58,11 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
             || (sample.is_named(&names.call_outcome) && !sample.is_named(&names.date) && !sample.is_named(&names.dnc))
             || sample.any(is_stop_disposition)
     };
+    let is_notes = |sample: &ColumnSample| {
+        sample.is_named(&names.remark) || sample.is_named(&names.call_summary) || sample.any(is_sentence)
+    };
+    proposal.set_all(&candidates(proposal, |sample| is_notes(sample) && sample.name.stop_answer().is_none()), FreeText);
     proposal.set_all(&candidates(proposal, may_ask_to_stop), Objection);
-    let has_notes =
-        |field, sample: &ColumnSample| field == Objection && sample.is_named(&names.remark) && !sample.cells.is_empty();
-    proposal.warn(&proposal.columns(has_notes), phones::keyword_warning);
     phones::pair_with_phones(proposal);
 
     let is_partly_known = |sample: &ColumnSample| sample.any(|cell| is_outbound(cell).is_none());

@@ -79,7 +79,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         let may_restrict = |sample: &ColumnSample| {
             let terms = [&names.restricting, &names.do_not_call, &names.may_call, &names.objection];
             terms.into_iter().any(|terms| sample.is_named(terms))
-                || (is_consent && sample.is_named(&names.status))
+                || (sample.is_named(&names.status) && (is_consent || sample.any(is_unknown_status)))
                 || sample.is_yes_or_no()
                 || sample.any(|cell| cell.len() > 1 && ["yes", "true"].contains(&cell.to_lowercase().as_str()))
         };
@@ -105,6 +105,11 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
 fn is_own_flag(sample: &ColumnSample) -> bool {
     VOCABULARY.names.own_do_not_call.matches(&sample.name.key)
         && sample.cells.iter().all(|cell| Phrase::new(cell).yes_or_no().is_some())
+}
+
+fn is_unknown_status(cell: &str) -> bool {
+    let (status, values) = (Phrase::new(cell), &VOCABULARY.values);
+    !(status.has(&values.settled_order) || status.has(&values.denial) || status.objects())
 }
 
 fn is_opt_out_date(sample: &ColumnSample) -> bool {

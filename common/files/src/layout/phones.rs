@@ -318,13 +318,21 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
     // Notes count whenever a flag does.
     let mut notes = proposal
         .guessed(|field, sample| matches!(field, Unused | NotPhone | FreeText) && sample.is_named(&names.remark));
-    if is_requested && flags.is_empty() {
-        if notes.is_empty() {
-            return Err(
-                reason!("column_missing", field = "do_not_call").message("cannot find a do-not-call column; select it")
-            );
+    if is_requested && proposal.layout.select(Field::is_flag).is_empty() {
+        let error = reason!("column_missing", field = "do_not_call");
+        // The column that the user means may have a name that detection does not know.
+        let unknown = proposal.guessed(|field, sample| {
+            matches!(field, Unused | NotPhone | Status) && sample.all(|cell| Phrase::new(cell).yes_or_no().is_some())
+        });
+        if !unknown.is_empty() {
+            let candidates = some_of(&proposal.layout.labels(&unknown));
+            return Err(error
+                .message(format!("cannot find a do-not-call column; select or ignore each of these: {candidates}")));
         }
-        proposal.set_all(&notes, Status);
+        if flags.is_empty() && notes.is_empty() {
+            return Err(error.message("cannot find a do-not-call column; select it"));
+        }
+        proposal.set_all(if flags.is_empty() { &notes } else { &[] }, Status);
     }
     if is_requested || flags.iter().any(|index| proposal.is_chosen[*index]) {
         let texts = if proposal.layout.select(Field::is_flag).is_empty() {
@@ -451,7 +459,7 @@ pub(super) fn yes_or_no_error(columns: Vec<String>) -> Diagnostic {
     ))
 }
 
-pub(super) fn keyword_warning(columns: Vec<String>) -> Diagnostic {
+fn keyword_warning(columns: Vec<String>) -> Diagnostic {
     reason!("objections_by_keyword", columns).message(format!(
         "only common wording of an objection is recognized in these columns, so read them: {}",
         some_of(&columns)

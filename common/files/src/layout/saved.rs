@@ -122,6 +122,7 @@ fn needs_confirmation(saved: &Layout, detected: &Proposal) -> bool {
             _ if field.is_flag() => saved.kind != FileKind::Leads,
             _ if matches!(field, Field::Approved | Field::Keep | Field::Direction | Field::Context) => true,
             _ if field == Field::PhoneNumber => false,
+            Field::FreeText if saved.kind == FileKind::Calls => true,
             Field::Undecided => sample.phones > 0 || sample.is_yes_or_no() || saved.kind != FileKind::Exemptions,
             _ => !guess.is_unused() && !guess.is_stored(),
         }

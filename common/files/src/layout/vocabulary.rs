@@ -49,11 +49,13 @@ term_lists! { Names:
     action status identifier never_called state_or_zip approves asks_approval keeps negation generic own_flag
     callable_sheet harmless company restricting consent withdrawal revocation own_do_not_call scrub_output address_state address
     voice_channel not_an_answer modified message remark reason request customer_data person call_outcome
+    call_summary
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
     outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword complaint restriction contact disclosure
     unwilling calling removal_reason renewed_objection stop_disposition not_a_stop_request incidental automated
+    other_opt_out routine_note settled_order
 }
 
 #[derive(Default, Deserialize)]
@@ -79,6 +81,12 @@ pub fn is_stop_disposition(text: &str) -> bool {
         let asks = |phrase: &Phrase| phrase.has(&values.stop_disposition) || phrase.objects();
         asks(&phrase) && !phrase.has(&values.not_a_stop_request) && asks(&phrase.without_incidental())
     })
+}
+
+/// Whether a cell has prose, and not a code, a name or an address.
+pub(crate) fn is_sentence(text: &str) -> bool {
+    let mut words = text.split(' ').filter(|word| word.starts_with(char::is_alphabetic));
+    !text.starts_with(|c: char| c.is_ascii_digit()) && words.nth(4).is_some()
 }
 
 impl FieldDefinition {
@@ -210,10 +218,7 @@ impl Phrase {
     /// Removes words such as "DNC scrubbed" and "opted out of the warranty", so that a real objection beside them remains.
     pub fn without_incidental(&self) -> Self {
         let (values, mut rest, mut words) = (&VOCABULARY.values, &self.words[..], Vec::new());
-        let is_about_calls = self.has(&values.contact)
-            || ["all", "everything", "promotions", "offers", "solicitations"]
-                .iter()
-                .any(|scope| self.words.iter().any(|word| word == scope));
+        let is_about_calls = self.has(&values.contact) || !self.has(&values.other_opt_out);
         while let Some(first) = rest.first() {
             let is_incidental = |run: String| {
                 values.incidental.words.contains(&run)

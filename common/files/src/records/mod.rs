@@ -6,6 +6,7 @@ mod leads;
 mod read_as;
 mod refusal;
 mod reject_table;
+mod requests;
 mod selection;
 pub(crate) mod table;
 
@@ -19,6 +20,7 @@ pub use self::leads::{LeadPhone, LeadRow, LeadSink, LeadTable, leads};
 pub use self::read_as::ReadAs;
 pub use self::refusal::RowRefusal;
 pub use self::reject_table::RejectTable;
+pub use self::requests::RowRequests;
 use self::table::Table;
 use crate::container::{skipped_note, walk};
 use crate::layout::vocabulary::{Phrase, VOCABULARY};
@@ -44,8 +46,8 @@ pub struct Record {
     pub refusal: Option<RowRefusal>,
     /// Set only with [`Options::returns_skipped_calls`].
     pub skipped: Option<SkipReason>,
-    /// In a call log, the column that says not to call again.
-    pub stop_column: Option<usize>,
+    /// Set only in a call log.
+    pub requests: RowRequests,
     pub layout: Arc<Layout>,
     /// One cell for each column. A row that does not fit them is whole in its first phone column.
     pub cells: Vec<String>,
@@ -77,7 +79,7 @@ pub fn records(
         while let Some(row) = table.next(input)? {
             let (refusal, skipped) =
                 (table.refusal.take(), table.skipped.take().filter(|_| options.returns_skipped_calls));
-            let stop_column = table.stop_column.take();
+            let requests = std::mem::take(&mut table.requests);
             if row.error.is_some() || refusal.is_some() || skipped.is_some() || !table.numbers().is_empty() {
                 let (mut numbers, layout) = (table.numbers().to_vec(), Arc::clone(table.layout()));
                 numbers.retain(|number| !objected.contains(number));
@@ -89,7 +91,7 @@ pub fn records(
                     error,
                     refusal,
                     skipped,
-                    stop_column,
+                    requests,
                     layout,
                     cells: table.cells(),
                 })
@@ -186,7 +188,7 @@ impl Record {
         let (layout, called) = (&self.layout, self.layout.position(Field::PhoneNumber)?);
         // A column such as `Phone` has the customer in either direction, but `To` does not.
         let caller = layout.position(Field::CallingNumber).filter(|_| {
-            self.stop_column.is_some()
+            !self.requests.columns.is_empty()
                 && self.skipped == Some(SkipReason::Inbound)
                 && (layout.header_row == 0 || VOCABULARY.names.called_party.matches(&layout.columns[called].name))
         });

@@ -25,7 +25,7 @@ pub(super) struct RowRules {
     /// The columns in which a phone number makes the row invalid.
     watched: Vec<usize>,
     /// The columns that can suggest that a person must not be called.
-    objecting: Vec<usize>,
+    pub objecting: Vec<usize>,
     /// In a removal file, the columns with the consumer's own words.
     messages: Vec<usize>,
     /// In an exemption file, the filtered columns that ask for consent.
@@ -33,7 +33,9 @@ pub(super) struct RowRules {
     /// The columns with remarks about the person.
     pub remarks: Vec<usize>,
     /// In a call log, each column's [`Phrase::stop_answer`].
-    stop_answers: Vec<Option<bool>>,
+    pub stop_answers: Vec<Option<bool>>,
+    /// In an exemption file, the status columns that no choice of the user covers.
+    order_statuses: Vec<usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -75,7 +77,7 @@ impl RowRules {
         let (is_new, is_consent) = (!layout.has(ExemptionId), layout.may_grant_consent());
         let can_object = |field| match layout.kind {
             FileKind::ListRemoval => false,
-            FileKind::Calls => matches!(field, Disposition | Objection),
+            FileKind::Calls => matches!(field, Disposition | Objection | FreeText),
             FileKind::Leads => matches!(field, Objection | Status),
             FileKind::Removals => is_text(field) || field == Approved,
             FileKind::Exemptions => is_text(field) || (is_new && (field == Notes || (is_note(field) && is_consent))),
@@ -112,7 +114,10 @@ impl RowRules {
                 || (layout.kind == FileKind::Leads && remarks.contains(index))
         });
         texts.extend(layout.select(|field| field == PhoneNumber && reads_text && layout.kind == FileKind::Leads));
+        let mut order_statuses = layout.select(|field| field == Unused && layout.kind == FileKind::Exemptions);
+        order_statuses.retain(|&index| VOCABULARY.names.status.matches(&layout.columns[index].name));
         Self {
+            order_statuses,
             remarks,
             stop_answers: layout
                 .columns
@@ -292,6 +297,13 @@ impl RowRules {
                 {
                     return Err(LineError::NotApproved);
                 }
+                Unused
+                    if self.order_statuses.contains(&index)
+                        && !is_blank(cells.cell(index))
+                        && !cells.phrase(index).has(&VOCABULARY.values.settled_order) =>
+                {
+                    return Err(LineError::NotApproved);
+                }
                 Empty if !cells.cell(index).is_empty() => return Err(LineError::NoHeader),
                 _ => {}
             }
@@ -386,15 +398,6 @@ impl RowRules {
 
     pub fn objections(&self, cells: &Splitter) -> impl Iterator<Item = usize> {
         self.objecting.iter().copied().filter(|&index| !cells.cell(index).is_empty()).filter(|&index| {
-            if self.layout.kind == FileKind::Calls {
-                let cell = text_of(cells.cell(index));
-                let is_date = || crate::TimeParser::is_date(&cell) && !is_placeholder_date(&cell);
-                let answer = cells.phrase(index).yes_or_no().or_else(|| is_date().then_some(true));
-                return match answer {
-                    Some(_) => answer == self.stop_answers[index],
-                    None => crate::is_stop_disposition(&cell),
-                };
-            }
             let (phrase, values) = (cells.phrase(index), &VOCABULARY.values);
             let is_date =
                 || phrase.key.contains(|c| matches!(c, '1'..='9')) && !is_placeholder_date(&text_of(cells.cell(index)));

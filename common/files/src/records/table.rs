@@ -56,8 +56,8 @@ pub(crate) struct Table {
     /// In an exemption file, what the current row refuses.
     pub refusal: Option<super::RowRefusal>,
     pub skipped: Option<super::SkipReason>,
-    /// In a call log, the column of the current row that says not to call again.
-    pub stop_column: Option<usize>,
+    /// In a call log, what the current row asks for.
+    pub requests: super::RowRequests,
     pub read_as: ReadAs,
 }
 
@@ -118,7 +118,7 @@ impl Table {
             may_lack_flag: false,
             refusal: None,
             skipped: None,
-            stop_column: None,
+            requests: Default::default(),
             mentions: BTreeMap::new(),
             read_as: ReadAs { layout: Arc::clone(&rules.layout), ..read_as },
             rules,
@@ -215,8 +215,10 @@ impl Table {
         {
             self.mentions.entry(column).or_insert((self.line, 0)).1 += 1;
         }
-        self.stop_column = (kind == FileKind::Calls).then(|| self.rules.objection(&self.rows.splitter)).flatten();
-        if let Some(column) = self.stop_column {
+        if kind == FileKind::Calls {
+            self.requests = self.rules.requests(&self.rows.splitter);
+        }
+        if let Some(&column) = self.requests.columns.first() {
             self.objections.entry(column).or_insert((self.line, 0)).1 += 1;
         }
         if kind == FileKind::Calls && matches!(selection, Ok(Selection::Inbound | Selection::Filtered)) {

@@ -455,6 +455,7 @@ fn a_remark_that_only_mentions_a_list_is_no_request_in_a_call_log() {
         ("Notes", "on national DNC but existing customer", false),
         ("Notes", "opted out of extended warranty", false),
         ("Notes", "opted out of promotions", true),
+        ("Notes", "opted out of future campaigns", true),
         ("Notes", "Add to national DNC", true),
         ("Notes", "put her on state DNC", true),
         ("Notes", "don't call until Monday", false),
@@ -462,7 +463,7 @@ fn a_remark_that_only_mentions_a_list_is_no_request_in_a_call_log() {
     ] {
         let text = format!("Phone,Time,Result,{column}\n2015550101,2026-12-01 10:00:05,Answered,{cell}\n");
         assert_eq!(
-            all_records(text, &options(Calls, "")).unwrap()[0].stop_column.is_some(),
+            !all_records(text, &options(Calls, "")).unwrap()[0].requests.columns.is_empty(),
             is_request,
             "{column}: {cell}"
         );
@@ -474,4 +475,45 @@ fn a_scrub_applies_a_status_that_first_objects_beyond_the_sample() {
     let text = expand(&format!("Phone,DNC,Status/{}~2,N,Do Not Call", "~1,N,New/".repeat(1_001)));
     let outcome = outcome(text, &options(Leads, "apply flags"));
     assert!(outcome.contains("0101") && !outcome.contains("0102"), "{outcome}");
+}
+
+#[test]
+fn text_in_a_call_log_that_is_neither_a_request_nor_routine_needs_a_reader() {
+    for (column, cell, choices, is_unread) in [
+        ("Notes", "forget we exist", "", true),
+        ("Notes", "forget we exist", "column objection=Notes", false),
+        ("Notes", "Left voicemail", "", false),
+        ("Notes", "stop calling", "", false),
+        ("Extra", "she has had quite enough of us", "", true),
+        ("Street", "12 North Martin Luther King Drive", "", false),
+        ("DNC Requested", "Pending", "", true),
+        ("DNC Requested", "No", "", false),
+    ] {
+        let text = format!("Phone,Time,Result,{column}\n2015550101,2026-12-01 10:00:05,Answered,{cell}\n");
+        assert_eq!(
+            all_records(text, &options(Calls, choices)).unwrap()[0].requests.has_unread_note,
+            is_unread,
+            "{column}: {cell}"
+        );
+    }
+}
+
+#[test]
+fn a_scrub_does_not_pass_over_an_unknown_flag_or_a_sheet_of_opt_outs() {
+    let file = "Phone,Status,Exclude/~1,New,X/~2,New,";
+    check(Leads, &[], &[(file, "apply flags", "column_missing"), (file, "apply flags;ignore Exclude", "0101 0102")]);
+    let read = |names: [&str; 2]| {
+        outcome(super::archive::zip_of(&names.map(|name| (name, "2015550101\n"))), &options(Leads, ""))
+    };
+    assert_eq!([read(["Leads", "Do Not Call"]), read(["Leads", "DNC scrubbed"])], ["mixed_audience", "0101 0101"]);
+}
+
+#[test]
+fn ignoring_all_unknown_columns_does_not_ignore_an_unknown_order_status() {
+    let file = |paid| {
+        expand(&format!("Phone,Order Date,Status/{}~2,2026-12-01,Quote only", "~1,2026-12-01,Paid/".repeat(paid)))
+    };
+    let [early, late] = [1, 1_001].map(|paid| outcome(file(paid), &options(Exemptions, "ignore *")));
+    assert_eq!(early, "yes_no_column_undecided");
+    assert!(late.ends_with("0101:purchase:2026-12-01 removal_not_approved"), "{late}");
 }

@@ -62,18 +62,6 @@ export const otherCalls = (audit) => [
         ranking('Day', audit.violations_by_day, date),
       )
     : '',
-  audit.open_requests?.length
-    ? card(
-        'Requests without an opt-out',
-        hint(
-          'A call log suggests that these people asked not to be called. Add each to your internal DNC list within 14 days.',
-        ),
-        table('Requests without an opt-out', audit.open_requests, {
-          Number: (it) => phone(it.phone_number),
-          Time: (it) => time(it.called_at),
-        }),
-      )
-    : '',
   callCard(
     'Broke a policy that only warns',
     'These calls may be unlawful. They are not counted as violations, because the policy was not enforced.',
@@ -94,24 +82,55 @@ export const otherCalls = (audit) => [
   ),
 ];
 
+/**
+ * A button that asks for a reason, and then dismisses something in a call log.
+ * @param {{title: string, text: string, action: string, subject: string}} words
+ * @param {{id: string, notes?: boolean, request?: string}} target @param {Changes} change @param {() => void} done
+ */
+function dismissButton({ subject, ...words }, { id, ...target }, change, done) {
+  const ask = () =>
+    change.ask({ ...words, fields: [field('Reason', 'reason', { required: true }), nameField()] }, async (fields) => {
+      const json = { ...target, reason: fields.reason, dismissed_by: recordedName(fields) };
+      await call('POST /api/v1/dnc/history/{id}/dismiss', { path: { id }, json });
+      done();
+      return 'Recorded in the audit log.';
+    });
+  return id && may('dnc:write') ? button(words.action, ask, subject) : '';
+}
+
+/** @param {Api.OpenRequest[]} requests @param {Changes} change @param {() => void} done */
+export function openRequests(requests, change, done) {
+  const title = 'Requests without an opt-out';
+  const dismiss = (/** @type {Api.OpenRequest} */ it) => {
+    const subject = `the request of ${phone(it.phone_number)}`;
+    const text = 'Do this only if the call log was misread. The evidence for this number shows your reason.';
+    const words = { title: `Dismiss ${subject}?`, text, action: 'Dismiss', subject };
+    return dismissButton(words, { id: it.import_id, request: it.phone_number }, change, done);
+  };
+  const advice = 'A call log suggests that these people asked not to be called. Add each to your internal DNC list within 14 days.';
+  const rows = table(title, requests, {
+    Number: (it) => phone(it.phone_number),
+    Time: (it) => time(it.called_at),
+    Correction: dismiss,
+  });
+  return requests.length ? card(title, hint(advice), rows) : '';
+}
+
 /** @param {Api.CallLogStatus[]} logs @param {Changes} change @param {() => void} done */
 export function callLogs(logs, change, done) {
-  const dismiss = (/** @type {Api.CallLogStatus} */ it) =>
-    change.ask(
-      {
-        title: `Dismiss the unread rows of ${it.file_name}?`,
-        text: 'Do this only if they were not outbound calls. Otherwise, correct and upload them. The report shows your reason.',
-        action: 'Dismiss',
-        fields: [field('Reason', 'reason', { required: true }), nameField()],
-      },
-      async (fields) => {
-        const json = { reason: fields.reason, dismissed_by: recordedName(fields) };
-        await call('POST /api/v1/dnc/history/{id}/dismiss', { path: { id: it.import_id }, json });
-        done();
-        return 'Dismissed the rows.';
-      },
-    );
+  const dismissRows = (/** @type {Api.CallLogStatus} */ { file_name: name, import_id: id }) => {
+    const text = 'Do this only if they were not outbound calls. Otherwise, correct and upload them. The report shows your reason.';
+    const words = { title: `Dismiss the unread rows of ${name}?`, text, action: 'Dismiss', subject: `the rows of ${name}` };
+    return dismissButton(words, { id }, change, done);
+  };
+  const confirmNotes = (/** @type {Api.CallLogStatus} */ { file_name: name, import_id: id }) => {
+    const text = 'Read them in your copy of the file, and add everyone who asked not to be called to your internal DNC list.';
+    const words = { title: `Were the notes of ${name} read?`, text, action: 'Mark as read', subject: `the notes of ${name}` };
+    return dismissButton(words, { id, notes: true }, change, done);
+  };
   const counts = (/** @type {Api.CallLogStatus} */ it) => [
+    it.unfinished && 'The import has not finished: upload the file again, or undo it in History',
+    it.unread_notes && some(it.unread_notes, 'unread note'),
     it.rejected && some(it.rejected, 'rejected row'),
     it.filtered && some(it.filtered, 'filtered row'),
     it.inbound && some(it.inbound, 'inbound call'),
@@ -122,10 +141,11 @@ export function callLogs(logs, change, done) {
   const rows = table('Call logs', logs, {
     File: (it) => it.file_name,
     'Not evaluated': (it) => counts(it).filter(Boolean).join(', '),
-    Correction: (it) =>
-      it.rejected + it.filtered && it.import_id && may('dnc:write')
-        ? button('Dismiss', () => dismiss(it), `the rows of ${it.file_name}`)
-        : it.correction && [it.reason, hint([time(it.corrected_at), ' ', it.corrected_by])],
+    Correction: (it) => [
+      it.rejected + it.filtered ? dismissRows(it) : '',
+      it.unread_notes ? confirmNotes(it) : '',
+      it.correction && [it.reason, hint([time(it.corrected_at), ' ', it.corrected_by])],
+    ],
   });
   return logs.length ? card('Unread rows and corrections', rows) : '';
 }

@@ -24,7 +24,7 @@ import {
 } from '../ui.js';
 import { sentence } from '../words.js';
 import { auditStatus, auditWarnings } from './audit.js';
-import { callLogs, callTable, otherCalls } from './report-calls.js';
+import { callLogs, callTable, openRequests, otherCalls } from './report-calls.js';
 
 const ROUTE = 'GET /api/v1/dnc/reports/compliance';
 
@@ -119,6 +119,7 @@ export default function report(page) {
               audit.violations ? button('Export all violations', exportAll) : '',
               violations(audit),
             ),
+            openRequests(audit.open_requests ?? [], change, () => made.refresh()),
             otherCalls(audit),
             callLogs(audit.call_logs ?? [], change, () => made.refresh()),
             safeHarbor(audit),

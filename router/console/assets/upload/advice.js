@@ -30,6 +30,7 @@ export const GRID_ADVICE = {
   unknown_columns_without_brand: decideEach,
   flag_overruled: 'If that column is not about calls, choose “Ignore this column” above it.',
   call_log_times_differ: 'Undo that import in History, then upload this file again.',
+  call_notes_unread: 'After reading them, choose “Mark as read” in the Report.',
   calls_changed: 'To correct them, undo the earlier import in History.',
   rows_marked_do_not_call: 'If that column is not about calls, choose “Ignore this column” above it.',
   do_not_call_column_unused: "To block those rows, select “Apply the file's own do-not-call column”.",

@@ -171,6 +171,19 @@ impl Period {
         all.map(|([from_ms, until_ms], cause)| CheckGap { from_ms, until_ms, cause }).collect()
     }
 
+    pub fn unfinished_note(&self) -> Option<Diagnostic> {
+        let id = self.corrections.unfinished_logs().next()?.to_string();
+        Some(
+            reason!("call_log_unfinished", id)
+                .message(format!("call log import {id} is still running or was interrupted, so calls may be missing")),
+        )
+    }
+
+    /// The count of call notes from this period or earlier that nobody has confirmed reading.
+    pub fn unread_notes(&self) -> u64 {
+        self.corrections.unread_notes(*self.times.end()).map(|(_, count)| count).sum()
+    }
+
     /// A note for each part of the period that the log does not cover. The time before a new cluster existed counts only
     /// if the user asked for it.
     pub fn coverage_notes(&self) -> Vec<Diagnostic> {

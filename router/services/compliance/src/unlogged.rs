@@ -43,9 +43,7 @@ impl ComplianceService {
                 let query = HistoryQuery { tenant, numbers: numbers.into(), versions: Vec::new() };
                 let (_, page) = query_history(&self.cluster, shard, query, Instant::now() + CATCH_UP_TIMEOUT).await;
                 if page.numbers.len() < numbers.len() {
-                    return Err(Error::Unreadable(
-                        "the opt-outs from when the audit log was closed: a shard is unavailable",
-                    ));
+                    return Err(dnc_cluster::QueryError::NoResponse(shard).into());
                 }
                 for (number, history) in numbers.iter().zip(&page.numbers) {
                     let event = |kind| ReportEvent { number: number.to_u64(), at_ms: 0, record: UNLOGGED, kind };

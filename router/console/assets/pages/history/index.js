@@ -21,6 +21,7 @@ const KINDS = {
 /** @type {Record<string, [Tone, string]>} */
 const STATES = {
   finished: ['', 'Finished'],
+  held: ['warn', 'Held for review'],
   unfinished: ['warn', 'Not finished'],
   undoing: ['warn', 'Undo not finished'],
   undone: ['info', 'Undone'],

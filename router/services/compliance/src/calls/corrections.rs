@@ -1,17 +1,20 @@
-//! Withdraws the import of a call log, or dismisses its unread rows. Each is a new audit record, and changes no other.
+//! Withdraws the import of a call log, or dismisses its unread rows, notes or a request. Each is a new audit record, and changes no other.
 
 use std::time::Duration;
 
 use dnc_cluster::actor;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::TenantId;
 use dnc_core::job::{Job, JobKind};
+use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::reason;
 use dnc_optouts::history::{History, check_reason};
 use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
+use dnc_read::response::invalid_number;
 use tokio::time::Instant;
 
-use super::details::{EXEMPTIONS_UNDONE, IMPORT_WITHDRAWN, ROWS_DISMISSED};
+use super::details::{EXEMPTIONS_UNDONE, IMPORT_WITHDRAWN, NOTES_READ, REQUEST_DISMISSED, ROWS_DISMISSED};
 use crate::{ComplianceService, Error};
 
 fn count(job: &Job, names: &[&str]) -> u64 {
@@ -34,7 +37,9 @@ impl ComplianceService {
             && !request.dry_run
             && let Ok(mut batch) = self.start_records(actor::current(), Some(job.clone()))
         {
-            batch.add_correction(
+            batch.add_change(
+                None,
+                "",
                 RecordOutcome::new(EXEMPTIONS_UNDONE)
                     .with("reason", &request.reason)
                     .with("removed_by", &request.undone_by),
@@ -47,7 +52,7 @@ impl ComplianceService {
         let v1::UndoImportRequest { reason, undone_by, dry_run, .. } = request;
         let first_call = job.details.source.split_once(" at ").map_or("", |(_, time)| time);
         let requests = count(&job, &[super::import::REQUESTS_COUNT]);
-        let note = reason!("call_log_withdrawn", first_call, requests).message("withdrawn calls no longer count, unless another import has them too; they stay in the audit log and the evidence");
+        let note = reason!("call_log_withdrawn", first_call, requests, sha256 = job.details.sha256, sample = job.details.receipt).message("withdrawn calls no longer count, unless another import has them too; they stay in the audit log and the evidence");
         let (calls_withdrawn, rows_dismissed) = (count(&job, &["applied"]), count(&job, &["rejected", "skipped"]));
         let earlier = job.undo.as_ref().filter(|undo| undo.is_complete).map(|_| {
             reason!("call_log_already_withdrawn", id = job.id.to_string()).message(format!(
@@ -62,7 +67,9 @@ impl ComplianceService {
         });
         if !dry_run && earlier.is_none() {
             let mut batch = self.start_records(actor::current(), Some(job.clone()))?;
-            batch.add_correction(
+            batch.add_change(
+                None,
+                "",
                 RecordOutcome::new(IMPORT_WITHDRAWN).with("reason", &reason).with("removed_by", &undone_by),
             );
             // Mark the job first, so that it accepts no more calls.
@@ -86,15 +93,27 @@ impl ComplianceService {
         timeout: Duration,
     ) -> Result<v1::UndoResult, Error> {
         check_reason(&request.reason, &request.dismissed_by, /* dry_run */ false)?;
+        let number = (!request.request.is_empty()).then(|| PhoneNumber::parse(&request.request)).transpose();
+        let number = number.map_err(|error| InvalidField::new("request", invalid_number(error).message))?;
         let job = History::new(self.cluster.clone(), timeout).get(tenant, &request.import_id).await?;
         if job.kind != JobKind::Calls {
             return Err(Error::NotCallLog);
         }
-        let (rows_dismissed, mut batch) =
-            (count(&job, &["rejected", "skipped"]), self.start_records(actor::current(), Some(job))?);
-        batch.add_correction(
-            RecordOutcome::new(ROWS_DISMISSED).with("reason", request.reason).with("removed_by", request.dismissed_by),
-        );
+        let dismisses_rows = !request.notes && number.is_none();
+        let rows_dismissed = if dismisses_rows { count(&job, &["rejected", "skipped"]) } else { 0 };
+        let mut batch = self.start_records(actor::current(), Some(job))?;
+        let changes = [
+            dismisses_rows.then_some((None, ROWS_DISMISSED)),
+            request.notes.then_some((None, NOTES_READ)),
+            number.map(|_| (number, REQUEST_DISMISSED)),
+        ];
+        for (number, event) in changes.into_iter().flatten() {
+            batch.add_change(
+                number,
+                "",
+                RecordOutcome::new(event).with("reason", &request.reason).with("removed_by", &request.dismissed_by),
+            );
+        }
         self.write_records(tenant, batch, Instant::now() + timeout).await?;
         Ok(v1::UndoResult { rows_dismissed, ..Default::default() })
     }

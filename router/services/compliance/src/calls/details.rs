@@ -7,11 +7,19 @@ use serde::{Deserialize, Serialize};
 pub const CALL: &str = "call";
 pub const IMPORT_WITHDRAWN: &str = "call_import_withdrawn";
 pub const ROWS_DISMISSED: &str = "call_rows_dismissed";
+pub const LOG_STARTED: &str = "call_log_started";
+pub const LOG_FINISHED: &str = "call_log_finished";
+pub const NOTES_READ: &str = "call_notes_read";
+pub const REQUEST_DISMISSED: &str = "call_request_dismissed";
 pub const EXEMPTIONS_UNDONE: &str = "exemption_import_undone";
 /// A call's disposition says that the person asked not to be called again.
 pub const STOP_DISPOSITION: &str = "call_asked_to_stop";
 /// The gate records this.
 pub const ROLLOUT_PASS: &str = "call_let_pass";
+
+// Details of a finished call log.
+pub const UNREAD_NOTES: &str = "unread_notes";
+pub const FIRST_NOTE_AT: &str = "first_note_at";
 
 // Details of a call.
 pub const REPORTED_AT: &str = "reported_at";

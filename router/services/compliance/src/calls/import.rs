@@ -7,7 +7,7 @@ use dnc_api::upload::UploadedFile;
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::RequestId;
 use dnc_diagnostic::{Diagnostic, reason};
-use dnc_files::{ReadAs, RejectTable, SkipReason};
+use dnc_files::{ReadAs, RejectTable};
 use dnc_optouts::file::upload::describe;
 use dnc_proto::v1::{self, ReportCallLogRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
 use futures::future::BoxFuture;
@@ -67,14 +67,17 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             let preview = cluster.undo(v1::UndoImportRequest { dry_run: true, ..request.clone() }).await?;
             replaced = Some(ReplacedImport::new(request, &preview)?);
         }
-        let (log, reader, table, start) = spawn_blocking(|| self.prepare()).await.map_err(Error::from)??;
-        let ignores_column = !log.file.read_options.layout.ignored.is_empty();
-        replaced.iter().try_for_each(|old| old.check_file(&reader, ignores_column)).map_err(Error::File)?;
+        let (log, mut reader, table, start) = spawn_blocking(|| self.prepare()).await.map_err(Error::from)??;
+        if let Some(old) = &replaced {
+            old.check_file(&reader).map_err(Error::File)?;
+            reader.unmatched = old.expected_calls(&start.sha256);
+        }
         let v1::StartImportRecordResponse { import_id, diagnostics } =
             if dry_run { Default::default() } else { cluster.start(start).await? };
         if let Some(error) = diagnostics.iter().find(|note| note.code == "call_log_times_differ") {
             return Err(Error::File(error.clone()).into());
         }
+        send_progress(cluster, &import_id, Default::default()).await?;
         let (sender, mut batches) = mpsc::channel(1);
         let reader = spawn_blocking(move || log.read(reader, &table, &sender));
         let (mut total, mut unread, mut inbound) = (ReportCallsResponse::default(), 0, 0);
@@ -84,7 +87,13 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             add(&mut total, cluster.send(ReportCallLogRequest { import_id: import_id.clone(), ..batch }).await?);
         }
         let (result, reader) = reader.await.map_err(Error::from)??;
+        send_progress(cluster, &import_id, reader.progress()).await?;
         let mut result = UploadResult { applied: total.recorded, import_id, ..result };
+        if result.import_id.is_empty() && !dry_run && reader.requests + u64::from(reader.progress().unread_notes) > 0 {
+            result.diagnostics.push(reason!("call_requests_not_tracked").message(
+                "this import has no history record, so reports may miss its notes and requests not to be called; import it again later",
+            ));
+        }
         let replacement = replaced.filter(|_| !dry_run).map(|old| (old.check_calls(&reader, &total), old.withdrawal));
         if replacement.is_some() {
             (total.repeated, total.changed) = (0, 0);
@@ -99,8 +108,11 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             (REQUESTS_COUNT, reader.requests),
         ];
         let counts = counts.map(|(name, count)| v1::ImportCount { name: name.into(), count }).into();
-        let finish =
-            v1::FinishImportRecordRequest { import_id: result.import_id.clone(), counts, ..Default::default() };
+        let finish = v1::FinishImportRecordRequest {
+            import_id: result.import_id.clone(),
+            counts,
+            receipt: reader.sample.encode(),
+        };
         if !result.import_id.is_empty() && !cluster.finish(finish).await {
             result.diagnostics.push(
                 reason!("import_not_recorded")
@@ -159,10 +171,9 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             send(ReportCallLogRequest { unread_rows, ..Default::default() });
         };
         for_each_record(&mut self.file, &mut |record| {
-            let unread = match record.skipped {
+            let unread = match RowReader::skipped_as(&record) {
                 _ if batches.is_closed() => return,
-                Some(SkipReason::Inbound) => Some(reader.unread_row(&record, RowKind::Inbound, "")),
-                Some(SkipReason::Filtered) => Some(reader.unread_row(&record, RowKind::Filtered, "")),
+                Some(kind) => Some(reader.unread_row(&record, kind, "")),
                 None => match reader.parse(&record) {
                     Ok((call, line)) => {
                         result.valid += 1;
@@ -179,6 +190,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                     }
                 },
             };
+            reader.count_note(&record);
             batch.dated_requests.extend(reader.dated_request(&record));
             match unread {
                 Some(row) if row.earliest.is_empty() => undated.push(row),
@@ -214,6 +226,19 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         };
         Ok((result, reader))
     }
+}
+
+async fn send_progress<D: CallDestination>(
+    cluster: &D,
+    import_id: &str,
+    progress: v1::CallLogProgress,
+) -> Result<(), D::Error> {
+    if !import_id.is_empty() {
+        cluster
+            .send(ReportCallLogRequest { import_id: import_id.into(), progress: Some(progress), ..Default::default() })
+            .await?;
+    }
+    Ok(())
 }
 
 fn add(total: &mut ReportCallsResponse, more: ReportCallsResponse) {

@@ -8,10 +8,11 @@ use dnc_audit::convert::{midnight_ms, millis};
 use dnc_clock::format_rfc3339;
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
-use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, TimeParser};
-use dnc_proto::v1::{DatedRequest, MadeCall, UnreadCallRow};
+use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, SkipReason, TimeParser};
+use dnc_proto::v1::{CallLogProgress, DatedRequest, MadeCall, UnreadCallRow};
 use jiff::Timestamp;
 
+use super::replacement::CallSample;
 use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, ReportedCall, RowKind, fields};
 use crate::Error;
 use crate::findings::DAY_MS;
@@ -36,6 +37,11 @@ pub struct RowReader {
     pub first_time: Option<(u64, Timestamp)>,
     /// The times of the earliest and the latest valid call.
     pub span: Option<(Timestamp, Timestamp)>,
+    pub sample: CallSample,
+    /// The sample of the import that this log replaces, without the calls that this log has too.
+    pub unmatched: CallSample,
+    unread_notes: u32,
+    first_note: Option<Timestamp>,
     inbound: u64,
     ambiguous_times: u64,
     times_without_seconds: u64,
@@ -85,7 +91,7 @@ impl RowReader {
         let mut table = for_each_record(file, &mut |record| {
             let time = record.call_time();
             rows += 1;
-            requests += u64::from(record.stop_column.is_some());
+            requests += u64::from(!record.requests.columns.is_empty());
             times.get_or_insert_with(|| record.layout.time_parser()).observe(&time);
             if let Some(seconds) =
                 time.find(':').and_then(|colon| time.get(colon + 3..)?.strip_prefix(':')).filter(|_| !has_seconds)
@@ -128,9 +134,23 @@ impl RowReader {
         }
     }
 
-    /// Returns the call, and its line if that is to be stored.
+    /// Why a row is skipped. A request that names nobody is rejected instead, so that the report counts it.
+    pub fn skipped_as(record: &Record) -> Option<RowKind> {
+        match record.skipped? {
+            SkipReason::Filtered => Some(RowKind::Filtered),
+            SkipReason::Inbound if !record.requests.columns.is_empty() && record.likely_number().is_none() => None,
+            SkipReason::Inbound => Some(RowKind::Inbound),
+        }
+    }
+
+    /// Returns the call of a row that is not skipped, and its line if that is to be stored.
     pub fn parse(&mut self, record: &Record) -> Result<(MadeCall, u32), Diagnostic> {
         let number = match (record.numbers.first(), record.error) {
+            _ if record.skipped.is_some() => {
+                return Err(reason!("request_without_number").message(
+                    "this inbound call asks not to be called, but the caller's number is missing or invalid",
+                ));
+            }
             (Some(number), None) => number,
             (
                 _,
@@ -152,28 +172,51 @@ impl RowReader {
             }
         }
         // Notes stay out of the audit log, so only the request is kept.
-        if let Some(column) = record
-            .stop_column
-            .filter(|_| !dnc_files::is_stop_disposition(&call.disposition) && self.dated_request(record).is_none())
-        {
+        if let Some(column) = self.stop_column(record).filter(|_| !dnc_files::is_stop_disposition(&call.disposition)) {
             let text =
                 format!("read as do not call from the column {}; {}", record.layout.label(column), call.disposition);
             fields::set_field(&mut call, Field::Disposition, text.trim_end_matches("; "));
         }
         ReportedCall::parse(call.clone(), self.now_ms).map_err(|error| error.diagnostic())?;
         self.span = Some(self.span.map_or((time, time), |(first, last)| (first.min(time), last.max(time))));
+        self.sample.add(*number, time);
+        self.unmatched.remove(*number, time);
         self.ambiguous_times += u64::from(is_ambiguous);
         self.times_without_seconds += u64::from(lacks_seconds);
         Ok((call, if lacks_seconds || record.line <= MAX_STORED_LINE { line_of(record) } else { 0 }))
     }
 
-    /// The request in a column such as `Opt Out Date`. One with only the date of its call counts as made in that call.
+    /// A column without a date that says not to call again. Its request counts as made during the call.
+    fn stop_column(&self, record: &Record) -> Option<usize> {
+        record.requests.columns.iter().copied().find(|&index| self.times.earliest(&record.cells[index]).is_err())
+    }
+
+    /// The earliest request in columns such as `Opt Out Date`. The bare date of the call itself may be before the call,
+    /// unless the call's disposition has the request too.
     pub fn dated_request(&self, record: &Record) -> Option<DatedRequest> {
-        let cell = &record.cells[record.stop_column?];
-        let requested = self.times.earliest(cell).ok()?;
-        let is_in_call = self.instant(cell).is_err() && self.times.day(cell) == self.times.day(&record.call_time());
-        let phone_number = record.likely_number().filter(|_| !is_in_call)?.to_string();
-        Some(DatedRequest { phone_number, requested_at: requested.to_string() })
+        let is_in_call = |cell: &str| {
+            self.instant(cell).is_err()
+                && self.times.day(cell) == self.times.day(&record.call_time())
+                && dnc_files::is_stop_disposition(record.get(Field::Disposition))
+        };
+        let cells = record.requests.columns.iter().map(|&index| &record.cells[index]);
+        let requested =
+            cells.filter(|cell| !is_in_call(cell)).filter_map(|cell| self.times.earliest(cell).ok()).min()?;
+        Some(DatedRequest { phone_number: record.likely_number()?.to_string(), requested_at: requested.to_string() })
+    }
+
+    pub fn count_note(&mut self, record: &Record) {
+        if record.requests.has_unread_note {
+            let time = self.times.earliest(&record.call_time()).unwrap_or_default();
+            self.first_note = Some(self.first_note.map_or(time, |first| first.min(time)));
+            self.unread_notes = self.unread_notes.saturating_add(1);
+        }
+    }
+
+    /// Describes the log after its last row.
+    pub fn progress(&self) -> CallLogProgress {
+        let first_note_at = self.first_note.map(|time| time.to_string()).unwrap_or_default();
+        CallLogProgress { finished: true, unread_notes: self.unread_notes, first_note_at }
     }
 
     /// Its times are empty if not even its date can be read.
@@ -208,7 +251,7 @@ impl RowReader {
             latest,
             reason: reason.into(),
             checksum: checksum(record),
-            do_not_call: record.stop_column.is_some() && self.dated_request(record).is_none(),
+            do_not_call: self.stop_column(record).is_some(),
         }
     }
 
@@ -224,6 +267,12 @@ impl RowReader {
 
     pub fn notes(&self) -> Vec<Diagnostic> {
         let counts = [
+            (
+                self.unread_notes.into(),
+                reason!("call_notes_unread", count = self.unread_notes).message(
+                    "rows whose notes a person must read for requests not to be called, before a report can show the internal DNC list as honored",
+                ),
+            ),
             (
                 self.inbound,
                 reason!("calls_skipped", count = self.inbound).message("inbound and internal calls skipped"),

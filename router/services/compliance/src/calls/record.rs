@@ -20,7 +20,10 @@ use dnc_proof::records::{Record, RecordsBuilder};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
-use super::details::{FILE, FROM_REJECTS, IMPORT_ID, LINE, REPORTED_AT, STOP_DISPOSITION, flag};
+use super::details::{
+    FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, LINE, LOG_FINISHED, LOG_STARTED, REPORTED_AT, STOP_DISPOSITION,
+    UNREAD_NOTES, flag,
+};
 use super::history::CallHistory;
 use super::known::Fingerprint;
 use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, REQUIRED_FIELDS, ReportedCall, RowKind};
@@ -77,8 +80,10 @@ impl ComplianceService {
         request: v1::ReportCallLogRequest,
         timeout: Duration,
     ) -> Result<v1::ReportCallsResponse, Error> {
-        let (v1::ReportCallLogRequest { import_id, calls, lines, mut unread_rows, mut dated_requests }, deadline) =
-            (request, Instant::now() + timeout);
+        let (
+            v1::ReportCallLogRequest { import_id, calls, lines, mut unread_rows, mut dated_requests, progress },
+            deadline,
+        ) = (request, Instant::now() + timeout);
         let counts = [
             ("calls", calls.len()),
             ("lines", lines.len()),
@@ -116,6 +121,7 @@ impl ComplianceService {
             dated_requests.clear();
         }
         let mut batch = self.start_records(actor, import)?;
+        progress.iter().try_for_each(|progress| batch.add_progress(progress))?;
         let history = CallHistory::fetch(&self.cluster, tenant, &calls, deadline - timeout / 2).await;
         let task = tokio::task::spawn_blocking(move || {
             let mut response = v1::ReportCallsResponse { unread_rows: unread_rows.len() as u64, ..Default::default() };
@@ -174,9 +180,24 @@ impl RecordBatch {
         parts.last_mut().expect("one was just added").push(record);
     }
 
-    pub fn add_correction(&mut self, outcome: RecordOutcome) {
+    /// Every report reads all changes, so they suit whatever matters beyond the day of a call.
+    pub fn add_change(&mut self, number: Option<PhoneNumber>, id: &str, outcome: RecordOutcome) {
         let (context, outcome) = (&convert::actor_context(&self.actor).encode(), &self.encode(outcome));
-        self.push(RecordKind::Changes, &Record { at_ms: self.actor.at_ms, context, outcome, ..Record::default() });
+        let (at_ms, number) = (self.actor.at_ms, number.map_or(0, PhoneNumber::to_u64));
+        self.push(RecordKind::Changes, &Record { at_ms, micros: 0, number, id, context, outcome });
+    }
+
+    fn add_progress(&mut self, progress: &v1::CallLogProgress) -> Result<(), InvalidField> {
+        InvalidField::check_len("progress", &progress.first_note_at, MAX_ID_BYTES)?;
+        let mut outcome = RecordOutcome::new(if progress.finished { LOG_FINISHED } else { LOG_STARTED });
+        if progress.unread_notes > 0 {
+            let first_ms = progress.first_note_at.parse().map_or(0, convert::millis).min(self.actor.at_ms);
+            outcome = outcome.with(UNREAD_NOTES, progress.unread_notes).with(FIRST_NOTE_AT, format_rfc3339(first_ms));
+        }
+        if self.import.is_some() {
+            self.add_change(None, "", outcome);
+        }
+        Ok(())
     }
 
     /// Most calls share an outcome, which is encoded only once.
@@ -227,7 +248,8 @@ impl RecordBatch {
         for call in calls {
             let Some(disposition) = call.details.get("disposition") else { continue };
             if *known.entry(disposition).or_insert_with(|| dnc_files::is_stop_disposition(disposition)) {
-                self.add_stop_request(call.number, &call.id, call.end_ms());
+                let outcome = stop_request(call.end_ms()).with("brand", &call.brand).with("campaign", &call.campaign);
+                self.add_change(Some(call.number), &call.id, outcome);
             }
         }
     }
@@ -237,17 +259,9 @@ impl RecordBatch {
         let invalid = |_| InvalidField::new("dated_requests", "requested_at must be a time with a UTC offset");
         let requested_ms = convert::millis(request.requested_at.parse().map_err(invalid)?);
         if let Ok(number) = PhoneNumber::parse(&request.phone_number) {
-            self.add_stop_request(number, "", requested_ms.min(self.actor.at_ms));
+            self.add_change(Some(number), "", stop_request(requested_ms.min(self.actor.at_ms)));
         }
         Ok(())
-    }
-
-    /// Such a request matters to all later calls, so it is stored among the changes, which every report reads.
-    fn add_stop_request(&mut self, number: PhoneNumber, id: &str, requested_ms: u64) {
-        let outcome =
-            &self.encode(RecordOutcome::new(STOP_DISPOSITION).with("requested_at", format_rfc3339(requested_ms)));
-        let (at_ms, context) = (self.actor.at_ms, &convert::actor_context(&self.actor).encode());
-        self.push(RecordKind::Changes, &Record { at_ms, micros: 0, number: number.to_u64(), id, context, outcome });
     }
 
     /// A skipped row with a time is stored among the calls of its day. Any other can matter to several days or numbers,
@@ -271,7 +285,7 @@ impl RecordBatch {
         if let Some(number) = PhoneNumber::parse(&row.phone_number).ok().filter(|_| row.do_not_call) {
             // A rejected row's request must not precede its own call, which may be fixed later.
             let requested_ms = if kind == RowKind::Rejected { latest.min(now_ms).max(earliest) } else { earliest };
-            self.add_stop_request(number, &row.call_id, requested_ms);
+            self.add_change(Some(number), &row.call_id, stop_request(requested_ms));
         }
         let is_among_calls = kind != RowKind::Rejected && earliest == latest && latest + MAX_AGE_MS >= now_ms;
         let times = [("earliest", earliest), ("latest", latest)].into_iter().filter(|_| !is_among_calls);
@@ -289,4 +303,8 @@ impl RecordBatch {
         self.push(partition, &Record { at_ms, micros: 0, number, id: &row.call_id, context, outcome });
         Ok(())
     }
+}
+
+fn stop_request(requested_ms: u64) -> RecordOutcome {
+    RecordOutcome::new(STOP_DISPOSITION).with("requested_at", format_rfc3339(requested_ms))
 }

@@ -1,5 +1,7 @@
 //! Checks that a call log is a correction of the import that it replaces, so that a mistake withdraws no violation.
 
+use dnc_core::generate::mix;
+use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 use jiff::{SignedDuration, Timestamp};
@@ -18,6 +20,38 @@ pub struct ReplacedImport {
     unread_rows: u64,
     requests: u64,
     first_call: Option<Timestamp>,
+    sha256: String,
+    sample: CallSample,
+}
+
+/// Calls 1, 2, 4, 8 and so on of a log, by which a corrected copy is recognized.
+#[derive(Clone, Default)]
+pub struct CallSample {
+    seen: u64,
+    /// Each call's second since 1970, and a hash that is too short to reveal its number.
+    calls: Vec<(i64, u16)>,
+}
+
+impl CallSample {
+    pub fn add(&mut self, number: PhoneNumber, time: Timestamp) {
+        self.seen += 1;
+        self.calls.extend(self.seen.is_power_of_two().then(|| (time.as_second(), mix(number.to_u64()) as u16)));
+    }
+
+    /// Removes the calls that differ from this one at most by the time zone and by missing seconds.
+    pub fn remove(&mut self, number: PhoneNumber, time: Timestamp) {
+        let (new_s, hash) = (time.as_second(), mix(number.to_u64()) as u16);
+        let is_same_time = |old_s: i64| {
+            let unit_s = if old_s % 60 == 0 || new_s % 60 == 0 { 60 } else { 1 };
+            let shift_s = (new_s / unit_s - old_s / unit_s) * unit_s;
+            shift_s % ZONE_STEP_S == 0 && shift_s.abs() <= MAX_ZONE_SHIFT.as_secs()
+        };
+        self.calls.retain(|call| !(call.1 == hash && is_same_time(call.0)));
+    }
+
+    pub fn encode(&self) -> String {
+        serde_json::json!(self.calls).to_string()
+    }
 }
 
 impl ReplacedImport {
@@ -35,11 +69,18 @@ impl ReplacedImport {
             unread_rows: preview.rows_dismissed,
             requests: param("requests").parse().unwrap_or(0),
             first_call: param("first_call").parse().ok(),
+            sha256: param("sha256"),
+            sample: CallSample { seen: 0, calls: serde_json::from_str(&param("sample")).unwrap_or_default() },
         })
     }
 
-    /// Checks the new file before anything is recorded. Ignoring a column drops its requests on purpose.
-    pub fn check_file(&self, file: &RowReader, ignores_column: bool) -> Result<(), Diagnostic> {
+    /// The calls to look for in the file with this checksum. The same file may be read in any other way.
+    pub fn expected_calls(&self, sha256: &str) -> CallSample {
+        if sha256 == self.sha256 { CallSample::default() } else { self.sample.clone() }
+    }
+
+    /// Checks the new file before anything is recorded.
+    pub fn check_file(&self, file: &RowReader) -> Result<(), Diagnostic> {
         let (count, rows) = (self.calls, file.rows);
         if rows < count {
             return Err(reason!("replacement_too_short", count, rows).message(format!(
@@ -47,9 +88,9 @@ impl ReplacedImport {
             )));
         }
         let (count, requests) = (self.requests, file.requests);
-        if requests < count && !ignores_column {
+        if requests < count {
             return Err(reason!("replacement_lacks_requests", count, requests).message(format!(
-                "the import to replace has {count} requests not to be called, but this file has only {requests}, so nothing was recorded; export its result and notes columns too or, if the requests were mistakes, undo that import and then import this file"
+                "the import to replace has {count} requests not to be called, but this file has only {requests}, so nothing was recorded; export its result and notes columns too or, if the requests were misread, dismiss them instead"
             )));
         }
         Ok(())
@@ -70,22 +111,13 @@ impl ReplacedImport {
                 "this file was imported, but import {id} was NOT withdrawn, because its calls are from other days; if its dates were wrong, undo it"
             )));
         }
-        if *calls > 0 && recorded.repeated + recorded.changed + recorded.not_compared == 0 && !self.may_start_like(file)
-        {
+        if file.unmatched.calls.len() * 2 > self.sample.calls.len() {
             return Err(reason!("replacement_unrelated", id).message(format!(
-                "this file was imported, but import {id} was NOT withdrawn, because they seem to have no call in common; check the ID, and if it is right, undo that import"
+                "this file was imported, but import {id} was NOT withdrawn, because this file seems to lack most of its calls; check the ID, and if it is right, undo that import"
             )));
         }
         Ok(reason!("call_log_replaced", id).message(format!(
             "import {id} is withdrawn; its calls ({calls}) and its rejected and skipped rows ({unread_rows}) no longer count, but stay in the audit log and the evidence"
         )))
-    }
-
-    /// Whether both logs may start with the same call, apart from the time zone and missing seconds.
-    fn may_start_like(&self, file: &RowReader) -> bool {
-        self.first_call.zip(file.first_time).is_none_or(|(old, (_, new))| {
-            let unit_s = if old.as_second() % 60 == 0 { 60 } else { 1 };
-            (new.as_second() / unit_s * unit_s - old.as_second()) % ZONE_STEP_S == 0
-        })
     }
 }

@@ -34,7 +34,7 @@ use jiff::tz::TimeZone;
 use tokio::time::Instant;
 
 use self::sentences::SentenceWriter;
-use crate::calls::details::{IMPORT_WITHDRAWN, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION};
+use crate::calls::details::{IMPORT_WITHDRAWN, REQUEST_DISMISSED, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION};
 use crate::calls::history::query_history;
 use crate::findings::corrections::UnreadRow;
 use crate::findings::events::{self, EventReader, ReportEvent};
@@ -48,8 +48,9 @@ const MAX_RECORDS_READ: usize = 100_000;
 const MAX_RECORDS_SHOWN: usize = 1_000;
 /// The change events that affect whether a number may be called, and the erasure of its personal details
 /// (`words_erased`).
-const RELEVANT_EVENTS: [&str; 8] = [
+const RELEVANT_EVENTS: [&str; 9] = [
     STOP_DISPOSITION,
+    REQUEST_DISMISSED,
     convert::CONSENT_REFUSED,
     convert::REFUSAL_UNDONE,
     convert::OPT_OUT_ADDED,
@@ -241,13 +242,13 @@ impl Dossier {
         events.sort_unstable();
         events.into_iter().for_each(|event| matcher.push(event));
         matcher.finish();
-        for finding in matcher.drain_findings().filter(|finding| period.times.contains(&finding.at_ms())) {
+        for finding in matcher.drain_findings().filter(|finding| finding.is_within(&period.times)) {
             match finding {
                 Finding::Call(call) => self.findings.push(call),
                 Finding::Withdrawn(call, import) => self.withdrawn.push((call, import)),
                 Finding::Skipped(row) => self.rows.push(row),
-                Finding::RequestNotEntered { is_withdrawn: true, .. } => self.withdrawn_requests += 1,
-                Finding::RequestNotEntered { .. } => self.requests_not_entered += 1,
+                Finding::RequestNotEntered(request) if request.is_withdrawn => self.withdrawn_requests += 1,
+                Finding::RequestNotEntered(_) => self.requests_not_entered += 1,
                 Finding::ClearAfterOptOut { .. } => {}
             }
         }
@@ -255,6 +256,7 @@ impl Dossier {
             .extend(period.corrections.rows().map(|(row, _)| row).filter(|row| row.number == self.number.to_u64()));
         self.rows.sort();
         self.omissions = [period.omissions.notes_with_gaps(), period.coverage_notes()].concat();
+        self.omissions.extend(period.unfinished_note());
         self.omissions.extend(unread_note(self.rows.iter().filter(|row| row.may_be_call()).count() as u64));
     }
 

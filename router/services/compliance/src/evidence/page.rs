@@ -16,7 +16,7 @@ use super::sentences::{SentenceWriter, describe_basis, detail, format_number};
 use super::{Dossier, RELEVANT_EVENTS, record_time_ms};
 use crate::calls::details::ROLLOUT_PASS;
 use crate::findings::assessment::Assessment;
-use crate::html::{REQUESTS_NOT_ENTERED, Summary, Table, WITHDRAWN_REQUESTS, call_counts, log_coverage};
+use crate::html::{REQUESTS_NOT_ENTERED, Summary, Table, UNREAD_NOTES, WITHDRAWN_REQUESTS, call_counts, log_coverage};
 
 #[derive(Template)]
 #[template(path = "evidence.html")]
@@ -88,6 +88,7 @@ fn summary(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Summary {
     let counts = [
         (REQUESTS_NOT_ENTERED, dossier.requests_not_entered),
         (WITHDRAWN_REQUESTS, dossier.withdrawn_requests),
+        (UNREAD_NOTES, dossier.period.unread_notes()),
         ("Calls outside the calling hours", warned("outside_hours")),
         ("Calls that may have been outside the calling hours", warned("possibly_outside_hours")),
         ("Calls without the needed consent", warned("no_consent")),

@@ -6,7 +6,9 @@ use dnc_proto::v1::{AuditRecord, Evidence};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::calls::details::{CAUSE, FILE, LINE, REPORTED_AT, ROLLOUT_PASS, STOP_DISPOSITION, VERDICT};
+use crate::calls::details::{
+    CAUSE, FILE, LINE, REPORTED_AT, REQUEST_DISMISSED, ROLLOUT_PASS, STOP_DISPOSITION, VERDICT,
+};
 use crate::findings::events::{SCRUB_ID_PREFIX, is_review, original_added_ms};
 use crate::findings::stored::StoredVerdict;
 use crate::html::describe_reason;
@@ -279,6 +281,11 @@ impl SentenceWriter<'_> {
                 "A call report suggests a request not to call again, dated {}{}. That adds no opt-out.",
                 self.detail_time(record, "requested_at").unwrap_or_default(),
                 self.describe_origin(record)
+            ),
+            REQUEST_DISMISSED => format!(
+                "A call log's request not to call again was dismissed as misread{}.{}",
+                by("removed_by"),
+                given_reason()
             ),
             convert::REFUSAL_UNDONE => {
                 format!("The import of a refusal was undone{}.{}", by("removed_by"), given_reason())

@@ -17,7 +17,8 @@ use super::facts::TextHash;
 use super::{DAY_MS, TOLERANCE_MS};
 use crate::calls::RowKind;
 use crate::calls::details::{
-    CALL, EXEMPTIONS_UNDONE, FILE, FROM_REJECTS, IMPORT_ID, IMPORT_WITHDRAWN, REPORTED_AT, ROWS_DISMISSED,
+    CALL, EXEMPTIONS_UNDONE, FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, IMPORT_WITHDRAWN, LOG_FINISHED, LOG_STARTED,
+    NOTES_READ, REPORTED_AT, REQUEST_DISMISSED, ROWS_DISMISSED, UNREAD_NOTES,
 };
 
 /// The most rejected rows that a report keeps in memory. Further ones are only counted, so a later import cannot fix them.
@@ -48,8 +49,22 @@ pub struct Correction {
     pub reason: String,
 }
 
+/// What the audit log says about a call log as a whole.
+#[derive(Default)]
+pub struct LogState {
+    started_ms: u64,
+    is_finished: bool,
+    notes: u64,
+    pub first_note_ms: u64,
+    /// The confirmation that the notes were read.
+    pub review: Option<Correction>,
+}
+
 #[derive(Default)]
 pub struct Corrections {
+    pub logs: BTreeMap<RequestId, LogState>,
+    /// The import and the number of each request that was misread.
+    pub dismissed_requests: BTreeSet<(Option<RequestId>, u64)>,
     /// Each import's withdrawal, or else its latest dismissal.
     pub by_import: BTreeMap<RequestId, Correction>,
     pub files: BTreeMap<RequestId, String>,
@@ -95,6 +110,48 @@ impl Corrections {
         self.get(import, reported_ms).is_some()
     }
 
+    /// The imports that are running or were interrupted. The days of their remaining calls are not known.
+    pub fn unfinished_logs(&self) -> impl Iterator<Item = RequestId> {
+        let open = self.logs.iter().filter(|(_, log)| log.started_ms > 0 && !log.is_finished);
+        open.filter(|(id, log)| !self.is_dismissed(Some(**id), log.started_ms)).map(|(id, _)| *id)
+    }
+
+    /// The imports that have unread notes from up to a time, with the count of their notes.
+    pub fn unread_notes(&self, until_ms: u64) -> impl Iterator<Item = (RequestId, u64)> {
+        let open = self
+            .logs
+            .iter()
+            .filter(move |(_, log)| log.notes > 0 && log.review.is_none() && log.first_note_ms <= until_ms);
+        open.filter(|(id, log)| self.withdrawal(Some(**id), log.started_ms).is_none()).map(|(id, log)| (*id, log.notes))
+    }
+
+    fn add_log_change(
+        &mut self,
+        import: RequestId,
+        number: u64,
+        outcome: &RecordOutcome,
+        at_ms: u64,
+        correction: impl FnOnce() -> Correction,
+    ) {
+        match outcome.event.as_str() {
+            ROWS_DISMISSED if self.withdrawal(Some(import), 0).is_some() => {}
+            ROWS_DISMISSED | IMPORT_WITHDRAWN => _ = self.by_import.insert(import, correction()),
+            REQUEST_DISMISSED => _ = self.dismissed_requests.insert((Some(import), number)),
+            NOTES_READ => self.logs.entry(import).or_default().review = Some(correction()),
+            LOG_STARTED => self.logs.entry(import).or_default().started_ms = at_ms,
+            LOG_FINISHED => {
+                let log = self.logs.entry(import).or_default();
+                log.is_finished = true;
+                // A key that can only report calls must not be able to clear the notes.
+                if log.notes == 0 {
+                    log.notes = outcome.detail(UNREAD_NOTES).parse().unwrap_or(0);
+                    log.first_note_ms = detail_ms(outcome, FIRST_NOTE_AT).unwrap_or(0);
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Adds the corrections in a block of changes, and its rows that may be from `times`.
     pub fn add_changes(
         &mut self,
@@ -110,16 +167,17 @@ impl Corrections {
                 let import = outcome.details.get(IMPORT_ID).and_then(|id| id.parse().ok());
                 if let Some(import) = import {
                     self.files.entry(import).or_insert_with(|| outcome.detail(FILE).into());
-                }
-                if let (IMPORT_WITHDRAWN | ROWS_DISMISSED, Some(import)) = (outcome.event.as_str(), import) {
-                    let (is_withdrawal, key) =
-                        (outcome.event == IMPORT_WITHDRAWN, RecordContext::decode(context).unwrap_or_default().key);
-                    let author = outcome.details.get("removed_by").cloned().unwrap_or(key);
-                    if is_withdrawal || self.withdrawal(Some(import), 0).is_none() {
-                        let reason = outcome.detail("reason").into();
-                        self.by_import
-                            .insert(import, Correction { is_withdrawal, at_ms: head.at_ms, record, author, reason });
-                    }
+                    self.add_log_change(import, number, outcome, head.at_ms, || Correction {
+                        is_withdrawal: outcome.event == IMPORT_WITHDRAWN,
+                        at_ms: head.at_ms,
+                        record,
+                        author: outcome
+                            .details
+                            .get("removed_by")
+                            .cloned()
+                            .unwrap_or_else(|| RecordContext::decode(context).unwrap_or_default().key),
+                        reason: outcome.detail("reason").into(),
+                    });
                 }
                 if outcome.event == EXEMPTIONS_UNDONE {
                     self.undone_exemptions.insert(TextHash::new(outcome.detail(IMPORT_ID)));

@@ -21,6 +21,7 @@ use super::facts::{ScopeHash, StatedFacts, TextHash};
 use super::profiles::ProfileSet;
 use super::stored::{ListDay, StoredCall, StoredCheck};
 use crate::calls::details::{FILE, IMPORT_ID, OTHER, REPORTED_AT, STOP_DISPOSITION};
+use crate::calls::latest_start_ms;
 
 /// The call ID prefix of the checks from a lead file scrub.
 pub const SCRUB_ID_PREFIX: &str = "scrub";
@@ -55,6 +56,8 @@ pub enum EventKind {
 pub struct StopRequest {
     pub id: TextHash,
     pub names: ScopeHash,
+    /// The brand and campaign of the call in which the person asked.
+    pub call_names: ScopeHash,
     pub at_ms: u64,
     /// The call log, and when it was imported.
     pub import: Option<RequestId>,
@@ -119,6 +122,8 @@ pub struct RemovalEvent {
 pub struct Dictionary {
     calls: Vec<StoredCall>,
     call_indexes: HashMap<StoredCall, usize>,
+    /// Whether each disposition asks not to be called.
+    dispositions: HashMap<String, bool>,
     pub agents: NameTable,
     pub addresses: CheckAddresses,
     pub campaigns: NameTable,
@@ -154,6 +159,7 @@ pub struct CallDetails {
     prerecorded: String,
     state: String,
     agent: String,
+    disposition: String,
     line: String,
     /// The checksum and the times of an unread row.
     pub checksum: String,
@@ -163,7 +169,7 @@ pub struct CallDetails {
 
 impl Fact for EventContext {}
 
-// A record has one event, so its kind never decides. The derived order is too large to be inlined into the sort.
+// A record has one event for each time, so its kind never decides. The derived order is too large to be inlined into the sort.
 impl Ord for ReportEvent {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
@@ -181,6 +187,14 @@ impl PartialOrd for ReportEvent {
 impl StopRequest {
     /// A disposition's request is dated this long after its call, because another report of that call can be later.
     pub const MARGIN_MS: u64 = 1_000;
+
+    /// Whether an opt-out is at least as broad as the call in which the person asked.
+    pub fn is_covered_by(&self, opt_out: &OptOutEvent) -> bool {
+        let covers = |part: usize| {
+            [TextHash::default(), self.names.0[part], self.call_names.0[part]].contains(&opt_out.names.0[part])
+        };
+        covers(0) && covers(1)
+    }
 }
 
 impl CallDetails {
@@ -225,8 +239,16 @@ impl Dictionary {
         self.call_indexes.get(&stored).copied().map_or_else(|| StoredCallRef::Own(stored.into()), StoredCallRef::Shared)
     }
 
-    /// Returns the stated facts, the agent and the line.
-    fn add_context(&mut self, text: &str) -> (StatedFacts, TextHash, u32) {
+    fn is_stop_disposition(&mut self, text: String) -> bool {
+        if self.dispositions.len() >= MAX_SHARED {
+            self.dispositions.clear();
+        }
+        !text.is_empty()
+            && *self.dispositions.entry(text).or_insert_with_key(|text| dnc_files::is_stop_disposition(text))
+    }
+
+    /// Returns the stated facts, the agent, the line, and whether the disposition asks not to be called.
+    fn add_context(&mut self, text: &str) -> (StatedFacts, TextHash, u32, bool) {
         let EventContext { brand, campaign, call } = EventContext::decode(text).unwrap_or_default();
         let (names, agent, line) = (ScopeHash::new(&brand, &campaign), TextHash::new(&call.agent), call.line());
         let live = if call.prerecorded == "false" { ProfileSet::LIVE } else { ProfileSet::ANY };
@@ -234,7 +256,12 @@ impl Dictionary {
         self.agents.insert(agent, call.agent);
         self.campaigns.insert(names.campaign(), campaign);
         let is_other = [&call.technology, &call.purpose, &call.channel].map(|value| value == OTHER);
-        (StatedFacts { names, profile, is_other, states: TextHash::new(&call.state) }, agent, line)
+        (
+            StatedFacts { names, profile, is_other, states: TextHash::new(&call.state) },
+            agent,
+            line,
+            self.is_stop_disposition(call.disposition),
+        )
     }
 }
 
@@ -276,7 +303,7 @@ impl EventReader {
                     }
                     continue;
                 }
-                let (mut facts, agent, line) = *contexts[head.context]
+                let (mut facts, agent, line, asks_to_stop) = *contexts[head.context]
                     .get_or_insert_with(|| self.dictionary.add_context(&records.contexts()[head.context]));
                 let kind = if name.partition.kind == RecordKind::Checks {
                     let stored = *checks[index].get_or_insert_with(|| {
@@ -298,7 +325,19 @@ impl EventReader {
                     };
                     let (stored, reported_ms, legacy_profile) = calls[index].get_or_insert_with(read).clone();
                     facts.profile = legacy_profile.unwrap_or(facts.profile);
-                    EventKind::Call(CallEvent { call_id: head.id.into(), facts, agent, line, reported_ms, stored })
+                    let call = CallEvent { call_id: head.id.into(), facts, agent, line, reported_ms, stored };
+                    // Below feature level 6, a request has no record of its own, and a call has no import.
+                    if asks_to_stop && let stored @ StoredCall { import: None, .. } = self.dictionary.stored(&call) {
+                        let at_ms = latest_start_ms(head.at_ms, stored.lacks_seconds) + StopRequest::MARGIN_MS;
+                        let request = StopRequest { call_names: facts.names, at_ms, ..StopRequest::default() };
+                        on_event(ReportEvent {
+                            number,
+                            at_ms: 0,
+                            record,
+                            kind: EventKind::StopDisposition(request.into()),
+                        })?;
+                    }
+                    EventKind::Call(call)
                 };
                 on_event(ReportEvent { number, at_ms: head.at_ms, record, kind })?;
             }
@@ -359,6 +398,7 @@ impl EventKind {
                 at_ms: detail_ms(outcome, "requested_at")? + StopRequest::MARGIN_MS,
                 import: outcome.detail(IMPORT_ID).parse().ok(),
                 reported_ms: entered_ms,
+                call_names: ScopeHash::new(outcome.detail("brand"), outcome.detail("campaign")),
                 ..StopRequest::default()
             })),
             convert::REFUSAL_UNDONE => Self::Removal(RemovalEvent { id, at_ms: 0, is_undo: true }),

@@ -1,5 +1,6 @@
 //! Consumes sorted events, groups the reports of each call, and produces its finding.
 
+use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 use dnc_audit::archive::name::RecordId;
@@ -71,10 +72,7 @@ impl<'a> Matcher<'a> {
                 records.stop_requests.extend(refusal.is_do_not_call.then_some(request));
                 records.refusals.push((record, *refusal));
             }
-            EventKind::StopDisposition(request) => {
-                let is_withdrawn = self.corrections.withdrawal(request.import, request.reported_ms).is_some();
-                if is_withdrawn { &mut self.withdrawn_requests } else { &mut records.stop_requests }.push(*request);
-            }
+            EventKind::StopDisposition(request) => self.add_request(*request),
             EventKind::Removal(removal) if records.removals.contains(&removal) => {}
             EventKind::Removal(removal) => records.removals.push(removal),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
@@ -95,11 +93,8 @@ impl<'a> Matcher<'a> {
     /// Finalizes the findings of the current number.
     pub fn finish(&mut self) {
         self.close_calls(u64::MAX);
-        let (number, is_withdrawn) = (self.records.number, self.records.stop_requests.is_empty());
-        let requests = if is_withdrawn { &self.withdrawn_requests } else { &self.records.stop_requests };
-        if !requests.is_empty() {
-            let times = self.records.requests_not_entered(requests).into_iter();
-            self.finished.extend(times.map(|at_ms| Finding::RequestNotEntered { number, is_withdrawn, at_ms }));
+        if self.records.stop_requests.len() + self.withdrawn_requests.len() > 0 {
+            self.close_requests();
         }
         self.withdrawn_requests.clear();
         self.records.opt_outs.clear();
@@ -107,6 +102,30 @@ impl<'a> Matcher<'a> {
         self.records.removals.clear();
         self.records.stop_requests.clear();
         self.records.checks.clear();
+    }
+
+    /// A dismissal covers the same request in other imports, but a withdrawal does not.
+    fn add_request(&mut self, request: StopRequest) {
+        let (corrections, records) = (self.corrections, &mut self.records);
+        let is_dismissed = |other: &StopRequest| {
+            other.at_ms == request.at_ms && corrections.dismissed_requests.contains(&(other.import, records.number))
+        };
+        if self.withdrawn_requests.iter().chain([&request]).any(is_dismissed) {
+            records.stop_requests.retain(|other| other.at_ms != request.at_ms || !other.id.is_empty());
+        } else if corrections.withdrawal(request.import, request.reported_ms).is_none() {
+            return records.stop_requests.push(request);
+        }
+        self.withdrawn_requests.push(request);
+    }
+
+    fn close_requests(&mut self) {
+        let is_withdrawn = self.records.stop_requests.is_empty();
+        let requests = if is_withdrawn { &self.withdrawn_requests } else { &self.records.stop_requests };
+        let mut open =
+            Vec::from_iter(requests.iter().filter_map(|request| self.records.open_request(request, is_withdrawn)));
+        open.sort_by_key(|request| (request.times[0], Reverse(request.times[1])));
+        open.dedup_by_key(|request| request.times[0]);
+        self.finished.extend(open.into_iter().map(Finding::RequestNotEntered));
     }
 
     /// Removes and returns the findings that are final.

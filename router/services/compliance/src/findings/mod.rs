@@ -19,6 +19,8 @@ pub mod stored;
 #[cfg(test)]
 mod tests;
 
+use std::ops::RangeInclusive;
+
 use dnc_audit::archive::name::RecordId;
 use dnc_audit::convert::timestamp;
 use dnc_core::failure::InvalidField;
@@ -74,18 +76,22 @@ pub enum Finding {
     /// A call of an import that was withdrawn.
     Withdrawn(CallFinding, RequestId),
     Skipped(UnreadRow),
-    /// The person asked during a call not to be called again, and no opt-out was entered in time.
-    RequestNotEntered {
-        number: u64,
-        /// Whether only withdrawn imports have a request for this number.
-        is_withdrawn: bool,
-        at_ms: u64,
-    },
+    RequestNotEntered(OpenRequest),
     /// A check was CLEAR this long after the request of an opt-out that was in force.
     ClearAfterOptOut {
         at_ms: u64,
         delay_ms: u64,
     },
+}
+
+/// The person asked during a call not to be called again, and no opt-out was entered in time.
+pub struct OpenRequest {
+    pub number: u64,
+    /// From the start of the call, in whole seconds, until the opt-out.
+    pub times: [u64; 2],
+    /// Whether all of this number's requests were dismissed or withdrawn. They then count only on their own day.
+    pub is_withdrawn: bool,
+    pub import: Option<RequestId>,
 }
 
 /// The result for one call. Findings sort by time.
@@ -106,12 +112,14 @@ pub struct CallFinding {
 }
 
 impl Finding {
-    pub fn at_ms(&self) -> u64 {
-        match self {
-            Self::Call(call) | Self::Withdrawn(call, _) => call.at_ms,
-            Self::Skipped(row) => row.times[0],
-            Self::ClearAfterOptOut { at_ms, .. } | Self::RequestNotEntered { at_ms, .. } => *at_ms,
-        }
+    pub fn is_within(&self, times: &RangeInclusive<u64>) -> bool {
+        let [first_ms, last_ms] = match self {
+            Self::Call(call) | Self::Withdrawn(call, _) => [call.at_ms; 2],
+            Self::Skipped(row) => row.times,
+            Self::ClearAfterOptOut { at_ms, .. } => [*at_ms; 2],
+            Self::RequestNotEntered(request) => request.times,
+        };
+        first_ms <= *times.end() && *times.start() <= last_ms
     }
 }
 

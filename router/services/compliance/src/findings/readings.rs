@@ -14,7 +14,7 @@ use super::facts::{CallFacts, FACTS, FactSource, ScopeHash, StatedFacts, TextHas
 use super::policy::PolicyInputs;
 use super::profiles::ProfileSet;
 use super::stored::{Case, CheckResult, StoredCall, StoredVerdict};
-use super::{CHECK_VALIDITY_MS, MAX_DELAY_MS, UndeterminedCause, ViolationKind};
+use super::{CHECK_VALIDITY_MS, MAX_DELAY_MS, OpenRequest, UndeterminedCause, ViolationKind};
 use crate::calls::latest_start_ms;
 
 /// Limits the checks and changes within a call's minute, and the call's earlier reports, that are considered one by one.
@@ -139,27 +139,35 @@ impl NumberRecords {
         self.removals.iter().any(|removal| removal.id == request.id && (removal.is_undo || request.is_review))
     }
 
-    /// Whether the person had asked not to be called, and no opt-out has been removed since.
+    /// Whether the person had asked not to be called, and no opt-out that covers the request has been removed since.
     fn has_stop_request(&self, at_ms: u64, names: ScopeHash) -> bool {
         self.stop_requests.iter().any(|request| {
             let ends = |removal: &RemovalEvent| match removal.is_undo {
                 true => removal.id == request.id,
-                false => (request.at_ms..=at_ms).contains(&removal.at_ms),
+                false => {
+                    let mut removed = self.opt_outs.iter().filter(|(_, opt_out)| opt_out.id == removal.id);
+                    (request.at_ms..=at_ms).contains(&removal.at_ms)
+                        && removed.all(|(_, opt_out)| !opt_out.is_review && request.is_covered_by(opt_out))
+                }
             };
             request.at_ms < at_ms && request.names.matches(names) && !self.removals.iter().any(ends)
         })
     }
 
-    /// The start, in whole seconds, of each call with a request that did not become an opt-out in time.
-    pub fn requests_not_entered(&self, requests: &[StopRequest]) -> BTreeSet<u64> {
-        let in_calls = requests.iter().filter(|request| request.id.is_empty());
-        let is_entered = |at_ms: u64| {
-            let mut opt_outs =
-                self.opt_outs.iter().map(|(_, opt_out)| opt_out).filter(|opt_out| !self.is_void(opt_out));
-            opt_outs.any(|opt_out| opt_out.from_ms <= at_ms + MAX_DELAY_MS && at_ms < self.end_ms(opt_out))
-        };
-        let times = in_calls.map(|request| (request.at_ms - StopRequest::MARGIN_MS) / 1_000 * 1_000);
-        times.filter(|at_ms| !is_entered(*at_ms)).collect()
+    /// Describes a call's request, unless it became an opt-out in time.
+    pub fn open_request(&self, request: &StopRequest, is_withdrawn: bool) -> Option<OpenRequest> {
+        let at_ms = request.id.is_empty().then(|| (request.at_ms - StopRequest::MARGIN_MS) / 1_000 * 1_000)?;
+        let opt_outs = self.opt_outs.iter().map(|(_, opt_out)| opt_out);
+        let covering = opt_outs
+            .filter(|opt_out| !self.is_void(opt_out) && request.is_covered_by(opt_out) && at_ms < self.end_ms(opt_out));
+        let entered_ms = covering.map(|opt_out| opt_out.from_ms).min().unwrap_or(u64::MAX);
+        let times = [at_ms, if is_withdrawn { at_ms } else { entered_ms }];
+        (entered_ms > at_ms + MAX_DELAY_MS).then_some(OpenRequest {
+            number: self.number,
+            times,
+            is_withdrawn,
+            import: request.import,
+        })
     }
 
     pub fn end_ms(&self, request: &OptOutEvent) -> u64 {

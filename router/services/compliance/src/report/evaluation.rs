@@ -1,6 +1,6 @@
 //! Reads the audit records that a period's calls depend on, and produces a finding for each call.
 //!
-//! Calls are read first, then changes, then checks. A Bloom filter drops the records of numbers that were never called.
+//! Calls are read first, then changes, then checks. A Bloom filter drops the checks of numbers that were never called.
 //! The rest are sorted by number, on disk if needed, so memory use does not depend on the number of calls.
 //! A call's *finding* says whether the call was a violation.
 
@@ -105,7 +105,7 @@ impl ComplianceService {
             tally,
         };
         let scopes = match calls {
-            0 => vec![(RecordKind::Changes, first..=Date::MAX), (RecordKind::Checks, days)],
+            0 => vec![(RecordKind::Changes, Date::MIN..=Date::MAX), (RecordKind::Checks, days)],
             // A duplicate report of a call can fall on the other side of midnight. An opt-out of any age can be in
             // force, and any later one can be backdated.
             _ => vec![
@@ -146,7 +146,8 @@ impl PeriodEvaluation {
         let wanted = |number: u64, at_ms: u64| match name.partition.kind {
             RecordKind::Calls if at_ms + MAX_SPREAD_MS < *times.start() || at_ms > times.end() + MAX_SPREAD_MS => false,
             RecordKind::Checks => at_ms <= times.end() + MAX_SPREAD_MS && called_numbers.contains_hash(mix(number)),
-            RecordKind::Changes if !times.contains(&at_ms) => called_numbers.contains_hash(mix(number)),
+            // An earlier request that never became an opt-out counts even if its number was not called.
+            RecordKind::Changes if !times.contains(&at_ms) => true,
             // The opt-outs of the period are compared with later checks, whether their numbers were called or not.
             RecordKind::Calls | RecordKind::Changes => {
                 called_numbers.insert_hash(mix(number));
@@ -170,7 +171,7 @@ impl PeriodEvaluation {
             let mut matcher = Matcher::new(&dictionary, &period.corrections, period.check_gaps());
             let mut count_findings = |matcher: &mut Matcher<'_>| {
                 let findings = matcher.drain_findings();
-                for finding in findings.as_slice().iter().filter(|finding| period.times.contains(&finding.at_ms())) {
+                for finding in findings.as_slice().iter().filter(|finding| finding.is_within(&period.times)) {
                     tally.add_finding(finding, &dictionary);
                     if let Finding::Call(call) = finding {
                         on_finding(&mut state, call)?;

@@ -10,7 +10,7 @@ pub use super::tables::tables;
 use crate::findings::{UndeterminedCause, ViolationKind};
 pub use crate::html::Table;
 use crate::html::{
-    NOT_MET, REQUESTS_NOT_ENTERED, Summary, UNDETERMINED, WITHDRAWN_REQUESTS, call_counts, log_coverage,
+    NOT_MET, REQUESTS_NOT_ENTERED, Summary, UNDETERMINED, UNREAD_NOTES, WITHDRAWN_REQUESTS, call_counts, log_coverage,
 };
 
 /// Terms and their meanings, under headings.
@@ -60,6 +60,7 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
         ),
         (REQUESTS_NOT_ENTERED, audit.opt_outs.unwrap_or_default().not_entered),
         (WITHDRAWN_REQUESTS, audit.opt_outs.unwrap_or_default().withdrawn_requests),
+        (UNREAD_NOTES, total(|log| log.unread_notes)),
         ("Withdrawn reports that showed a violation", total(|log| log.withdrawn_violations)),
         ("Call log rows skipped as inbound or internal", total(|log| log.inbound)),
         ("Call log rows that were dismissed", total(|log| log.dismissed)),

@@ -5,7 +5,7 @@ use dnc_core::registry::FEDERAL_MAX_AGE_DAYS;
 use dnc_proto::v1;
 
 use super::tally::Totals;
-use crate::html::{REQUESTS_NOT_ENTERED, WITHDRAWN_REQUESTS};
+use crate::html::{REQUESTS_NOT_ENTERED, UNREAD_NOTES, WITHDRAWN_REQUESTS};
 
 /// The requirements that no record of this system shows.
 pub const NOT_ASSESSED: [&str; 5] = [
@@ -26,6 +26,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
     let uncovered = when(!period.coverage_notes().is_empty(), "The audit log does not cover the whole period.");
     let missing_calls = [
         when(facts.lacks_calls, "Records of calls in this period may be missing."),
+        counted(period.corrections.unfinished_logs().count() as u64, "Call log imports that have not finished"),
         counted(facts.unread_rows, "Call log rows that were not evaluated"),
     ];
     let missing_opt_outs = [
@@ -121,6 +122,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                     counted(facts.calls_without_opt_outs, "Reported calls whose opt-out status is unknown"),
                     counted(opt_outs.calls_in_other_campaign, "Reported calls after an opt-out of another campaign"),
                     counted(opt_outs.not_entered, REQUESTS_NOT_ENTERED),
+                    counted(period.unread_notes(), UNREAD_NOTES),
                     counted(opt_outs.entered_late, "Opt-outs entered more than 14 days after the request"),
                 ],
             ],

@@ -150,7 +150,8 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
         let effects = effects
             .into_iter()
             .filter(|(_, count)| *count > 0)
-            .map(|(label, count)| format!("{label} {}", thousands(count)));
+            .map(|(label, count)| format!("{label} {}", thousands(count)))
+            .chain((log.correction == "notes_read").then(|| "notes confirmed as read".into()));
         let effect = format!("{} (import {}): {}", log.file_name, log.import_id, Vec::from_iter(effects).join("; "));
         let source = labeled(&[("by", &log.corrected_by), ("record", &log.correction_record)]);
         vec![log.corrected_at.clone(), effect, format!("{} ({source})", log.reason)]
@@ -187,11 +188,11 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
         ),
         Table {
             title: "Requests in call logs that were not entered as opt-outs (up to 1,000)",
-            head: &["Called at", "Number"],
+            head: &["Called at", "Number", "Import"],
             rows: audit
                 .open_requests
                 .iter()
-                .map(|call| vec![call.called_at.clone(), call.phone_number.clone()])
+                .map(|call| vec![call.called_at.clone(), call.phone_number.clone(), call.import_id.clone()])
                 .collect(),
         },
         Table {
@@ -200,11 +201,25 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
             rows: audit.call_logs.iter().filter_map(unread).collect(),
         },
         Table {
+            title: "Call logs that need attention",
+            head: &["File", "Import", "Problem"],
+            rows: audit.call_logs.iter().filter_map(open_log).collect(),
+        },
+        Table {
             title: "Corrections of call logs",
             head: &["Corrected at", "File, and effect on this period", "Reason"],
             rows: audit.call_logs.iter().filter(|log| !log.correction.is_empty()).map(correction).collect(),
         },
     ]
+}
+
+fn open_log(log: &v1::CallLogStatus) -> Option<Vec<String>> {
+    let problem = match log.unread_notes {
+        _ if log.unfinished => "Still running, or interrupted".into(),
+        0 => return None,
+        count => format!("Notes that are not confirmed as read: {}", thousands(count)),
+    };
+    Some(vec![log.file_name.clone(), log.import_id.clone(), problem])
 }
 
 /// The words for a type of violation, a cause of doubt, a policy warning or the reason for a verdict.

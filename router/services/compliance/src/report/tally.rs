@@ -24,7 +24,7 @@ use crate::findings::assessment::{FederalAge, OptOutStatus};
 use crate::findings::corrections::UnreadRow;
 use crate::findings::events::{Dictionary, EventReader, NameTable, list_versions, original_added_ms, timed_outcomes};
 use crate::findings::facts::TextHash;
-use crate::findings::{CallFinding, Conclusion, DAY_MS, Finding};
+use crate::findings::{CallFinding, Conclusion, DAY_MS, Finding, OpenRequest};
 use crate::period::{Period, unread_note};
 
 /// The placeholder field name for a record from a release that did not store which fields were missing.
@@ -213,11 +213,14 @@ impl Tally {
                 log.withdrawn_violations += u64::from(call.result.is_violation());
             }
             Finding::Skipped(row) => self.add_rows(*row, 1),
-            Finding::RequestNotEntered { is_withdrawn: true, .. } => self.opt_outs.withdrawn_requests += 1,
-            Finding::RequestNotEntered { number, at_ms, .. } => {
+            Finding::RequestNotEntered(OpenRequest { is_withdrawn: true, .. }) => self.opt_outs.withdrawn_requests += 1,
+            Finding::RequestNotEntered(OpenRequest { number, times: [at_ms, _], import, .. }) => {
                 self.opt_outs.not_entered += 1;
-                let request =
-                    || v1::OpenRequest { phone_number: format!("+{number}"), called_at: format_rfc3339(*at_ms) };
+                let request = || v1::OpenRequest {
+                    phone_number: format!("+{number}"),
+                    called_at: format_rfc3339(*at_ms),
+                    import_id: import.map(|id| id.to_string()).unwrap_or_default(),
+                };
                 self.report.open_requests.extend((self.opt_outs.not_entered <= DEFAULT_PAGE_SIZE.into()).then(request));
             }
             Finding::ClearAfterOptOut { delay_ms, .. } => {
@@ -281,11 +284,27 @@ impl Tally {
             safe_harbor,
             ..
         } = self;
+        let corrections = &period.corrections;
+        corrections.unfinished_logs().for_each(|id| call_logs.entry(Some(id)).or_default().unfinished = true);
+        for (id, count) in corrections.unread_notes(*period.times.end()) {
+            call_logs.entry(Some(id)).or_default().unread_notes = count;
+        }
+        for (id, _) in
+            corrections.logs.iter().filter(|(_, log)| log.review.is_some() && period.times.contains(&log.first_note_ms))
+        {
+            call_logs.entry(Some(*id)).or_default();
+        }
         for (id, log) in call_logs.iter_mut().filter_map(|(id, log)| Some((id.as_ref()?, log))) {
             log.import_id = id.to_string();
             log.file_name = period.corrections.files.get(id).or(dictionary.files.get(id)).cloned().unwrap_or_default();
-            if let Some(correction) = period.corrections.by_import.get(id) {
-                log.correction = if correction.is_withdrawal { "withdrawn" } else { "dismissed" }.into();
+            let named = corrections
+                .by_import
+                .get(id)
+                .map(|correction| (if correction.is_withdrawal { "withdrawn" } else { "dismissed" }, correction));
+            if let Some((name, correction)) =
+                named.or_else(|| Some(("notes_read", corrections.logs.get(id)?.review.as_ref()?)))
+            {
+                log.correction = name.into();
                 (log.corrected_at, log.correction_record) =
                     (format_rfc3339(correction.at_ms), correction.record.to_string());
                 (log.corrected_by, log.reason) = (correction.author.clone(), correction.reason.clone());
@@ -355,6 +374,7 @@ impl Totals {
             .into_iter()
             .chain(later)
             .chain(self.period.coverage_notes())
+            .chain(self.period.unfinished_note())
             .chain(unread_note(self.safe_harbor.unread_rows))
             .collect()
     }

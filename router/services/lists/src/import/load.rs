@@ -285,7 +285,7 @@ impl Imports {
         if may_be_old(request, registry.kind, &parsed.lists) {
             let (lists, today) = (&parsed.lists, request.declaration.today);
             let note = parsed.scope.keep_dates_of_unchanged_numbers(&self.cluster, registry, lists, today).boxed();
-            parsed.notes.extend(note.await);
+            parsed.notes.extend(note.await?);
         }
         Ok(())
     }

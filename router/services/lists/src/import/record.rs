@@ -9,6 +9,7 @@ use std::time::Duration;
 use dnc_cluster::SharedCluster;
 use dnc_core::area::Area;
 use dnc_core::ids::{TenantId, VersionId};
+use dnc_core::job::HELD_PREFIX;
 use dnc_core::registry::{Coverage, Registry};
 use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
@@ -22,8 +23,6 @@ use super::scope::area_checksums;
 
 /// The time limit for reading all receipts of a registry.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
-/// Marks the counts of a held list, which has changed nothing yet.
-const HELD_PREFIX: &str = "would_be_";
 
 /// By area code, the checksum of a full list's numbers and the list's date.
 pub type ListReceipt = BTreeMap<String, (u64, Date)>;

@@ -3,7 +3,7 @@
 use dnc_core::digits::thousands;
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::RequestId;
-use dnc_core::job::{Job, JobDetails, JobKind};
+use dnc_core::job::{HELD_PREFIX, Job, JobDetails, JobKind};
 use dnc_core::suppression::MAX_TEXT_BYTES;
 use dnc_core::undo::UndoCounts;
 use dnc_diagnostic::reason;
@@ -59,6 +59,7 @@ pub fn record_to_proto(job: Job) -> v1::ImportRecord {
     let state = match (&job.undo, job.finished_ms) {
         (Some(undo), _) if undo.is_complete => "undone",
         (Some(_), _) => "undoing",
+        (None, _) if job.details.counts.iter().any(|(name, _)| name.starts_with(HELD_PREFIX)) => "held",
         (None, Some(_)) => "finished",
         (None, None) => "unfinished",
     };

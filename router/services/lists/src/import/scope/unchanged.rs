@@ -63,30 +63,24 @@ impl ImportScope {
     }
 
     /// Resets lists that have the same numbers as an earlier one to its date, unless their names have a date.
-    /// Returns a note if any date was reset, and a warning if the import history cannot be read.
+    /// Returns a note if any date was reset.
     pub async fn keep_dates_of_unchanged_numbers(
         &mut self,
         cluster: &SharedCluster,
         registry: &Registry,
         lists: &ParsedLists,
         today: Date,
-    ) -> Vec<Diagnostic> {
-        let Entries::Full(blocks) = &lists.entries else { return Vec::new() };
+    ) -> Result<Option<Diagnostic>, Error> {
+        let Entries::Full(blocks) = &lists.entries else { return Ok(None) };
         let undated: BTreeSet<[u8; 32]> =
             lists.files.iter().filter(|file| !has_date(file, today)).map(|file| file.sha256).collect();
         if undated.is_empty() {
-            return Vec::new();
+            return Ok(None);
         }
         let (counts, checksums) = (count_by_area(blocks), area_checksums(blocks));
-        let (receipts, warning) = match record::read_receipts(cluster, registry).await {
-            Ok(receipts) => (receipts, None),
-            Err(error) => {
-                let message = format!(
-                    "WARNING: this list was not compared with deleted versions, so it may be an old one: {error}"
-                );
-                (Default::default(), Some(reason!("list_history_unavailable").message(message)))
-            }
-        };
+        let receipts = record::read_receipts(cluster, registry)
+            .await
+            .map_err(|error| Error::NotVerified(format!("cannot compare this list with earlier ones: {error}")))?;
         let is_everywhere = matches!(self, ImportScope::Everywhere(_));
         let mut area_lists =
             if is_everywhere { vec![Vec::from_iter(counts.keys().copied())] } else { self.areas_by_list() };
@@ -130,7 +124,7 @@ impl ImportScope {
                 areas.join(", ")
             ))
         });
-        note.into_iter().chain(warning).collect()
+        Ok(note)
     }
 }
 
@@ -195,8 +189,7 @@ async fn earlier_dates(
                 Ok(common) => same.retain(|areas| has_counts(areas, &common)),
                 // A recovered shard may lack the version, which must neither block imports nor make a list fresh.
                 Err(error) => {
-                    warn!(%version, %error, "failed to read version; lists of its size keep their dates");
-                    same.retain(|areas| has_counts(areas, &content.by_area));
+                    warn!(%version, %error, "failed to read version; lists that it may contain keep their dates")
                 }
             }
         }
