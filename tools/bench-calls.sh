@@ -42,7 +42,10 @@ measured audit index
 measured report
 measured audit history 212-200-0000
 strace -f -qq -e trace=openat -o opened -p "$server" &
+tracer=$!
 until grep -q 'TracerPid:.[1-9]' "/proc/$server/status"; do sleep 0.1; done
 "$DNC" audit history 212-200-7919 >/dev/null
+kill "$tracer"
+wait "$tracer" || true
 echo "a history opened $(grep -c '/blocks/.*\.calls' opened) of $(find data -path '*/blocks/*.calls' | wc -l) blocks of calls"
 du -sh "$(find data -type d -name blocks)" "$(find data -type d -name index)"

@@ -307,7 +307,7 @@ def body(path, fields):
         # The fields that a layout needs depend on its kind.
         return {"layout": {"kind": "leads", "header_row": 1, "columns": [{"name": "Line", "field": "phone_number"}]}}
     if path.endswith(("/undo", "/history/{id}/dismiss")):
-        fields = {**fields, "request": "2015550100"} if fields.get("request") else fields
+        fields = {**fields, "request": "2015550100", "called_at": "2026-12-01T15:00:00Z"} if fields.get("request") else fields
         # Only a dry run may omit the reason.
         return {**fields, "reason": "a mistake"}
     if path.endswith(("/suppression/bulk", "/preview/suppressions")):

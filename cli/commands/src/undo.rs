@@ -51,9 +51,12 @@ pub struct DismissRowsArgs {
     /// Instead of dismissing rows, confirm that the log's notes were read and their requests entered as opt-outs.
     #[arg(long)]
     notes: bool,
-    /// Instead of dismissing rows, declare that this number's request not to be called was misread.
+    /// Instead of dismissing rows, declare that this number's request not to be called was misread. `all` means every request of the log.
     #[arg(long, value_name = "NUMBER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     request: Option<String>,
+    /// Time of that request, as the report shows it.
+    #[arg(long, value_name = "TIME", requires = "request")]
+    called_at: Option<String>,
     /// Reason, for the report and the evidence.
     #[arg(long)]
     reason: String,
@@ -73,12 +76,13 @@ impl DismissRowsArgs {
             dismissed_by: self.dismissed_by,
             notes,
             request: self.request.unwrap_or_default(),
+            called_at: self.called_at.unwrap_or_default(),
         };
         let result = connect(&self.client_args)?.dismiss_call_rows(request).await;
         let result = result.map_err(user_error).context("failed to dismiss the rows")?;
         match self.client_args.output {
             OutputFormat::Text if has_request => {
-                output::line("any request that this log has for the number is dismissed")?
+                output::line("dismissal recorded; `dnc report` shows the requests that remain")?
             }
             OutputFormat::Text if notes => output::line("the notes of this log are confirmed as read")?,
             OutputFormat::Text => output::line(format_args!("rows dismissed: {}", thousands(result.rows_dismissed)))?,

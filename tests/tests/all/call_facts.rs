@@ -269,9 +269,6 @@ async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Re
     let later = now + jiff::SignedDuration::from_secs(61);
     let redials = [1, 2, 3, 4].map(|line| format!("312555900{line},{later:.3},\n")).concat();
     cli.write("later.csv", &format!("to,time,notes\n{redials}"))?;
-    let replace = format!("calls import later.csv --replace {first} --reason fix");
-    cli.expect_error(&replace, "has 3 requests not to be called")?;
-    cli.expect_error(&format!("{replace} --ignore-column notes"), "has 3 requests not to be called")?;
     cli.run("calls import later.csv")?;
     evidence(&cli, "3125559004", &["CLEAR and scrubbed: 2"])?;
     for number in ["3125559001", "3125559002", "3125559003"] {
@@ -280,8 +277,11 @@ async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Re
 
     assert_eq!(open["open_requests"][2]["phone_number"], "+13125559003");
     cli.run(&format!("imports undo {first} --reason test"))?;
-    assert_eq!(report(&cli)?["opt_outs"]["withdrawn_requests"], 3);
+    assert_eq!(report(&cli)?["opt_outs"]["not_entered"], 3, "a withdrawal takes back no request");
+    cli.run(&format!("imports dismiss {first} --request all --reason test"))?;
+    assert_eq!(report(&cli)?["opt_outs"]["dismissed_requests"], 3);
     cli.run("calls import first.csv")?;
+    assert_eq!(report(&cli)?["opt_outs"]["not_entered"], 3);
 
     // The preview of a file whose opt-outs were removed matches its import, which adds none again.
     cli.write("asked.txt", "3125559001\n3125559002\n3125559003\n")?;
@@ -317,7 +317,10 @@ async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_a
     cli.write("old.csv", &log)?;
     let old = import_id(&cli.expect_output("calls import old.csv -o json", "call_notes_unread")?)?;
     assert_eq!(report(&cli)?["open_requests"][0]["import_id"], old);
-    cli.run(&format!("imports dismiss {old} --request 3125559002 --reason a~company"))?;
+    cli.run(&format!(
+        "imports dismiss {old} --request 3125559002 --called-at {}T15:00:01Z --reason a~company",
+        days_ago(60)
+    ))?;
     ensure!(report(&cli)?["opt_outs"]["not_entered"].is_null() && !is_honored()?);
     cli.run(&format!("imports dismiss {old} --notes --reason read"))?;
     ensure!(is_honored()?);
@@ -361,5 +364,22 @@ async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_a
     evidence(&cli, "3125559006", &["Cannot be determined: 1"])?;
     cli.write("in.csv", &format!("from,to,direction,result,time\nanonymous,3125550000,inbound,DNC,{now:.3}\n"))?;
     cli.expect_error("calls import in.csv", "the caller's number is missing")?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn a_redial_in_the_minute_of_a_request_or_a_logged_robocall_is_not_assumed_lawful() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("policy defaults --technology manual --purpose marketing --channel voice")?;
+    cli.run("check 3125559001 3125559002")?;
+    let minute = (Timestamp::now() + jiff::SignedDuration::from_mins(2)).strftime("%F %R");
+    let rows = ["9001,a,Outbound,DNC", "9001,b,Outbound,Busy", "9002,c,Robocall,Answered"];
+    let rows = rows.map(|row| format!("312555{row},{minute}\n")).concat();
+    cli.write("cdr.csv", &format!("to,call id,call type,result,time\n{rows}"))?;
+    let wrong = import_id(&cli.run("calls import cdr.csv --time-zone Asia/Tokyo -o json")?)?;
+    cli.run(&format!("calls import cdr.csv --time-zone UTC --replace {wrong} --reason wrong~zone"))?;
+    evidence(&cli, "3125559001", &["CLEAR and scrubbed: 1", "Cannot be determined: 1", "within 14 days: 1"])?;
+    evidence(&cli, "3125559002", &["Cannot be determined: 1", "NOT UNDERSTOOD"])?;
     cli.dev.stop().await
 }

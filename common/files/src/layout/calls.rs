@@ -4,7 +4,7 @@ use dnc_diagnostic::{Diagnostic, reason};
 
 use super::Field::{self, *};
 use super::sample::ColumnSample;
-use super::vocabulary::{Phrase, VOCABULARY, is_sentence, is_stop_disposition};
+use super::vocabulary::{Phrase, VOCABULARY, is_stop_disposition};
 use super::{Proposal, phones};
 use crate::cells::{TimeParser, count_digits, is_clock_time};
 use crate::{FileKind, Options};
@@ -53,16 +53,13 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
             && (is_named || sample.all(|cell| cell.len() <= "outbound".len() && is_outbound(cell).is_some()))
     });
     assign(proposal, Technology, |sample| sample.any(|cell| values.automated.matches(cell)));
+    proposal.set_all(&candidates(proposal, |sample| sample.name.stop_answer().is_some()), Objection);
     let may_ask_to_stop = |sample: &ColumnSample| {
-        sample.name.stop_answer().is_some()
+        sample.is_named(&names.remark)
             || (sample.is_named(&names.call_outcome) && !sample.is_named(&names.date) && !sample.is_named(&names.dnc))
-            || sample.any(is_stop_disposition)
+            || sample.any(|cell| is_sentence(cell) || is_stop_disposition(cell))
     };
-    let is_notes = |sample: &ColumnSample| {
-        sample.is_named(&names.remark) || sample.is_named(&names.call_summary) || sample.any(is_sentence)
-    };
-    proposal.set_all(&candidates(proposal, |sample| is_notes(sample) && sample.name.stop_answer().is_none()), FreeText);
-    proposal.set_all(&candidates(proposal, may_ask_to_stop), Objection);
+    proposal.set_all(&candidates(proposal, may_ask_to_stop), FreeText);
     phones::pair_with_phones(proposal);
 
     let is_partly_known = |sample: &ColumnSample| sample.any(|cell| is_outbound(cell).is_none());
@@ -92,6 +89,12 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         proposal.notes.push("times are in UTC, as their column's name says".into());
     }
     check_dial_prefix(proposal, options)
+}
+
+/// Whether a cell has prose, and not a code, a name or an address.
+fn is_sentence(text: &str) -> bool {
+    let mut words = text.split(' ').filter(|word| word.starts_with(char::is_alphabetic));
+    !text.starts_with(|c: char| c.is_ascii_digit()) && words.nth(4).is_some()
 }
 
 fn detect_switch_log(proposal: &mut Proposal) {

@@ -49,7 +49,6 @@ term_lists! { Names:
     action status identifier never_called state_or_zip approves asks_approval keeps negation generic own_flag
     callable_sheet harmless company restricting consent withdrawal revocation own_do_not_call scrub_output address_state address
     voice_channel not_an_answer modified message remark reason request customer_data person call_outcome
-    call_summary
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
@@ -81,12 +80,6 @@ pub fn is_stop_disposition(text: &str) -> bool {
         let asks = |phrase: &Phrase| phrase.has(&values.stop_disposition) || phrase.objects();
         asks(&phrase) && !phrase.has(&values.not_a_stop_request) && asks(&phrase.without_incidental())
     })
-}
-
-/// Whether a cell has prose, and not a code, a name or an address.
-pub(crate) fn is_sentence(text: &str) -> bool {
-    let mut words = text.split(' ').filter(|word| word.starts_with(char::is_alphabetic));
-    !text.starts_with(|c: char| c.is_ascii_digit()) && words.nth(4).is_some()
 }
 
 impl FieldDefinition {
@@ -229,6 +222,17 @@ impl Phrase {
             rest = &rest[length.unwrap_or(1)..];
         }
         Self { key: words.concat(), words }
+    }
+
+    /// Whether the note or result of a call is known to ask for nothing.
+    pub fn is_routine(&self) -> bool {
+        let (terms, mut rest) = (&VOCABULARY.values.routine_note.words, &self.words[..]);
+        while let Some(first) = rest.first() {
+            let term = (1..=rest.len().min(3)).rfind(|&length| terms.contains(&rest[..length].concat()));
+            let Some(length) = term.or(first.starts_with(char::is_numeric).then_some(1)) else { return false };
+            rest = &rest[length..];
+        }
+        true
     }
 
     /// If this names a call log's flag, the answer in it that asks not to be called. A date counts as a yes.

@@ -1,12 +1,12 @@
 //! Stage 5: applies a layout to each row. `table` reads the rows, `selection` decides which of their numbers count, and
 //! `filler` recognizes totals, footers and further headers. [`records`] and [`leads`] pass the result to their callers.
 
+mod call_remarks;
 mod filler;
 mod leads;
 mod read_as;
 mod refusal;
 mod reject_table;
-mod requests;
 mod selection;
 pub(crate) mod table;
 
@@ -16,11 +16,11 @@ use std::sync::Arc;
 
 use dnc_core::number::PhoneNumber;
 
+pub use self::call_remarks::CallRemarks;
 pub use self::leads::{LeadPhone, LeadRow, LeadSink, LeadTable, leads};
 pub use self::read_as::ReadAs;
 pub use self::refusal::RowRefusal;
 pub use self::reject_table::RejectTable;
-pub use self::requests::RowRequests;
 use self::table::Table;
 use crate::container::{skipped_note, walk};
 use crate::layout::vocabulary::{Phrase, VOCABULARY};
@@ -47,7 +47,7 @@ pub struct Record {
     /// Set only with [`Options::returns_skipped_calls`].
     pub skipped: Option<SkipReason>,
     /// Set only in a call log.
-    pub requests: RowRequests,
+    pub remarks: CallRemarks,
     pub layout: Arc<Layout>,
     /// One cell for each column. A row that does not fit them is whole in its first phone column.
     pub cells: Vec<String>,
@@ -79,7 +79,7 @@ pub fn records(
         while let Some(row) = table.next(input)? {
             let (refusal, skipped) =
                 (table.refusal.take(), table.skipped.take().filter(|_| options.returns_skipped_calls));
-            let requests = std::mem::take(&mut table.requests);
+            let remarks = std::mem::take(&mut table.remarks);
             if row.error.is_some() || refusal.is_some() || skipped.is_some() || !table.numbers().is_empty() {
                 let (mut numbers, layout) = (table.numbers().to_vec(), Arc::clone(table.layout()));
                 numbers.retain(|number| !objected.contains(number));
@@ -91,7 +91,7 @@ pub fn records(
                     error,
                     refusal,
                     skipped,
-                    requests,
+                    remarks,
                     layout,
                     cells: table.cells(),
                 })
@@ -188,7 +188,7 @@ impl Record {
         let (layout, called) = (&self.layout, self.layout.position(Field::PhoneNumber)?);
         // A column such as `Phone` has the customer in either direction, but `To` does not.
         let caller = layout.position(Field::CallingNumber).filter(|_| {
-            !self.requests.columns.is_empty()
+            !self.remarks.stop_columns.is_empty()
                 && self.skipped == Some(SkipReason::Inbound)
                 && (layout.header_row == 0 || VOCABULARY.names.called_party.matches(&layout.columns[called].name))
         });

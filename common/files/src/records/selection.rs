@@ -77,7 +77,7 @@ impl RowRules {
         let (is_new, is_consent) = (!layout.has(ExemptionId), layout.may_grant_consent());
         let can_object = |field| match layout.kind {
             FileKind::ListRemoval => false,
-            FileKind::Calls => matches!(field, Disposition | Objection | FreeText),
+            FileKind::Calls => matches!(field, Disposition | Objection | FreeText | Subject | Direction),
             FileKind::Leads => matches!(field, Objection | Status),
             FileKind::Removals => is_text(field) || field == Approved,
             FileKind::Exemptions => is_text(field) || (is_new && (field == Notes || (is_note(field) && is_consent))),

@@ -57,7 +57,7 @@ pub(crate) struct Table {
     pub refusal: Option<super::RowRefusal>,
     pub skipped: Option<super::SkipReason>,
     /// In a call log, what the current row asks for.
-    pub requests: super::RowRequests,
+    pub remarks: super::CallRemarks,
     pub read_as: ReadAs,
 }
 
@@ -118,7 +118,7 @@ impl Table {
             may_lack_flag: false,
             refusal: None,
             skipped: None,
-            requests: Default::default(),
+            remarks: Default::default(),
             mentions: BTreeMap::new(),
             read_as: ReadAs { layout: Arc::clone(&rules.layout), ..read_as },
             rules,
@@ -216,9 +216,9 @@ impl Table {
             self.mentions.entry(column).or_insert((self.line, 0)).1 += 1;
         }
         if kind == FileKind::Calls {
-            self.requests = self.rules.requests(&self.rows.splitter);
+            self.remarks = self.rules.call_remarks(&self.rows.splitter);
         }
-        if let Some(&column) = self.requests.columns.first() {
+        if let Some(&column) = self.remarks.stop_columns.first() {
             self.objections.entry(column).or_insert((self.line, 0)).1 += 1;
         }
         if kind == FileKind::Calls && matches!(selection, Ok(Selection::Inbound | Selection::Filtered)) {

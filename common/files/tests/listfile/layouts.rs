@@ -456,6 +456,7 @@ fn a_remark_that_only_mentions_a_list_is_no_request_in_a_call_log() {
         ("Notes", "opted out of extended warranty", false),
         ("Notes", "opted out of promotions", true),
         ("Notes", "opted out of future campaigns", true),
+        ("Subject", "Do not call again", true),
         ("Notes", "Add to national DNC", true),
         ("Notes", "put her on state DNC", true),
         ("Notes", "don't call until Monday", false),
@@ -463,7 +464,7 @@ fn a_remark_that_only_mentions_a_list_is_no_request_in_a_call_log() {
     ] {
         let text = format!("Phone,Time,Result,{column}\n2015550101,2026-12-01 10:00:05,Answered,{cell}\n");
         assert_eq!(
-            !all_records(text, &options(Calls, "")).unwrap()[0].requests.columns.is_empty(),
+            !all_records(text, &options(Calls, "")).unwrap()[0].remarks.stop_columns.is_empty(),
             is_request,
             "{column}: {cell}"
         );
@@ -482,6 +483,9 @@ fn text_in_a_call_log_that_is_neither_a_request_nor_routine_needs_a_reader() {
     for (column, cell, choices, is_unread) in [
         ("Notes", "forget we exist", "", true),
         ("Notes", "forget we exist", "column objection=Notes", false),
+        ("Wrap-up Code", "RMV", "", true),
+        ("Wrap-up Code", "No call back", "", true),
+        ("Wrap-up Code", "No Answer - 2", "", false),
         ("Notes", "Left voicemail", "", false),
         ("Notes", "stop calling", "", false),
         ("Extra", "she has had quite enough of us", "", true),
@@ -491,7 +495,7 @@ fn text_in_a_call_log_that_is_neither_a_request_nor_routine_needs_a_reader() {
     ] {
         let text = format!("Phone,Time,Result,{column}\n2015550101,2026-12-01 10:00:05,Answered,{cell}\n");
         assert_eq!(
-            all_records(text, &options(Calls, choices)).unwrap()[0].requests.has_unread_note,
+            all_records(text, &options(Calls, choices)).unwrap()[0].remarks.has_unread_note,
             is_unread,
             "{column}: {cell}"
         );

@@ -85,7 +85,7 @@ export const otherCalls = (audit) => [
 /**
  * A button that asks for a reason, and then dismisses something in a call log.
  * @param {{title: string, text: string, action: string, subject: string}} words
- * @param {{id: string, notes?: boolean, request?: string}} target @param {Changes} change @param {() => void} done
+ * @param {{id: string, notes?: boolean, request?: string, called_at?: string}} target @param {Changes} change @param {() => void} done
  */
 function dismissButton({ subject, ...words }, { id, ...target }, change, done) {
   const ask = () =>
@@ -105,7 +105,7 @@ export function openRequests(requests, change, done) {
     const subject = `the request of ${phone(it.phone_number)}`;
     const text = 'Do this only if the call log was misread. The evidence for this number shows your reason.';
     const words = { title: `Dismiss ${subject}?`, text, action: 'Dismiss', subject };
-    return dismissButton(words, { id: it.import_id, request: it.phone_number }, change, done);
+    return dismissButton(words, { id: it.import_id, request: it.phone_number, called_at: it.called_at }, change, done);
   };
   const advice = 'A call log suggests that these people asked not to be called. Add each to your internal DNC list within 14 days.';
   const rows = table(title, requests, {
@@ -124,7 +124,7 @@ export function callLogs(logs, change, done) {
     return dismissButton(words, { id }, change, done);
   };
   const confirmNotes = (/** @type {Api.CallLogStatus} */ { file_name: name, import_id: id }) => {
-    const text = 'Read them in your copy of the file, and add everyone who asked not to be called to your internal DNC list.';
+    const text = 'Read the notes and unusual results in your copy of the file, and add everyone who asked not to be called to your internal DNC list.';
     const words = { title: `Were the notes of ${name} read?`, text, action: 'Mark as read', subject: `the notes of ${name}` };
     return dismissButton(words, { id, notes: true }, change, done);
   };

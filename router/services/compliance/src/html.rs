@@ -7,11 +7,9 @@ use dnc_core::digits::thousands;
 pub const NOT_MET: &str = "NOT MET";
 pub const UNDETERMINED: &str = "cannot be determined";
 
-pub const REQUESTS_NOT_ENTERED: &str = "Calls of this period or earlier whose log suggests a request not to be called, with no opt-out from the following 14 days";
-pub const WITHDRAWN_REQUESTS: &str =
-    "Requests not to be called that were dismissed as misread or withdrawn with their call log, and never entered";
-pub const UNREAD_NOTES: &str =
-    "Notes in call logs, for any number, that may contain a request not to be called and are not confirmed as read";
+pub const REQUESTS_NOT_ENTERED: &str = "Calls of this period or earlier whose log suggests a request not to be called, with no opt-out yet or none within 14 days";
+pub const DISMISSED_REQUESTS: &str = "Requests not to be called that were dismissed as misread, and never entered";
+pub const UNREAD_NOTES: &str = "Notes and unknown results in call logs, for any number, that may contain a request not to be called and are not confirmed as read";
 
 /// One table of a page.
 pub struct Table {

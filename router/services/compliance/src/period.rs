@@ -13,14 +13,14 @@ use dnc_core::audit::RecordingMode;
 use dnc_core::catalog::Catalog;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::block::Block;
-use dnc_proof::entry::{CLUSTER, RecordKind};
+use dnc_proof::entry::{CLUSTER, GapCause, RecordKind};
 use dnc_proof::facts::RecordOutcome;
 use jiff::civil::Date;
 
 use crate::ComplianceService;
 use crate::findings::corrections::Corrections;
 use crate::findings::readings::CheckGap;
-use crate::findings::{CHECK_VALIDITY_MS, DAY_MS, UndeterminedCause, events};
+use crate::findings::{CHECK_VALIDITY_MS, DAY_MS, MAX_SPREAD_MS, UndeterminedCause, events};
 
 /// The log's first entry is dated up to this long after recording starts.
 const OPENING_DELAY_MS: u64 = 1_000;
@@ -146,7 +146,10 @@ impl Period {
 
     pub fn add_omissions(&mut self, kind: RecordKind, omissions: &Omissions) {
         // A change is atomic with its record, so gaps of other years are not relevant.
-        let gaps = if kind == RecordKind::Changes { Vec::new() } else { omissions.gaps.clone() };
+        let mut gaps = if kind == RecordKind::Changes { Vec::new() } else { omissions.gaps.clone() };
+        // Scans include the day after the period, whose checks do not matter.
+        let end_ms = self.times.end().saturating_add(MAX_SPREAD_MS);
+        gaps.retain(|gap| gap.cause == GapCause::Lost || millis(gap.from) <= end_ms);
         self.omissions.merge(&Omissions { gaps, ..omissions.clone() });
     }
 

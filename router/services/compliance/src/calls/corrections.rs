@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dnc_cluster::actor;
-use dnc_core::failure::InvalidField;
+use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::TenantId;
 use dnc_core::job::{Job, JobKind};
 use dnc_core::number::PhoneNumber;
@@ -52,7 +52,7 @@ impl ComplianceService {
         let v1::UndoImportRequest { reason, undone_by, dry_run, .. } = request;
         let first_call = job.details.source.split_once(" at ").map_or("", |(_, time)| time);
         let requests = count(&job, &[super::import::REQUESTS_COUNT]);
-        let note = reason!("call_log_withdrawn", first_call, requests, sha256 = job.details.sha256, sample = job.details.receipt).message("withdrawn calls no longer count, unless another import has them too; they stay in the audit log and the evidence");
+        let note = reason!("call_log_withdrawn", first_call, sha256 = job.details.sha256, sample = job.details.receipt).message("withdrawn calls no longer count, unless another import has them too; they stay in the audit log and the evidence");
         let (calls_withdrawn, rows_dismissed) = (count(&job, &["applied"]), count(&job, &["rejected", "skipped"]));
         let earlier = job.undo.as_ref().filter(|undo| undo.is_complete).map(|_| {
             reason!("call_log_already_withdrawn", id = job.id.to_string()).message(format!(
@@ -61,8 +61,8 @@ impl ComplianceService {
             ))
         });
         let warning = (requests > 0).then(|| {
-            reason!("call_requests_withdrawn", count = requests).message(format!(
-                "this log has requests not to be called, which are withdrawn too: {requests}; enter the real ones as opt-outs"
+            reason!("call_requests_kept", count = requests).message(format!(
+                "this log has requests not to be called, which still count: {requests}; enter them as opt-outs, or dismiss them"
             ))
         });
         if !dry_run && earlier.is_none() {
@@ -93,28 +93,47 @@ impl ComplianceService {
         timeout: Duration,
     ) -> Result<v1::UndoResult, Error> {
         check_reason(&request.reason, &request.dismissed_by, /* dry_run */ false)?;
-        let number = (!request.request.is_empty()).then(|| PhoneNumber::parse(&request.request)).transpose();
-        let number = number.map_err(|error| InvalidField::new("request", invalid_number(error).message))?;
+        InvalidField::check_len("request", &request.request, MAX_ID_BYTES)?;
+        InvalidField::check_len("called_at", &request.called_at, MAX_ID_BYTES)?;
+        let misread = (!request.request.is_empty()).then(|| request_dismissal(&request)).transpose()?;
         let job = History::new(self.cluster.clone(), timeout).get(tenant, &request.import_id).await?;
         if job.kind != JobKind::Calls {
             return Err(Error::NotCallLog);
         }
-        let dismisses_rows = !request.notes && number.is_none();
+        let dismisses_rows = !request.notes && misread.is_none();
         let rows_dismissed = if dismisses_rows { count(&job, &["rejected", "skipped"]) } else { 0 };
         let mut batch = self.start_records(actor::current(), Some(job))?;
         let changes = [
-            dismisses_rows.then_some((None, ROWS_DISMISSED)),
-            request.notes.then_some((None, NOTES_READ)),
-            number.map(|_| (number, REQUEST_DISMISSED)),
+            dismisses_rows.then_some((None, RecordOutcome::new(ROWS_DISMISSED))),
+            request.notes.then_some((None, RecordOutcome::new(NOTES_READ))),
+            misread,
         ];
-        for (number, event) in changes.into_iter().flatten() {
+        for (number, outcome) in changes.into_iter().flatten() {
             batch.add_change(
                 number,
                 "",
-                RecordOutcome::new(event).with("reason", &request.reason).with("removed_by", &request.dismissed_by),
+                outcome.with("reason", &request.reason).with("removed_by", &request.dismissed_by),
             );
         }
         self.write_records(tenant, batch, Instant::now() + timeout).await?;
         Ok(v1::UndoResult { rows_dismissed, ..Default::default() })
     }
+}
+
+fn request_dismissal(
+    request: &v1::DismissCallRowsRequest,
+) -> Result<(Option<PhoneNumber>, RecordOutcome), InvalidField> {
+    let outcome = RecordOutcome::new(REQUEST_DISMISSED);
+    if request.request == "all" {
+        return Ok((None, outcome));
+    }
+    let number = PhoneNumber::parse(&request.request)
+        .map_err(|error| InvalidField::new("request", invalid_number(error).message))?;
+    let time: jiff::Timestamp = request.called_at.parse().map_err(|_| {
+        InvalidField::new(
+            "called_at",
+            "must be the request's time as the report shows it, such as 2026-12-21T19:30:05Z",
+        )
+    })?;
+    Ok((Some(number), outcome.with("requested_at", time)))
 }

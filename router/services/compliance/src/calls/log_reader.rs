@@ -91,7 +91,7 @@ impl RowReader {
         let mut table = for_each_record(file, &mut |record| {
             let time = record.call_time();
             rows += 1;
-            requests += u64::from(!record.requests.columns.is_empty());
+            requests += u64::from(!record.remarks.stop_columns.is_empty());
             times.get_or_insert_with(|| record.layout.time_parser()).observe(&time);
             if let Some(seconds) =
                 time.find(':').and_then(|colon| time.get(colon + 3..)?.strip_prefix(':')).filter(|_| !has_seconds)
@@ -138,7 +138,7 @@ impl RowReader {
     pub fn skipped_as(record: &Record) -> Option<RowKind> {
         match record.skipped? {
             SkipReason::Filtered => Some(RowKind::Filtered),
-            SkipReason::Inbound if !record.requests.columns.is_empty() && record.likely_number().is_none() => None,
+            SkipReason::Inbound if !record.remarks.stop_columns.is_empty() && record.likely_number().is_none() => None,
             SkipReason::Inbound => Some(RowKind::Inbound),
         }
     }
@@ -171,6 +171,9 @@ impl RowReader {
                 *self.truncated.entry(column.field).or_default() += 1;
             }
         }
+        if record.remarks.mentions_automation && call.technology.is_empty() {
+            call.technology = super::details::OTHER.into();
+        }
         // Notes stay out of the audit log, so only the request is kept.
         if let Some(column) = self.stop_column(record).filter(|_| !dnc_files::is_stop_disposition(&call.disposition)) {
             let text =
@@ -188,7 +191,7 @@ impl RowReader {
 
     /// A column without a date that says not to call again. Its request counts as made during the call.
     fn stop_column(&self, record: &Record) -> Option<usize> {
-        record.requests.columns.iter().copied().find(|&index| self.times.earliest(&record.cells[index]).is_err())
+        record.remarks.stop_columns.iter().copied().find(|&index| self.times.earliest(&record.cells[index]).is_err())
     }
 
     /// The earliest request in columns such as `Opt Out Date`. The bare date of the call itself may be before the call,
@@ -199,14 +202,14 @@ impl RowReader {
                 && self.times.day(cell) == self.times.day(&record.call_time())
                 && dnc_files::is_stop_disposition(record.get(Field::Disposition))
         };
-        let cells = record.requests.columns.iter().map(|&index| &record.cells[index]);
+        let cells = record.remarks.stop_columns.iter().map(|&index| &record.cells[index]);
         let requested =
             cells.filter(|cell| !is_in_call(cell)).filter_map(|cell| self.times.earliest(cell).ok()).min()?;
         Some(DatedRequest { phone_number: record.likely_number()?.to_string(), requested_at: requested.to_string() })
     }
 
     pub fn count_note(&mut self, record: &Record) {
-        if record.requests.has_unread_note {
+        if record.remarks.has_unread_note {
             let time = self.times.earliest(&record.call_time()).unwrap_or_default();
             self.first_note = Some(self.first_note.map_or(time, |first| first.min(time)));
             self.unread_notes = self.unread_notes.saturating_add(1);
@@ -270,7 +273,7 @@ impl RowReader {
             (
                 self.unread_notes.into(),
                 reason!("call_notes_unread", count = self.unread_notes).message(
-                    "rows whose notes a person must read for requests not to be called, before a report can show the internal DNC list as honored",
+                    "rows with a note or an unknown result, which a person must read for requests not to be called, before a report can show the internal DNC list as honored",
                 ),
             ),
             (

@@ -24,6 +24,8 @@ use dnc_proto::v1;
 use dnc_read::response::invalid_number;
 use serde::{Deserialize, Serialize};
 
+pub use self::replacement::may_be_same_time;
+
 /// The maximum age of a reported call.
 const MAX_AGE_MS: u64 = 400 * 86_400_000;
 /// How far the client's clock may be ahead.

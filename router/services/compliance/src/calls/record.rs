@@ -248,7 +248,9 @@ impl RecordBatch {
         for call in calls {
             let Some(disposition) = call.details.get("disposition") else { continue };
             if *known.entry(disposition).or_insert_with(|| dnc_files::is_stop_disposition(disposition)) {
-                let outcome = stop_request(call.end_ms()).with("brand", &call.brand).with("campaign", &call.campaign);
+                let outcome = stop_request(call.lacks_seconds.then_some(call.at_ms), call.end_ms())
+                    .with("brand", &call.brand)
+                    .with("campaign", &call.campaign);
                 self.add_change(Some(call.number), &call.id, outcome);
             }
         }
@@ -259,7 +261,7 @@ impl RecordBatch {
         let invalid = |_| InvalidField::new("dated_requests", "requested_at must be a time with a UTC offset");
         let requested_ms = convert::millis(request.requested_at.parse().map_err(invalid)?);
         if let Ok(number) = PhoneNumber::parse(&request.phone_number) {
-            self.add_change(Some(number), "", stop_request(requested_ms.min(self.actor.at_ms)));
+            self.add_change(Some(number), "", stop_request(None, requested_ms.min(self.actor.at_ms)));
         }
         Ok(())
     }
@@ -285,7 +287,11 @@ impl RecordBatch {
         if let Some(number) = PhoneNumber::parse(&row.phone_number).ok().filter(|_| row.do_not_call) {
             // A rejected row's request must not precede its own call, which may be fixed later.
             let requested_ms = if kind == RowKind::Rejected { latest.min(now_ms).max(earliest) } else { earliest };
-            self.add_change(Some(number), &row.call_id, stop_request(requested_ms));
+            self.add_change(
+                Some(number),
+                &row.call_id,
+                stop_request((earliest < requested_ms).then_some(earliest), requested_ms),
+            );
         }
         let is_among_calls = kind != RowKind::Rejected && earliest == latest && latest + MAX_AGE_MS >= now_ms;
         let times = [("earliest", earliest), ("latest", latest)].into_iter().filter(|_| !is_among_calls);
@@ -305,6 +311,9 @@ impl RecordBatch {
     }
 }
 
-fn stop_request(requested_ms: u64) -> RecordOutcome {
-    RecordOutcome::new(STOP_DISPOSITION).with("requested_at", format_rfc3339(requested_ms))
+/// With `earliest_ms`, the request was made at an unknown time between the two.
+fn stop_request(earliest_ms: Option<u64>, requested_ms: u64) -> RecordOutcome {
+    RecordOutcome::new(STOP_DISPOSITION)
+        .with("requested_at", format_rfc3339(requested_ms))
+        .with("earliest", earliest_ms.map(format_rfc3339).unwrap_or_default())
 }

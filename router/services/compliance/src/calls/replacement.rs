@@ -18,7 +18,6 @@ pub struct ReplacedImport {
     pub withdrawal: v1::UndoImportRequest,
     calls: u64,
     unread_rows: u64,
-    requests: u64,
     first_call: Option<Timestamp>,
     sha256: String,
     sample: CallSample,
@@ -38,15 +37,10 @@ impl CallSample {
         self.calls.extend(self.seen.is_power_of_two().then(|| (time.as_second(), mix(number.to_u64()) as u16)));
     }
 
-    /// Removes the calls that differ from this one at most by the time zone and by missing seconds.
+    /// Removes the calls that may be this one.
     pub fn remove(&mut self, number: PhoneNumber, time: Timestamp) {
         let (new_s, hash) = (time.as_second(), mix(number.to_u64()) as u16);
-        let is_same_time = |old_s: i64| {
-            let unit_s = if old_s % 60 == 0 || new_s % 60 == 0 { 60 } else { 1 };
-            let shift_s = (new_s / unit_s - old_s / unit_s) * unit_s;
-            shift_s % ZONE_STEP_S == 0 && shift_s.abs() <= MAX_ZONE_SHIFT.as_secs()
-        };
-        self.calls.retain(|call| !(call.1 == hash && is_same_time(call.0)));
+        self.calls.retain(|call| !(call.1 == hash && may_be_same_time(call.0, new_s)));
     }
 
     pub fn encode(&self) -> String {
@@ -67,7 +61,6 @@ impl ReplacedImport {
             withdrawal,
             calls: preview.calls_withdrawn,
             unread_rows: preview.rows_dismissed,
-            requests: param("requests").parse().unwrap_or(0),
             first_call: param("first_call").parse().ok(),
             sha256: param("sha256"),
             sample: CallSample { seen: 0, calls: serde_json::from_str(&param("sample")).unwrap_or_default() },
@@ -85,12 +78,6 @@ impl ReplacedImport {
         if rows < count {
             return Err(reason!("replacement_too_short", count, rows).message(format!(
                 "the import to replace has {count} calls, but this file has only {rows} rows, so nothing was recorded; check the ID and the file, or else undo that import and then import this file"
-            )));
-        }
-        let (count, requests) = (self.requests, file.requests);
-        if requests < count {
-            return Err(reason!("replacement_lacks_requests", count, requests).message(format!(
-                "the import to replace has {count} requests not to be called, but this file has only {requests}, so nothing was recorded; export its result and notes columns too or, if the requests were misread, dismiss them instead"
             )));
         }
         Ok(())
@@ -120,4 +107,11 @@ impl ReplacedImport {
             "import {id} is withdrawn; its calls ({calls}) and its rejected and skipped rows ({unread_rows}) no longer count, but stay in the audit log and the evidence"
         )))
     }
+}
+
+/// Whether two times differ at most by a time zone and by missing seconds.
+pub fn may_be_same_time(old_s: i64, new_s: i64) -> bool {
+    let unit_s = if old_s % 60 == 0 || new_s % 60 == 0 { 60 } else { 1 };
+    let shift_s = (new_s / unit_s).saturating_sub(old_s / unit_s).saturating_mul(unit_s);
+    shift_s % ZONE_STEP_S == 0 && shift_s.saturating_abs() <= MAX_ZONE_SHIFT.as_secs()
 }

@@ -73,7 +73,7 @@ struct Dossier {
     /// The rejected and skipped rows that have this number.
     rows: Vec<UnreadRow>,
     requests_not_entered: u64,
-    withdrawn_requests: u64,
+    dismissed_requests: u64,
     /// Those calls, their checks, the range's other checks, and all opt-outs and exemptions.
     records: BTreeMap<RecordId, v1::AuditRecord>,
     /// The number's opt-outs and exemptions in the shards, which include those from before the audit log. Reading them
@@ -118,7 +118,7 @@ impl ComplianceService {
                 withdrawn,
                 rows,
                 requests_not_entered: 0,
-                withdrawn_requests: 0,
+                dismissed_requests: 0,
                 records,
                 stored,
                 omissions,
@@ -247,7 +247,7 @@ impl Dossier {
                 Finding::Call(call) => self.findings.push(call),
                 Finding::Withdrawn(call, import) => self.withdrawn.push((call, import)),
                 Finding::Skipped(row) => self.rows.push(row),
-                Finding::RequestNotEntered(request) if request.is_withdrawn => self.withdrawn_requests += 1,
+                Finding::RequestNotEntered(request) if request.is_dismissed => self.dismissed_requests += 1,
                 Finding::RequestNotEntered(_) => self.requests_not_entered += 1,
                 Finding::ClearAfterOptOut { .. } => {}
             }

@@ -16,7 +16,7 @@ use super::sentences::{SentenceWriter, describe_basis, detail, format_number};
 use super::{Dossier, RELEVANT_EVENTS, record_time_ms};
 use crate::calls::details::ROLLOUT_PASS;
 use crate::findings::assessment::Assessment;
-use crate::html::{REQUESTS_NOT_ENTERED, Summary, Table, UNREAD_NOTES, WITHDRAWN_REQUESTS, call_counts, log_coverage};
+use crate::html::{DISMISSED_REQUESTS, REQUESTS_NOT_ENTERED, Summary, Table, UNREAD_NOTES, call_counts, log_coverage};
 
 #[derive(Template)]
 #[template(path = "evidence.html")]
@@ -87,7 +87,7 @@ fn summary(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Summary {
     let without_number = dossier.period.corrections.rows().filter(|(row, _)| row.number == 0 && row.may_be_call());
     let counts = [
         (REQUESTS_NOT_ENTERED, dossier.requests_not_entered),
-        (WITHDRAWN_REQUESTS, dossier.withdrawn_requests),
+        (DISMISSED_REQUESTS, dossier.dismissed_requests),
         (UNREAD_NOTES, dossier.period.unread_notes()),
         ("Calls outside the calling hours", warned("outside_hours")),
         ("Calls that may have been outside the calling hours", warned("possibly_outside_hours")),

@@ -278,7 +278,8 @@ impl SentenceWriter<'_> {
                 format!("{what}, as of {date}. This was recorded{}.", by("added_by"))
             }
             STOP_DISPOSITION => format!(
-                "A call report suggests a request not to call again, dated {}{}. That adds no opt-out.",
+                "A call report suggests a request not to call again, dated {}{}{}. That adds no opt-out.",
+                self.detail_time(record, "earliest").map(|time| format!("between {time} and ")).unwrap_or_default(),
                 self.detail_time(record, "requested_at").unwrap_or_default(),
                 self.describe_origin(record)
             ),

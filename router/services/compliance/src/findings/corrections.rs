@@ -12,7 +12,7 @@ use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use foldhash::HashMap;
 use jiff::civil::Date;
 
-use super::events::EventContext;
+use super::events::{EventContext, StopRequest};
 use super::facts::TextHash;
 use super::{DAY_MS, TOLERANCE_MS};
 use crate::calls::RowKind;
@@ -58,13 +58,14 @@ pub struct LogState {
     pub first_note_ms: u64,
     /// The confirmation that the notes were read.
     pub review: Option<Correction>,
+    is_every_request_dismissed: bool,
 }
 
 #[derive(Default)]
 pub struct Corrections {
     pub logs: BTreeMap<RequestId, LogState>,
-    /// The import and the number of each request that was misread.
-    pub dismissed_requests: BTreeSet<(Option<RequestId>, u64)>,
+    /// The number and the second of each request that was misread. That holds in every import.
+    dismissed_requests: BTreeSet<(u64, u64)>,
     /// Each import's withdrawal, or else its latest dismissal.
     pub by_import: BTreeMap<RequestId, Correction>,
     pub files: BTreeMap<RequestId, String>,
@@ -110,19 +111,24 @@ impl Corrections {
         self.get(import, reported_ms).is_some()
     }
 
+    pub fn is_request_dismissed(&self, number: u64, request: &StopRequest) -> bool {
+        self.dismissed_requests.contains(&(number, request.second_ms()))
+            || request.import.and_then(|id| self.logs.get(&id)).is_some_and(|log| log.is_every_request_dismissed)
+    }
+
     /// The imports that are running or were interrupted. The days of their remaining calls are not known.
     pub fn unfinished_logs(&self) -> impl Iterator<Item = RequestId> {
         let open = self.logs.iter().filter(|(_, log)| log.started_ms > 0 && !log.is_finished);
         open.filter(|(id, log)| !self.is_dismissed(Some(**id), log.started_ms)).map(|(id, _)| *id)
     }
 
-    /// The imports that have unread notes from up to a time, with the count of their notes.
+    /// The imports that have unread notes from up to a time, with the count of their notes. A withdrawal reads none.
     pub fn unread_notes(&self, until_ms: u64) -> impl Iterator<Item = (RequestId, u64)> {
         let open = self
             .logs
             .iter()
             .filter(move |(_, log)| log.notes > 0 && log.review.is_none() && log.first_note_ms <= until_ms);
-        open.filter(|(id, log)| self.withdrawal(Some(**id), log.started_ms).is_none()).map(|(id, log)| (*id, log.notes))
+        open.map(|(id, log)| (*id, log.notes))
     }
 
     fn add_log_change(
@@ -136,7 +142,10 @@ impl Corrections {
         match outcome.event.as_str() {
             ROWS_DISMISSED if self.withdrawal(Some(import), 0).is_some() => {}
             ROWS_DISMISSED | IMPORT_WITHDRAWN => _ = self.by_import.insert(import, correction()),
-            REQUEST_DISMISSED => _ = self.dismissed_requests.insert((Some(import), number)),
+            REQUEST_DISMISSED => match detail_ms(outcome, "requested_at") {
+                Some(requested_ms) => _ = self.dismissed_requests.insert((number, requested_ms / 1_000 * 1_000)),
+                None => self.logs.entry(import).or_default().is_every_request_dismissed = true,
+            },
             NOTES_READ => self.logs.entry(import).or_default().review = Some(correction()),
             LOG_STARTED => self.logs.entry(import).or_default().started_ms = at_ms,
             LOG_FINISHED => {

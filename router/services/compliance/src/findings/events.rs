@@ -59,6 +59,8 @@ pub struct StopRequest {
     /// The brand and campaign of the call in which the person asked.
     pub call_names: ScopeHash,
     pub at_ms: u64,
+    /// The start of its minute or day, if only that is known.
+    pub earliest_ms: Option<u64>,
     /// The call log, and when it was imported.
     pub import: Option<RequestId>,
     pub reported_ms: u64,
@@ -81,6 +83,8 @@ pub struct CallEvent {
     /// The line in the call log or the position in the request, from 1; 0 if it was not stored.
     pub line: u32,
     pub reported_ms: u64,
+    /// Whether its disposition is a request not to be called.
+    pub asks_to_stop: bool,
     pub stored: StoredCallRef,
 }
 
@@ -187,6 +191,16 @@ impl PartialOrd for ReportEvent {
 impl StopRequest {
     /// A disposition's request is dated this long after its call, because another report of that call can be later.
     pub const MARGIN_MS: u64 = 1_000;
+
+    /// The time by which reports and dismissals identify the request of a call log.
+    pub fn second_ms(&self) -> u64 {
+        self.at_ms.saturating_sub(Self::MARGIN_MS) / 1_000 * 1_000
+    }
+
+    /// The time that the call log states, in seconds since 1970.
+    pub fn start_s(&self) -> i64 {
+        (self.earliest_ms.unwrap_or(self.second_ms()) / 1_000) as i64
+    }
 
     /// Whether an opt-out is at least as broad as the call in which the person asked.
     pub fn is_covered_by(&self, opt_out: &OptOutEvent) -> bool {
@@ -325,7 +339,8 @@ impl EventReader {
                     };
                     let (stored, reported_ms, legacy_profile) = calls[index].get_or_insert_with(read).clone();
                     facts.profile = legacy_profile.unwrap_or(facts.profile);
-                    let call = CallEvent { call_id: head.id.into(), facts, agent, line, reported_ms, stored };
+                    let call =
+                        CallEvent { call_id: head.id.into(), facts, agent, line, reported_ms, asks_to_stop, stored };
                     // Below feature level 6, a request has no record of its own, and a call has no import.
                     if asks_to_stop && let stored @ StoredCall { import: None, .. } = self.dictionary.stored(&call) {
                         let at_ms = latest_start_ms(head.at_ms, stored.lacks_seconds) + StopRequest::MARGIN_MS;
@@ -398,6 +413,7 @@ impl EventKind {
                 at_ms: detail_ms(outcome, "requested_at")? + StopRequest::MARGIN_MS,
                 import: outcome.detail(IMPORT_ID).parse().ok(),
                 reported_ms: entered_ms,
+                earliest_ms: detail_ms(outcome, "earliest"),
                 call_names: ScopeHash::new(outcome.detail("brand"), outcome.detail("campaign")),
                 ..StopRequest::default()
             })),

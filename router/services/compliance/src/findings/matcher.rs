@@ -12,7 +12,8 @@ use super::events::{CallEvent, Dictionary, EventKind, ReportEvent, StopRequest, 
 use super::facts::TextHash;
 use super::readings::{CallReport, CheckGap, NumberRecords, call_id};
 use super::stored::{CheckResult, StoredCall};
-use super::{CallFinding, Finding, MAX_SPREAD_MS};
+use super::{CallFinding, Finding, MAX_SPREAD_MS, OpenRequest};
+use crate::calls::may_be_same_time;
 
 /// Two reports of a call differ by less than this if only one of them has milliseconds.
 const SAME_CALL_MS: u64 = 1_000;
@@ -32,6 +33,8 @@ pub struct Matcher<'a> {
     corrections: &'a Corrections,
     records: NumberRecords,
     withdrawn_requests: Vec<StopRequest>,
+    dismissed_requests: Vec<StopRequest>,
+    last_call_ms: u64,
     open: VecDeque<OpenCall>,
     finished: Vec<Finding>,
 }
@@ -49,6 +52,8 @@ impl<'a> Matcher<'a> {
             corrections,
             records,
             withdrawn_requests: Vec::new(),
+            dismissed_requests: Vec::new(),
+            last_call_ms: 0,
             open: VecDeque::new(),
             finished: Vec::new(),
         }
@@ -92,11 +97,13 @@ impl<'a> Matcher<'a> {
 
     /// Finalizes the findings of the current number.
     pub fn finish(&mut self) {
+        self.keep_withdrawn_requests();
         self.close_calls(u64::MAX);
-        if self.records.stop_requests.len() + self.withdrawn_requests.len() > 0 {
+        if self.records.stop_requests.len() + self.dismissed_requests.len() > 0 {
             self.close_requests();
         }
-        self.withdrawn_requests.clear();
+        self.dismissed_requests.clear();
+        self.last_call_ms = 0;
         self.records.opt_outs.clear();
         self.records.refusals.clear();
         self.records.removals.clear();
@@ -104,28 +111,37 @@ impl<'a> Matcher<'a> {
         self.records.checks.clear();
     }
 
-    /// A dismissal covers the same request in other imports, but a withdrawal does not.
     fn add_request(&mut self, request: StopRequest) {
-        let (corrections, records) = (self.corrections, &mut self.records);
-        let is_dismissed = |other: &StopRequest| {
-            other.at_ms == request.at_ms && corrections.dismissed_requests.contains(&(other.import, records.number))
-        };
-        if self.withdrawn_requests.iter().chain([&request]).any(is_dismissed) {
-            records.stop_requests.retain(|other| other.at_ms != request.at_ms || !other.id.is_empty());
-        } else if corrections.withdrawal(request.import, request.reported_ms).is_none() {
-            return records.stop_requests.push(request);
+        if self.corrections.is_request_dismissed(self.records.number, &request) {
+            self.dismissed_requests.push(request);
+        } else if self.corrections.withdrawal(request.import, request.reported_ms).is_some() {
+            self.withdrawn_requests.push(request);
+        } else {
+            self.records.stop_requests.push(request);
         }
-        self.withdrawn_requests.push(request);
+    }
+
+    /// Withdrawing a log does not take back what a person said, so its request counts unless another import has it too.
+    fn keep_withdrawn_requests(&mut self) {
+        let current = self.records.stop_requests.len();
+        while let Some(old) = self.withdrawn_requests.pop() {
+            let mut others = self.records.stop_requests[..current].iter().chain(&self.dismissed_requests);
+            if !others.any(|new| new.import != old.import && may_be_same_time(old.start_s(), new.start_s())) {
+                self.records.stop_requests.push(old);
+            }
+        }
     }
 
     fn close_requests(&mut self) {
-        let is_withdrawn = self.records.stop_requests.is_empty();
-        let requests = if is_withdrawn { &self.withdrawn_requests } else { &self.records.stop_requests };
-        let mut open =
-            Vec::from_iter(requests.iter().filter_map(|request| self.records.open_request(request, is_withdrawn)));
-        open.sort_by_key(|request| (request.times[0], Reverse(request.times[1])));
-        open.dedup_by_key(|request| request.times[0]);
-        self.finished.extend(open.into_iter().map(Finding::RequestNotEntered));
+        let open = |request| self.records.open_request(request);
+        let dismissed = self.dismissed_requests.iter().filter_map(open).map(|request| {
+            let [at_ms, entered_ms] = request.times;
+            OpenRequest { times: [at_ms, self.last_call_ms.clamp(at_ms, entered_ms)], is_dismissed: true, ..request }
+        });
+        let mut all = Vec::from_iter(self.records.stop_requests.iter().filter_map(open).chain(dismissed));
+        all.sort_by_key(|request| (request.times[0], request.is_dismissed, Reverse(request.times[1])));
+        all.dedup_by_key(|request| request.times[0]);
+        self.finished.extend(all.into_iter().map(Finding::RequestNotEntered));
     }
 
     /// Removes and returns the findings that are final.
@@ -155,6 +171,8 @@ impl<'a> Matcher<'a> {
     }
 
     fn add_report(&mut self, at_ms: u64, record: RecordId, mut new: CallEvent) {
+        self.keep_withdrawn_requests();
+        self.last_call_ms = at_ms;
         if let Some(results) = self.withdrawn_results(at_ms, &new) {
             new.stored = StoredCallRef::Own(results.into());
         }
@@ -210,6 +228,7 @@ impl<'a> Matcher<'a> {
             (
                 event.facts,
                 event.agent,
+                event.asks_to_stop,
                 event.call_id.len(),
                 stored.location,
                 stored.missing,

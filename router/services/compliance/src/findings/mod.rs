@@ -89,8 +89,8 @@ pub struct OpenRequest {
     pub number: u64,
     /// From the start of the call, in whole seconds, until the opt-out.
     pub times: [u64; 2],
-    /// Whether all of this number's requests were dismissed or withdrawn. They then count only on their own day.
-    pub is_withdrawn: bool,
+    /// A dismissed request is shown only until the last call to its number.
+    pub is_dismissed: bool,
     pub import: Option<RequestId>,
 }
 

@@ -139,8 +139,18 @@ impl NumberRecords {
         self.removals.iter().any(|removal| removal.id == request.id && (removal.is_undo || request.is_review))
     }
 
-    /// Whether the person had asked not to be called, and no opt-out that covers the request has been removed since.
-    fn has_stop_request(&self, at_ms: u64, names: ScopeHash) -> bool {
+    /// Whether the person may have asked not to be called, and no opt-out that covers the request has been removed since.
+    fn has_stop_request(&self, call: CallReport<'_>, asks_to_stop: bool, names: ScopeHash) -> bool {
+        let at_ms = call.at_ms;
+        let may_precede = |request: &StopRequest| {
+            let overlaps = (call.stored.lacks_seconds || request.earliest_ms.is_some())
+                && request.earliest_ms.unwrap_or(request.second_ms())
+                    <= latest_start_ms(at_ms, call.stored.lacks_seconds);
+            // Of two such rows in one minute, either may be the second call.
+            let is_repeated =
+                || request.reported_ms > 0 && self.stop_requests.iter().filter(|other| *other == request).count() > 1;
+            request.at_ms < at_ms || (overlaps && (!asks_to_stop || is_repeated()))
+        };
         self.stop_requests.iter().any(|request| {
             let ends = |removal: &RemovalEvent| match removal.is_undo {
                 true => removal.id == request.id,
@@ -150,22 +160,22 @@ impl NumberRecords {
                         && removed.all(|(_, opt_out)| !opt_out.is_review && request.is_covered_by(opt_out))
                 }
             };
-            request.at_ms < at_ms && request.names.matches(names) && !self.removals.iter().any(ends)
+            may_precede(request) && request.names.matches(names) && !self.removals.iter().any(ends)
         })
     }
 
     /// Describes a call's request, unless it became an opt-out in time.
-    pub fn open_request(&self, request: &StopRequest, is_withdrawn: bool) -> Option<OpenRequest> {
-        let at_ms = request.id.is_empty().then(|| (request.at_ms - StopRequest::MARGIN_MS) / 1_000 * 1_000)?;
+    pub fn open_request(&self, request: &StopRequest) -> Option<OpenRequest> {
+        let at_ms = request.id.is_empty().then(|| request.second_ms())?;
         let opt_outs = self.opt_outs.iter().map(|(_, opt_out)| opt_out);
         let covering = opt_outs
             .filter(|opt_out| !self.is_void(opt_out) && request.is_covered_by(opt_out) && at_ms < self.end_ms(opt_out));
         let entered_ms = covering.map(|opt_out| opt_out.from_ms).min().unwrap_or(u64::MAX);
-        let times = [at_ms, if is_withdrawn { at_ms } else { entered_ms }];
+        let times = [at_ms, entered_ms];
         (entered_ms > at_ms + MAX_DELAY_MS).then_some(OpenRequest {
             number: self.number,
             times,
-            is_withdrawn,
+            is_dismissed: false,
             import: request.import,
         })
     }
@@ -420,7 +430,8 @@ impl Reading<'_> {
             OptOutStatus::OtherCampaign => result.doubts.insert(UndeterminedCause::OtherCampaign),
             _ => {}
         }
-        if result.opt_out < OptOutStatus::Requested && self.records.has_stop_request(self.base.at_ms, names) {
+        let asks_to_stop = self.reports.iter().any(|report| report.event.asks_to_stop);
+        if result.opt_out < OptOutStatus::Requested && self.records.has_stop_request(self.base, asks_to_stop, names) {
             result.opt_out = OptOutStatus::Unknown;
             result.doubts.insert(UndeterminedCause::RequestNotEntered);
         }

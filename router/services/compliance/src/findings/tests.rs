@@ -19,6 +19,7 @@ fn brand(name: &str) -> StatedFacts {
 fn call_with(call_id: &str, facts: StatedFacts, stored: StoredCall) -> EventKind {
     let stored = StoredCallRef::Own(stored.into());
     EventKind::Call(CallEvent {
+        asks_to_stop: false,
         call_id: call_id.into(),
         facts,
         agent: Default::default(),

@@ -10,7 +10,7 @@ pub use super::tables::tables;
 use crate::findings::{UndeterminedCause, ViolationKind};
 pub use crate::html::Table;
 use crate::html::{
-    NOT_MET, REQUESTS_NOT_ENTERED, Summary, UNDETERMINED, UNREAD_NOTES, WITHDRAWN_REQUESTS, call_counts, log_coverage,
+    DISMISSED_REQUESTS, NOT_MET, REQUESTS_NOT_ENTERED, Summary, UNDETERMINED, UNREAD_NOTES, call_counts, log_coverage,
 };
 
 /// Terms and their meanings, under headings.
@@ -59,7 +59,7 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
             total(|log| log.withdrawn_calls),
         ),
         (REQUESTS_NOT_ENTERED, audit.opt_outs.unwrap_or_default().not_entered),
-        (WITHDRAWN_REQUESTS, audit.opt_outs.unwrap_or_default().withdrawn_requests),
+        (DISMISSED_REQUESTS, audit.opt_outs.unwrap_or_default().dismissed_requests),
         (UNREAD_NOTES, total(|log| log.unread_notes)),
         ("Withdrawn reports that showed a violation", total(|log| log.withdrawn_violations)),
         ("Call log rows skipped as inbound or internal", total(|log| log.inbound)),
@@ -113,7 +113,7 @@ pub fn render(report: &v1::ComplianceReport) -> String {
         () if !audit.policy_warnings.is_empty() || audit.call_logs.iter().any(|log| log.withdrawn_violations > 0) => {
             "doubt"
         }
-        () if audit.opt_outs.is_some_and(|opt_outs| opt_outs.withdrawn_requests > 0) => "doubt",
+        () if audit.opt_outs.is_some_and(|opt_outs| opt_outs.dismissed_requests > 0) => "doubt",
         () => "",
     };
     let summary = Summary { class, lines: summary(&audit) };

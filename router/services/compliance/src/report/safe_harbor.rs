@@ -5,7 +5,7 @@ use dnc_core::registry::FEDERAL_MAX_AGE_DAYS;
 use dnc_proto::v1;
 
 use super::tally::Totals;
-use crate::html::{REQUESTS_NOT_ENTERED, UNREAD_NOTES, WITHDRAWN_REQUESTS};
+use crate::html::{DISMISSED_REQUESTS, REQUESTS_NOT_ENTERED, UNREAD_NOTES};
 
 /// The requirements that no record of this system shows.
 pub const NOT_ASSESSED: [&str; 5] = [
@@ -113,7 +113,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                     "Opt-outs added: {}. Reported calls after an opt-out: {}. Between a request and its entry: {}.",
                     opt_outs.added, opt_outs.calls_after, opt_outs.calls_after_request
                 )),
-                counted(opt_outs.withdrawn_requests, WITHDRAWN_REQUESTS),
+                counted(opt_outs.dismissed_requests, DISMISSED_REQUESTS),
             ],
             &[
                 &missing_calls,

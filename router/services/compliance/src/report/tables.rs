@@ -217,7 +217,7 @@ fn open_log(log: &v1::CallLogStatus) -> Option<Vec<String>> {
     let problem = match log.unread_notes {
         _ if log.unfinished => "Still running, or interrupted".into(),
         0 => return None,
-        count => format!("Notes that are not confirmed as read: {}", thousands(count)),
+        count => format!("Notes and unknown results that are not confirmed as read: {}", thousands(count)),
     };
     Some(vec![log.file_name.clone(), log.import_id.clone(), problem])
 }

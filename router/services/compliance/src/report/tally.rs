@@ -213,7 +213,7 @@ impl Tally {
                 log.withdrawn_violations += u64::from(call.result.is_violation());
             }
             Finding::Skipped(row) => self.add_rows(*row, 1),
-            Finding::RequestNotEntered(OpenRequest { is_withdrawn: true, .. }) => self.opt_outs.withdrawn_requests += 1,
+            Finding::RequestNotEntered(OpenRequest { is_dismissed: true, .. }) => self.opt_outs.dismissed_requests += 1,
             Finding::RequestNotEntered(OpenRequest { number, times: [at_ms, _], import, .. }) => {
                 self.opt_outs.not_entered += 1;
                 let request = || v1::OpenRequest {

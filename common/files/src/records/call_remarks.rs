@@ -1,33 +1,41 @@
-//! Finds the requests not to be called in a row of a call log.
+//! Reads the results, flags and notes in a row of a call log, above all for requests not to be called.
 
 use super::selection::RowRules;
-use crate::layout::vocabulary::{Phrase, VOCABULARY, is_sentence};
+use crate::layout::vocabulary::{Phrase, VOCABULARY};
 use crate::rows::split::Splitter;
 use crate::{Field, TimeParser, is_placeholder_date, is_stop_disposition, text_of};
 
 #[derive(Default)]
-pub struct RowRequests {
+pub struct CallRemarks {
     /// The columns that say not to call again.
-    pub columns: Vec<usize>,
+    pub stop_columns: Vec<usize>,
     /// Whether the row has no such column, but has text that only a person can interpret.
     pub has_unread_note: bool,
+    /// Whether a type or result such as `Robocall` contradicts a manual call.
+    pub mentions_automation: bool,
 }
 
 impl RowRules {
-    pub(super) fn requests(&self, cells: &Splitter) -> RowRequests {
+    pub(super) fn call_remarks(&self, cells: &Splitter) -> CallRemarks {
         let (mut columns, mut has_note, values) = (Vec::new(), false, &VOCABULARY.values);
+        let mut mentions_automation = false;
         for &index in self.objecting.iter().filter(|&&index| !cells.cell(index).is_empty()) {
             let (cell, stop_answer) = (text_of(cells.cell(index)), self.stop_answers[index]);
             let phrase = Phrase::new(&cell);
+            let field = self.layout.columns[index].field;
+            mentions_automation |= phrase.has(&values.automated);
+            // Nearly all cells end here, before the slower search for keywords.
+            if field == Field::Direction || (stop_answer.is_none() && phrase.is_routine()) {
+                continue;
+            }
             let is_date = || TimeParser::is_date(&cell) && !is_placeholder_date(&cell);
             let answer = phrase.yes_or_no().or_else(|| (stop_answer.is_some() && is_date()).then_some(true));
             if answer.map_or_else(|| is_stop_disposition(&cell), |_| answer == stop_answer) {
                 columns.push(index);
             }
             has_note |= answer.is_none()
-                && match self.layout.columns[index].field {
-                    Field::FreeText => cell.contains(char::is_alphabetic) && !phrase.has(&values.routine_note),
-                    Field::Disposition => is_sentence(&cell),
+                && match field {
+                    Field::FreeText | Field::Disposition => true,
                     // A flag whose value is neither yes nor no.
                     _ => {
                         stop_answer.is_some()
@@ -36,6 +44,6 @@ impl RowRules {
                     }
                 };
         }
-        RowRequests { has_unread_note: has_note && columns.is_empty(), columns }
+        CallRemarks { has_unread_note: has_note && columns.is_empty(), stop_columns: columns, mentions_automation }
     }
 }
