@@ -24,6 +24,7 @@ type Reason =
   | 'deletions_skipped'
   | 'dial_prefix_missing'
   | 'direction_unknown'
+  | 'do_not_call_column_unclear'
   | 'do_not_call_column_unused'
   | 'do_not_call_without_opt_out'
   | 'duplicate_column'

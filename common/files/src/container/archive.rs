@@ -9,7 +9,7 @@ use zip::ZipArchive;
 
 use super::input::ReadSeek;
 use super::workbook;
-use crate::layout::vocabulary::{Phrase, VOCABULARY};
+use crate::layout::vocabulary::{Phrase, VOCABULARY, names_opt_outs};
 use crate::name::{printable_name, some_of};
 use crate::{FileKind, ListFileError, Options};
 
@@ -108,7 +108,7 @@ pub(crate) fn reject_mixed_audience(name: &str, parts: &[String], options: &Opti
     if blocks_calls && options.sheet.is_none() && parts.len() > 1 && parts.iter().any(is_callable) {
         return Err(ListFileError::MixedAudience { file: name.into(), parts: some_of(parts) });
     }
-    let opt_outs = Vec::from_iter(parts.iter().filter(|part| part.rsplit('/').take(1).any(crate::is_stop_disposition)));
+    let opt_outs = Vec::from_iter(parts.iter().filter(|part| part.rsplit('/').take(1).any(names_opt_outs)));
     if options.kind == FileKind::Leads && options.sheet.is_none() && (1..parts.len()).contains(&opt_outs.len()) {
         let message = format!(
             "{name}: its part {:?} seems to list people who must not be called; import that as opt-outs, and then choose the part to scrub ({})",

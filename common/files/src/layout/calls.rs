@@ -48,15 +48,20 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     }
     let is_outbound = |cell: &str| Phrase::new(cell).either(&values.outbound, &values.inbound);
     assign(proposal, Direction, |sample| {
-        let is_named = ["direction", "type", "method"].iter().any(|word| sample.name.key.contains(word));
+        // A direction skips rows, so its values are not enough: a lead's source can be `Inbound` too.
+        let is_named = sample.name.key.contains("direction") || sample.name.has_only(&names.direction);
+        let is_plain = |cell: &str| {
+            cell.chars().all(char::is_alphabetic) && cell.len() <= "outbound".len() && is_outbound(cell).is_some()
+        };
         sample.any(|cell| cell.len() > 1 && is_outbound(cell) == Some(true))
-            && (is_named || sample.all(|cell| cell.len() <= "outbound".len() && is_outbound(cell).is_some()))
+            && (is_named || (sample.name.key.is_empty() && sample.all(is_plain)))
     });
     assign(proposal, Technology, |sample| sample.any(|cell| values.automated.matches(cell)));
     proposal.set_all(&candidates(proposal, |sample| sample.name.stop_answer().is_some()), Objection);
     let may_ask_to_stop = |sample: &ColumnSample| {
         sample.is_named(&names.remark)
-            || (sample.is_named(&names.call_outcome) && !sample.is_named(&names.date) && !sample.is_named(&names.dnc))
+            || (sample.is_named(&names.call_outcome)
+                && ![&names.date, &names.duration, &names.dnc].into_iter().any(|terms| sample.is_named(terms)))
             || sample.any(|cell| is_sentence(cell) || is_stop_disposition(cell))
     };
     proposal.set_all(&candidates(proposal, may_ask_to_stop), FreeText);

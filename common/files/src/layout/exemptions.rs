@@ -79,7 +79,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         let may_restrict = |sample: &ColumnSample| {
             let terms = [&names.restricting, &names.do_not_call, &names.may_call, &names.objection];
             terms.into_iter().any(|terms| sample.is_named(terms))
-                || (sample.is_named(&names.status) && (is_consent || sample.any(is_unknown_status)))
+                || (sample.is_named(&names.order_status) && (is_consent || sample.any(is_unknown_status)))
                 || sample.is_yes_or_no()
                 || sample.any(|cell| cell.len() > 1 && ["yes", "true"].contains(&cell.to_lowercase().as_str()))
         };

@@ -314,24 +314,36 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
         |field, sample: &ColumnSample| field == Action || (field == Status && !is_requested && !has_marks(sample));
     proposal.set_all(&proposal.guessed(is_unused), unused);
     proposal.set_all(&proposal.guessed(|field, sample| field == Unused && has_marks(sample)), Status);
+    let is_answers = |field, sample: &ColumnSample| {
+        matches!(field, Unused | NotPhone | Status) && sample.all(|cell| Phrase::new(cell).yes_or_no().is_some())
+    };
+    let is_consent = |field, sample: &ColumnSample| {
+        let name = &sample.name;
+        let is_named = name.key.contains("consent") && name.may_be_answer() && !name.has(&names.text_channel);
+        is_requested
+            && is_answers(field, sample)
+            && is_named
+            && !name.is_withdrawal()
+            && !name.has(&VOCABULARY.values.negative)
+    };
+    let has_flag = !proposal.layout.select(Field::is_flag).is_empty();
+    proposal.set_all(&proposal.guessed(is_consent), MayCall);
     let mut flags = proposal.layout.select(|field| field.is_flag() || matches!(field, Objection | Status));
     // Notes count whenever a flag does.
     let mut notes = proposal
         .guessed(|field, sample| matches!(field, Unused | NotPhone | FreeText) && sample.is_named(&names.remark));
-    if is_requested && proposal.layout.select(Field::is_flag).is_empty() {
-        let error = reason!("column_missing", field = "do_not_call");
+    if is_requested && !has_flag {
         // The column that the user means may have a name that detection does not know.
-        let unknown = proposal.guessed(|field, sample| {
-            matches!(field, Unused | NotPhone | Status) && sample.all(|cell| Phrase::new(cell).yes_or_no().is_some())
-        });
-        if !unknown.is_empty() {
-            let candidates = some_of(&proposal.layout.labels(&unknown));
-            return Err(error
-                .message(format!("cannot find a do-not-call column; select or ignore each of these: {candidates}")));
-        }
-        if flags.is_empty() && notes.is_empty() {
-            return Err(error.message("cannot find a do-not-call column; select it"));
-        }
+        let unknown = proposal.guessed(is_answers);
+        proposal.ask(&unknown, |columns| {
+            reason!("do_not_call_column_unclear", column = columns[0]).message(format!(
+                "cannot find a do-not-call column; for each of these, say whether a yes forbids or allows calls, or ignore it: {}",
+                some_of(&columns)
+            ))
+        })?;
+        proposal
+            .notes
+            .extend((flags.is_empty() && notes.is_empty()).then(|| "a table has no do-not-call column".into()));
         proposal.set_all(if flags.is_empty() { &notes } else { &[] }, Status);
     }
     if is_requested || flags.iter().any(|index| proposal.is_chosen[*index]) {

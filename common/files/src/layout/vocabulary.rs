@@ -49,6 +49,7 @@ term_lists! { Names:
     action status identifier never_called state_or_zip approves asks_approval keeps negation generic own_flag
     callable_sheet harmless company restricting consent withdrawal revocation own_do_not_call scrub_output address_state address
     voice_channel not_an_answer modified message remark reason request customer_data person call_outcome
+    blocked_sheet order_status direction duration
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
@@ -80,6 +81,11 @@ pub fn is_stop_disposition(text: &str) -> bool {
         let asks = |phrase: &Phrase| phrase.has(&values.stop_disposition) || phrase.objects();
         asks(&phrase) && !phrase.has(&values.not_a_stop_request) && asks(&phrase.without_incidental())
     })
+}
+
+/// Whether the name of a sheet or section in a lead file says that its people must not be called.
+pub(crate) fn names_opt_outs(name: &str) -> bool {
+    is_stop_disposition(name) || VOCABULARY.names.blocked_sheet.matches(name)
 }
 
 impl FieldDefinition {
@@ -227,9 +233,13 @@ impl Phrase {
     /// Whether the note or result of a call is known to ask for nothing.
     pub fn is_routine(&self) -> bool {
         let (terms, mut rest) = (&VOCABULARY.values.routine_note.words, &self.words[..]);
+        // Digits alone are a code, but beside a word they are a count or a date.
+        let has_word = self.key.contains(char::is_alphabetic);
         while let Some(first) = rest.first() {
             let term = (1..=rest.len().min(3)).rfind(|&length| terms.contains(&rest[..length].concat()));
-            let Some(length) = term.or(first.starts_with(char::is_numeric).then_some(1)) else { return false };
+            let Some(length) = term.or((has_word && first.starts_with(char::is_numeric)).then_some(1)) else {
+                return false;
+            };
             rest = &rest[length..];
         }
         true

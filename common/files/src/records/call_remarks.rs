@@ -25,7 +25,7 @@ impl RowRules {
             let field = self.layout.columns[index].field;
             mentions_automation |= phrase.has(&values.automated);
             // Nearly all cells end here, before the slower search for keywords.
-            if field == Field::Direction || (stop_answer.is_none() && phrase.is_routine()) {
+            if stop_answer.is_none() && cell.is_ascii() && phrase.is_routine() {
                 continue;
             }
             let is_date = || TimeParser::is_date(&cell) && !is_placeholder_date(&cell);
@@ -33,16 +33,11 @@ impl RowRules {
             if answer.map_or_else(|| is_stop_disposition(&cell), |_| answer == stop_answer) {
                 columns.push(index);
             }
-            has_note |= answer.is_none()
-                && match field {
-                    Field::FreeText | Field::Disposition => true,
-                    // A flag whose value is neither yes nor no.
-                    _ => {
-                        stop_answer.is_some()
-                            && !["", "-"].contains(&cell.trim())
-                            && !(phrase.has(&values.placeholder) || phrase.opts_in() || is_placeholder_date(&cell))
-                    }
-                };
+            let is_unclear_flag = stop_answer.is_some()
+                && answer.is_none()
+                && !["", "-"].contains(&cell.trim())
+                && !(phrase.has(&values.placeholder) || phrase.opts_in() || is_placeholder_date(&cell));
+            has_note |= is_unclear_flag || matches!(field, Field::FreeText | Field::Disposition);
         }
         CallRemarks { has_unread_note: has_note && columns.is_empty(), stop_columns: columns, mentions_automation }
     }

@@ -15,6 +15,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::sync::Arc;
 
 use dnc_core::number::PhoneNumber;
+use dnc_diagnostic::reason;
 
 pub use self::call_remarks::CallRemarks;
 pub use self::leads::{LeadPhone, LeadRow, LeadSink, LeadTable, leads};
@@ -124,7 +125,7 @@ fn objected_numbers(
     input: &mut (impl Read + Seek),
     options: &Options,
 ) -> Result<HashSet<PhoneNumber>, ListFileError> {
-    let (mut numbers, mut is_done) = (HashSet::new(), false);
+    let (mut numbers, mut is_done, mut can_object) = (HashSet::new(), false, None);
     let choices = &options.layout;
     let may_have_flags = choices.applies_flags
         || !choices.columns.is_empty()
@@ -140,8 +141,15 @@ fn objected_numbers(
         }
         let (format, proposal) = format::detect(input, options)?;
         is_done = options.kind.needs_table();
-        Table::open(format, proposal, part, input, options)?.collect_objected(input, &mut numbers)
+        let table = Table::open(format, proposal, part, input, options)?;
+        can_object = can_object.max(table.header.is_some().then(|| table.can_object()));
+        table.collect_objected(input, &mut numbers)
     })?;
+    if options.kind == FileKind::Leads && choices.applies_flags && can_object == Some(false) {
+        return Err(reason!("column_missing", field = "do_not_call")
+            .message("cannot find a do-not-call column; select it")
+            .into());
+    }
     input.seek(SeekFrom::Start(start)).map_err(read_error)?;
     Ok(numbers)
 }

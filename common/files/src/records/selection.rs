@@ -115,7 +115,7 @@ impl RowRules {
         });
         texts.extend(layout.select(|field| field == PhoneNumber && reads_text && layout.kind == FileKind::Leads));
         let mut order_statuses = layout.select(|field| field == Unused && layout.kind == FileKind::Exemptions);
-        order_statuses.retain(|&index| VOCABULARY.names.status.matches(&layout.columns[index].name));
+        order_statuses.retain(|&index| VOCABULARY.names.order_status.matches(&layout.columns[index].name));
         Self {
             order_statuses,
             remarks,

@@ -13,7 +13,7 @@ use crate::container::Part;
 use crate::container::input::Input;
 use crate::header::Header;
 use crate::layout::Proposal;
-use crate::layout::vocabulary::Phrase;
+use crate::layout::vocabulary::{Phrase, names_opt_outs};
 use crate::lists::lines::is_title;
 use crate::rows::split::{Splitter, without_end};
 use crate::rows::{RowPosition, RowReader};
@@ -34,7 +34,7 @@ pub(crate) struct Table {
     /// The length of the previous row's last phone cell.
     previous_length: usize,
     follows_filler: bool,
-    /// Whether a heading such as `Do not remove:` precedes the row, in a file that allows calls.
+    /// Whether a heading such as `Do not remove:` precedes the row, in a file that allows calls or has leads.
     is_set_apart: bool,
     /// The cell count of the first data row.
     first_width: Option<usize>,
@@ -138,6 +138,10 @@ impl Table {
         Ok(Some(TableRow { line: self.line - lines, offset, error }))
     }
 
+    pub fn can_object(&self) -> bool {
+        self.rules.can_object()
+    }
+
     /// Reads all rows, and adds the numbers that they say not to call.
     pub fn collect_objected(
         mut self,
@@ -146,6 +150,7 @@ impl Table {
     ) -> Result<(), ListFileError> {
         while self.rules.can_object() && self.next(input)?.is_some() {
             numbers.extend(self.rules.objected_numbers(&self.rows.splitter));
+            numbers.extend(self.phones.iter().filter(|_| self.is_set_apart).filter_map(|phone| phone.number.ok()));
         }
         Ok(())
     }
@@ -177,10 +182,12 @@ impl Table {
         let is_in_header = self.read_as.is_sheet && self.first_width.is_none();
         let mut filled = cells.fields().filter(|cell| !is_blank(cell));
         if !has_number
-            && kind.allows_calls()
+            && (kind.allows_calls() || (is_leads && self.rules.can_object()))
             && let (Some(heading), None) = (filled.next(), filled.next())
         {
-            self.is_set_apart |= Phrase::new(&text_of(heading)).sets_rows_apart();
+            let heading = text_of(heading);
+            self.is_set_apart |=
+                if is_leads { names_opt_outs(&heading) } else { Phrase::new(&heading).sets_rows_apart() };
         }
         drop(filled);
         if self.rules.ends_with_other_header(cells)
@@ -202,7 +209,7 @@ impl Table {
             self.phones.retain(|_| is_leads);
             return Ok(Some(if is_shifted { LineError::Columns } else { LineError::CutOff }));
         }
-        if self.is_set_apart && has_number {
+        if self.is_set_apart && has_number && !is_leads {
             self.phones.clear();
             return Ok(Some(LineError::SetApart));
         }

@@ -457,6 +457,7 @@ fn a_remark_that_only_mentions_a_list_is_no_request_in_a_call_log() {
         ("Notes", "opted out of promotions", true),
         ("Notes", "opted out of future campaigns", true),
         ("Subject", "Do not call again", true),
+        ("Notes", "Opt Out", true),
         ("Notes", "Add to national DNC", true),
         ("Notes", "put her on state DNC", true),
         ("Notes", "don't call until Monday", false),
@@ -486,6 +487,8 @@ fn text_in_a_call_log_that_is_neither_a_request_nor_routine_needs_a_reader() {
         ("Wrap-up Code", "RMV", "", true),
         ("Wrap-up Code", "No call back", "", true),
         ("Wrap-up Code", "No Answer - 2", "", false),
+        ("Wrap-up Code", "107", "", true),
+        ("Wrap-up Seconds", "107", "", false),
         ("Notes", "Left voicemail", "", false),
         ("Notes", "stop calling", "", false),
         ("Extra", "she has had quite enough of us", "", true),
@@ -505,10 +508,15 @@ fn text_in_a_call_log_that_is_neither_a_request_nor_routine_needs_a_reader() {
 #[test]
 fn a_scrub_does_not_pass_over_an_unknown_flag_or_a_sheet_of_opt_outs() {
     let file = "Phone,Status,Exclude/~1,New,X/~2,New,";
-    check(Leads, &[], &[(file, "apply flags", "column_missing"), (file, "apply flags;ignore Exclude", "0101 0102")]);
+    check(
+        Leads,
+        &[],
+        &[(file, "apply flags", "do_not_call_column_unclear"), (file, "apply flags;ignore Exclude", "0101 0102")],
+    );
     let read = |names: [&str; 2]| {
         outcome(super::archive::zip_of(&names.map(|name| (name, "2015550101\n"))), &options(Leads, ""))
     };
+    assert_eq!(read(["Leads", "Litigators"]), "mixed_audience");
     assert_eq!([read(["Leads", "Do Not Call"]), read(["Leads", "DNC scrubbed"])], ["mixed_audience", "0101 0101"]);
 }
 
@@ -518,6 +526,34 @@ fn ignoring_all_unknown_columns_does_not_ignore_an_unknown_order_status() {
         expand(&format!("Phone,Order Date,Status/{}~2,2026-12-01,Quote only", "~1,2026-12-01,Paid/".repeat(paid)))
     };
     let [early, late] = [1, 1_001].map(|paid| outcome(file(paid), &options(Exemptions, "ignore *")));
+    check(Exemptions, &[], &[("Phone,Order Date,Stage/~1,2026-12-01,Closed Lost", "ignore *", "removal_not_approved")]);
     assert_eq!(early, "yes_no_column_undecided");
     assert!(late.ends_with("0101:purchase:2026-12-01 removal_not_approved"), "{late}");
+}
+
+#[test]
+fn a_scrub_applies_consent_columns_headings_and_the_marks_of_other_sheets() {
+    check(
+        Leads,
+        &[],
+        &[
+            ("Phone,TCPA Consent/~1,Yes/~2,No", "apply flags", "0101 removal_not_approved"),
+            ("Name,Phone/Ann,~1/DO NOT CALL,/Bob,~2", "apply flags", "0101 - removal_not_approved"),
+            ("Name,Phone/Ann,~1", "apply flags", "column_missing"),
+        ],
+    );
+    let files = super::archive::zip_of(&[
+        ("a.csv", &*expand("Name,Phone/Ann,~1/Bob,~2")),
+        ("b.csv", &*expand("Phone,DNC/~2,Y")),
+    ]);
+    assert_eq!(outcome(files, &options(Leads, "apply flags")), "0101 removal_not_approved removal_not_approved");
+}
+
+#[test]
+fn only_a_column_that_is_named_as_a_direction_skips_calls() {
+    for (column, calls) in [("In or Out", 1), ("Call Type", 1), ("Lead Source", 2), ("Lead Type", 2)] {
+        let text =
+            expand(&format!("Phone,Time,{column}/~1,2026-12-01 10:00:05,Inbound/~2,2026-12-01 10:00:05,Outbound"));
+        assert_eq!(all_records(text, &options(Calls, "")).unwrap().len(), calls, "{column}");
+    }
 }

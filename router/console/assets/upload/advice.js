@@ -26,6 +26,7 @@ export const GRID_ADVICE = {
   yes_no_column_unused: `If one should, choose ${ONLY_ROWS} in the menu above it.`,
   direction_unknown: `To leave them out, choose ${ONLY_ROWS} above a column that tells them apart.`,
   no_matching_rows: `Change the values under ${ONLY_ROWS}.`,
+  do_not_call_column_unclear: decideEach,
   unknown_columns: decideEach,
   unknown_columns_without_brand: decideEach,
   flag_overruled: 'If that column is not about calls, choose “Ignore this column” above it.',

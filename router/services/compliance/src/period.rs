@@ -13,7 +13,7 @@ use dnc_core::audit::RecordingMode;
 use dnc_core::catalog::Catalog;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::block::Block;
-use dnc_proof::entry::{CLUSTER, GapCause, RecordKind};
+use dnc_proof::entry::{CLUSTER, Gap, GapCause, RecordKind};
 use dnc_proof::facts::RecordOutcome;
 use jiff::civil::Date;
 
@@ -65,6 +65,11 @@ impl LogCoverage {
     /// When the log was last opened again after it had been closed.
     pub fn last_reopened_ms(&self) -> Option<u64> {
         self.unlogged.iter().filter(|[from_ms, _]| *from_ms > 0).map(|[_, until_ms]| *until_ms).max()
+    }
+
+    /// A gap that ended before the tenant was created has none of its records.
+    pub fn is_affected_by(&self, gap: &Gap) -> bool {
+        gap.until.is_none_or(|until| millis(until) >= self.start_ms)
     }
 
     pub fn started_at(&self) -> String {
@@ -149,7 +154,9 @@ impl Period {
         let mut gaps = if kind == RecordKind::Changes { Vec::new() } else { omissions.gaps.clone() };
         // Scans include the day after the period, whose checks do not matter.
         let end_ms = self.times.end().saturating_add(MAX_SPREAD_MS);
-        gaps.retain(|gap| gap.cause == GapCause::Lost || millis(gap.from) <= end_ms);
+        gaps.retain(|gap| {
+            self.coverage.is_affected_by(gap) && (gap.cause == GapCause::Lost || millis(gap.from) <= end_ms)
+        });
         self.omissions.merge(&Omissions { gaps, ..omissions.clone() });
     }
 

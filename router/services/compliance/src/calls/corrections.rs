@@ -65,6 +65,11 @@ impl ComplianceService {
                 "this log has requests not to be called, which still count: {requests}; enter them as opt-outs, or dismiss them"
             ))
         });
+        let original = job.details.replace.then(|| {
+            reason!("replaced_log_stays_withdrawn").message(
+                "the import that this one replaced stays withdrawn; if its calls were real, import that file again",
+            )
+        });
         if !dry_run && earlier.is_none() {
             let mut batch = self.start_records(actor::current(), Some(job.clone()))?;
             batch.add_change(
@@ -81,7 +86,7 @@ impl ComplianceService {
             dry_run,
             calls_withdrawn,
             rows_dismissed,
-            diagnostics: [note].into_iter().chain(earlier).chain(warning).collect(),
+            diagnostics: [note].into_iter().chain(earlier).chain(warning).chain(original).collect(),
             ..Default::default()
         })
     }

@@ -65,6 +65,9 @@ impl ComplianceService {
         let padded = |days_before: u16| {
             first.saturating_sub(Span::new().days(days_before))..=last.saturating_add(Span::new().days(1))
         };
+        let times = convert::midnight_ms(first)..=convert::midnight_ms(*padded(0).end()) - 1;
+        let chosen_start_ms = (!has_default_start).then(|| times.start() + DAY_MS - 1);
+        let mut period = self.start_period((log, behind), dir, times, chosen_start_ms).await?;
         let (calls, changes, call_omissions, amendment_omissions) = {
             let inventory = self.audit.archiver()?.inventory(log).await?;
             let scope = |kind| ScanScope::new(dir, days.clone(), Some(kind));
@@ -73,8 +76,11 @@ impl ComplianceService {
             // An opt-out entered after a call can amend its finding. Earlier opt-outs are already in the stored
             // verdicts.
             let amendments = ScanScope::new(dir, first..=Date::MAX, Some(RecordKind::Changes));
-            let [call_omissions, amendment_omissions] =
-                [scope(RecordKind::Calls), amendments].map(|scope| inventory.omissions(&scope, log.size()));
+            let [call_omissions, amendment_omissions] = [scope(RecordKind::Calls), amendments].map(|scope| {
+                let mut omissions = inventory.omissions(&scope, log.size());
+                omissions.gaps.retain(|gap| period.coverage.is_affected_by(gap));
+                omissions
+            });
             (count(RecordKind::Calls), count(RecordKind::Changes), call_omissions, amendment_omissions)
         };
         let mut tally = Tally::new(days.clone(), &call_omissions.gaps);
@@ -91,9 +97,6 @@ impl ComplianceService {
             is_incomplete(&amendment_omissions),
         );
         let bits = ((calls + changes) * BITS_PER_NUMBER).clamp(1 << 12, MAX_FILTER_BITS);
-        let times = convert::midnight_ms(first)..=convert::midnight_ms(*padded(0).end()) - 1;
-        let chosen_start_ms = (!has_default_start).then(|| times.start() + DAY_MS - 1);
-        let mut period = self.start_period((log, behind), dir, times, chosen_start_ms).await?;
         period.omissions.merge(&call_omissions);
         // An opt-out that was entered while the log was closed may date from this period.
         tally.safe_harbor.lacks_opt_outs |= period.coverage.last_reopened_ms() >= Some(*period.times.start());
