@@ -1316,6 +1316,8 @@ declare namespace Api {
     inbound: number;
     reason: string;
     rejected: number;
+    unfinished?: boolean;
+    unread_notes?: number;
     withdrawn_calls: number;
     withdrawn_violations: number;
   }
@@ -1341,6 +1343,7 @@ declare namespace Api {
   }
   interface OpenRequest {
     called_at: string;
+    import_id: string;
     phone_number: string;
   }
   interface OptOutReport {
@@ -1348,11 +1351,11 @@ declare namespace Api {
     calls_after: number;
     calls_after_request: number;
     calls_in_other_campaign?: number;
+    dismissed_requests?: number;
     entered_late?: number;
     honoured_within_ms: number;
     not_entered?: number;
     removed: number;
-    withdrawn_requests?: number;
   }
   interface Safeguard {
     evidence: string;

@@ -347,6 +347,7 @@ async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_a
             ..Default::default()
         })
         .await?;
+    cli.run(&format!("imports dismiss {id} --reason test~calls"))?;
     cli.expect_error("report --strict", "still running or was interrupted")?;
     cli.expect_error("audit evidence 3125559001 --strict", "still running or was interrupted")?;
     cli.run(&format!("imports undo {id} --reason interrupted"))?;

@@ -107,7 +107,8 @@ export function openRequests(requests, change, done) {
     const words = { title: `Dismiss ${subject}?`, text, action: 'Dismiss', subject };
     return dismissButton(words, { id: it.import_id, request: it.phone_number, called_at: it.called_at }, change, done);
   };
-  const advice = 'A call log suggests that these people asked not to be called. Add each to your internal DNC list within 14 days.';
+  const advice =
+    'A call log suggests that these people asked not to be called. Add each to your internal DNC list within 14 days.';
   const rows = table(title, requests, {
     Number: (it) => phone(it.phone_number),
     Time: (it) => time(it.called_at),
@@ -119,13 +120,25 @@ export function openRequests(requests, change, done) {
 /** @param {Api.CallLogStatus[]} logs @param {Changes} change @param {() => void} done */
 export function callLogs(logs, change, done) {
   const dismissRows = (/** @type {Api.CallLogStatus} */ { file_name: name, import_id: id }) => {
-    const text = 'Do this only if they were not outbound calls. Otherwise, correct and upload them. The report shows your reason.';
-    const words = { title: `Dismiss the unread rows of ${name}?`, text, action: 'Dismiss', subject: `the rows of ${name}` };
+    const text =
+      'Do this only if they were not outbound calls. Otherwise, correct and upload them. The report shows your reason.';
+    const words = {
+      title: `Dismiss the unread rows of ${name}?`,
+      text,
+      action: 'Dismiss',
+      subject: `the rows of ${name}`,
+    };
     return dismissButton(words, { id }, change, done);
   };
   const confirmNotes = (/** @type {Api.CallLogStatus} */ { file_name: name, import_id: id }) => {
-    const text = 'Read the notes and unusual results in your copy of the file, and add everyone who asked not to be called to your internal DNC list.';
-    const words = { title: `Were the notes of ${name} read?`, text, action: 'Mark as read', subject: `the notes of ${name}` };
+    const text =
+      'Read the notes and unusual results in your copy of the file, and add everyone who asked not to be called to your internal DNC list.';
+    const words = {
+      title: `Were the notes of ${name} read?`,
+      text,
+      action: 'Mark as read',
+      subject: `the notes of ${name}`,
+    };
     return dismissButton(words, { id, notes: true }, change, done);
   };
   const counts = (/** @type {Api.CallLogStatus} */ it) => [

@@ -119,10 +119,10 @@ impl Corrections {
     /// The imports that are running or were interrupted. The days of their remaining calls are not known.
     pub fn unfinished_logs(&self) -> impl Iterator<Item = RequestId> {
         let open = self.logs.iter().filter(|(_, log)| log.started_ms > 0 && !log.is_finished);
-        open.filter(|(id, log)| !self.is_dismissed(Some(**id), log.started_ms)).map(|(id, _)| *id)
+        open.filter(|(id, log)| self.withdrawal(Some(**id), log.started_ms).is_none()).map(|(id, _)| *id)
     }
 
-    /// The imports that have unread notes from up to a time, with the count of their notes. A withdrawal reads none.
+    /// The imports that have unread notes from up to a time, with the count of their notes. Withdrawn ones count too.
     pub fn unread_notes(&self, until_ms: u64) -> impl Iterator<Item = (RequestId, u64)> {
         let open = self
             .logs
