@@ -17,6 +17,9 @@ use crate::Error;
 use crate::archiver::Archiver;
 
 const READ_AHEAD_BLOCKS: usize = 8;
+/// Calls that share no context make a block many times larger, so fewer of those are read ahead.
+const READ_AHEAD_TEXT_BYTES: usize = 16 << 20;
+const MIN_READ_AHEAD_BLOCKS: usize = 2;
 
 /// Selects the blocks to scan.
 #[derive(Clone, Debug)]
@@ -48,6 +51,8 @@ pub struct BlockScan {
     skipped: Vec<u64>,
     days: VecDeque<Date>,
     queued: VecDeque<(BlockName, u32)>,
+    /// The current limit on `in_flight`.
+    window: usize,
     in_flight: FuturesOrdered<BoxFuture<'static, OpenResult>>,
 }
 
@@ -82,6 +87,7 @@ impl BlockScan {
             scope,
             skipped,
             queued: VecDeque::new(),
+            window: MIN_READ_AHEAD_BLOCKS,
             in_flight: FuturesOrdered::new(),
         })
     }
@@ -93,7 +99,14 @@ impl BlockScan {
             self.read_ahead().await?;
             match self.in_flight.next().await {
                 None => return Ok(None),
-                Some((name, Ok(block))) => return Ok(Some((name, block))),
+                Some((name, Ok(block))) => {
+                    let texts = block
+                        .iter()
+                        .flat_map(|block| block.records().contexts().iter().chain(block.records().outcomes()));
+                    let fitting = READ_AHEAD_TEXT_BYTES / texts.map(String::len).sum::<usize>().max(1);
+                    self.window = fitting.min(self.window + 1).clamp(MIN_READ_AHEAD_BLOCKS, READ_AHEAD_BLOCKS);
+                    return Ok(Some((name, block)));
+                }
                 Some((name, Err(error @ Error::Corrupt { .. }))) => self.omit_if_expired(&name, error).await?,
                 Some((_, Err(error))) => return Err(error),
             }
@@ -115,7 +128,7 @@ impl BlockScan {
     }
 
     async fn read_ahead(&mut self) -> Result<(), Error> {
-        while self.in_flight.len() < READ_AHEAD_BLOCKS {
+        while self.in_flight.len() < self.window {
             if let Some((name, generation)) = self.queued.pop_front() {
                 let (archiver, number) = (Arc::clone(&self.archiver), self.scope.number);
                 self.in_flight.push_back(Box::pin(async move {

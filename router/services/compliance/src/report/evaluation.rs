@@ -28,8 +28,8 @@ use crate::findings::matcher::Matcher;
 use crate::findings::{CHECK_VALIDITY_DAYS, CallFinding, DAY_MS, Finding, MAX_SPREAD_MS};
 use crate::period::Period;
 
-/// Events that are sorted in memory at a time: 30 to 70 MB.
-pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 1 << 18 };
+/// Events that are sorted in memory at a time: 15 to 35 MB.
+pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 1 << 17 };
 /// The filter has this many bits for each record.
 const BITS_PER_NUMBER: u64 = 10;
 /// 64 MiB.
