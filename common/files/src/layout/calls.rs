@@ -56,7 +56,6 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         sample.any(|cell| cell.len() > 1 && is_outbound(cell) == Some(true))
             && (is_named || (sample.name.key.is_empty() && sample.all(is_plain)))
     });
-    assign(proposal, Technology, |sample| sample.any(|cell| values.automated.matches(cell)));
     proposal.set_all(&candidates(proposal, |sample| sample.name.stop_answer().is_some()), Objection);
     let may_ask_to_stop = |sample: &ColumnSample| {
         sample.is_named(&names.remark)
@@ -65,6 +64,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
             || sample.any(|cell| is_sentence(cell) || is_stop_disposition(cell))
     };
     proposal.set_all(&candidates(proposal, may_ask_to_stop), FreeText);
+    assign(proposal, Technology, |sample| sample.any(|cell| values.automated.matches(cell)));
     phones::pair_with_phones(proposal);
 
     let is_partly_known = |sample: &ColumnSample| sample.any(|cell| is_outbound(cell).is_none());

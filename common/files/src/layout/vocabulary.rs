@@ -55,7 +55,7 @@ term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
     outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword complaint restriction contact disclosure
     unwilling calling removal_reason renewed_objection stop_disposition not_a_stop_request incidental automated
-    other_opt_out routine_note settled_order
+    other_opt_out routine_note settled_order recording
 }
 
 #[derive(Default, Deserialize)]

@@ -23,7 +23,7 @@ impl RowRules {
             let (cell, stop_answer) = (text_of(cells.cell(index)), self.stop_answers[index]);
             let phrase = Phrase::new(&cell);
             let field = self.layout.columns[index].field;
-            mentions_automation |= phrase.has(&values.automated);
+            mentions_automation |= phrase.has(&values.automated) || phrase.has(&values.recording);
             // Nearly all cells end here, before the slower search for keywords.
             if stop_answer.is_none() && cell.is_ascii() && phrase.is_routine() {
                 continue;
