@@ -278,7 +278,8 @@ async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Re
     assert_eq!(open["open_requests"][2]["phone_number"], "+13125559003");
     cli.run(&format!("imports undo {first} --reason test"))?;
     assert_eq!(report(&cli)?["opt_outs"]["not_entered"], 3, "a withdrawal takes back no request");
-    cli.run(&format!("imports dismiss {first} --request all --reason test"))?;
+    cli.run(&format!("imports dismiss {first} --request all --reason training~data"))?;
+    evidence(&cli, "3125559002", &["training data"])?;
     assert_eq!(report(&cli)?["opt_outs"]["dismissed_requests"], 3);
     cli.run("calls import first.csv")?;
     assert_eq!(report(&cli)?["opt_outs"]["not_entered"], 3);
@@ -350,6 +351,7 @@ async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_a
     cli.run(&format!("imports dismiss {id} --reason test~calls"))?;
     cli.expect_error("report --strict", "still running or was interrupted")?;
     cli.expect_error("audit evidence 3125559001 --strict", "still running or was interrupted")?;
+    cli.expect_error(&format!("calls import asked.csv --replace {id} --reason fix"), "did not finish")?;
     cli.run(&format!("imports undo {id} --reason interrupted"))?;
     assert_eq!(report(&cli)?["omissions"], json!([]));
 
@@ -379,8 +381,46 @@ async fn a_redial_in_the_minute_of_a_request_or_a_logged_robocall_is_not_assumed
     let rows = rows.map(|row| format!("312555{row},{minute}\n")).concat();
     cli.write("cdr.csv", &format!("to,call id,call type,result,time\n{rows}"))?;
     let wrong = import_id(&cli.run("calls import cdr.csv --time-zone Asia/Tokyo -o json")?)?;
-    cli.run(&format!("calls import cdr.csv --time-zone UTC --replace {wrong} --reason wrong~zone"))?;
+    cli.run(&format!(
+        "calls import cdr.csv --time-zone UTC --set technology=manual --replace {wrong} --reason wrong~zone"
+    ))?;
     evidence(&cli, "3125559001", &["CLEAR and scrubbed: 1", "Cannot be determined: 1", "within 14 days: 1"])?;
     evidence(&cli, "3125559002", &["Cannot be determined: 1", "NOT UNDERSTOOD"])?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn requests_in_customer_files_and_dispositions_sent_by_api_count_until_they_are_settled() -> Result<()> {
+    let cli = DevCli::start().await?;
+    let (client, direct) = (dnc_client::Client::new([format!("http://{}", cli.dev.grpc_addr())])?, "0".repeat(32));
+    let send = async |called_at: String, disposition: &str| {
+        let (phone_number, disposition) = ("3125559001".into(), disposition.into());
+        let calls = vec![v1::MadeCall { phone_number, called_at, disposition, ..Default::default() }];
+        client.report_calls(v1::ReportCallsRequest { calls }).await
+    };
+    let is_honored = || Ok::<_, anyhow::Error>(states(&report(&cli)?)[2] == "met");
+    cli.run("check 3125559001")?;
+    send(Timestamp::now().to_string(), "No Answer").await?;
+    ensure!(is_honored()?);
+    for second in [1, 2] {
+        send(format!("{}T15:00:0{second}Z", days_ago(60)), "RMV").await?;
+        ensure!(!is_honored()? && report(&cli)?["call_logs"][0]["import_id"] == direct);
+        cli.run(&format!("imports dismiss {direct} --notes --reason read"))?;
+        ensure!(is_honored()?);
+    }
+    let time = format!("{}T15:00:03Z", days_ago(60));
+    send(time.clone(), "DNC").await?;
+    ensure!(!is_honored()?);
+    cli.run(&format!("imports dismiss {direct} --request 3125559001 --called-at {time} --reason wrong~button"))?;
+    ensure!(is_honored()?);
+
+    let rows = format!("3125559002,{0},Yes\n3125559003,{0},Yes\n3125559004,{0},No\n", days_ago(9));
+    cli.write("customers.csv", &format!("Phone,Purchase Date,Do Not Call\n{rows}"))?;
+    let import = import_id(&cli.run("exempt import customers.csv --source crm --granted-by kim -o json")?)?;
+    assert_eq!(report(&cli)?["opt_outs"]["not_entered"], 2);
+    cli.run("suppress add 3125559002 --reason asked --added-by kim")?;
+    ensure!(!is_honored()? && report(&cli)?["opt_outs"]["not_entered"] == 1);
+    cli.run(&format!("imports undo {import} --reason wrong~file"))?;
+    ensure!(is_honored()?);
     cli.dev.stop().await
 }

@@ -49,13 +49,13 @@ term_lists! { Names:
     action status identifier never_called state_or_zip approves asks_approval keeps negation generic own_flag
     callable_sheet harmless company restricting consent withdrawal revocation own_do_not_call scrub_output address_state address
     voice_channel not_an_answer modified message remark reason request customer_data person call_outcome
-    blocked_sheet order_status direction duration
+    blocked_sheet order_status direction duration payment
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
     outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword complaint restriction contact disclosure
     unwilling calling removal_reason renewed_objection stop_disposition not_a_stop_request incidental automated
-    other_opt_out routine_note settled_order recording
+    other_opt_out routine_note settled_order recording lead_progress
 }
 
 #[derive(Default, Deserialize)]
@@ -81,6 +81,11 @@ pub fn is_stop_disposition(text: &str) -> bool {
         let asks = |phrase: &Phrase| phrase.has(&values.stop_disposition) || phrase.objects();
         asks(&phrase) && !phrase.has(&values.not_a_stop_request) && asks(&phrase.without_incidental())
     })
+}
+
+/// Whether a call's disposition or note is known to ask for nothing.
+pub fn is_routine_disposition(text: &str) -> bool {
+    text.is_ascii() && Phrase::new(text).is_routine()
 }
 
 /// Whether the name of a sheet or section in a lead file says that its people must not be called.
@@ -184,8 +189,9 @@ impl Phrase {
     pub fn may_be_answer(&self) -> bool {
         let names = &VOCABULARY.names;
         let is_about_calls = self.has(&names.voice_channel) || self.has(&names.text_channel);
+        let is_about_other = self.has(&names.mail_channel) || (self.words.len() <= 5 && self.has(&names.payment));
         // In a sentence, words such as "federal" and "recording" are part of the disclosure.
-        (is_about_calls || !self.has(&names.mail_channel)) && (self.words.len() > 5 || !self.has(&names.not_an_answer))
+        (is_about_calls || !is_about_other) && (self.words.len() > 5 || !self.has(&names.not_an_answer))
     }
 
     /// Whether a status such as `DNC` or `subscribed` forbids calls, if it is known.
@@ -238,7 +244,7 @@ impl Phrase {
         while let Some(first) = rest.first() {
             let term = (1..=rest.len().min(3)).rfind(|&length| terms.contains(&rest[..length].concat()));
             let Some(length) = term.or((has_word && first.starts_with(char::is_numeric)).then_some(1)) else {
-                return false;
+                return VOCABULARY.values.routine_note.whole.contains(&self.key);
             };
             rest = &rest[length..];
         }
@@ -259,6 +265,16 @@ impl Phrase {
         let values = &VOCABULARY.values;
         self.has(&values.complaint)
             || (self.has(&values.restriction) && self.has(&values.contact) && !self.has(&values.disclosure))
+    }
+
+    /// Whether the status or note of a lead may ask not to be called. "No answer, call again" does not.
+    pub fn doubts_lead(&self) -> bool {
+        let (values, mut words) = (&VOCABULARY.values, self.without_incidental().words);
+        while let Some(index) = words.windows(2).position(|pair| values.lead_progress.words.contains(&pair.concat())) {
+            words.drain(index..index + 2);
+        }
+        let rest = Self { key: words.concat(), words };
+        rest.has(&values.stop_disposition) || rest.doubts_consent()
     }
 
     /// Whether the name of a sheet or section suggests that its rows must not become callable.

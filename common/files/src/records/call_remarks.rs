@@ -9,21 +9,25 @@ use crate::{Field, TimeParser, is_placeholder_date, is_stop_disposition, text_of
 pub struct CallRemarks {
     /// The columns that say not to call again.
     pub stop_columns: Vec<usize>,
-    /// Whether the row has no such column, but has text that only a person can interpret.
+    /// Whether the row has text that only a person can interpret, or a request in an ignored column.
     pub has_unread_note: bool,
     /// Whether a type or result such as `Robocall` contradicts a manual call.
     pub mentions_automation: bool,
+    /// Whether it also contradicts a call with a live agent.
+    pub mentions_recording: bool,
 }
 
 impl RowRules {
     pub(super) fn call_remarks(&self, cells: &Splitter) -> CallRemarks {
         let (mut columns, mut has_note, values) = (Vec::new(), false, &VOCABULARY.values);
-        let mut mentions_automation = false;
-        for &index in self.objecting.iter().filter(|&&index| !cells.cell(index).is_empty()) {
+        let (mut mentions_automation, mut mentions_recording) = (false, false);
+        for &index in self.objecting.iter().chain(&self.ignored).filter(|&&index| !cells.cell(index).is_empty()) {
             let (cell, stop_answer) = (text_of(cells.cell(index)), self.stop_answers[index]);
             let phrase = Phrase::new(&cell);
             let field = self.layout.columns[index].field;
-            mentions_automation |= phrase.has(&values.automated) || phrase.has(&values.recording);
+            let is_read = field != Field::Ignore;
+            mentions_recording |= is_read && phrase.has(&values.recording);
+            mentions_automation |= mentions_recording || (is_read && phrase.has(&values.automated));
             // Nearly all cells end here, before the slower search for keywords.
             if stop_answer.is_none() && cell.is_ascii() && phrase.is_routine() {
                 continue;
@@ -31,14 +35,22 @@ impl RowRules {
             let is_date = || TimeParser::is_date(&cell) && !is_placeholder_date(&cell);
             let answer = phrase.yes_or_no().or_else(|| (stop_answer.is_some() && is_date()).then_some(true));
             if answer.map_or_else(|| is_stop_disposition(&cell), |_| answer == stop_answer) {
-                columns.push(index);
+                columns.extend(is_read.then_some(index));
+                has_note = true;
             }
-            let is_unclear_flag = stop_answer.is_some()
+            let is_unclear_flag = is_read
+                && stop_answer.is_some()
                 && answer.is_none()
                 && !["", "-"].contains(&cell.trim())
                 && !(phrase.has(&values.placeholder) || phrase.opts_in() || is_placeholder_date(&cell));
             has_note |= is_unclear_flag || matches!(field, Field::FreeText | Field::Disposition);
         }
-        CallRemarks { has_unread_note: has_note && columns.is_empty(), stop_columns: columns, mentions_automation }
+        // If the direction is unknown, the request may be the caller's.
+        let is_party_unclear = || {
+            let is_unknown = |index| cells.phrase(index).either(&values.outbound, &values.inbound).is_none();
+            self.layout.has(Field::CallingNumber) && self.layout.position(Field::Direction).is_some_and(is_unknown)
+        };
+        let has_unread_note = has_note && (columns.is_empty() || is_party_unclear());
+        CallRemarks { has_unread_note, stop_columns: columns, mentions_automation, mentions_recording }
     }
 }

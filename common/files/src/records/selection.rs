@@ -34,6 +34,8 @@ pub(super) struct RowRules {
     pub remarks: Vec<usize>,
     /// In a call log, each column's [`Phrase::stop_answer`].
     pub stop_answers: Vec<Option<bool>>,
+    /// In a call log, the ignored columns.
+    pub ignored: Vec<usize>,
     /// In an exemption file, the status columns that no choice of the user covers.
     order_statuses: Vec<usize>,
 }
@@ -118,6 +120,7 @@ impl RowRules {
         order_statuses.retain(|&index| VOCABULARY.names.order_status.matches(&layout.columns[index].name));
         Self {
             order_statuses,
+            ignored: layout.select(|field| field == Ignore && layout.kind == FileKind::Calls),
             remarks,
             stop_answers: layout
                 .columns
@@ -409,6 +412,9 @@ impl RowRules {
                 _ if self.answers.contains(&index) && phrase.declines() && !self.is_chosen_value(index, cells) => true,
                 _ if self.layout.kind == FileKind::Removals => {
                     phrase.objects() && (!phrase.has(&values.removal_reason) || phrase.has(&values.renewed_objection))
+                }
+                field if self.layout.kind == FileKind::Leads && (field == Status || self.remarks.contains(&index)) => {
+                    phrase.objects() || phrase.doubts_lead()
                 }
                 // In the notes of a purchase, `declined` is more likely about an offer.
                 Notes if !self.layout.may_grant_consent() => phrase.objects(),

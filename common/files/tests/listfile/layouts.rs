@@ -9,7 +9,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 /// Builds options from choices such as `where Status=DNC;ignore Notes`.
-fn options(kind: FileKind, choices: &str) -> Options {
+pub fn options(kind: FileKind, choices: &str) -> Options {
     let mut options = Options { kind, ..Options::default() };
     options.layout.formats.time_zone = if kind == Calls { "America/New_York" } else { "" }.into();
     for (name, value) in choices.split(';').filter_map(|choice| choice.split_once(' ')) {
@@ -86,7 +86,7 @@ fn check(kind: FileKind, saved: &[Layout], cases: &[(&str, &str, &str)]) {
     assert_eq!(Vec::from_iter(wrong), [""; 0]);
 }
 
-fn expand(content: &str) -> String {
+pub fn expand(content: &str) -> String {
     content.replace('~', "201555010").replace('/', "\n") + "\n"
 }
 
@@ -438,71 +438,10 @@ fn email_preferences_remove_no_opt_out_without_a_decision() {
 }
 
 #[test]
-fn a_remark_that_only_mentions_a_list_is_no_request_in_a_call_log() {
-    for (column, cell, is_request) in [
-        ("DNC Requested", "Yes", true),
-        ("DNC Requested", "No", false),
-        ("OK to Call", "N", true),
-        ("Opt In", "N", false),
-        ("Opt Out Date", "11/15/2026", true),
-        ("DNC Scrub Date", "11/15/2026", false),
-        ("Notes", "not on the DNC list", false),
-        ("DNC Checked", "Yes", false),
-        ("Federal DNC", "Yes", false),
-        ("Notes", "wants to be removed", true),
-        ("Notes", "opted out of all marketing", true),
-        ("Notes", "on national DNC and said stop calling", true),
-        ("Notes", "on national DNC but existing customer", false),
-        ("Notes", "opted out of extended warranty", false),
-        ("Notes", "opted out of promotions", true),
-        ("Notes", "opted out of future campaigns", true),
-        ("Subject", "Do not call again", true),
-        ("Notes", "Opt Out", true),
-        ("Notes", "Add to national DNC", true),
-        ("Notes", "put her on state DNC", true),
-        ("Notes", "don't call until Monday", false),
-        ("Wrap-up Code", "Wrong Number", false),
-    ] {
-        let text = format!("Phone,Time,Result,{column}\n2015550101,2026-12-01 10:00:05,Answered,{cell}\n");
-        assert_eq!(
-            !all_records(text, &options(Calls, "")).unwrap()[0].remarks.stop_columns.is_empty(),
-            is_request,
-            "{column}: {cell}"
-        );
-    }
-}
-
-#[test]
 fn a_scrub_applies_a_status_that_first_objects_beyond_the_sample() {
     let text = expand(&format!("Phone,DNC,Status/{}~2,N,Do Not Call", "~1,N,New/".repeat(1_001)));
     let outcome = outcome(text, &options(Leads, "apply flags"));
     assert!(outcome.contains("0101") && !outcome.contains("0102"), "{outcome}");
-}
-
-#[test]
-fn text_in_a_call_log_that_is_neither_a_request_nor_routine_needs_a_reader() {
-    for (column, cell, choices, is_unread) in [
-        ("Notes", "forget we exist", "", true),
-        ("Notes", "forget we exist", "column objection=Notes", false),
-        ("Wrap-up Code", "RMV", "", true),
-        ("Wrap-up Code", "No call back", "", true),
-        ("Wrap-up Code", "No Answer - 2", "", false),
-        ("Wrap-up Code", "107", "", true),
-        ("Wrap-up Seconds", "107", "", false),
-        ("Notes", "Left voicemail", "", false),
-        ("Notes", "stop calling", "", false),
-        ("Extra", "she has had quite enough of us", "", true),
-        ("Street", "12 North Martin Luther King Drive", "", false),
-        ("DNC Requested", "Pending", "", true),
-        ("DNC Requested", "No", "", false),
-    ] {
-        let text = format!("Phone,Time,Result,{column}\n2015550101,2026-12-01 10:00:05,Answered,{cell}\n");
-        assert_eq!(
-            all_records(text, &options(Calls, choices)).unwrap()[0].remarks.has_unread_note,
-            is_unread,
-            "{column}: {cell}"
-        );
-    }
 }
 
 #[test]
@@ -550,19 +489,21 @@ fn a_scrub_applies_consent_columns_headings_and_the_marks_of_other_sheets() {
 }
 
 #[test]
-fn only_a_column_that_is_named_as_a_direction_skips_calls() {
-    for (column, calls) in [("In or Out", 1), ("Call Type", 1), ("Lead Source", 2), ("Lead Type", 2)] {
-        let text =
-            expand(&format!("Phone,Time,{column}/~1,2026-12-01 10:00:05,Inbound/~2,2026-12-01 10:00:05,Outbound"));
-        assert_eq!(all_records(text, &options(Calls, "")).unwrap().len(), calls, "{column}");
+fn a_scrub_blocks_a_status_or_note_that_may_object_but_not_sales_progress() {
+    let blocked = ["Remove,", "New,her lawyer wrote to us", "New,please never ring this line"];
+    let kept = ["Not Contacted,", "New,no answer; call again", "New,reached out about a quote"];
+    for (cells, expected) in [(blocked, "removal_not_approved"), (kept, "0101")] {
+        for row in cells {
+            check(Leads, &[], &[(&format!("Phone,DNC,Status,Notes/~1,N,{row}"), "apply flags", expected)]);
+        }
     }
 }
 
 #[test]
-fn an_unclear_direction_skips_no_call_and_a_recording_hides_no_request() {
-    let rows = ["Internal to External,Robocall", "from-internal,Voicemail Drop", "In-State,stop calling", "Internal,"];
-    let rows = rows.map(|row| format!("~1,2026-12-01 10:00:05,{row}")).join("/");
-    let calls = all_records(expand(&format!("Phone,Time,Direction,Notes/{rows}")), &options(Calls, "")).unwrap();
-    let remarks = calls.iter().map(|call| (call.remarks.mentions_automation, call.remarks.stop_columns.len()));
-    assert_eq!(Vec::from_iter(remarks), [(true, 0), (true, 0), (false, 1)]);
+fn a_no_about_payments_ends_consent_only_if_it_is_about_calls() {
+    for (column, refusals) in [("Consent to Payment Calls", 1), ("Payment Card Consent", 0)] {
+        let text = expand(&format!("Phone,Consent Date,{column}/~1,2026-12-01,No/~2,2026-12-01,Yes"));
+        let records = all_records(text, &options(Exemptions, &format!("where {column}=Yes"))).unwrap();
+        assert_eq!(records.iter().filter(|record| record.refusal.is_some()).count(), refusals, "{column}");
+    }
 }

@@ -4,6 +4,7 @@
 
 mod archive;
 mod bad_input;
+mod call_logs;
 mod change;
 mod containers;
 mod content;

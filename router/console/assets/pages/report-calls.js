@@ -103,12 +103,12 @@ export function openRequests(requests, change, done) {
   const title = 'Requests without an opt-out';
   const dismiss = (/** @type {Api.OpenRequest} */ it) => {
     const subject = `the request of ${phone(it.phone_number)}`;
-    const text = 'Do this only if the call log was misread. The evidence for this number shows your reason.';
+    const text = 'Do this only if the file was misread. The evidence for this number shows your reason.';
     const words = { title: `Dismiss ${subject}?`, text, action: 'Dismiss', subject };
     return dismissButton(words, { id: it.import_id, request: it.phone_number, called_at: it.called_at }, change, done);
   };
   const advice =
-    'A call log suggests that these people asked not to be called. Add each to your internal DNC list within 14 days.';
+    'A call or a customer file suggests that these people asked not to be called. Add each to your internal DNC list within 14 days.';
   const rows = table(title, requests, {
     Number: (it) => phone(it.phone_number),
     Time: (it) => time(it.called_at),
@@ -132,7 +132,7 @@ export function callLogs(logs, change, done) {
   };
   const confirmNotes = (/** @type {Api.CallLogStatus} */ { file_name: name, import_id: id }) => {
     const text =
-      'Read the notes and unusual results in your copy of the file, and add everyone who asked not to be called to your internal DNC list.';
+      'Read the notes and unusual results in your dialer or your copy of the file, and add everyone who asked not to be called to your internal DNC list.';
     const words = {
       title: `Were the notes of ${name} read?`,
       text,

@@ -7,9 +7,9 @@ use dnc_core::digits::thousands;
 pub const NOT_MET: &str = "NOT MET";
 pub const UNDETERMINED: &str = "cannot be determined";
 
-pub const REQUESTS_NOT_ENTERED: &str = "Calls of this period or earlier whose log suggests a request not to be called, with no opt-out yet or none within 14 days";
+pub const REQUESTS_NOT_ENTERED: &str = "Requests not to be called that a call or a customer file of this period or earlier suggests, with no opt-out yet or none within 14 days";
 pub const DISMISSED_REQUESTS: &str = "Requests not to be called that were dismissed as misread, and never entered";
-pub const UNREAD_NOTES: &str = "Notes and unknown results in call logs, for any number, that may contain a request not to be called and are not confirmed as read";
+pub const UNREAD_NOTES: &str = "Notes and unknown results in call logs, for any number, that may contain a request not to be called and are not confirmed as read (those sent by API count as one)";
 
 /// One table of a page.
 pub struct Table {

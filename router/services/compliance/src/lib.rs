@@ -35,6 +35,7 @@ pub struct ComplianceService {
     audit: Audit,
     spool_dir: Arc<Path>,
     known: Arc<parking_lot::Mutex<calls::known::KnownCalls>>,
+    markers: Arc<calls::direct::Markers>,
     /// Tests write past records to a new log, so they set what it covers.
     #[cfg(test)]
     coverage: Option<period::LogCoverage>,
@@ -48,6 +49,7 @@ impl ComplianceService {
             audit,
             spool_dir: spool_dir.into(),
             known: Arc::default(),
+            markers: Arc::new(calls::direct::Markers::new()),
             #[cfg(test)]
             coverage: None,
         }

@@ -127,6 +127,8 @@ impl ComplianceService {
         let checks = period.times.start().saturating_sub(CHECK_VALIDITY_MS)..=*period.times.end();
         period.omissions.recording_off =
             period.times_without_recording().into_iter().any(|span| overlaps(span, &checks));
+        period.corrections.has_unmarked_notes =
+            !period.corrections.has_direct_confirmation() && self.has_unmarked_notes(log, dir, &period).await?;
         for day in period.corrections.finish_changes() {
             let mut scan = self.audit.scan(log, ScanScope::new(dir, day..=day, Some(RecordKind::Calls))).await?;
             while let Some((_, Some(block))) = scan.next().await? {

@@ -14,7 +14,10 @@ use dnc_proto::v1;
 use dnc_read::response::invalid_number;
 use tokio::time::Instant;
 
-use super::details::{EXEMPTIONS_UNDONE, IMPORT_WITHDRAWN, NOTES_READ, REQUEST_DISMISSED, ROWS_DISMISSED};
+use super::details::{
+    EXEMPTIONS_UNDONE, IMPORT_ID, IMPORT_WITHDRAWN, NOTES_READ, PROCESS, REQUEST_DISMISSED, ROWS_DISMISSED,
+};
+use super::direct::DIRECT_ID;
 use crate::{ComplianceService, Error};
 
 fn count(job: &Job, names: &[&str]) -> u64 {
@@ -101,23 +104,32 @@ impl ComplianceService {
         InvalidField::check_len("request", &request.request, MAX_ID_BYTES)?;
         InvalidField::check_len("called_at", &request.called_at, MAX_ID_BYTES)?;
         let misread = (!request.request.is_empty()).then(|| request_dismissal(&request)).transpose()?;
-        let job = History::new(self.cluster.clone(), timeout).get(tenant, &request.import_id).await?;
-        if job.kind != JobKind::Calls {
+        let job = match request.import_id.parse() {
+            Ok(DIRECT_ID) => None,
+            _ => Some(History::new(self.cluster.clone(), timeout).get(tenant, &request.import_id).await?),
+        };
+        // More direct calls keep arriving, so their requests cannot all be dismissed.
+        if job.as_ref().map_or(request.request == "all", |job| job.kind != JobKind::Calls) {
             return Err(Error::NotCallLog);
         }
+        let (id, actor) = (job.as_ref().map_or(DIRECT_ID, |job| job.id), actor::current());
+        if job.is_none() && request.notes {
+            self.markers.confirm(tenant, actor.at_ms);
+        }
         let dismisses_rows = !request.notes && misread.is_none();
-        let rows_dismissed = if dismisses_rows { count(&job, &["rejected", "skipped"]) } else { 0 };
-        let mut batch = self.start_records(actor::current(), Some(job))?;
+        let rows_dismissed =
+            job.as_ref().filter(|_| dismisses_rows).map_or(0, |job| count(job, &["rejected", "skipped"]));
+        let mut batch = self.start_records(actor, job)?;
         let changes = [
             dismisses_rows.then_some((None, RecordOutcome::new(ROWS_DISMISSED))),
-            request.notes.then_some((None, RecordOutcome::new(NOTES_READ))),
+            request.notes.then_some((None, RecordOutcome::new(NOTES_READ).with(PROCESS, self.markers.process))),
             misread,
         ];
         for (number, outcome) in changes.into_iter().flatten() {
             batch.add_change(
                 number,
                 "",
-                outcome.with("reason", &request.reason).with("removed_by", &request.dismissed_by),
+                outcome.with(IMPORT_ID, id).with("reason", &request.reason).with("removed_by", &request.dismissed_by),
             );
         }
         self.write_records(tenant, batch, Instant::now() + timeout).await?;

@@ -10,6 +10,7 @@ pub const ROWS_DISMISSED: &str = "call_rows_dismissed";
 pub const LOG_STARTED: &str = "call_log_started";
 pub const LOG_FINISHED: &str = "call_log_finished";
 pub const NOTES_READ: &str = "call_notes_read";
+pub const UNKNOWN_DISPOSITION: &str = "call_disposition_unknown";
 pub const REQUEST_DISMISSED: &str = "call_request_dismissed";
 pub const EXEMPTIONS_UNDONE: &str = "exemption_import_undone";
 /// A call's disposition says that the person asked not to be called again.
@@ -20,6 +21,8 @@ pub const ROLLOUT_PASS: &str = "call_let_pass";
 // Details of a finished call log.
 pub const UNREAD_NOTES: &str = "unread_notes";
 pub const FIRST_NOTE_AT: &str = "first_note_at";
+/// The random ID of the router process that wrote or confirmed a [`super::direct::Marker`].
+pub const PROCESS: &str = "process";
 
 // Details of a call.
 pub const REPORTED_AT: &str = "reported_at";

@@ -69,13 +69,20 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         }
         let (log, mut reader, table, start) = spawn_blocking(|| self.prepare()).await.map_err(Error::from)??;
         if let Some(old) = &replaced {
-            old.check_file(&reader).map_err(Error::File)?;
+            old.check_file(&reader, &start.sha256).map_err(Error::File)?;
             reader.unmatched = old.expected_calls(&start.sha256);
         }
         let v1::StartImportRecordResponse { import_id, diagnostics } =
             if dry_run { Default::default() } else { cluster.start(start).await? };
         if let Some(error) = diagnostics.iter().find(|note| note.code == "call_log_times_differ") {
             return Err(Error::File(error.clone()).into());
+        }
+        // Reports could not show that such an import was interrupted, or has unread notes.
+        if let Some(cause) = diagnostics.iter().find(|note| note.code == "import_not_recorded") {
+            return Err(Error::File(
+                reason!("import_not_recorded").message(format!("no calls were recorded: {cause}")),
+            )
+            .into());
         }
         send_progress(cluster, &import_id, Default::default()).await?;
         let (sender, mut batches) = mpsc::channel(1);

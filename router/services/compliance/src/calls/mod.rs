@@ -3,6 +3,7 @@
 
 mod corrections;
 pub mod details;
+pub mod direct;
 mod fields;
 pub mod history;
 pub mod import;
@@ -94,6 +95,10 @@ pub fn latest_start_ms(at_ms: u64, lacks_seconds: bool) -> u64 {
 }
 
 impl ReportedCall {
+    fn disposition(&self) -> Option<&str> {
+        self.details.get("disposition").map(String::as_str)
+    }
+
     fn end_ms(&self) -> u64 {
         latest_start_ms(self.at_ms, self.lacks_seconds)
     }

@@ -123,16 +123,21 @@ impl ComplianceService {
         let mut batch = self.start_records(actor, import)?;
         progress.iter().try_for_each(|progress| batch.add_progress(progress))?;
         let history = CallHistory::fetch(&self.cluster, tenant, &calls, deadline - timeout / 2).await;
+        let markers = self.markers.clone();
         let task = tokio::task::spawn_blocking(move || {
+            let is_direct = batch.import.is_none() && history.snapshot.catalog.level >= LEVEL_6;
+            let marker = is_direct.then(|| markers.needed_for(tenant, &calls, batch.actor.at_ms)).flatten();
+            marker.into_iter().for_each(|marker| batch.add_change(None, "", markers.outcome(marker)));
             let mut response = v1::ReportCallsResponse { unread_rows: unread_rows.len() as u64, ..Default::default() };
             unread_rows.into_iter().try_for_each(|row| batch.add_row(row))?;
             dated_requests.iter().try_for_each(|request| batch.add_dated_request(request))?;
             let fingerprints = batch.add_calls(calls, &history, &mut response);
-            Ok::<_, InvalidField>((response, fingerprints, batch))
+            Ok::<_, InvalidField>((response, fingerprints, batch, marker))
         });
-        let (mut response, fingerprints, batch) = task.await??;
+        let (mut response, fingerprints, batch, marker) = task.await??;
         self.compare_with_known(tenant, &fingerprints, &mut response, deadline - timeout / 2).await;
         self.write_records(tenant, batch, deadline).await?;
+        marker.into_iter().for_each(|marker| self.markers.remember(tenant, marker));
         self.remember_calls(tenant, &fingerprints);
         Ok(response)
     }
@@ -246,7 +251,7 @@ impl RecordBatch {
     fn add_stop_dispositions(&mut self, calls: &[ReportedCall]) {
         let mut known = BTreeMap::new();
         for call in calls {
-            let Some(disposition) = call.details.get("disposition") else { continue };
+            let Some(disposition) = call.disposition() else { continue };
             if *known.entry(disposition).or_insert_with(|| dnc_files::is_stop_disposition(disposition)) {
                 let outcome = stop_request(call.lacks_seconds.then_some(call.at_ms), call.end_ms())
                     .with("brand", &call.brand)

@@ -21,6 +21,7 @@ pub struct ReplacedImport {
     first_call: Option<Timestamp>,
     sha256: String,
     sample: CallSample,
+    is_finished: bool,
 }
 
 /// Calls 1, 2, 4, 8 and so on of a log, by which a corrected copy is recognized.
@@ -63,6 +64,7 @@ impl ReplacedImport {
             unread_rows: preview.rows_dismissed,
             first_call: param("first_call").parse().ok(),
             sha256: param("sha256"),
+            is_finished: !param("sample").is_empty(),
             sample: CallSample { seen: 0, calls: serde_json::from_str(&param("sample")).unwrap_or_default() },
         })
     }
@@ -73,7 +75,13 @@ impl ReplacedImport {
     }
 
     /// Checks the new file before anything is recorded.
-    pub fn check_file(&self, file: &RowReader) -> Result<(), Diagnostic> {
+    pub fn check_file(&self, file: &RowReader, sha256: &str) -> Result<(), Diagnostic> {
+        if !self.is_finished && sha256 != self.sha256 {
+            let id = &self.withdrawal.import_id;
+            return Err(reason!("replacement_unrelated", id).message(format!(
+                "import {id} did not finish, so this file cannot be compared with it, and nothing was recorded; undo that import, and then import this file"
+            )));
+        }
         let (count, rows) = (self.calls, file.rows);
         if rows < count {
             return Err(reason!("replacement_too_short", count, rows).message(format!(

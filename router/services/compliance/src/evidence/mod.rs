@@ -34,7 +34,9 @@ use jiff::tz::TimeZone;
 use tokio::time::Instant;
 
 use self::sentences::SentenceWriter;
-use crate::calls::details::{IMPORT_WITHDRAWN, REQUEST_DISMISSED, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION};
+use crate::calls::details::{
+    IMPORT_ID, IMPORT_WITHDRAWN, REQUEST_DISMISSED, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION,
+};
 use crate::calls::history::query_history;
 use crate::findings::corrections::UnreadRow;
 use crate::findings::events::{self, EventReader, ReportEvent};
@@ -228,7 +230,7 @@ impl ComplianceService {
 }
 
 fn is_correction(event: &str) -> bool {
-    [IMPORT_WITHDRAWN, ROWS_DISMISSED].contains(&event)
+    [IMPORT_WITHDRAWN, ROWS_DISMISSED, REQUEST_DISMISSED].contains(&event)
 }
 
 fn record_time_ms(record: &v1::AuditRecord) -> u64 {
@@ -262,6 +264,15 @@ impl Dossier {
 
     /// Keeps the records to show, and notes if checks that no call relied on are left out.
     fn retain_shown(&mut self) -> Result<(), Error> {
+        let import_of = |record: &v1::AuditRecord| sentences::detail(record, IMPORT_ID).to_owned();
+        let requesting = self.records.values().filter(|record| record.event == STOP_DISPOSITION);
+        let requesting = BTreeSet::from_iter(requesting.map(import_of));
+        // The dismissal of all requests of a log has no number.
+        self.records.retain(|_, record| {
+            record.event != REQUEST_DISMISSED
+                || !record.phone_number.is_empty()
+                || requesting.contains(&import_of(record))
+        });
         let calls = self.findings.iter().chain(self.withdrawn.iter().map(|(call, _)| call));
         let imports =
             self.withdrawn.iter().map(|(_, import)| import).chain(self.rows.iter().flat_map(|row| &row.import));

@@ -283,11 +283,9 @@ impl SentenceWriter<'_> {
                 self.detail_time(record, "requested_at").unwrap_or_default(),
                 self.describe_origin(record)
             ),
-            REQUEST_DISMISSED => format!(
-                "A call log's request not to call again was dismissed as misread{}.{}",
-                by("removed_by"),
-                given_reason()
-            ),
+            REQUEST_DISMISSED => {
+                format!("A request not to call again was dismissed as misread{}.{}", by("removed_by"), given_reason())
+            }
             convert::REFUSAL_UNDONE => {
                 format!("The import of a refusal was undone{}.{}", by("removed_by"), given_reason())
             }

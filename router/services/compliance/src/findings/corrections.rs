@@ -18,8 +18,9 @@ use super::{DAY_MS, TOLERANCE_MS};
 use crate::calls::RowKind;
 use crate::calls::details::{
     CALL, EXEMPTIONS_UNDONE, FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, IMPORT_WITHDRAWN, LOG_FINISHED, LOG_STARTED,
-    NOTES_READ, REPORTED_AT, REQUEST_DISMISSED, ROWS_DISMISSED, UNREAD_NOTES,
+    NOTES_READ, PROCESS, REPORTED_AT, REQUEST_DISMISSED, ROWS_DISMISSED, UNKNOWN_DISPOSITION, UNREAD_NOTES,
 };
+use crate::calls::direct::{DIRECT_ID, MARKER_SPAN_MS};
 
 /// The most rejected rows that a report keeps in memory. Further ones are only counted, so a later import cannot fix them.
 const MAX_ROWS: usize = 200_000;
@@ -64,6 +65,12 @@ pub struct LogState {
 #[derive(Default)]
 pub struct Corrections {
     pub logs: BTreeMap<RequestId, LogState>,
+    /// The markers of direct calls, by first day and process. Each has the time of the latest one.
+    markers: BTreeMap<(u64, TextHash), u64>,
+    /// See [`crate::ComplianceService::has_unmarked_notes`].
+    pub has_unmarked_notes: bool,
+    /// The time of each process's latest confirmation of the direct calls.
+    confirmations: BTreeMap<TextHash, u64>,
     /// The number and the second of each request that was misread. That holds in every import.
     dismissed_requests: BTreeSet<(u64, u64)>,
     /// Each import's withdrawal, or else its latest dismissal.
@@ -99,7 +106,9 @@ impl UnreadRow {
 impl Corrections {
     /// A restored cluster can use an import's ID again, so a correction applies only to earlier reports.
     fn get(&self, import: Option<RequestId>, reported_ms: u64) -> Option<&Correction> {
-        self.by_import.get(&import?).filter(|correction| reported_ms <= correction.at_ms + MAX_SKEW_MS)
+        self.by_import
+            .get(&import.unwrap_or(DIRECT_ID))
+            .filter(|correction| reported_ms <= correction.at_ms + MAX_SKEW_MS)
     }
 
     pub fn withdrawal(&self, import: Option<RequestId>, reported_ms: u64) -> Option<RecordId> {
@@ -128,7 +137,22 @@ impl Corrections {
             .logs
             .iter()
             .filter(move |(_, log)| log.notes > 0 && log.review.is_none() && log.first_note_ms <= until_ms);
-        open.map(|(id, log)| (*id, log.notes))
+        open.map(|(id, log)| (*id, log.notes)).chain(self.has_direct_notes(until_ms).then_some((DIRECT_ID, 1)))
+    }
+
+    pub fn has_direct_confirmation(&self) -> bool {
+        !self.confirmations.is_empty()
+    }
+
+    /// A process writes a new marker after its own confirmation, but does not learn of another's.
+    fn has_direct_notes(&self, until_ms: u64) -> bool {
+        let confirmed_ms = self.confirmations.values().copied().max().unwrap_or(0);
+        self.has_unmarked_notes
+            || self.markers.iter().any(|((first_day_ms, process), written_ms)| {
+                *first_day_ms <= until_ms
+                    && confirmed_ms < written_ms + MARKER_SPAN_MS + MAX_SKEW_MS
+                    && self.confirmations.get(process).is_none_or(|own_ms| own_ms <= written_ms)
+            })
     }
 
     fn add_log_change(
@@ -139,6 +163,7 @@ impl Corrections {
         at_ms: u64,
         correction: impl FnOnce() -> Correction,
     ) {
+        let process = || TextHash::new(outcome.detail(PROCESS));
         match outcome.event.as_str() {
             ROWS_DISMISSED if self.withdrawal(Some(import), 0).is_some() => {}
             ROWS_DISMISSED | IMPORT_WITHDRAWN => _ = self.by_import.insert(import, correction()),
@@ -146,7 +171,14 @@ impl Corrections {
                 Some(requested_ms) => _ = self.dismissed_requests.insert((number, requested_ms / 1_000 * 1_000)),
                 None => self.logs.entry(import).or_default().is_every_request_dismissed = true,
             },
-            NOTES_READ => self.logs.entry(import).or_default().review = Some(correction()),
+            NOTES_READ => {
+                self.confirmations.extend((import == DIRECT_ID).then(|| (process(), at_ms)));
+                self.logs.entry(import).or_default().review = Some(correction());
+            }
+            UNKNOWN_DISPOSITION => {
+                let key = (detail_ms(outcome, FIRST_NOTE_AT).unwrap_or(0), process());
+                self.markers.entry(key).and_modify(|latest| *latest = at_ms.max(*latest)).or_insert(at_ms);
+            }
             LOG_STARTED => self.logs.entry(import).or_default().started_ms = at_ms,
             LOG_FINISHED => {
                 let log = self.logs.entry(import).or_default();

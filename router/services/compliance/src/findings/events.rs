@@ -163,7 +163,7 @@ pub struct CallDetails {
     prerecorded: String,
     state: String,
     agent: String,
-    disposition: String,
+    pub disposition: String,
     line: String,
     /// The checksum and the times of an unread row.
     pub checksum: String,
@@ -192,9 +192,9 @@ impl StopRequest {
     /// A disposition's request is dated this long after its call, because another report of that call can be later.
     pub const MARGIN_MS: u64 = 1_000;
 
-    /// The time by which reports and dismissals identify the request of a call log.
+    /// The time by which reports and dismissals identify the request.
     pub fn second_ms(&self) -> u64 {
-        self.at_ms.saturating_sub(Self::MARGIN_MS) / 1_000 * 1_000
+        self.at_ms.saturating_sub(if self.id.is_empty() { Self::MARGIN_MS } else { 0 }) / 1_000 * 1_000
     }
 
     /// The time that the call log states, in seconds since 1970.

@@ -74,8 +74,11 @@ impl<'a> Matcher<'a> {
             EventKind::Refusal(refusal) => {
                 let (id, names, at_ms) = (refusal.id, refusal.names, refusal.requested_ms[0]);
                 let request = StopRequest { id, names, at_ms, ..StopRequest::default() };
-                records.stop_requests.extend(refusal.is_do_not_call.then_some(request));
+                let is_request = refusal.is_do_not_call;
                 records.refusals.push((record, *refusal));
+                if is_request {
+                    self.add_request(request);
+                }
             }
             EventKind::StopDisposition(request) => self.add_request(*request),
             EventKind::Removal(removal) if records.removals.contains(&removal) => {}
@@ -138,7 +141,13 @@ impl<'a> Matcher<'a> {
             let [at_ms, entered_ms] = request.times;
             OpenRequest { times: [at_ms, self.last_call_ms.clamp(at_ms, entered_ms)], is_dismissed: true, ..request }
         });
-        let mut all = Vec::from_iter(self.records.stop_requests.iter().filter_map(open).chain(dismissed));
+        let (of_calls, of_files): (Vec<_>, Vec<_>) =
+            self.records.stop_requests.iter().partition(|request| request.id.is_empty());
+        // A nightly customer file repeats its request with each day's date.
+        let mut all = Vec::from_iter(of_files.into_iter().filter_map(open));
+        all.sort_by_key(|request| (request.times[1], request.times[0]));
+        all.dedup_by_key(|request| request.times[1]);
+        all.extend(of_calls.into_iter().filter_map(open).chain(dismissed));
         all.sort_by_key(|request| (request.times[0], request.is_dismissed, Reverse(request.times[1])));
         all.dedup_by_key(|request| request.times[0]);
         self.finished.extend(all.into_iter().map(Finding::RequestNotEntered));

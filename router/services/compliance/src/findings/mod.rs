@@ -84,7 +84,7 @@ pub enum Finding {
     },
 }
 
-/// The person asked during a call not to be called again, and no opt-out was entered in time.
+/// The person asked not to be called, in a call or according to a customer file, and no opt-out was entered in time.
 pub struct OpenRequest {
     pub number: u64,
     /// From the start of the call, in whole seconds, until the opt-out.

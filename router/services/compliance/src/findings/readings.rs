@@ -164,9 +164,10 @@ impl NumberRecords {
         })
     }
 
-    /// Describes a call's request, unless it became an opt-out in time.
+    /// Describes a request, unless it became an opt-out in time, or its customer file was undone.
     pub fn open_request(&self, request: &StopRequest) -> Option<OpenRequest> {
-        let at_ms = request.id.is_empty().then(|| request.second_ms())?;
+        let is_undone = self.removals.iter().any(|removal| removal.is_undo && removal.id == request.id);
+        let at_ms = (!is_undone).then(|| request.second_ms())?;
         let opt_outs = self.opt_outs.iter().map(|(_, opt_out)| opt_out);
         let covering = opt_outs
             .filter(|opt_out| !self.is_void(opt_out) && request.is_covered_by(opt_out) && at_ms < self.end_ms(opt_out));

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use dnc_core::digits::thousands;
 use dnc_proto::v1;
 
+use crate::calls::direct::DIRECT_ID;
 use crate::findings::{DAY_MS, UndeterminedCause, ViolationKind};
 use crate::html::{NOT_MET, Table, UNDETERMINED, describe_reason};
 
@@ -187,8 +188,8 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
             &audit.first_rollout_passes,
         ),
         Table {
-            title: "Requests in call logs that were not entered as opt-outs (up to 1,000)",
-            head: &["Called at", "Number", "Import"],
+            title: "Requests in calls and customer files that were not entered as opt-outs (up to 1,000)",
+            head: &["Requested at", "Number", "Import"],
             rows: audit
                 .open_requests
                 .iter()
@@ -217,6 +218,7 @@ fn open_log(log: &v1::CallLogStatus) -> Option<Vec<String>> {
     let problem = match log.unread_notes {
         _ if log.unfinished => "Still running, or interrupted".into(),
         0 => return None,
+        _ if log.import_id.parse() == Ok(DIRECT_ID) => "Unknown dispositions that are not confirmed as read".into(),
         count => format!("Notes and unknown results that are not confirmed as read: {}", thousands(count)),
     };
     Some(vec![log.file_name.clone(), log.import_id.clone(), problem])

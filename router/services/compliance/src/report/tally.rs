@@ -19,6 +19,7 @@ use jiff::civil::Date;
 use super::delays::EntryDelays;
 use super::violations::DEFAULT_PAGE_SIZE;
 use crate::calls::details::ROLLOUT_PASS;
+use crate::calls::direct::{DIRECT_ID, DIRECT_NAME};
 use crate::calls::{REQUIRED_FIELDS, RowKind};
 use crate::findings::assessment::{FederalAge, OptOutStatus};
 use crate::findings::corrections::UnreadRow;
@@ -42,7 +43,7 @@ pub struct Tally {
     policy_warnings: BTreeMap<&'static str, u64>,
     /// The count of violations by agent, by campaign, and by day since 1970.
     violations: (BTreeMap<TextHash, u64>, BTreeMap<TextHash, u64>, BTreeMap<u64, u64>),
-    call_logs: BTreeMap<Option<RequestId>, v1::CallLogStatus>,
+    call_logs: BTreeMap<RequestId, v1::CallLogStatus>,
     /// The count of calls for each set of missing fields.
     calls_missing: BTreeMap<u16, u64>,
     /// The other records' missing fields, by the type of record and the field.
@@ -208,7 +209,7 @@ impl Tally {
         match finding {
             Finding::Call(call) => self.add_call(call, dictionary),
             Finding::Withdrawn(call, import) => {
-                let log = self.call_logs.entry(Some(*import)).or_default();
+                let log = self.call_logs.entry(*import).or_default();
                 log.withdrawn_calls += 1;
                 log.withdrawn_violations += u64::from(call.result.is_violation());
             }
@@ -219,7 +220,7 @@ impl Tally {
                 let request = || v1::OpenRequest {
                     phone_number: format!("+{number}"),
                     called_at: format_rfc3339(*at_ms),
-                    import_id: import.map(|id| id.to_string()).unwrap_or_default(),
+                    import_id: import.unwrap_or(DIRECT_ID).to_string(),
                 };
                 self.report.open_requests.extend((self.opt_outs.not_entered <= DEFAULT_PAGE_SIZE.into()).then(request));
             }
@@ -230,7 +231,7 @@ impl Tally {
     }
 
     fn add_rows(&mut self, row: UnreadRow, count: u64) {
-        let log = self.call_logs.entry(row.import).or_default();
+        let log = self.call_logs.entry(row.import.unwrap_or(DIRECT_ID)).or_default();
         *match row.kind {
             _ if row.is_dismissed => &mut log.dismissed,
             RowKind::Rejected => &mut log.rejected,
@@ -285,18 +286,21 @@ impl Tally {
             ..
         } = self;
         let corrections = &period.corrections;
-        corrections.unfinished_logs().for_each(|id| call_logs.entry(Some(id)).or_default().unfinished = true);
+        corrections.unfinished_logs().for_each(|id| call_logs.entry(id).or_default().unfinished = true);
         for (id, count) in corrections.unread_notes(*period.times.end()) {
-            call_logs.entry(Some(id)).or_default().unread_notes = count;
+            call_logs.entry(id).or_default().unread_notes = count;
         }
-        for (id, _) in
-            corrections.logs.iter().filter(|(_, log)| log.review.is_some() && period.times.contains(&log.first_note_ms))
-        {
-            call_logs.entry(Some(*id)).or_default();
+        for (id, _) in corrections.logs.iter().filter(|(id, log)| {
+            log.review.is_some() && (**id == DIRECT_ID || period.times.contains(&log.first_note_ms))
+        }) {
+            call_logs.entry(*id).or_default();
         }
-        for (id, log) in call_logs.iter_mut().filter_map(|(id, log)| Some((id.as_ref()?, log))) {
+        for (id, log) in &mut call_logs {
             log.import_id = id.to_string();
-            log.file_name = period.corrections.files.get(id).or(dictionary.files.get(id)).cloned().unwrap_or_default();
+            log.file_name = match *id {
+                DIRECT_ID => DIRECT_NAME.into(),
+                _ => corrections.files.get(id).or(dictionary.files.get(id)).cloned().unwrap_or_default(),
+            };
             let named = corrections
                 .by_import
                 .get(id)

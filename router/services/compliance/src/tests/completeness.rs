@@ -137,3 +137,33 @@ async fn scan_reports_the_expiries_erasures_and_gaps_of_its_scope() {
     all.merge(&all.clone());
     assert_eq!(all.gaps, [gap]);
 }
+
+#[tokio::test]
+async fn a_disposition_from_an_earlier_release_counts_in_later_periods_until_it_is_confirmed() {
+    use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
+
+    for (disposition, unread) in [("No Answer", 0), ("DNC", 1), ("RMV", 1)] {
+        let fixture = AuditFixture::open().await;
+        let call = [("disposition".into(), disposition.into())].into();
+        let (context, outcome) =
+            (&RecordContext { call, ..Default::default() }.encode(), &RecordOutcome::new("call").encode());
+        let (at_ms, number) = (now_ms() - 60 * DAY_MS, number(ANN).to_u64());
+        let record = dnc_proof::records::Record { at_ms, micros: 0, number, id: "", context, outcome };
+        let kind = dnc_proof::entry::RecordKind::Calls;
+        fixture.audit.recorder().record(Some(DEFAULT_TENANT_ID), kind, [record].into_iter().collect());
+        let count = async || {
+            fixture.record_checks(&[BOB]).await;
+            fixture.archive_pending().await;
+            fixture.report(today()..=today()).await.call_logs.iter().map(|log| log.unread_notes).sum::<u64>()
+        };
+        assert_eq!(count().await, unread, "{disposition}");
+        let request = v1::DismissCallRowsRequest {
+            import_id: "0".repeat(32),
+            reason: "read".into(),
+            notes: true,
+            ..Default::default()
+        };
+        fixture.compliance().dismiss_rows(DEFAULT_TENANT_ID, request, JOB_TIMEOUT).await.expect("recorded");
+        assert_eq!(count().await, 0);
+    }
+}

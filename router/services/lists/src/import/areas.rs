@@ -163,9 +163,11 @@ impl AreaChange {
         }
     }
 
-    /// Flags this area if it is in `lost_tails`, which counts the numbers missing from the end of each area's list.
+    /// Flags this area if it looks cut off. `lost_tails` counts the numbers missing from the end of each area's list.
     pub fn flag_if_tail_lost(&mut self, lost_tails: &AreaCounts) {
-        if let Some(lost) = self.area.and_then(|area| lost_tails.get(&area)) {
+        if let Some(lost) = self.area.and_then(|area| lost_tails.get(&area))
+            && super::truncation::is_tail_cut(*lost, self.dropped, self.before)
+        {
             (self.violation, self.dropped) = (Some(GuardViolation::Shrinkage), self.dropped.max(*lost));
         }
     }

@@ -23,6 +23,8 @@ use super::read::{Entries, ParsedLists};
 
 /// An area code with this many numbers is expected to have some in its highest exchanges.
 const LARGE_AREA_SIZE: u64 = 10_000;
+/// A list that ends early, but is too small to be held, gets a warning from this size.
+const MIN_WARNED_SIZE: u64 = 100;
 const HIGH_EXCHANGE: u64 = 900;
 /// How many area codes a warning lists.
 const MAX_LISTED_AREAS: usize = 10;
@@ -91,7 +93,9 @@ pub async fn lost_tails(
     let mut ends: Vec<AreaEnd> = area_ends(blocks)
         .filter(|end| before.get(&end.area).is_some_and(|count| *count >= MIN_COMPARED_SIZE))
         .collect();
-    ends.sort_by_key(|end| Reverse(i128::from(before[&end.area]) - i128::from(end.numbers)));
+    // A sorted file loses the end of its last area code first.
+    let last = ends.last().map(|end| end.area);
+    ends.sort_by_key(|end| Reverse((Some(end.area) == last, i128::from(before[&end.area]) - i128::from(end.numbers))));
     let (shards, mut lost) = (cluster.snapshot().catalog.shard_map.shards(), AreaCounts::new());
     for end in ends.iter().take(MAX_COMPARED_AREAS) {
         let tail_shards: BTreeSet<u32> =
@@ -102,12 +106,18 @@ pub async fn lost_tails(
             let query = ShardQuery::Blocks { registry, version, from: end.block };
             count += end.count_after(&read_page(cluster, ShardId(shard), query).await?.0);
             if count > MAX_LOST_TAIL {
-                lost.insert(end.area, count);
                 break;
             }
         }
+        lost.extend((count > 0).then_some((end.area, count)));
     }
     Ok(lost)
+}
+
+/// Whether an area code lost too many of its highest numbers in a row, given how many it `dropped` in all.
+pub fn is_tail_cut(tail: u64, dropped: u64, before: u64) -> bool {
+    let churn = (dropped.saturating_sub(tail) + 1) as f64 / before as f64;
+    tail > MAX_LOST_TAIL || churn.powf(tail as f64) < MAX_CHANCE
 }
 
 /// Returns truncation warnings for a federal or state list. They need no previous version.
@@ -138,9 +148,13 @@ pub fn last_line_note(lists: &ParsedLists) -> Option<Diagnostic> {
     Some(reason!("last_line_truncated", file).message(format!("WARNING: {file} may be truncated; download it again")))
 }
 
-/// The large area codes whose numbers stop before the highest exchanges.
+/// The area codes whose numbers stop before the highest exchanges.
 fn ending_early(blocks: &[(BlockId, Block)]) -> impl Iterator<Item = Area> {
-    let is_early = |end: &AreaEnd| end.numbers >= LARGE_AREA_SIZE && end.block.0 % 1_000 < HIGH_EXCHANGE;
+    let is_early = |end: &AreaEnd| {
+        let should_continue = end.numbers >= LARGE_AREA_SIZE
+            || ((MIN_WARNED_SIZE..MIN_COMPARED_SIZE).contains(&end.numbers) && end.is_far_short());
+        should_continue && end.block.0 % 1_000 < HIGH_EXCHANGE
+    };
     area_ends(blocks).filter(is_early).map(|end| end.area)
 }
 
@@ -237,9 +251,11 @@ mod tests {
     }
 
     #[test]
-    fn only_a_large_area_code_without_high_exchanges_ends_early() {
+    fn a_large_or_dense_area_code_without_high_exchanges_ends_early() {
         let mut blocks = BlockSetBuilder::new();
-        for (area, last_exchange, lines) in [(201, 999, 20), (202, 899, 20), (203, 900, 20), (205, 599, 2)] {
+        for (area, last_exchange, lines) in
+            [(201, 999, 20), (202, 899, 20), (203, 900, 20), (205, 599, 2), (206, 220, 2)]
+        {
             for (exchange, line) in
                 (200..=last_exchange).flat_map(|exchange| (0..lines).map(move |line| (exchange, line)))
             {
@@ -248,6 +264,6 @@ mod tests {
             }
         }
         let found: Vec<Area> = ending_early(&blocks.into_sorted()).collect();
-        assert_eq!(found, [Area::nanp(202).unwrap()]);
+        assert_eq!(found, [202, 205].map(|code| Area::nanp(code).unwrap()));
     }
 }

@@ -24,6 +24,11 @@ use crate::import::record::{self, ListReceipt};
 /// A new list of this size always has a number that an earlier one lacked.
 const MIN_CHANGING_SIZE: u64 = 1_000;
 
+/// A list of [`MIN_BUSY_SIZE`] gains more numbers than this in [`MIN_BUSY_DAYS`], so these were typed into an old copy.
+const MAX_TYPED_NUMBERS: u64 = 3;
+const MIN_BUSY_SIZE: u64 = 10_000;
+const MIN_BUSY_DAYS: i32 = 14;
+
 /// The wrapping sum of the block checksums in each area that has numbers.
 type AreaChecksums = BTreeMap<Area, u64>;
 
@@ -95,7 +100,11 @@ impl ImportScope {
             let is_undated = |source: &AreaSource| source.files.iter().any(|(_, hash)| undated.contains(hash));
             area_lists.retain(|areas| areas.iter().filter_map(|area| sources.get(area)).any(is_undated));
         }
-        let [mut dates, part_dates] = earlier_dates(cluster, registry, &area_lists, blocks).await;
+        let claimed = match &*self {
+            ImportScope::Everywhere(source) => source.list_date,
+            ImportScope::Areas(sources) => sources.values().map(|source| source.list_date).max().unwrap_or(today),
+        };
+        let [mut dates, part_dates] = earlier_dates(cluster, registry, &area_lists, blocks, claimed).await;
         for areas in &area_lists {
             let Some(recorded) = recorded_date(&receipts, areas, &checksums) else { continue };
             for area in areas {
@@ -106,7 +115,6 @@ impl ImportScope {
         let mut dates = BTreeMap::from_iter(part_dates.into_iter().chain(dates));
         match self {
             ImportScope::Everywhere(source) => {
-                let claimed = source.list_date;
                 dates.retain(|_, date| *date < claimed);
                 source.list_date = dates.values().copied().min().unwrap_or(claimed);
             }
@@ -120,7 +128,7 @@ impl ImportScope {
             }
             let (areas, date) = (Vec::from_iter(dates.keys().map(Area::to_string)), date.to_string());
             reason!("area_codes_unchanged", areas, date).message(format!(
-                "WARNING: these area codes have no new number since the list dated {date}, so they keep their date; download them again: {}",
+                "WARNING: these area codes have few or no new numbers since the list dated {date}, so they keep their date; download them again: {}",
                 areas.join(", ")
             ))
         });
@@ -161,12 +169,13 @@ fn activated_versions(registry: &Registry) -> impl Iterator<Item = (VersionId, &
 
 /// Returns the latest date that each area of an unchanged list has had. `lists` has the areas of each list. A list is
 /// compared as a whole, because a small area often stays the same in a new list. For a large list that has only
-/// lost numbers, the second map has the earliest date of a version that contains it.
+/// lost numbers or gained a few, the second map has the earliest date of a version that contains it.
 async fn earlier_dates(
     cluster: &SharedCluster,
     registry: &Registry,
     lists: &[Vec<Area>],
     blocks: &[(BlockId, Block)],
+    claimed: Date,
 ) -> [BTreeMap<Area, Date>; 2] {
     let (counts, total) = (count_by_area(blocks), total_checksum(blocks));
     let count = |counts: &AreaCounts, area: &Area| counts.get(area).copied().unwrap_or(0);
@@ -177,16 +186,20 @@ async fn earlier_dates(
         let mut same: Vec<&Vec<Area>> = lists.iter().collect();
         let has_counts =
             |areas: &[Area], other: &AreaCounts| areas.iter().all(|area| count(&counts, area) == count(other, area));
-        let may_be_part = |areas: &[Area]| {
-            areas.iter().map(|area| count(&counts, area)).sum::<u64>() >= MIN_CHANGING_SIZE
-                && areas.iter().all(|area| count(&counts, area) <= count(&content.by_area, area))
+        let size = |areas: &[Area]| areas.iter().map(|area| count(&counts, area)).sum::<u64>();
+        let is_within = |areas: &[Area], other: &AreaCounts| {
+            let is_old = |area| date(area).is_some_and(|date| (claimed - date).get_days() >= MIN_BUSY_DAYS);
+            let is_busy = registry.kind.is_official() && size(areas) >= MIN_BUSY_SIZE && areas.iter().all(is_old);
+            let added = areas.iter().map(|area| count(&counts, area).saturating_sub(count(other, area)));
+            added.sum::<u64>() <= if is_busy { MAX_TYPED_NUMBERS } else { 0 }
         };
+        let may_be_part = |areas: &[Area]| size(areas) >= MIN_CHANGING_SIZE && is_within(areas, &content.by_area);
         same.retain(|areas| has_counts(areas, &content.by_area) || may_be_part(areas));
         same.retain(|areas| areas.iter().any(|area| date(area) > dates.get(area).copied()));
         if content.checksum != total {
             let areas: Vec<Area> = same.iter().copied().flatten().copied().collect();
             match count_common(cluster, (registry.id, version), &areas, blocks).await {
-                Ok(common) => same.retain(|areas| has_counts(areas, &common)),
+                Ok(common) => same.retain(|areas| is_within(areas, &common)),
                 // A recovered shard may lack the version, which must neither block imports nor make a list fresh.
                 Err(error) => {
                     warn!(%version, %error, "failed to read version; lists that it may contain keep their dates")
@@ -206,7 +219,7 @@ async fn earlier_dates(
     [dates, part_dates]
 }
 
-/// Counts the numbers of `blocks` that a stored version has too. Stops reading an area at its first new number.
+/// Counts the numbers of `blocks` that a stored version has too. Stops reading an area once it has too many new ones.
 async fn count_common(
     cluster: &SharedCluster,
     (registry, version): (RegistryId, VersionId),
@@ -214,6 +227,7 @@ async fn count_common(
     blocks: &[(BlockId, Block)],
 ) -> Result<AreaCounts, Error> {
     let mut common = AreaCounts::from_iter(areas.iter().map(|area| (*area, 0)));
+    let mut added_by_area = AreaCounts::new();
     let first_wanted = |from: BlockId, common: &AreaCounts| {
         let ranges = common.keys().flat_map(|area| area.block_ranges()).filter(|range| *range.end() >= from.0);
         ranges.map(|range| BlockId(from.0.max(*range.start()))).min()
@@ -228,8 +242,12 @@ async fn count_common(
                 let area = id.area().filter(|area| common.contains_key(area));
                 let (Some(area), Ok(index)) = (area, blocks.binary_search_by_key(&id, |(id, _)| *id)) else { continue };
                 let new = &blocks[index].1;
-                if *new == stored || new.iter().all(|line| stored.contains(line)) {
-                    *common.entry(area).or_default() += new.len() as u64;
+                let kept =
+                    if *new == stored { new.len() } else { new.iter().filter(|line| stored.contains(*line)).count() };
+                let added = added_by_area.entry(area).or_default();
+                *added += (new.len() - kept) as u64;
+                if *added <= MAX_TYPED_NUMBERS {
+                    *common.entry(area).or_default() += kept as u64;
                 } else {
                     common.remove(&area);
                 }
@@ -257,7 +275,7 @@ fn total_checksum(blocks: &[(BlockId, Block)]) -> u64 {
 
 fn unchanged_note(date: Date) -> Diagnostic {
     reason!("list_unchanged", date = date.to_string()).message(format!(
-        "WARNING: this file's numbers are identical to the list dated {date}, or to a part of it, so it keeps that date. \
+        "WARNING: this file's numbers are identical to the list dated {date}, or to most of it, so it keeps that date. \
          Download the current list or, if the publisher's list really is unchanged, import it again and confirm that"
     ))
 }

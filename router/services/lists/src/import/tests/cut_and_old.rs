@@ -165,7 +165,8 @@ async fn old_list_keeps_its_date_after_a_hold_without_some_lines_and_beside_a_ne
     let (fake, old) = (FakeCluster::at_latest_level(), list(201, 201..202, 1_100));
     held(load(&fake, covering(&[201], 20), &old).await);
     assert_eq!(loaded_date(&fake, v1::ImportHeader { force: true, ..covering(&[201], 1) }, &old).await, days_ago(20));
-    assert_eq!(loaded_date(&fake, covering(&[201], 1), &list(201, 201..202, 1_095)).await, days_ago(20));
+    let shorter = String::from_iter(old.split_inclusive('\n').skip(5));
+    assert_eq!(loaded_date(&fake, covering(&[201], 1), &shorter).await, days_ago(20));
 
     let imports = Imports::new(fake.shared(), Arc::new(Options::default()), CancellationToken::new());
     let mut parts = parts(covering(&[201, 212], 1), &[("new.txt", "2125550100\n"), ("old.txt", "")]);
@@ -177,4 +178,23 @@ async fn old_list_keeps_its_date_after_a_hold_without_some_lines_and_beside_a_ne
     let date =
         |area: &str| content.coverage.source(area.parse().expect("an area")).expect("covered").list_date.to_string();
     assert_eq!([date("201"), date("212")], [days_ago(20), days_ago(1)]);
+}
+
+#[tokio::test]
+async fn list_that_loses_only_its_last_few_lines_is_held() {
+    let fake = FakeCluster::at_latest_level();
+    load(&fake, covering(&[201], 9), &list(201, 200..1_000, 2)).await.expect("imported");
+    let new = |end| "2012009999\n".to_owned() + &list(201, 200..end, 2);
+    held(load(&fake, covering(&[201], 1), &new(998)).await);
+    load(&fake, covering(&[201], 1), &new(999)).await.expect("2 numbers can leave by chance");
+}
+
+#[tokio::test]
+async fn large_list_with_a_few_typed_numbers_keeps_its_date_after_two_weeks() {
+    for (age, added, expected_age) in [(20, 3, 20), (20, 4, 1), (9, 1, 1)] {
+        let fake = FakeCluster::at_latest_level();
+        let text = |added: u16| list(201, 555..556, 10_000) + &list(201, 556..557, 1 + added);
+        load(&fake, covering(&[201], age), &text(0)).await.expect("imported");
+        assert_eq!(loaded_date(&fake, covering(&[201], 1), &text(added)).await, days_ago(expected_age));
+    }
 }
