@@ -34,7 +34,7 @@ pub use container::isolation;
 pub use dnc_core::list_name::{ListMetadata, NamePattern, NamePatternError, parse_ftc_name, parse_list_name};
 pub use dnc_core::registry::{Format, ParseFormatError};
 pub use error::{LineError, ListFileError, SinkError};
-pub use layout::vocabulary::{is_routine_disposition, is_stop_disposition};
+pub use layout::vocabulary::{is_routine_disposition, is_stop_disposition, is_wrong_number};
 pub use layout::{
     Column, ColumnMapping, Field, Inspection, Layout, LayoutChoices, NO_SAVED_LAYOUT, RowFilter, ValueFormats, inspect,
     plain_name,
@@ -51,7 +51,7 @@ pub use lists::summary::{BadLine, FileSummary, Summary, Times};
 pub use options::{FileKind, Options};
 pub use reasons::{failure_kind, reading_notes};
 pub use records::{
-    CallRemarks, LeadPhone, LeadRow, LeadSink, LeadTable, ReadAs, Record, RejectTable, RowRefusal, SkipReason, leads,
-    records,
+    Automation, CallRemarks, LeadPhone, LeadRow, LeadSink, LeadTable, ReadAs, Record, RejectTable, RowRefusal,
+    SkipReason, leads, records,
 };
 pub use rows::split::cell_spans;

@@ -99,7 +99,12 @@ pub fn suppressed_event(registry: RegistryId, suppression: &Suppression, rules: 
     let details = suppression_details(suppression).unwrap_or_default();
     let custom =
         ["seller", "telemarketer", "goods"].map(|name| (name, details.metadata.get(name).map_or("", String::as_str)));
-    let missing = missing_fields(rules, [("consumer_name", details.consumer_name.as_str())].into_iter().chain(custom));
+    // A single opt-out is entered as the consumer asks, but a file can be of any age. Imports exist from feature level 6.
+    let date = (suppression.import.is_some() && requested_ms.is_none()).then_some(("requested_at", ""));
+    let missing = missing_fields(
+        rules,
+        [("consumer_name", details.consumer_name.as_str())].into_iter().chain(custom).chain(date),
+    );
     JournalEvent::Suppressed {
         registry,
         scope,

@@ -424,3 +424,39 @@ async fn requests_in_customer_files_and_dispositions_sent_by_api_count_until_the
     ensure!(is_honored()?);
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn an_undated_opt_out_file_a_wrong_number_and_an_automated_disposition_leave_calls_undetermined() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("policy defaults --technology manual --purpose marketing --channel voice")?;
+    cli.run(&format!("exempt grant {LISTED} --basis consent --since {} --granted-by web", days_ago(9)))?;
+    cli.run(&format!("check {LISTED} 3125559001 3125559002 3125559003 3125559004"))?;
+    let now = Timestamp::now();
+    let made = [
+        ("0100", 0, "Wrong Number", ""),
+        ("0100", 61, "Answered", ""),
+        ("9001", 0, "Voicemail Drop", ""),
+        ("9002", 0, "No Answer", "VDAD"),
+        ("9003", 0, "No Answer", ""),
+        ("9004", 0, "DNC", ""),
+    ];
+    let made = made.map(|(line, seconds, disposition, agent)| v1::MadeCall {
+        phone_number: format!("312555{line}"),
+        called_at: (now + jiff::SignedDuration::from_secs(seconds)).to_string(),
+        disposition: disposition.into(),
+        agent: agent.into(),
+        ..Default::default()
+    });
+    let client = dnc_client::Client::new([format!("http://{}", cli.dev.grpc_addr())])?;
+    client.report_calls(v1::ReportCallsRequest { calls: made.into() }).await?;
+    cli.write("asked.txt", "3125559003\n3125559004\n")?;
+    let import = import_id(&cli.run("suppress bulk-add asked.txt --reason asked --added-by kim -o json")?)?;
+    let causes = calls(&report(&cli)?, "first_undetermined", "reasons");
+    assert_eq!(causes, json!({"00": "wrong_number", "01": "technology", "02": "technology", "03": "request_date"}));
+    evidence(&cli, LISTED, &["CLEAR and scrubbed: 1", "marked as a wrong number"])?;
+    cli.run(&format!("imports undo {import} --reason undated"))?;
+    cli.run(&format!("imports dismiss {} --request {LISTED} --called-at {now} --reason typo", "0".repeat(32)))?;
+    assert_eq!(report(&cli)?["undetermined"], 2);
+    cli.dev.stop().await
+}

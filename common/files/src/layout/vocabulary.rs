@@ -55,7 +55,7 @@ term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
     outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword complaint restriction contact disclosure
     unwilling calling removal_reason renewed_objection stop_disposition not_a_stop_request incidental automated
-    other_opt_out routine_note settled_order recording lead_progress
+    other_opt_out routine_note settled_order recording lead_progress dialer wrong_number
 }
 
 #[derive(Default, Deserialize)]
@@ -81,6 +81,10 @@ pub fn is_stop_disposition(text: &str) -> bool {
         let asks = |phrase: &Phrase| phrase.has(&values.stop_disposition) || phrase.objects();
         asks(&phrase) && !phrase.has(&values.not_a_stop_request) && asks(&phrase.without_incidental())
     })
+}
+
+pub fn is_wrong_number(disposition: &str) -> bool {
+    VOCABULARY.values.wrong_number.matches(disposition)
 }
 
 /// Whether a call's disposition or note is known to ask for nothing.

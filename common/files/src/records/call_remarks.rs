@@ -11,23 +11,38 @@ pub struct CallRemarks {
     pub stop_columns: Vec<usize>,
     /// Whether the row has text that only a person can interpret, or a request in an ignored column.
     pub has_unread_note: bool,
-    /// Whether a type or result such as `Robocall` contradicts a manual call.
-    pub mentions_automation: bool,
-    /// Whether it also contradicts a call with a live agent.
-    pub mentions_recording: bool,
+    pub automation: Option<Automation>,
+}
+
+/// The technology that a type or result such as `Robocall` suggests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Automation {
+    Dialer,
+    Recording,
+}
+
+impl Automation {
+    pub fn of_call(disposition: &str, agent: &str) -> Option<Self> {
+        let by_agent = (!agent.is_empty() && VOCABULARY.values.dialer.matches(agent)).then_some(Self::Dialer);
+        (!disposition.is_empty()).then(|| Self::of(&Phrase::new(disposition))).flatten().max(by_agent)
+    }
+
+    fn of(phrase: &Phrase) -> Option<Self> {
+        let is_recording = phrase.either(&VOCABULARY.values.recording, &VOCABULARY.values.dialer)?;
+        Some(if is_recording { Self::Recording } else { Self::Dialer })
+    }
 }
 
 impl RowRules {
     pub(super) fn call_remarks(&self, cells: &Splitter) -> CallRemarks {
         let (mut columns, mut has_note, values) = (Vec::new(), false, &VOCABULARY.values);
-        let (mut mentions_automation, mut mentions_recording) = (false, false);
+        let mut automation = None;
         for &index in self.objecting.iter().chain(&self.ignored).filter(|&&index| !cells.cell(index).is_empty()) {
             let (cell, stop_answer) = (text_of(cells.cell(index)), self.stop_answers[index]);
             let phrase = Phrase::new(&cell);
             let field = self.layout.columns[index].field;
             let is_read = field != Field::Ignore;
-            mentions_recording |= is_read && phrase.has(&values.recording);
-            mentions_automation |= mentions_recording || (is_read && phrase.has(&values.automated));
+            automation = automation.max(Automation::of(&phrase).filter(|_| is_read));
             // Nearly all cells end here, before the slower search for keywords.
             if stop_answer.is_none() && cell.is_ascii() && phrase.is_routine() {
                 continue;
@@ -51,6 +66,6 @@ impl RowRules {
             self.layout.has(Field::CallingNumber) && self.layout.position(Field::Direction).is_some_and(is_unknown)
         };
         let has_unread_note = has_note && (columns.is_empty() || is_party_unclear());
-        CallRemarks { has_unread_note, stop_columns: columns, mentions_automation, mentions_recording }
+        CallRemarks { has_unread_note, stop_columns: columns, automation }
     }
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::reason;
 
-pub use self::call_remarks::CallRemarks;
+pub use self::call_remarks::{Automation, CallRemarks};
 pub use self::leads::{LeadPhone, LeadRow, LeadSink, LeadTable, leads};
 pub use self::read_as::ReadAs;
 pub use self::refusal::RowRefusal;

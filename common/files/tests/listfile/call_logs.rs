@@ -84,7 +84,7 @@ fn an_unclear_direction_skips_no_call_and_a_recording_hides_no_request() {
     let rows = ["Internal to External,Robocall", "from-internal,Voicemail Drop", "In-State,stop calling", "Internal,"];
     let rows = rows.map(|row| format!("~1,2026-12-01 10:00:05,{row}")).join("/");
     let calls = all_records(expand(&format!("Phone,Time,Direction,Notes/{rows}")), &options(Calls, "")).unwrap();
-    let remarks = calls.iter().map(|call| (call.remarks.mentions_automation, call.remarks.stop_columns.len()));
+    let remarks = calls.iter().map(|call| (call.remarks.automation.is_some(), call.remarks.stop_columns.len()));
     assert_eq!(Vec::from_iter(remarks), [(true, 0), (true, 0), (false, 1)]);
 }
 

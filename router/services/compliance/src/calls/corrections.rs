@@ -109,7 +109,14 @@ impl ComplianceService {
             _ => Some(History::new(self.cluster.clone(), timeout).get(tenant, &request.import_id).await?),
         };
         // More direct calls keep arriving, so their requests cannot all be dismissed.
-        if job.as_ref().map_or(request.request == "all", |job| job.kind != JobKind::Calls) {
+        if job.is_none() && request.request == "all" {
+            return Err(InvalidField::new(
+                "request",
+                "must be one phone number, with its time, unless the ID is that of a call log",
+            )
+            .into());
+        }
+        if job.as_ref().is_some_and(|job| job.kind != JobKind::Calls) {
             return Err(Error::NotCallLog);
         }
         let (id, actor) = (job.as_ref().map_or(DIRECT_ID, |job| job.id), actor::current());

@@ -15,6 +15,8 @@ pub const REQUEST_DISMISSED: &str = "call_request_dismissed";
 pub const EXEMPTIONS_UNDONE: &str = "exemption_import_undone";
 /// A call's disposition says that the person asked not to be called again.
 pub const STOP_DISPOSITION: &str = "call_asked_to_stop";
+/// A call to a number that has an exemption reached someone else.
+pub const WRONG_NUMBER: &str = "call_wrong_number";
 /// The gate records this.
 pub const ROLLOUT_PASS: &str = "call_let_pass";
 

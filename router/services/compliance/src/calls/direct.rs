@@ -29,6 +29,7 @@ pub const DIRECT_NAME: &str = "(calls sent by API or before an upgrade)";
 pub const MARKER_SPAN_MS: u64 = 600_000;
 /// With more calls than this from an earlier release, their dispositions count as unread without being searched.
 const MAX_SEARCHED_CALLS: usize = 100_000;
+const MAX_CODE_BYTES: usize = 20;
 
 /// An audit record that says that direct calls from a day on have unknown dispositions.
 #[derive(Clone, Copy, Default)]
@@ -50,7 +51,7 @@ impl Markers {
     }
 
     /// The marker to write with these calls, unless the latest one covers them.
-    pub fn needed_for(&self, tenant: TenantId, calls: &[ReportedCall], now_ms: u64) -> Option<Marker> {
+    pub fn needed_for(&self, tenant: TenantId, calls: &[ReportedCall], now_ms: u64) -> Option<(Marker, RecordOutcome)> {
         let mut unknown = BTreeSet::from_iter(calls.iter().filter_map(ReportedCall::disposition));
         unknown.retain(|text| !is_routine_disposition(text) && !is_stop_disposition(text));
         let calls = calls.iter().filter(|call| call.disposition().is_some_and(|text| unknown.contains(text)));
@@ -59,14 +60,15 @@ impl Markers {
         let is_covered = confirmed_ms < latest.written_ms
             && now_ms.abs_diff(latest.written_ms) < MARKER_SPAN_MS
             && latest.first_day_ms <= first_day_ms;
-        (!is_covered).then_some(Marker { written_ms: now_ms, first_day_ms })
-    }
-
-    pub fn outcome(&self, marker: Marker) -> RecordOutcome {
-        RecordOutcome::new(UNKNOWN_DISPOSITION)
+        // A marker cannot be erased, so its example must be a code, and not a note or a phone number.
+        let is_code =
+            |text: &&str| text.len() <= MAX_CODE_BYTES && text.bytes().filter(u8::is_ascii_digit).count() <= 4;
+        let outcome = RecordOutcome::new(UNKNOWN_DISPOSITION)
             .with(IMPORT_ID, DIRECT_ID)
             .with(PROCESS, self.process)
-            .with(FIRST_NOTE_AT, format_rfc3339(marker.first_day_ms))
+            .with(FIRST_NOTE_AT, format_rfc3339(first_day_ms))
+            .with("disposition", unknown.into_iter().find(is_code).unwrap_or_default());
+        (!is_covered).then_some((Marker { written_ms: now_ms, first_day_ms }, outcome))
     }
 
     /// Call this once the marker is replicated.

@@ -1,9 +1,9 @@
 //! Converts the values of a call log's row to the fields of a call.
 
 use dnc_core::failure::MAX_ID_BYTES;
-use dnc_core::policy::{Address, CallProfile};
+use dnc_core::policy::{Address, CallProfile, Technology};
 use dnc_diagnostic::{Diagnostic, reason};
-use dnc_files::{Field, FileKind};
+use dnc_files::{Automation, Field, FileKind};
 use dnc_proto::v1::MadeCall;
 
 use super::details::OTHER;
@@ -82,6 +82,20 @@ fn set_option(call: &mut MadeCall, field: Field, cell: &str) -> bool {
     let otherwise = if matches!(field, Field::Channel | Field::Purpose | Field::Technology) { OTHER } else { "" };
     if is_valid { cell } else { otherwise }.clone_into(target);
     is_valid
+}
+
+/// Puts a call's technology in doubt if its type, result or note suggests a more restricted one.
+pub fn apply_automation(call: &mut MadeCall, suggested: Option<Automation>) {
+    let Some(Ok(profile)) = suggested.map(|_| CallProfile::parse("", "", &call.technology)) else { return };
+    let stated = match profile.technology.map(Technology::legal_category) {
+        None | Some(Technology::Manual) => None,
+        Some(Technology::Prerecorded) => Some(Automation::Recording),
+        Some(_) => Some(Automation::Dialer),
+    };
+    if stated < suggested {
+        call.technology = OTHER.into();
+        call.prerecorded.take_if(|is_prerecorded| !*is_prerecorded && suggested == Some(Automation::Recording));
+    }
 }
 
 /// Parses seconds, `M:SS` or `H:MM:SS`.

@@ -7,9 +7,8 @@ use dnc_api::upload::UploadedFile;
 use dnc_audit::convert::{midnight_ms, millis};
 use dnc_clock::format_rfc3339;
 use dnc_core::failure::MAX_ID_BYTES;
-use dnc_core::policy::{CallProfile, Technology};
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
-use dnc_files::{CallRemarks, Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, SkipReason, TimeParser};
+use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, SkipReason, TimeParser};
 use dnc_proto::v1::{CallLogProgress, DatedRequest, MadeCall, UnreadCallRow};
 use jiff::Timestamp;
 
@@ -81,13 +80,6 @@ fn checksum(record: &Record) -> u32 {
     let cells = record.named_cells().filter(|(name, _)| *name != REASON_COLUMN);
     let text = Vec::from_iter(cells.flat_map(|(_, cell)| cell.bytes()).filter(u8::is_ascii_alphanumeric));
     u32::from(xxhash_rust::xxh3::xxh3_64(&text) as u16)
-}
-
-/// Whether a row's type, result or note suggests a more restricted technology than its column or `--set` states.
-fn contradicts_technology(remarks: &CallRemarks, call: &MadeCall) -> bool {
-    let stated = || CallProfile::parse("", "", &call.technology).ok()?.technology.map(Technology::legal_category);
-    (remarks.mentions_recording && stated() != Some(Technology::Prerecorded))
-        || (remarks.mentions_automation && stated().is_none_or(|stated| stated == Technology::Manual))
 }
 
 impl RowReader {
@@ -179,10 +171,7 @@ impl RowReader {
                 *self.truncated.entry(column.field).or_default() += 1;
             }
         }
-        if contradicts_technology(&record.remarks, &call) {
-            call.technology = super::details::OTHER.into();
-            call.prerecorded = call.prerecorded.filter(|is_prerecorded| *is_prerecorded);
-        }
+        fields::apply_automation(&mut call, record.remarks.automation);
         // Notes stay out of the audit log, so only the request is kept.
         if let Some(column) = self.stop_column(record).filter(|_| !dnc_files::is_stop_disposition(&call.disposition)) {
             let text =

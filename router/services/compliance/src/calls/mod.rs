@@ -20,7 +20,7 @@ use dnc_audit::convert;
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
 use dnc_core::policy::{Address, CallOptions, CallProfile, Technology};
-use dnc_files::TimeParser;
+use dnc_files::{Automation, TimeParser};
 use dnc_proto::v1;
 use dnc_read::response::invalid_number;
 use serde::{Deserialize, Serialize};
@@ -103,7 +103,7 @@ impl ReportedCall {
         latest_start_ms(self.at_ms, self.lacks_seconds)
     }
 
-    fn parse(call: v1::MadeCall, now_ms: u64) -> Result<ReportedCall, InvalidField> {
+    fn parse(mut call: v1::MadeCall, now_ms: u64) -> Result<ReportedCall, InvalidField> {
         for (field, text) in [("call_id", &call.call_id), ("brand", &call.brand), ("campaign", &call.campaign)] {
             InvalidField::check_len(field, text, MAX_ID_BYTES)?;
         }
@@ -123,6 +123,8 @@ impl ReportedCall {
         if !["", "consumer", "business"].contains(&call.called_party.as_str()) {
             return Err(InvalidField::new("called_party", "must be consumer or business"));
         }
+        let automation = Automation::of_call(&call.disposition, &call.agent);
+        fields::apply_automation(&mut call, automation);
         let stated = [("channel", &call.channel), ("purpose", &call.purpose), ("technology", &call.technology)];
         let [channel, purpose, technology] = stated.map(|(_, value)| if value == details::OTHER { "" } else { value });
         let mut profile = CallProfile::parse(channel, purpose, technology)?;

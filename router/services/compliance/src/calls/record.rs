@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::details::{
     FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, LINE, LOG_FINISHED, LOG_STARTED, REPORTED_AT, STOP_DISPOSITION,
-    UNREAD_NOTES, flag,
+    UNREAD_NOTES, WRONG_NUMBER, flag,
 };
 use super::history::CallHistory;
 use super::known::Fingerprint;
@@ -126,8 +126,9 @@ impl ComplianceService {
         let markers = self.markers.clone();
         let task = tokio::task::spawn_blocking(move || {
             let is_direct = batch.import.is_none() && history.snapshot.catalog.level >= LEVEL_6;
-            let marker = is_direct.then(|| markers.needed_for(tenant, &calls, batch.actor.at_ms)).flatten();
-            marker.into_iter().for_each(|marker| batch.add_change(None, "", markers.outcome(marker)));
+            let (marker, outcome) =
+                is_direct.then(|| markers.needed_for(tenant, &calls, batch.actor.at_ms)).flatten().unzip();
+            outcome.into_iter().for_each(|outcome| batch.add_change(None, "", outcome));
             let mut response = v1::ReportCallsResponse { unread_rows: unread_rows.len() as u64, ..Default::default() };
             unread_rows.into_iter().try_for_each(|row| batch.add_row(row))?;
             dated_requests.iter().try_for_each(|request| batch.add_dated_request(request))?;
@@ -215,7 +216,7 @@ impl RecordBatch {
         calls.iter_mut().for_each(|call| history.apply_seller(call));
         // Earlier releases do not know these records.
         if history.snapshot.catalog.level >= LEVEL_6 {
-            self.add_stop_dispositions(&calls);
+            self.add_dispositions(&calls, history);
         }
         let (verdicts, mut outcomes, mut fingerprints) = (history.evaluate(&calls), BTreeMap::new(), Vec::new());
         for (mut call, verdict) in calls.into_iter().zip(&verdicts) {
@@ -248,10 +249,16 @@ impl RecordBatch {
         fingerprints
     }
 
-    fn add_stop_dispositions(&mut self, calls: &[ReportedCall]) {
+    /// Records the dispositions that matter to later calls.
+    fn add_dispositions(&mut self, calls: &[ReportedCall], history: &CallHistory) {
         let mut known = BTreeMap::new();
         for call in calls {
             let Some(disposition) = call.disposition() else { continue };
+            let may_be_exempt = history.numbers.get(&call.number).is_none_or(|number| !number.exemptions.is_empty());
+            if may_be_exempt && dnc_files::is_wrong_number(disposition) {
+                let outcome = RecordOutcome::new(WRONG_NUMBER).with("called_at", format_rfc3339(call.end_ms()));
+                self.add_change(Some(call.number), &call.id, outcome);
+            }
             if *known.entry(disposition).or_insert_with(|| dnc_files::is_stop_disposition(disposition)) {
                 let outcome = stop_request(call.lacks_seconds.then_some(call.at_ms), call.end_ms())
                     .with("brand", &call.brand)

@@ -174,7 +174,10 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
     let status = [status]
         .into_iter()
         .chain(remarks)
-        .chain((result.is_assumed && !is_certain).then_some(", by assumption"))
+        .chain(
+            (result.is_assumed && !is_certain && !matches!(result.conclusion(), Conclusion::Undetermined(_)))
+                .then_some(", by assumption"),
+        )
         .collect();
     let time = if detail(record, TIME_PRECISION) == MINUTE {
         writer.minute(finding.at_ms)

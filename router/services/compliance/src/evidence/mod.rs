@@ -35,7 +35,7 @@ use tokio::time::Instant;
 
 use self::sentences::SentenceWriter;
 use crate::calls::details::{
-    IMPORT_ID, IMPORT_WITHDRAWN, REQUEST_DISMISSED, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION,
+    IMPORT_ID, IMPORT_WITHDRAWN, REQUEST_DISMISSED, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION, WRONG_NUMBER,
 };
 use crate::calls::history::query_history;
 use crate::findings::corrections::UnreadRow;
@@ -50,7 +50,8 @@ const MAX_RECORDS_READ: usize = 100_000;
 const MAX_RECORDS_SHOWN: usize = 1_000;
 /// The change events that affect whether a number may be called, and the erasure of its personal details
 /// (`words_erased`).
-const RELEVANT_EVENTS: [&str; 9] = [
+const RELEVANT_EVENTS: [&str; 10] = [
+    WRONG_NUMBER,
     STOP_DISPOSITION,
     REQUEST_DISMISSED,
     convert::CONSENT_REFUSED,

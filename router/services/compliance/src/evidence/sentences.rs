@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::calls::details::{
-    CAUSE, FILE, LINE, REPORTED_AT, REQUEST_DISMISSED, ROLLOUT_PASS, STOP_DISPOSITION, VERDICT,
+    CAUSE, FILE, LINE, REPORTED_AT, REQUEST_DISMISSED, ROLLOUT_PASS, STOP_DISPOSITION, VERDICT, WRONG_NUMBER,
 };
-use crate::findings::events::{SCRUB_ID_PREFIX, is_review, original_added_ms};
+use crate::findings::events::{SCRUB_ID_PREFIX, is_review, is_undated, original_added_ms};
 use crate::findings::stored::StoredVerdict;
 use crate::html::describe_reason;
 
@@ -236,6 +236,10 @@ impl SentenceWriter<'_> {
                 let time = |name| detail(record, name).parse().ok().map(convert::millis);
                 let requested =
                     time("requested_at").map(|ms| format!(" The consumer had asked on {}.", self.request_time(ms)));
+                let requested = requested.or_else(|| {
+                    is_undated(detail(record, convert::MISSING_FIELDS))
+                        .then(|| " Its import gave no date for the request.".into())
+                });
                 let added = original_added_ms(detail(record, "added_at"), super::record_time_ms(record));
                 let added = added.map(|ms| format!(" It was imported or restored, and dates from {}.", self.time(ms)));
                 let dates =
@@ -283,8 +287,17 @@ impl SentenceWriter<'_> {
                 self.detail_time(record, "requested_at").unwrap_or_default(),
                 self.describe_origin(record)
             ),
+            WRONG_NUMBER => format!(
+                "A call was marked as a wrong number, dated {}{}. That ends no exemption.",
+                self.detail_time(record, "called_at").unwrap_or_default(),
+                self.describe_origin(record)
+            ),
             REQUEST_DISMISSED => {
-                format!("A request not to call again was dismissed as misread{}.{}", by("removed_by"), given_reason())
+                format!(
+                    "A request not to call again, or a wrong number, was dismissed as misread{}.{}",
+                    by("removed_by"),
+                    given_reason()
+                )
             }
             convert::REFUSAL_UNDONE => {
                 format!("The import of a refusal was undone{}.{}", by("removed_by"), given_reason())

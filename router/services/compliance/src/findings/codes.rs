@@ -77,10 +77,12 @@ codes! {
         SameSecond = "same_second", "Its status changed in the same second", "the number's status changed within the second of the call, whose time has no milliseconds";
         SameMinute = "same_minute", "The time has no seconds", "the number was checked, or its status changed, within the minute of the call, whose time has no seconds";
         RequestTime = "request_time", "Opted out that day, at an unknown time", "the consumer asked not to be called on the day of the call, and the time of that request is not known";
+        RequestDate = "request_date", "Its opt-out was imported without a date", "an opt-out of the number was imported later, from a file that gave no date for the request";
         ReplyInReview = "reply_in_review", "An earlier text reply needs review", "a reply that the consumer sent before the call arrived later, and has not been reviewed";
         RequestNotEntered = "request_not_entered", "Marked do-not-call earlier, with no opt-out dated by then", "an earlier call's disposition or a customer file says not to call, but no opt-out was entered for that request";
         ConsentWithdrawn = "consent_withdrawn", "Consent may have been withdrawn", "the call relied on a consent whose withdrawal was entered only later, and may predate the call";
         ExemptionUndone = "exemption_undone", "The import of its exemption was undone", "the call relied on a consent or business relationship whose import was later undone as a mistake";
+        WrongNumber = "wrong_number", "Marked as a wrong number earlier", "the call relied on a consent or business relationship, although an earlier call was marked as a wrong number";
         Brand = "brand", "Brand missing or in conflict", "the result depends on the call's brand, which is missing or in conflict";
         Campaign = "campaign", "Campaign missing or in conflict", "the result depends on the call's campaign, which is missing or in conflict";
         OtherCampaign = "other_campaign", "Opted out of another campaign", "the consumer had opted out of another campaign, which FCC rules apply to all of a seller's marketing";

@@ -69,6 +69,8 @@ pub struct Corrections {
     markers: BTreeMap<(u64, TextHash), u64>,
     /// See [`crate::ComplianceService::has_unmarked_notes`].
     pub has_unmarked_notes: bool,
+    /// The example in the latest marker.
+    pub unknown_disposition: String,
     /// The time of each process's latest confirmation of the direct calls.
     confirmations: BTreeMap<TextHash, u64>,
     /// The number and the second of each request that was misread. That holds in every import.
@@ -120,8 +122,13 @@ impl Corrections {
         self.get(import, reported_ms).is_some()
     }
 
+    /// Whether the disposition of this call was dismissed.
+    pub fn is_misread(&self, number: u64, at_ms: u64) -> bool {
+        self.dismissed_requests.contains(&(number, at_ms / 1_000 * 1_000))
+    }
+
     pub fn is_request_dismissed(&self, number: u64, request: &StopRequest) -> bool {
-        self.dismissed_requests.contains(&(number, request.second_ms()))
+        self.is_misread(number, request.second_ms())
             || request.import.and_then(|id| self.logs.get(&id)).is_some_and(|log| log.is_every_request_dismissed)
     }
 
@@ -176,6 +183,7 @@ impl Corrections {
                 self.logs.entry(import).or_default().review = Some(correction());
             }
             UNKNOWN_DISPOSITION => {
+                self.unknown_disposition = outcome.detail("disposition").into();
                 let key = (detail_ms(outcome, FIRST_NOTE_AT).unwrap_or(0), process());
                 self.markers.entry(key).and_modify(|latest| *latest = at_ms.max(*latest)).or_insert(at_ms);
             }

@@ -20,7 +20,7 @@ use super::addresses::CheckAddresses;
 use super::facts::{ScopeHash, StatedFacts, TextHash};
 use super::profiles::ProfileSet;
 use super::stored::{ListDay, StoredCall, StoredCheck};
-use crate::calls::details::{FILE, IMPORT_ID, OTHER, REPORTED_AT, STOP_DISPOSITION};
+use crate::calls::details::{FILE, IMPORT_ID, OTHER, REPORTED_AT, STOP_DISPOSITION, WRONG_NUMBER};
 use crate::calls::latest_start_ms;
 
 /// The call ID prefix of the checks from a lead file scrub.
@@ -49,6 +49,8 @@ pub enum EventKind {
     Refusal(Box<OptOutEvent>),
     Removal(RemovalEvent),
     StopDisposition(Box<StopRequest>),
+    /// The time of a call that reached someone other than the customer.
+    WrongNumber(u64),
 }
 
 /// A request not to be called that a call log or a customer file has, and that may never have become an opt-out.
@@ -103,6 +105,8 @@ pub struct OptOutEvent {
     pub is_undeclared: bool,
     pub is_by_consumer: bool,
     pub is_review: bool,
+    /// Whether it is from a file that gave no date for the request.
+    pub is_undated: bool,
     /// Whether a refusal is a request not to be called.
     pub is_do_not_call: bool,
     /// When the opt-out was entered into this system.
@@ -378,6 +382,8 @@ impl EventKind {
                 is_undeclared: !outcome.detail(convert::UNDECLARED_SCOPE).is_empty(),
                 is_by_consumer: outcome.detail("origin") != "company",
                 is_review: is_review(outcome.detail("origin"), outcome.detail("added_by")),
+                is_undated: is_undated(outcome.detail(convert::MISSING_FIELDS))
+                    && original_added_ms(outcome.detail("added_at"), entered_ms).is_none(),
                 is_do_not_call: !outcome.detail(convert::DO_NOT_CALL).is_empty(),
                 entered_ms,
                 from_ms,
@@ -417,6 +423,7 @@ impl EventKind {
                 call_names: ScopeHash::new(outcome.detail("brand"), outcome.detail("campaign")),
                 ..StopRequest::default()
             })),
+            WRONG_NUMBER => Self::WrongNumber(detail_ms(outcome, "called_at")?),
             convert::REFUSAL_UNDONE => Self::Removal(RemovalEvent { id, at_ms: 0, is_undo: true }),
             _ => return None,
         })
@@ -426,6 +433,10 @@ impl EventKind {
 /// Whether an entry blocks a number until the consumer's reply is reviewed. A webhook adds no other in the company's name.
 pub fn is_review(origin: &str, added_by: &str) -> bool {
     origin == "company" && added_by.starts_with("webhook ")
+}
+
+pub fn is_undated(missing_fields: &str) -> bool {
+    missing_fields.split(", ").any(|field| field == "requested_at")
 }
 
 /// The outcomes of a block. Those of erased records are empty.

@@ -81,6 +81,10 @@ impl<'a> Matcher<'a> {
                 }
             }
             EventKind::StopDisposition(request) => self.add_request(*request),
+            EventKind::WrongNumber(at_ms) if self.corrections.is_misread(number, at_ms) => {}
+            EventKind::WrongNumber(at_ms) => {
+                records.wrong_number_ms = records.wrong_number_ms.into_iter().chain([at_ms]).min()
+            }
             EventKind::Removal(removal) if records.removals.contains(&removal) => {}
             EventKind::Removal(removal) => records.removals.push(removal),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
@@ -107,6 +111,7 @@ impl<'a> Matcher<'a> {
         }
         self.dismissed_requests.clear();
         self.last_call_ms = 0;
+        self.records.wrong_number_ms = None;
         self.records.opt_outs.clear();
         self.records.refusals.clear();
         self.records.removals.clear();

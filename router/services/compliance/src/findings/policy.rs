@@ -6,7 +6,7 @@
 use dnc_core::policy::{Compliance, Consent};
 
 use super::assessment::{Assessment, OptOutStatus};
-use super::events::CheckEvent;
+use super::events::{CheckEvent, StopRequest};
 use super::profiles::{PROFILE_FIELDS, ProfileSet, ProfileTable};
 use super::readings::NumberRecords;
 use super::stored::{Case, StoredCall, StoredConsent};
@@ -54,6 +54,10 @@ impl PolicyInputs<'_> {
         if is_override_undone {
             result.doubts.insert(UndeterminedCause::ExemptionUndone);
         }
+        let is_wrong_number = self.records.wrong_number_ms.is_some_and(|ms| ms + StopRequest::MARGIN_MS < self.at_ms);
+        if is_wrong_number && self.case.is_exempt {
+            result.doubts.insert(UndeterminedCause::WrongNumber);
+        }
         if let Some(consent) = self.case.consent {
             let other_state = elsewhere.filter(|check| self.is_in_other_state(check));
             let table_of = |consent: StoredConsent| match (other_state, self.checks[0].filter(|_| self.call.is_legacy))
@@ -68,7 +72,7 @@ impl PolicyInputs<'_> {
             if is_consent_undone && consent.recorded[0] == Consent::None {
                 table = table.violations();
             }
-            if is_refused_later || is_consent_undone {
+            if is_refused_later || is_consent_undone || is_wrong_number {
                 let without = table_of(StoredConsent {
                     results: consent.without_consent,
                     recorded: [Consent::None; 2],
@@ -81,6 +85,7 @@ impl PolicyInputs<'_> {
             let unknown = match () {
                 () if result.is_after_refusal => UndeterminedCause::ConsentWithdrawn,
                 () if is_consent_undone => UndeterminedCause::ExemptionUndone,
+                () if is_wrong_number => UndeterminedCause::WrongNumber,
                 () if self.call.is_legacy => UndeterminedCause::Technology,
                 () if consent.knows_line_type || other_state.is_some() || self.may_lack_address => {
                     UndeterminedCause::Address

@@ -36,6 +36,8 @@ pub struct NumberRecords {
     pub refusals: Vec<(RecordId, OptOutEvent)>,
     pub removals: Vec<RemovalEvent>,
     pub stop_requests: Vec<StopRequest>,
+    /// The time of the first call that reached someone other than the customer.
+    pub wrong_number_ms: Option<u64>,
     pub checks: VecDeque<Check>,
     /// This and the following are the same for every number.
     pub gaps: Vec<CheckGap>,
@@ -161,6 +163,23 @@ impl NumberRecords {
                 }
             };
             may_precede(request) && request.names.matches(names) && !self.removals.iter().any(ends)
+        })
+    }
+
+    /// Whether a later opt-out came from a file without a date, and no other record says when the person asked.
+    fn has_undated_request(&self, at_ms: u64, names: ScopeHash) -> bool {
+        let valid = || {
+            self.opt_outs.iter().map(|(_, entry)| entry).filter(|entry| entry.is_by_consumer && !self.is_void(entry))
+        };
+        valid().filter(|entry| entry.is_undated && at_ms < entry.from_ms && entry.names.matches(names)).any(|entry| {
+            let dates_it = |other: &OptOutEvent| {
+                !other.is_undated
+                    && other.id != entry.id
+                    && (other.requested_ms[0]..self.end_ms(other)).contains(&entry.from_ms)
+            };
+            let is_from_call =
+                |request: &StopRequest| request.id.is_empty() && request.start_s() as u64 <= entry.from_ms / 1_000;
+            !valid().any(dates_it) && !self.stop_requests.iter().any(is_from_call)
         })
     }
 
@@ -435,6 +454,10 @@ impl Reading<'_> {
         if result.opt_out < OptOutStatus::Requested && self.records.has_stop_request(self.base, asks_to_stop, names) {
             result.opt_out = OptOutStatus::Unknown;
             result.doubts.insert(UndeterminedCause::RequestNotEntered);
+        }
+        if result.opt_out < OptOutStatus::Requested && self.records.has_undated_request(self.at_ms, names) {
+            result.opt_out = OptOutStatus::Unknown;
+            result.doubts.insert(UndeterminedCause::RequestDate);
         }
     }
 

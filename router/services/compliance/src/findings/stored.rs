@@ -85,6 +85,8 @@ pub struct Case {
     pub has_other_campaign_opt_out: bool,
     /// Whether a consent overrode a listing.
     pub is_exempt_by_consent: bool,
+    /// Whether any exemption did.
+    pub is_exempt: bool,
     /// See [`EXEMPTION_IMPORTS`].
     pub exemption_imports: [TextHash; 2],
     pub hours: Option<ProfileTable>,
@@ -288,6 +290,7 @@ impl Case {
             federal_list: outcome.detail(FEDERAL_LIST_DATE).parse().ok().map(ListDay::new).or(federal_list),
             pending_opt_out: TextHash::new(outcome.detail(PENDING_OPT_OUT)),
             has_other_campaign_opt_out: !outcome.detail(OTHER_CAMPAIGN_OPT_OUT).is_empty(),
+            is_exempt: !outcome.detail("ground").is_empty(),
             is_exempt_by_consent: outcome.detail("ground") == Basis::WrittenConsent.as_str(),
             exemption_imports: EXEMPTION_IMPORTS.map(|name| TextHash::new(outcome.detail(name))),
             hours: table(HOURS_TABLE).or_else(|| legacy(HOURS)),

@@ -73,7 +73,7 @@ impl History {
         let mut result = undo_result(counts, dry_run);
         result.diagnostics.extend(job.details.counts.iter().find(|(name, _)| *name == "refusals").map(|(_, count)| {
             reason!("undo_takes_back_refusals", count = *count).message(format!(
-                "numbers that refused calls in this file, and can become CLEAR again: {count}; if their refusals were real, import those rows again"
+                "numbers that refused calls in this file, and can become CLEAR again: {count}; a refusal that another import had too stays. If their refusals were real, import those rows again"
             ))
         }));
         Ok(result)
