@@ -13,6 +13,8 @@ use crate::undo::UndoState;
 
 /// The maximum length of a brand name, a campaign name or a removal's text.
 pub const MAX_TEXT_BYTES: usize = 1_024;
+/// The custom field with the earliest request date of a row that has several.
+pub const EARLIER_REQUEST_FIELD: &str = "earlier_requested_at";
 
 /// The reason of a company's opt-out that blocks a number until a person has reviewed an SMS reply from it. This text
 /// is stored, so it must never change.

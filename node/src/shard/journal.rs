@@ -100,7 +100,9 @@ pub fn suppressed_event(registry: RegistryId, suppression: &Suppression, rules: 
     let custom =
         ["seller", "telemarketer", "goods"].map(|name| (name, details.metadata.get(name).map_or("", String::as_str)));
     // A single opt-out is entered as the consumer asks, but a file can be of any age. Imports exist from feature level 6.
-    let date = (suppression.import.is_some() && requested_ms.is_none()).then_some(("requested_at", ""));
+    let is_undated =
+        requested_ms.is_none() || details.metadata.contains_key(dnc_core::suppression::EARLIER_REQUEST_FIELD);
+    let date = (suppression.import.is_some() && is_undated).then_some(("requested_at", ""));
     let missing = missing_fields(
         rules,
         [("consumer_name", details.consumer_name.as_str())].into_iter().chain(custom).chain(date),

@@ -95,7 +95,7 @@ export const UNDETERMINED = {
   reply_in_review: 'An earlier text reply needs review',
   request_not_entered: 'Marked do-not-call earlier, with no opt-out dated by then',
   consent_withdrawn: 'Consent may have been withdrawn',
-  request_date: 'Its opt-out was imported without a date',
+  request_date: 'Its opt-out was imported without a clear date',
   wrong_number: 'Marked as a wrong number earlier',
   exemption_undone: 'The import of its exemption was undone',
   other_campaign: 'Opted out of another campaign',

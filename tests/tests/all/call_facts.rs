@@ -460,3 +460,28 @@ async fn an_undated_opt_out_file_a_wrong_number_and_an_automated_disposition_lea
     assert_eq!(report(&cli)?["undetermined"], 2);
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_request_is_no_more_exact_than_its_date_and_notes_can_mark_a_wrong_number() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("policy defaults --technology manual --purpose marketing --channel voice")?;
+    cli.run(&format!("exempt grant {LISTED} --basis consent --since {} --granted-by web", days_ago(9)))?;
+    cli.run(&format!("check {LISTED} 3125559001 3125559002 3125559003 3125559004"))?;
+    let now = Timestamp::now();
+    let rows = ["0100,Answered,wrong number", "9001,DNC,", "9002,DNC,", "9003,Answered,", "9004,Voicemail Drop,"];
+    let (rows, later) =
+        (rows.map(|row| format!("312555{row},{now:.3}\n")).concat(), now + jiff::SignedDuration::from_secs(61));
+    cli.write("cdr.csv", &format!("to,result,notes,time\n{rows}{LISTED},Answered,,{later:.3}\n"))?;
+    cli.run("calls import cdr.csv")?;
+    cli.write("robo.csv", &format!("to,technology,time\n3125559004,prerecorded,{now:.3}\n"))?;
+    cli.run("calls import robo.csv")?;
+    let (minute, day, entered) = (now.strftime("%F %R"), now.strftime("%F"), Timestamp::now());
+    let rows = format!("3125559001,{minute},\n3125559002,{day},\n3125559003,{},{entered:.3}\n", days_ago(2));
+    cli.write("asked.csv", &format!("Phone,Request Date,DNC Date\n{rows}"))?;
+    cli.expect_output("suppress bulk-add asked.csv --reason asked --added-by kim", "are read as UTC")?;
+    let report = report(&cli)?;
+    assert_eq!(calls(&report, "first_undetermined", "reasons"), json!({"00": "wrong_number", "03": "request_date"}));
+    assert_eq!(calls(&report, "first_violations", "kinds"), json!({"04": "no_consent"}));
+    cli.dev.stop().await
+}

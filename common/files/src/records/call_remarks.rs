@@ -12,6 +12,8 @@ pub struct CallRemarks {
     /// Whether the row has text that only a person can interpret, or a request in an ignored column.
     pub has_unread_note: bool,
     pub automation: Option<Automation>,
+    /// A column that says that the number is not the customer's.
+    pub wrong_number_column: Option<usize>,
 }
 
 /// The technology that a type or result such as `Robocall` suggests.
@@ -36,13 +38,15 @@ impl Automation {
 impl RowRules {
     pub(super) fn call_remarks(&self, cells: &Splitter) -> CallRemarks {
         let (mut columns, mut has_note, values) = (Vec::new(), false, &VOCABULARY.values);
-        let mut automation = None;
+        let (mut automation, mut wrong_number_column) = (None, None);
         for &index in self.objecting.iter().chain(&self.ignored).filter(|&&index| !cells.cell(index).is_empty()) {
             let (cell, stop_answer) = (text_of(cells.cell(index)), self.stop_answers[index]);
             let phrase = Phrase::new(&cell);
             let field = self.layout.columns[index].field;
             let is_read = field != Field::Ignore;
             automation = automation.max(Automation::of(&phrase).filter(|_| is_read));
+            wrong_number_column =
+                wrong_number_column.or((is_read && phrase.has(&values.wrong_number)).then_some(index));
             // Nearly all cells end here, before the slower search for keywords.
             if stop_answer.is_none() && cell.is_ascii() && phrase.is_routine() {
                 continue;
@@ -66,6 +70,6 @@ impl RowRules {
             self.layout.has(Field::CallingNumber) && self.layout.position(Field::Direction).is_some_and(is_unknown)
         };
         let has_unread_note = has_note && (columns.is_empty() || is_party_unclear());
-        CallRemarks { has_unread_note, stop_columns: columns, automation }
+        CallRemarks { has_unread_note, stop_columns: columns, automation, wrong_number_column }
     }
 }

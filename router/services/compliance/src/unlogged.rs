@@ -8,7 +8,7 @@ use dnc_audit::{Error, convert};
 use dnc_core::exemption::REFUSED_REASON;
 use dnc_core::ids::{ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::{HistoryQuery, NumberHistory, request_effective_ms};
+use dnc_core::number_history::{HistoryQuery, NumberHistory};
 use dnc_core::release::LEVEL_5;
 use dnc_core::suppression::{Origin, Scope};
 use dnc_core::tenant::TenantOptions;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::ComplianceService;
 use crate::calls::history::query_history;
-use crate::findings::events::{EventKind, OptOutEvent, RemovalEvent, ReportEvent, UNLOGGED};
+use crate::findings::events::{EventKind, OptOutEvent, RemovalEvent, ReportEvent, UNLOGGED, latest_request_ms};
 use crate::findings::facts::{ScopeHash, TextHash};
 use crate::period::Period;
 
@@ -60,7 +60,7 @@ fn stored_events(history: &NumberHistory, options: &TenantOptions, reopened_ms: 
     let mut events = Vec::new();
     for (_, opt_out, removal) in &history.opt_outs {
         let (id, from_ms) = (TextHash::new(&opt_out.id.to_string()), opt_out.added_ms);
-        let requested_ms = opt_out.requested_ms.map_or([from_ms; 2], |ms| [ms, request_effective_ms(ms)]);
+        let requested_ms = opt_out.requested_ms.map_or([from_ms; 2], |ms| [ms, latest_request_ms(ms)]);
         events.push(EventKind::OptOut(Box::new(OptOutEvent {
             id,
             names: match &opt_out.scope {

@@ -172,10 +172,16 @@ impl RowReader {
             }
         }
         fields::apply_automation(&mut call, record.remarks.automation);
-        // Notes stay out of the audit log, so only the request is kept.
-        if let Some(column) = self.stop_column(record).filter(|_| !dnc_files::is_stop_disposition(&call.disposition)) {
-            let text =
-                format!("read as do not call from the column {}; {}", record.layout.label(column), call.disposition);
+        // Notes stay out of the audit log, so only their meaning is kept.
+        let meanings = [
+            (
+                "wrong number",
+                record.remarks.wrong_number_column.filter(|_| !dnc_files::is_wrong_number(&call.disposition)),
+            ),
+            ("do not call", self.stop_column(record).filter(|_| !dnc_files::is_stop_disposition(&call.disposition))),
+        ];
+        for (meaning, column) in meanings.into_iter().filter_map(|(meaning, column)| Some((meaning, column?))) {
+            let text = format!("{meaning}, read from the column {}; {}", record.layout.label(column), call.disposition);
             fields::set_field(&mut call, Field::Disposition, text.trim_end_matches("; "));
         }
         ReportedCall::parse(call.clone(), self.now_ms).map_err(|error| error.diagnostic())?;
@@ -207,7 +213,9 @@ impl RowReader {
     }
 
     pub fn count_note(&mut self, record: &Record) {
-        if record.remarks.has_unread_note {
+        // A skipped row has no disposition to keep a wrong number in.
+        if record.remarks.has_unread_note || (record.skipped.is_some() && record.remarks.wrong_number_column.is_some())
+        {
             let time = self.times.earliest(&record.call_time()).unwrap_or_default();
             self.first_note = Some(self.first_note.map_or(time, |first| first.min(time)));
             self.unread_notes = self.unread_notes.saturating_add(1);

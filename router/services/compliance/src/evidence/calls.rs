@@ -206,7 +206,7 @@ fn describe_facts(facts: CallFacts, records: &[&AuditRecord], writer: &SentenceW
             FactSource::Check => format!("{name}: {value} (from its check)"),
             FactSource::Call => format!("{name}: {value} (as reported)"),
             FactSource::Conflict if records.iter().any(|record| detail(record, name) == OTHER) => {
-                format!("{name}: the reported value is NOT UNDERSTOOD")
+                format!("{name}: the reported value is NOT UNDERSTOOD, or another field of the call contradicts it")
             }
             FactSource::Conflict => format!("{name}: {value} (the records DISAGREE)"),
         }

@@ -84,6 +84,8 @@ impl SentenceWriter<'_> {
     pub fn request_time(&self, ms: u64) -> String {
         if ms.is_multiple_of(86_400_000) {
             convert::utc_date(ms).strftime("%a %b %-d, %Y").to_string()
+        } else if ms.is_multiple_of(60_000) {
+            self.minute(ms)
         } else {
             self.time(ms)
         }

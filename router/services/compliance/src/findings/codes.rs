@@ -76,8 +76,8 @@ codes! {
         WrongClock = "wrong_clock", "The clock was wrong", "an opt-out or exemption of the number was changed while the system's clock was ahead";
         SameSecond = "same_second", "Its status changed in the same second", "the number's status changed within the second of the call, whose time has no milliseconds";
         SameMinute = "same_minute", "The time has no seconds", "the number was checked, or its status changed, within the minute of the call, whose time has no seconds";
-        RequestTime = "request_time", "Opted out that day, at an unknown time", "the consumer asked not to be called on the day of the call, and the time of that request is not known";
-        RequestDate = "request_date", "Its opt-out was imported without a date", "an opt-out of the number was imported later, from a file that gave no date for the request";
+        RequestTime = "request_time", "Opted out that day, at an unknown time", "the consumer asked not to be called on the day or in the minute of the call, and the exact time of that request is not known";
+        RequestDate = "request_date", "Its opt-out was imported without a clear date", "an opt-out of the number was imported later, from a file that gave no date for the request, or conflicting ones";
         ReplyInReview = "reply_in_review", "An earlier text reply needs review", "a reply that the consumer sent before the call arrived later, and has not been reviewed";
         RequestNotEntered = "request_not_entered", "Marked do-not-call earlier, with no opt-out dated by then", "an earlier call's disposition or a customer file says not to call, but no opt-out was entered for that request";
         ConsentWithdrawn = "consent_withdrawn", "Consent may have been withdrawn", "the call relied on a consent whose withdrawal was entered only later, and may predate the call";

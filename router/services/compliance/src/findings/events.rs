@@ -105,7 +105,7 @@ pub struct OptOutEvent {
     pub is_undeclared: bool,
     pub is_by_consumer: bool,
     pub is_review: bool,
-    /// Whether it is from a file that gave no date for the request.
+    /// Whether it is from a file that gave no date for the request, or conflicting ones.
     pub is_undated: bool,
     /// Whether a refusal is a request not to be called.
     pub is_do_not_call: bool,
@@ -388,7 +388,7 @@ impl EventKind {
                 entered_ms,
                 from_ms,
                 requested_ms: requested_ms
-                    .map_or([from_ms; 2], |ms| [ms, request_effective_ms(ms)].map(|ms| ms.min(from_ms))),
+                    .map_or([from_ms; 2], |ms| [ms, latest_request_ms(ms)].map(|ms| ms.min(from_ms))),
                 until_ms,
             })
         };
@@ -433,6 +433,18 @@ impl EventKind {
 /// Whether an entry blocks a number until the consumer's reply is reviewed. A webhook adds no other in the company's name.
 pub fn is_review(origin: &str, added_by: &str) -> bool {
     origin == "company" && added_by.starts_with("webhook ")
+}
+
+/// The end of a request's day or minute, if only that seems to be known. Databases export a date as its local midnight.
+pub fn latest_request_ms(requested_ms: u64) -> u64 {
+    const HOUR_MS: u64 = 3_600_000;
+    let is_us_midnight = requested_ms.is_multiple_of(HOUR_MS) && (4..=8).contains(&(requested_ms / HOUR_MS % 24));
+    let span_ms = match requested_ms.is_multiple_of(60_000) {
+        true if is_us_midnight => 24 * HOUR_MS,
+        true => 60_000,
+        false => 0,
+    };
+    request_effective_ms(requested_ms).max(requested_ms + span_ms)
 }
 
 pub fn is_undated(missing_fields: &str) -> bool {

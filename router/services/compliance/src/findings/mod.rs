@@ -41,6 +41,8 @@ pub const CHECK_VALIDITY_DAYS: u16 = 31;
 pub const CHECK_VALIDITY_MS: u64 = CHECK_VALIDITY_DAYS as u64 * DAY_MS;
 /// FCC rules allow at most 10 business days to honor a request: 47 CFR 64.1200(d)(3).
 pub const MAX_DELAY_MS: u64 = 14 * DAY_MS;
+/// An opt-out that is undone, and entered again within this time, counts from its first entry.
+pub const MAX_REDO_MS: u64 = DAY_MS;
 /// A check up to this long after a call still counts as before it, because dialers log whole seconds and use their own
 /// clocks.
 const TOLERANCE_MS: u64 = 2_000;

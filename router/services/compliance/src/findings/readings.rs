@@ -14,7 +14,7 @@ use super::facts::{CallFacts, FACTS, FactSource, ScopeHash, StatedFacts, TextHas
 use super::policy::PolicyInputs;
 use super::profiles::ProfileSet;
 use super::stored::{Case, CheckResult, StoredCall, StoredVerdict};
-use super::{CHECK_VALIDITY_MS, MAX_DELAY_MS, OpenRequest, UndeterminedCause, ViolationKind};
+use super::{CHECK_VALIDITY_MS, MAX_DELAY_MS, MAX_REDO_MS, OpenRequest, UndeterminedCause, ViolationKind};
 use crate::calls::latest_start_ms;
 
 /// Limits the checks and changes within a call's minute, and the call's earlier reports, that are considered one by one.
@@ -107,6 +107,12 @@ impl NumberRecords {
             true => StatedFacts { profile: ProfileSet::ANY, ..report.event.facts },
             false => report.event.facts,
         });
+        // No unknown technology is more restricted than a recording.
+        let is_recording = stated.clone().any(|facts| !facts.profile.overlaps(ProfileSet::LIVE));
+        let stated = stated.map(|mut facts| {
+            facts.is_other[0] &= !is_recording;
+            facts
+        });
         let facts = stated.fold(CallFacts::default(), |all, stated| all.with(stated, FactSource::Call));
         let assess = |base: CallReport<'_>| {
             let at = |at_ms| {
@@ -190,7 +196,12 @@ impl NumberRecords {
         let opt_outs = self.opt_outs.iter().map(|(_, opt_out)| opt_out);
         let covering = opt_outs
             .filter(|opt_out| !self.is_void(opt_out) && request.is_covered_by(opt_out) && at_ms < self.end_ms(opt_out));
-        let entered_ms = covering.map(|opt_out| opt_out.from_ms).min().unwrap_or(u64::MAX);
+        let final_ms = covering.map(|opt_out| opt_out.from_ms).min().unwrap_or(u64::MAX);
+        let is_redone = |old: &&OptOutEvent| {
+            self.is_void(old) && request.is_covered_by(old) && self.end_ms(old).abs_diff(final_ms) <= MAX_REDO_MS
+        };
+        let redone = self.opt_outs.iter().map(|(_, opt_out)| opt_out).filter(is_redone);
+        let entered_ms = redone.map(|old| old.from_ms).fold(final_ms, u64::min);
         let times = [at_ms, entered_ms];
         (entered_ms > at_ms + MAX_DELAY_MS).then_some(OpenRequest {
             number: self.number,
@@ -423,7 +434,10 @@ impl Reading<'_> {
         let is_pending = !case.pending_opt_out.is_empty()
             && !requests.clone().any(|request| {
                 request.id == case.pending_opt_out
-                    && (request.is_review || self.records.is_void(request) || self.is_from_this_call(request))
+                    && (request.is_review
+                        || self.at_ms < request.requested_ms[1]
+                        || self.records.is_void(request)
+                        || self.is_from_this_call(request))
             });
         let stored = match result.verdict {
             verdict if verdict.is_opted_out() => OptOutStatus::InForce,
@@ -461,11 +475,11 @@ impl Reading<'_> {
         }
     }
 
-    /// Whether the person made a request during this call: the request has the call's time, and its disposition says so.
+    /// Whether the person made a request during this call: the request has the call's time, minute or day, and its disposition says so.
     fn is_from_this_call(&self, request: &OptOutEvent) -> bool {
-        let (start_ms, [earliest_ms, _]) = (self.base.at_ms, request.requested_ms);
+        let (start_ms, [earliest_ms, latest_ms]) = (self.base.at_ms, request.requested_ms);
         let start = start_ms / 1_000 * 1_000..=latest_start_ms(start_ms, self.base.stored.lacks_seconds);
-        start.contains(&earliest_ms)
+        (start.contains(&earliest_ms) || (earliest_ms..latest_ms).contains(&start_ms))
             && self.records.stop_requests.iter().any(|stop| stop.at_ms == start.end() + StopRequest::MARGIN_MS)
     }
 

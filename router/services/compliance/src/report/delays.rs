@@ -9,45 +9,79 @@ use dnc_proto::v1;
 use foldhash::HashMap;
 
 use crate::findings::facts::TextHash;
-use crate::findings::{DAY_MS, MAX_DELAY_MS};
+use crate::findings::{DAY_MS, MAX_DELAY_MS, MAX_REDO_MS};
 
 /// Further opt-outs still count after they are undone.
 const MAX_TRACKED: usize = 400_000;
+/// The correction of an opt-out from longer before the period counts as a new entry.
+const MAX_TRACKED_AGE_MS: u64 = 366 * DAY_MS;
 
 /// The delays of the opt-outs that were entered in a period, or were waiting to be entered.
 #[derive(Default)]
 pub struct EntryDelays {
     /// Each delay, and whether the opt-out was overdue in the period.
     by_entry: HashMap<TextHash, (u64, bool)>,
+    /// By phone number.
+    latest: HashMap<u64, Entry>,
     longest_ms: u64,
     late: u64,
 }
 
+struct Entry {
+    id: TextHash,
+    scope: TextHash,
+    added_ms: u64,
+    /// 0 unless it was undone.
+    undone_ms: u64,
+}
+
+/// The delay of an opt-out that concerns the period, and whether it was overdue in it.
+fn delay(requested_ms: u64, added_ms: u64, times: &RangeInclusive<u64>) -> Option<(u64, bool)> {
+    let is_in_period = *times.start() <= added_ms && requested_ms <= *times.end();
+    let delay_ms = added_ms.checked_sub(requested_ms).filter(|_| is_in_period)?;
+    // A request that has only a date gives whole days.
+    let delay_ms = if requested_ms.is_multiple_of(DAY_MS) { delay_ms / DAY_MS * DAY_MS } else { delay_ms };
+    Some((delay_ms, delay_ms > MAX_DELAY_MS && requested_ms + MAX_DELAY_MS <= *times.end()))
+}
+
 impl EntryDelays {
     pub fn add_changes(&mut self, block: &Block, outcomes: &[RecordOutcome], times: &RangeInclusive<u64>) {
-        let delay = |outcome: &RecordOutcome| {
-            let (requested_ms, added_ms) = (detail_ms(outcome, "requested_at")?, detail_ms(outcome, "added_at")?);
-            let is_in_period = *times.start() <= added_ms && requested_ms <= *times.end();
-            let delay_ms =
-                added_ms.checked_sub(requested_ms).filter(|_| is_in_period && outcome.event == OPT_OUT_ADDED)?;
-            // A request that has only a date gives whole days.
-            let delay_ms = if requested_ms.is_multiple_of(DAY_MS) { delay_ms / DAY_MS * DAY_MS } else { delay_ms };
-            Some((delay_ms, delay_ms > MAX_DELAY_MS && requested_ms + MAX_DELAY_MS <= *times.end()))
-        };
-        let (records, delays) = (block.records(), Vec::from_iter(outcomes.iter().map(delay)));
+        let records = block.records();
         for head in records.heads() {
-            for index in head.rows.map(|row| records.row(row).1) {
+            for (number, index) in head.rows.map(|row| records.row(row)) {
                 let (id, outcome) = (TextHash::new(head.id), &outcomes[index]);
-                match delays[index] {
-                    Some(delay) if self.by_entry.len() < MAX_TRACKED => _ = self.by_entry.insert(id, delay),
-                    Some(delay) => self.count(delay),
-                    None if outcome.event == OPT_OUT_REMOVED && !outcome.detail(UNDONE).is_empty() => {
-                        _ = self.by_entry.remove(&id)
+                if outcome.event == OPT_OUT_REMOVED && !outcome.detail(UNDONE).is_empty() {
+                    self.by_entry.remove(&id);
+                    self.latest
+                        .get_mut(&number)
+                        .filter(|entry| entry.id == id)
+                        .into_iter()
+                        .for_each(|entry| entry.undone_ms = head.at_ms);
+                } else if outcome.event == OPT_OUT_ADDED
+                    && let Some(added_ms) = detail_ms(outcome, "added_at")
+                {
+                    let scope = TextHash::new(outcome.detail("scope"));
+                    let added_ms = self.first_added_ms(number, Entry { id, scope, added_ms, undone_ms: 0 }, times);
+                    match detail_ms(outcome, "requested_at")
+                        .and_then(|requested_ms| delay(requested_ms, added_ms, times))
+                    {
+                        Some(delay) if self.by_entry.len() < MAX_TRACKED => _ = self.by_entry.insert(id, delay),
+                        Some(delay) => self.count(delay),
+                        None => {}
                     }
-                    None => {}
                 }
             }
         }
+    }
+
+    /// Remembers an entry. If it corrects one that was just undone, returns the time of that one.
+    fn first_added_ms(&mut self, number: u64, new: Entry, times: &RangeInclusive<u64>) -> u64 {
+        let is_redone = |old: &&Entry| old.scope == new.scope && old.undone_ms.abs_diff(new.added_ms) <= MAX_REDO_MS;
+        let added_ms = self.latest.get(&number).filter(is_redone).map_or(new.added_ms, |old| old.added_ms);
+        if self.latest.len() < MAX_TRACKED && new.added_ms + MAX_TRACKED_AGE_MS >= *times.start() {
+            self.latest.insert(number, Entry { added_ms, ..new });
+        }
+        added_ms
     }
 
     fn count(&mut self, (delay_ms, is_overdue): (u64, bool)) {

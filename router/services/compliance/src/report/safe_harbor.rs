@@ -123,7 +123,10 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                     counted(opt_outs.calls_in_other_campaign, "Reported calls after an opt-out of another campaign"),
                     counted(opt_outs.not_entered, REQUESTS_NOT_ENTERED),
                     counted(period.unread_notes(), UNREAD_NOTES),
-                    counted(opt_outs.entered_late, "Opt-outs entered more than 14 days after the request"),
+                    counted(
+                        opt_outs.entered_late,
+                        "Opt-outs that were overdue in this period, and entered more than 14 days after the request",
+                    ),
                 ],
             ],
         ),

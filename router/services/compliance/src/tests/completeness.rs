@@ -167,3 +167,28 @@ async fn a_disposition_from_an_earlier_release_counts_in_later_periods_until_it_
         assert_eq!(count().await, 0);
     }
 }
+
+#[tokio::test]
+async fn an_opt_out_that_is_undone_and_promptly_entered_again_is_not_late() {
+    use dnc_proof::facts::{Fact, RecordOutcome};
+
+    for (undone_days_ago, late) in [(0, 0), (10, 1)] {
+        let (fixture, now_ms) = (AuditFixture::open().await, now_ms());
+        let time = |days: u64| dnc_clock::format_rfc3339(now_ms - days * DAY_MS);
+        let added = |days| RecordOutcome::new(convert::OPT_OUT_ADDED).with("added_at", time(days));
+        for (days, id, outcome) in [
+            (20, "first", added(20)),
+            (undone_days_ago, "first", RecordOutcome::new(convert::OPT_OUT_REMOVED).with(convert::UNDONE, true)),
+            (0, "second", added(0).with("requested_at", time(21))),
+        ] {
+            let (at_ms, number, outcome) = (now_ms - days * DAY_MS, number(ANN).to_u64(), &outcome.encode());
+            let record = dnc_proof::records::Record { at_ms, micros: 0, number, id, context: "{}", outcome };
+            let kind = dnc_proof::entry::RecordKind::Changes;
+            fixture.audit.recorder().record(Some(DEFAULT_TENANT_ID), kind, [record].into_iter().collect());
+            fixture.record_checks(&[BOB]).await;
+            fixture.archive_pending().await;
+        }
+        let report = fixture.report(convert::utc_date(now_ms - 30 * DAY_MS)..=today()).await;
+        assert_eq!(report.opt_outs.expect("complete").entered_late, late);
+    }
+}

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::jurisdiction::Jurisdiction;
-use dnc_core::suppression::MAX_TEXT_BYTES;
+use dnc_core::suppression::{EARLIER_REQUEST_FIELD, MAX_TEXT_BYTES};
 use dnc_diagnostic::{Diagnostic, reason};
-use dnc_files::{Field, Record, TimeParser, ValueFormats, is_placeholder_date, plain_name};
+use dnc_files::{Field, LineError, Record, TimeParser, ValueFormats, is_placeholder_date, plain_name};
 
 use super::opt_outs::NumberRow;
 use crate::suppress::{Addition, parse_addition, parse_requested_at};
@@ -65,7 +65,12 @@ impl FieldMapper {
         // The latest date ends the most exemptions.
         match request_dates(&row.record).map(|text| self.request_date(text).ok_or(text)).collect::<Result<Vec<_>, _>>()
         {
-            Ok(dates) => request.requested_at = dates.into_iter().max().unwrap_or(request.requested_at),
+            Ok(dates) => {
+                let (first, last) = (dates.iter().min(), dates.iter().max());
+                let earlier = first.filter(|first| first.get(..10) < last.and_then(|last| last.get(..10)));
+                request.metadata.extend(earlier.map(|date| (EARLIER_REQUEST_FIELD.into(), date.clone())));
+                request.requested_at = last.cloned().unwrap_or(request.requested_at);
+            }
             Err(text) => drop(request.metadata.insert(UNPARSED_DATE_KEY.into(), text.into())),
         }
         request
@@ -103,6 +108,13 @@ impl FieldMapper {
         let mut warnings = Vec::new();
         if self.us_majority > 0 && self.times.prefer_month_first() {
             warnings.push(reason!("month_first").message("request dates are read with the month first, as in the US"));
+        }
+        let lacks_zone =
+            |text: &String| !text.ends_with("00:00:00") && self.times.instant(text) == Err(LineError::TimeZoneMissing);
+        if self.dates.keys().any(lacks_zone) {
+            warnings.push(reason!("request_times_in_utc").message(
+                "request times have no time zone, and are read as UTC; if they are local, choose the zone, or earlier calls can be reported as violations",
+            ));
         }
         let count: u64 =
             self.dates.iter().filter(|(text, _)| self.request_date(text).is_none()).map(|(_, count)| count).sum();
