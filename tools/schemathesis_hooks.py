@@ -321,6 +321,8 @@ def body(path, fields):
         return {**fields, "calls": [{**with_real_address(call), "called_at": datetime.now(timezone.utc).isoformat()} for call in fields["calls"]]}
     if path.endswith(("/check", "/check/bulk")):
         return with_real_address(fields)
+    if path.endswith("/ftc"):
+        return {**fields, "certify": True}
     if path.endswith("/clock/confirm"):
         return {"date": str(date.today())}
     if path.endswith("/webhooks"):
@@ -328,6 +330,9 @@ def body(path, fields):
         return {"name": "api-test", "url": "http://127.0.0.1:9/events"}
     if path.endswith("/webhooks/{name}"):
         return without(fields, "url", "secret", "forward_url")
+    if path.endswith("/dnc/users"):
+        # A name must not contain a phone number.
+        return {**fields, "name": re.sub("[0-9]", "x", fields["name"])}
     if path.endswith("/cache/warm") and "shards" in fields:
         return {**fields, "shards": [shard % SHARDS for shard in fields["shards"]]}
     return entry(fields)
@@ -365,6 +370,15 @@ def query(path, fields):
     return ordered(ordered(fields, "from", "until"), "start_date", "end_date")
 
 
+def on_loopback(path: str, fields: dict[str, object]) -> dict[str, object]:
+    """No request, valid or not, may make the router contact the FTC or a generated host."""
+    if path.endswith("/ftc") and isinstance(fields.get("url") or "", str):
+        return {**fields, "url": "http://127.0.0.1:9/DownloadSvc.asmx"}
+    if path.endswith("/cluster/alerts"):
+        return without(fields, "smtp_url", "webhook_url", "heartbeat_url")
+    return fields
+
+
 @schemathesis.hook
 def map_case(ctx, case):
     has_key = any(name.lower() == "idempotency-key" for name in case.headers or {})
@@ -373,6 +387,7 @@ def map_case(ctx, case):
         path = ctx.operation.path
         asked = query(path, asked) if isinstance(asked, dict) else asked
         sent = body(path, sent) if isinstance(sent, dict) else sent
+    sent = on_loopback(ctx.operation.path, sent) if isinstance(sent, dict) else sent
     # What is set anew is looked at anew, and bytes are no text by any schema.
     if repr(asked) != repr(case.query):
         case.query = asked

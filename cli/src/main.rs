@@ -19,6 +19,7 @@ mod process_metrics;
 mod recorder;
 mod roles;
 mod secret_key;
+mod server;
 mod telemetry;
 mod witness;
 
@@ -79,11 +80,15 @@ fn announce_planted_bugs() {
 }
 
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
-    if matches!(command, Command::Dev(_) | Command::Meta(_) | Command::Node(_) | Command::Router(_)) {
+    if matches!(
+        command,
+        Command::Server(_) | Command::Dev(_) | Command::Meta(_) | Command::Node(_) | Command::Router(_)
+    ) {
         data_dir::restrict_umask();
         isolation::enable();
     }
     match command {
+        Command::Server(flags) => server::run(flags).await,
         Command::Dev(flags) => dev::run(flags).await,
         Command::Meta(flags) => roles::meta::run(flags).await,
         Command::Node(flags) => roles::node::run(flags).await,
@@ -109,6 +114,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Rule(args) => commands::rule::run(args).await,
         Command::Tenant(args) => commands::tenant::run(args).await,
         Command::Key(args) => commands::key::run(args).await,
+        Command::User(args) => commands::user::run(args).await,
+        Command::Ftc(args) => commands::ftc::run(args).await,
         Command::Exempt(args) => commands::exempt::run(args).await,
         Command::Decrypt(args) => args.run(),
         Command::Erase(args) => commands::erase::run(args).await,

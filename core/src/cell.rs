@@ -25,6 +25,8 @@ pub enum CellName {
     /// Advanced by the routers that have served without a break since before an inferred replacement mark. Needs feature
     /// level 6.
     UnbrokenService,
+    /// The router that sends alerts, and what it has sent. Needs feature level 6.
+    Alerts,
 }
 
 /// A cell's versioned value, which is opaque to nodes.

@@ -111,6 +111,11 @@ const OTHERS: &[Endpoint] = &[
     unauthenticated("POST", "/api/v1/session/token", Weight::SelfLimited),
     unauthenticated("POST", "/api/v1/session/refresh", Weight::SelfLimited),
     unauthenticated("POST", "/api/v1/session/revoke", Weight::SelfLimited),
+    // These validate a password, or the token of a link or a session.
+    unauthenticated("POST", "/api/v1/session/sign-in", Weight::SelfLimited),
+    unauthenticated("POST", "/api/v1/session/password", Weight::SelfLimited),
+    unauthenticated("POST", "/api/v1/session/sign-out", Weight::SelfLimited),
+    unauthenticated("POST", "/api/v1/setup", Weight::SelfLimited),
     // Each request is signed with its webhook's secret.
     unauthenticated("POST", "/api/v1/dnc/inbound/{tenant}/{name}", Weight::SelfLimited),
     Endpoint {

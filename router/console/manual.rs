@@ -3,8 +3,12 @@
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd, html};
 
 /// Paths in `docs/`, without the extension.
-pub const PAGES: [&str; 14] = [
+pub const PAGES: [&str; 18] = [
     "console",
+    "server",
+    "users",
+    "alerts",
+    "ftc",
     "scrub",
     "layouts",
     "history",

@@ -85,6 +85,12 @@ pub struct Options {
     /// For the temporary cluster of `dnc backup drill`: the router syncs no list and calls no webhook.
     #[serde(skip)]
     pub is_drill: bool,
+    /// Set by `dnc server`.
+    #[serde(skip)]
+    pub server: Option<dnc_standalone::ServerDir>,
+    /// For `dnc server --behind-proxy`: the REST port has no TLS.
+    #[serde(skip)]
+    pub is_behind_proxy: bool,
     /// Limits on imports.
     pub import: ImportOptions,
     /// Limits on syncs, and how their sources are reached.
@@ -170,6 +176,8 @@ impl Default for Options {
             jwt: JwtOptions::default(),
             expected_cluster_id: String::new(),
             is_drill: false,
+            server: None,
+            is_behind_proxy: false,
             import: ImportOptions::default(),
             sync: SyncOptions::default(),
             backup: BackupOptions::default(),

@@ -129,6 +129,7 @@ async fn run_inner(
     let http_listener = into_tokio(listeners.http).map_err(|error| Error::Listen("HTTP", error))?;
     let tls_if = |is_enabled| if is_enabled { listeners.tls.clone() } else { Tls::plaintext() };
     let (integrations_tls, resp_tls) = (tls_if(options.integrations.tls), tls_if(options.resp.tls));
+    let http_tls = tls_if(!options.is_behind_proxy);
     let settings = dnc_integrations::Settings {
         options: options.integrations.clone(),
         resp: options.resp.clone(),
@@ -190,11 +191,12 @@ async fn run_inner(
         stop_serving.clone(),
     ));
 
-    servers.spawn(serve_grpc(grpc_listener, tls.clone(), rpcs, Arc::clone(context)).map(Ok));
+    servers.spawn(serve_grpc(grpc_listener, tls, rpcs, Arc::clone(context)).map(Ok));
     let app =
         |rest, port| HttpApp { rest, integrations: Some(Arc::new(IntegrationRoutes(integrations.clone(), port))) };
     servers.spawn(
-        serve_http(http_listener, tls, app(Some(services.rest(metrics)), HttpPort::Rest), Arc::clone(context)).map(Ok),
+        serve_http(http_listener, http_tls, app(Some(services.rest(metrics)), HttpPort::Rest), Arc::clone(context))
+            .map(Ok),
     );
     if let Some(listener) = integrations_listener {
         servers

@@ -17,7 +17,7 @@ use dnc_lists::ListsApi;
 use dnc_lists::import::Imports;
 use dnc_lists::registries::Registries;
 use dnc_lists::sync::Syncs;
-use dnc_operate::{ClusterAdmin, OperateApi};
+use dnc_operate::{Alerts, ClusterAdmin, OperateApi};
 use dnc_optouts::exempt::Exemptions;
 use dnc_optouts::rules::Rules;
 use dnc_optouts::suppress::Suppressions;
@@ -27,8 +27,10 @@ use dnc_pipeline::{AuthSettings, Outputs, Pipeline};
 use dnc_reports::{Reports, ReportsApi};
 use dnc_scrub_service::{ResultStore, ScrubApi};
 use dnc_server::rest;
+use dnc_standalone::StandaloneApi;
 use dnc_tenants::keys::ApiKeys;
 use dnc_tenants::rollout::Rollouts;
+use dnc_tenants::users::Users;
 use dnc_tenants::{Tenants, TenantsApi};
 use tokio_util::sync::CancellationToken;
 
@@ -79,6 +81,7 @@ impl Services {
         let syncs = Syncs::new(cluster.clone(), imports.clone(), list_options, secrets.clone(), stop.clone())
             .with_address(&address);
 
+        let (users, alerts) = (Users::new(cluster.clone()), Alerts::new(secrets.clone(), &options.events));
         let results = if options.is_drill { None } else { ResultStore::open(&options.scrub_results, &options.sync)? };
         let lists = Arc::new(ListsApi { registries: Registries::new(cluster.clone(), secrets), imports, syncs });
         let opt_outs = Arc::new(OptOutsApi {
@@ -94,6 +97,7 @@ impl Services {
             Arc::new(TenantsApi {
                 tenants: Tenants::new(cluster.clone()),
                 keys: ApiKeys::new(cluster.clone()),
+                users: users.clone(),
                 rollouts: Rollouts::new(cluster.clone(), reports.clone()),
                 exemptions,
             }),
@@ -115,6 +119,15 @@ impl Services {
                 audit: audit.clone(),
                 backups: backups.clone(),
                 webhooks,
+                alerts,
+                server: options.server.clone(),
+            }),
+            Arc::new(StandaloneApi {
+                dir: options.server.clone(),
+                remote: options.sync.clone(),
+                backups: backups.clone(),
+                suppressions,
+                users,
             }),
         ];
 

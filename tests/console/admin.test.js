@@ -233,7 +233,7 @@ test('a page that is hidden or left asks for nothing', '#/keys', async (tab) => 
     }, hidden);
 
   await tab.evaluate(() => (location.hash = '#/operations/live'));
-  for (const stop of [() => hide(true), () => go(tab, 'API keys')]) {
+  for (const stop of [() => hide(true), () => go(tab, 'People and keys')]) {
     await hide(false);
     await sees(tab, 'Streaming');
     await stop();

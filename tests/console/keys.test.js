@@ -65,7 +65,8 @@ test('a tenant is made, and a key for it is made, rotated and revoked', '#/tenan
   await press(tab, 'Resume acme');
   await sees(tab, 'acme is active');
 
-  await go(tab, 'API keys');
+  await go(tab, 'People and keys');
+  await tab.getByRole('link', { name: 'API keys' }).click();
   await choose(tab, 'Tenant', 'acme');
   await press(tab, 'Create a key');
   await answer(tab, 'Create key', { 'Key name': 'dialer' });

@@ -269,6 +269,8 @@ looks('webhooks', '#/webhooks', async (tab) => {
   await rowOf(tab, 'Deliveries', 'Delivered').waitFor();
 });
 
+looks('people-dialog', '#/people', (tab) => press(tab, 'Invite a person'));
+looks('alerts-dialog', '#/alerts', (tab) => press(tab, 'Set up alerts'));
 looks('keys', '#/keys', withRow('Keys', 'dialer'));
 looks('keys-dialog', '#/keys', (tab) => press(tab, 'Create a key'));
 looks('tenants', '#/tenants', withRow('Tenants', 'acme'));

@@ -26,14 +26,14 @@ const RECORDS = [
   'Webhooks',
 ];
 const WORKING = ['Get started', 'Look up a number', 'Scrub leads', 'Call logs', 'Integrations'];
-const SERVERS = ['Tenants', 'Backups', 'Operations'];
+const SERVERS = ['Tenants', 'Backups and alerts', 'Operations'];
 const PAGES = {
   agent: ['Look up a number'],
   reader: READING,
   compliance: [...READING, ...RECORDS, ...WORKING],
-  security: [...READING, ...RECORDS, 'API keys'],
+  security: [...READING, ...RECORDS, 'People and keys'],
   operator: [...READING, ...SERVERS],
-  admin: [...READING, ...RECORDS, ...WORKING, ...SERVERS, 'API keys'],
+  admin: [...READING, ...RECORDS, ...WORKING, ...SERVERS, 'People and keys'],
 };
 
 let cluster, tab;

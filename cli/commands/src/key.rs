@@ -100,7 +100,7 @@ struct KeyOutputArgs {
 
 /// The role of a key. docs/security/callers.md lists the permissions of each role.
 #[derive(Clone, Copy, ValueEnum)]
-enum RoleArg {
+pub(crate) enum RoleArg {
     /// Has all permissions.
     Admin,
     /// Manages lists, opt-outs and exemptions, checks numbers, and reads reports and the audit log.

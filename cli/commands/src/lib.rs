@@ -18,6 +18,7 @@ pub mod encryption;
 pub mod erase;
 pub mod events;
 pub mod exempt;
+pub mod ftc;
 pub mod health;
 pub mod hours;
 pub mod import;
@@ -42,6 +43,7 @@ pub mod sync;
 pub mod tenant;
 mod undo;
 mod upload;
+pub mod user;
 pub mod versions;
 pub mod webhook;
 

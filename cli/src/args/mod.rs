@@ -34,6 +34,8 @@ fn hide_empty_defaults(command: clap::Command) -> clap::Command {
 /// Server commands first, then client commands.
 #[derive(Subcommand)]
 pub enum Command {
+    /// Run a production server on one machine, with TLS, sign-in, the audit log and continuous backup.
+    Server(crate::server::Flags),
     /// Run a complete cluster in one process, on loopback: 3 meta voters, 3 nodes and 1 router.
     Dev(crate::dev::Flags),
     /// Run a meta voter: one of the servers that store the cluster's metadata.
@@ -97,6 +99,8 @@ pub enum Command {
     Tenant(dnc_commands::tenant::TenantArgs),
     /// Create, list, rotate and revoke API keys.
     Key(dnc_commands::key::KeyArgs),
+    /// Manage the people who sign in to the console with a password.
+    User(dnc_commands::user::UserArgs),
     /// Manage exemptions: an established business relationship (EBR) or written consent that overrides a federal or
     /// state listing.
     ///
@@ -114,6 +118,8 @@ pub enum Command {
     /// Exit codes: 0 if the sync started or succeeded, 1 if a sync that the command waited for failed, was held or was
     /// rejected, 2 if no sync was started.
     Sync(dnc_commands::sync::SyncArgs),
+    /// Download the National DNC Registry from the FTC now and every day. This has been tested only against a mock.
+    Ftc(dnc_commands::ftc::FtcArgs),
     /// Show cluster health, move replicas, and add or remove nodes.
     ///
     /// Exit codes: 0 on success or if healthy, 1 if unhealthy or if a plan that the command waited for was canceled, 2

@@ -24,9 +24,18 @@ ready: three meta voters, three nodes and a router, data in {data_dir}
 
 /// Formats one line for each enabled integration listener.
 pub fn integrations(Listeners { http, resp, sip, sip_tls }: Listeners) -> String {
-    let listeners =
-        [("Integrations  http://", http), ("Redis  redis://", resp), ("SIP  sip:", sip), ("SIP TLS  sips:", sip_tls)];
-    listeners.into_iter().filter_map(|(label, listener)| Some(format!("\n  {label}{}", listener?.address))).collect()
+    let listeners = [
+        ("Integrations  http", "://", http),
+        ("Redis  redis", "://", resp),
+        ("SIP  sip", ":", sip),
+        ("SIP TLS  sip", ":", sip_tls),
+    ];
+    let lines = listeners.into_iter().filter_map(|(label, separator, listener)| {
+        listener.map(|listener| {
+            format!("\n  {label}{}{separator}{}", if listener.tls { "s" } else { "" }, listener.address)
+        })
+    });
+    lines.collect()
 }
 
 /// Whether stdout is connected to the systemd journal.

@@ -1,4 +1,4 @@
-//! Starts and supervises the components of an in-process cluster: 3 meta voters, 3 nodes and a router.
+//! Starts and supervises the components of an in-process cluster: meta voters, nodes and a router.
 
 use std::future::Future;
 use std::net::TcpListener;
@@ -20,8 +20,19 @@ use crate::listen::{BoundSocket, bind_loopback};
 use crate::recorder::MetricsRenderer;
 use crate::secret_key;
 
-const VOTERS: u64 = 3;
-const NODES: u64 = 3;
+/// The voters and nodes of an in-process cluster.
+pub struct Backends {
+    /// The number of voters, of nodes, and of replicas of each shard.
+    pub count: u32,
+    pub meta_tls: Tls,
+    pub node_tls: Tls,
+}
+
+impl Default for Backends {
+    fn default() -> Self {
+        Self { count: 3, meta_tls: Tls::plaintext(), node_tls: Tls::plaintext() }
+    }
+}
 
 /// A running in-process cluster.
 pub struct DevCluster {
@@ -52,12 +63,13 @@ impl DevCluster {
         stop: &CancellationToken,
     ) -> Result<Self> {
         let listeners = dnc_router::Listeners { grpc, http, integrations: Default::default(), tls: Tls::plaintext() };
-        Self::start_with_listeners(dir, router, listeners, metrics, stop)
+        Self::start_with_listeners(dir, &Backends::default(), router, listeners, metrics, stop)
     }
 
     /// Like `start`, but takes all of the router's listeners.
     pub fn start_with_listeners(
         dir: &Path,
+        backends: &Backends,
         router: dnc_router::Options,
         listeners: dnc_router::Listeners,
         metrics: MetricsRenderer,
@@ -69,18 +81,24 @@ impl DevCluster {
             stop: stop.clone(),
             stop_backends: CancellationToken::new(),
         };
-        let sockets = (1..=VOTERS).map(|id| Ok((id, Sockets::bind()?))).collect::<Result<Vec<_>>>()?;
+        let sockets =
+            (1..=u64::from(backends.count)).map(|id| Ok((id, Sockets::bind()?))).collect::<Result<Vec<_>>>()?;
         let meta: Vec<String> = sockets.iter().map(|(_, sockets)| sockets.service.address.to_string()).collect();
         let voters: Vec<dnc_meta::Voter> = sockets.iter().map(|(id, sockets)| sockets.voter(*id)).collect();
 
         for (id, Sockets { service, raft }) in sockets {
             let dir = create_subdir(dir, &format!("meta-{id}"))?;
             owner::check(&dir, Owner::Voter(id))?;
-            let options = dnc_meta::Options { is_one_process: true, ..dnc_meta::Options::new(id, dir, voters.clone()) };
+            let options = dnc_meta::Options {
+                is_one_process: true,
+                replication: backends.count,
+                initial_nodes: backends.count,
+                ..dnc_meta::Options::new(id, dir, voters.clone())
+            };
             let listeners = dnc_meta::Listeners {
                 service: service.listener,
                 raft: raft.listener,
-                tls: Tls::plaintext(),
+                tls: backends.meta_tls.clone(),
                 issuer: None,
             };
             cluster.spawn_component(format!("meta voter {id}"), |ready, stop| async move {
@@ -96,7 +114,7 @@ impl DevCluster {
                 }
             });
         }
-        for id in 1..=NODES {
+        for id in 1..=backends.count {
             let Sockets { service, raft } = Sockets::bind()?;
             let data_dir = create_subdir(dir, &format!("node-{id}"))?;
             owner::check(&data_dir, Owner::Node(None))?;
@@ -110,7 +128,7 @@ impl DevCluster {
                 ..dnc_node::Options::default()
             };
             let listeners =
-                dnc_node::Listeners { service: service.listener, raft: raft.listener, tls: Tls::plaintext() };
+                dnc_node::Listeners { service: service.listener, raft: raft.listener, tls: backends.node_tls.clone() };
             cluster.spawn_component(format!("node {id}"), |ready, stop| async move {
                 Ok(dnc_node::run(options, listeners, DiskMonitor::default(), ready, stop).await?)
             });
@@ -119,11 +137,6 @@ impl DevCluster {
             meta,
             spool_dir: create_subdir(dir, "spool")?,
             secret_key_file: secret_key::ensure_file(dir, "secret.key")?,
-            // Allow webhooks to a developer's local services.
-            events: dnc_router::EventOptions {
-                private_targets: vec!["127.0.0.0/8".parse()?, "::1/128".parse()?],
-                ..Default::default()
-            },
             ..router
         };
         let (stop, stop_backends_guard) = (stop.clone(), cluster.stop_backends.clone().drop_guard());

@@ -5,7 +5,7 @@
 
 #[cfg(test)]
 mod allocations;
-mod banner;
+pub mod banner;
 mod cluster;
 
 use std::path::PathBuf;
@@ -22,7 +22,7 @@ use dnc_router::AuditOptions;
 use dnc_tls::Tls;
 use tracing::warn;
 
-pub use self::cluster::DevCluster;
+pub use self::cluster::{Backends, DevCluster};
 use crate::config::Setting;
 use crate::data_dir::DataDirLock;
 use crate::roles::{exposure, ignored, integrations, serve};
@@ -81,6 +81,11 @@ pub struct Flags {
 
 /// Runs the cluster until a shutdown signal arrives.
 pub async fn run(flags: Flags) -> Result<ExitCode> {
+    anyhow::ensure!(
+        !flags.data_dir.join(dnc_standalone::STATE_FILE).exists(),
+        "data directory {} belongs to `dnc server`; start that instead",
+        flags.data_dir.display()
+    );
     let has_data = owner::check(&flags.data_dir, Owner::Dev)?.is_some();
     let _dir_lock = DataDirLock::acquire(&flags.data_dir)?;
     let grpc = listen::bind(Setting("grpc_listen"), &flags.grpc_listen)?;
@@ -127,11 +132,17 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
             audit,
             backup: BackupOptions { place: location, key_file, ..BackupOptions::default() },
             expected_cluster_id: flags.expected_cluster_id.unwrap_or_default(),
+            // Allow webhooks to a developer's local services.
+            events: dnc_router::EventOptions {
+                private_targets: vec!["127.0.0.0/8".parse()?, "::1/128".parse()?],
+                ..Default::default()
+            },
             ..router
         };
         let listeners =
             dnc_router::Listeners { grpc: grpc.listener, http: http.listener, integrations, tls: Tls::plaintext() };
-        let mut cluster = DevCluster::start_with_listeners(&flags.data_dir, router, listeners, metrics, &stop)?;
+        let mut cluster =
+            DevCluster::start_with_listeners(&flags.data_dir, &Backends::default(), router, listeners, metrics, &stop)?;
         match cluster.wait_ready_or_fenced(READY_TIMEOUT).await {
             Ok(true) => output::line(banner)?,
             Ok(false) => {}

@@ -20,8 +20,8 @@ pub fn warning<F: clap::Args>() -> Result<Option<String>> {
         .retain(|name| !used.contains(name) && flags.get_arguments().all(|flag| flag.get_env() != Some(name.as_ref())));
     Ok((!ignored.is_empty()).then(|| {
         format!(
-            "dnc dev ignores these settings: {}. It runs without TLS and requires no API key. To use them, run dnc meta, \
-             dnc node and dnc router instead",
+            "dnc dev ignores these settings: {}. It runs without TLS and requires no API key. To use them, run dnc \
+             server or a cluster instead",
             Vec::from_iter(ignored).join(", ")
         )
     }))

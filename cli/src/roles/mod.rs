@@ -82,7 +82,7 @@ struct ServerRuntime {
 }
 
 /// Returns this machine's host name, if it has one.
-fn hostname() -> Option<String> {
+pub fn hostname() -> Option<String> {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
     Some(name.trim().to_owned()).filter(|name| !name.is_empty())
 }

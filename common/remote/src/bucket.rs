@@ -52,12 +52,18 @@ fn open(
 ) -> Result<Operator, SourceError> {
     let bucket = location.url().host_str().unwrap_or_default();
     let mut builder = builder.bucket(bucket).root(&location.path());
-    if !options.s3_endpoint.is_empty() {
-        builder = builder.endpoint(&options.s3_endpoint);
+    let (endpoint, region, key) = match &options.own_storage {
+        Some(own) if location.is_below(std::slice::from_ref(&own.url)) => {
+            (&own.endpoint, &own.region, own.key.as_deref())
+        }
+        _ => (&options.s3_endpoint, &options.s3_region, key),
+    };
+    if !endpoint.is_empty() {
+        builder = builder.endpoint(endpoint);
     }
     let env_has_region = ["AWS_REGION", "AWS_DEFAULT_REGION"].iter().any(|name| std::env::var_os(name).is_some());
-    if !options.s3_region.is_empty() {
-        builder = builder.region(&options.s3_region);
+    if !region.is_empty() {
+        builder = builder.region(region);
     } else if !env_has_region {
         builder = builder.region(DEFAULT_REGION);
     }

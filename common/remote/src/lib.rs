@@ -15,7 +15,7 @@ pub use self::bucket::{bucket_error, object_storage_cause, open_bucket, open_buc
 pub use self::error::{RetryHint, SourceError};
 pub use self::http_client::{client, http_cause};
 pub use self::location::{Location, LocationError};
-pub use self::options::SyncOptions;
+pub use self::options::{StorageAccess, SyncOptions};
 pub use self::rate_limit::RateLimit;
 
 /// The error message for a location outside the `sync.places` allowlist.

@@ -45,6 +45,25 @@ pub struct SyncOptions {
     pub sftp_key_file: String,
     /// SFTP known hosts file, in OpenSSH format. If empty, the user's own file is used.
     pub sftp_known_hosts: String,
+    /// For `dnc server`: how to reach its backup location.
+    #[serde(skip)]
+    pub own_storage: Option<StorageAccess>,
+}
+
+/// A location, with the settings that apply to it if it is a bucket. Empty ones have their defaults.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StorageAccess {
+    pub url: String,
+    pub endpoint: String,
+    pub region: String,
+    /// `ACCESS_KEY_ID:SECRET_ACCESS_KEY`.
+    pub key: Option<String>,
+}
+
+impl std::fmt::Debug for StorageAccess {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("StorageAccess")
+    }
 }
 
 // === impl SyncOptions ===
@@ -69,6 +88,7 @@ impl Default for SyncOptions {
             places: Vec::new(),
             sftp_key_file: String::new(),
             sftp_known_hosts: String::new(),
+            own_storage: None,
         }
     }
 }

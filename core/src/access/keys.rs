@@ -38,10 +38,10 @@ pub struct KeyRecord {
     pub numbers_per_s: Option<u32>,
 }
 
-/// All API keys of the cluster.
+/// All API keys and users of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keys {
-    /// The catalog revision of the last change to any key.
+    /// The catalog revision of the last change to any key or user.
     pub revision: u64,
     /// The records by ID. There can be thousands.
     pub all: SharedMap<KeyId, Arc<KeyRecord>>,
@@ -49,6 +49,9 @@ pub struct Keys {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "inherited")]
     pub inherited_secrets: Vec<[u8; 32]>,
+    /// By name. Empty below feature level 6.
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    pub users: SharedMap<String, Arc<super::users::User>>,
 }
 
 // === impl Keys ===

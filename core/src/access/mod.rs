@@ -7,6 +7,7 @@
 mod api_key;
 mod keys;
 mod rate;
+pub mod users;
 
 use std::fmt;
 use std::str::FromStr;

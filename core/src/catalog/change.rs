@@ -11,11 +11,12 @@ use super::{
     BootstrapConfig, CatalogRejection, Move, NodeMode, PlanInfo, PredecessorEvidence, Replacement, RestoreKind,
     RestorePart, RestoreRecord, ShardMap, Survivor,
 };
+use crate::access::users::{User, UserEvent};
 use crate::access::{KeyId, KeyRecord};
 use crate::audit::{Actor, TenantAuditPolicy};
 use crate::gate::RolloutStage;
 use crate::ids::{NodeId, RegistryId, RequestId, TenantId, VersionId};
-use crate::registry::{Claim, ContentSummary, ExpiryNotice, RegistryKind, Settings, SyncRecord};
+use crate::registry::{Claim, ContentSummary, ExpiryNotice, RegistryKind, SealedKey, Settings, SyncRecord};
 use crate::release::Release;
 use crate::rule::Rule;
 use crate::tenant::{ListTerms, SettingsPatch};
@@ -423,6 +424,14 @@ pub enum Change {
     /// Confirms that the recovered shards have all opt-outs again, up to and including the given recovery.
     ConfirmRecovery {
         recovery: RequestId,
+    },
+    /// Stores the next version of a user.
+    PutUser {
+        user: Box<User>,
+        event: UserEvent,
+    },
+    SetAlerts {
+        settings: SealedKey,
     },
 }
 

@@ -108,6 +108,9 @@ pub struct Catalog {
     /// `None` until the cluster has written a change log at feature level 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_key: Option<String>,
+    /// The encrypted alert settings, which only routers interpret. Stored from feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alerts: Option<crate::registry::SealedKey>,
 }
 
 /// Cluster parameters that are fixed at bootstrap.

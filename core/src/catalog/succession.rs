@@ -87,6 +87,11 @@ impl Catalog {
         self.predecessors.kinds.get(&self.restored.as_ref()?.cluster).copied()
     }
 
+    /// Whether another cluster may be the one in service, so that this one must not send alerts or use up downloads.
+    pub fn may_be_duplicate(&self) -> bool {
+        self.restore_kind() == Some(RestoreKind::Copy) || self.is_restore_unconfirmed() || self.fence().is_some()
+    }
+
     /// The clusters that this one succeeds, directly or not. A copy succeeds none.
     pub fn replaced_clusters(&self) -> impl Iterator<Item = u128> + '_ {
         self.predecessors.replaced.iter().copied().filter(|_| self.restore_kind() != Some(RestoreKind::Copy))

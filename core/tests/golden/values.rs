@@ -377,8 +377,7 @@ fn audit_policy() -> TenantAuditPolicy {
 
 /// Extends [`catalog_1`] with the fields added at feature level 2.
 pub fn catalog_2() -> Catalog {
-    let keys =
-        Keys { revision: 40, all: [(KeyId(9), Arc::new(key()))].into_iter().collect(), inherited_secrets: Vec::new() };
+    let keys = Keys { revision: 40, all: [(KeyId(9), Arc::new(key()))].into_iter().collect(), ..Keys::default() };
     Catalog { level: 2, keys, ..catalog_1() }
 }
 

@@ -26,6 +26,8 @@ pub(crate) struct PemContents {
     pub(crate) cert: Vec<u8>,
     pub(crate) key: Vec<u8>,
     pub(crate) ca: Vec<u8>,
+    /// Another certificate and key for public ports.
+    pub(crate) public: Option<[Vec<u8>; 2]>,
 }
 
 /// An error loading the TLS files.
@@ -73,7 +75,7 @@ impl PemFiles {
 
     /// Reads all 3 files. Does blocking I/O.
     pub(crate) fn read(&self) -> Result<PemContents, LoadError> {
-        Ok(PemContents { cert: read(&self.cert)?, key: read(&self.key)?, ca: read(&self.ca)? })
+        Ok(PemContents { cert: read(&self.cert)?, key: read(&self.key)?, ca: read(&self.ca)?, public: None })
     }
 }
 

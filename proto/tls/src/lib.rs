@@ -123,7 +123,7 @@ impl Tls {
     /// When this process's certificate expires, in Unix milliseconds, or 0 if it has none.
     pub fn expires_at_ms(&self) -> u64 {
         let expiry = self.0.as_ref().and_then(|shared| {
-            let expiry = shared.current.load().certificate.not_after;
+            let expiry = shared.current.load().expiry;
             expiry.duration_since(SystemTime::UNIX_EPOCH).ok()
         });
         expiry.map_or(0, |since_epoch| u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX))

@@ -21,6 +21,8 @@ pub(crate) struct TlsMaterial {
     pub(crate) contents: PemContents,
     /// This process's certificate.
     pub(crate) certificate: Certificate,
+    /// When that certificate expires, or the one for public ports if that is earlier.
+    pub(crate) expiry: SystemTime,
     pub(crate) identity: Identity,
     pub(crate) authorities: Vec<Certificate>,
     /// Whether the first CA in `authorities` signed `certificate`.
@@ -93,13 +95,22 @@ impl TlsMaterial {
             config.session_storage = Arc::new(NoServerSessionStorage {});
             Ok(Arc::new(config))
         };
+        let (public_chain, public_key) = match &contents.public {
+            None => (chain, key.clone_key()),
+            Some([cert, key]) => (
+                Certificate::parse_pem(cert).map_err(|error| LoadError::Certificate("cert", error))?,
+                PrivateKeyDer::from_pem_slice(key).map_err(LoadError::Key)?,
+            ),
+        };
         let public_config = |protocol: &[u8]| {
-            let config = server_builder().with_no_client_auth().with_single_cert(ders.clone(), key.clone_key());
+            let ders = public_chain.iter().map(|cert| cert.der().clone()).collect();
+            let config = server_builder().with_no_client_auth().with_single_cert(ders, public_key.clone_key());
             let mut config = config.map_err(LoadError::Mismatch)?;
             config.alpn_protocols = vec![protocol.to_vec()];
             Ok(Arc::new(config))
         };
         Ok(TlsMaterial {
+            expiry: certificate.not_after.min(public_chain[0].not_after),
             client: Arc::new(client),
             internal: internal_config(verifier().build())?,
             internal_optional_auth: internal_config(verifier().allow_unauthenticated().build())?,

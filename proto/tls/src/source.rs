@@ -14,6 +14,7 @@ pub struct CertificateSource(SourceKind);
 #[derive(Clone)]
 enum SourceKind {
     Files(PemFiles),
+    WithPublic(PemFiles, [PathBuf; 2]),
     /// The concatenated PEM certificate and key, and the path of the CA file.
     Issued(Arc<ArcSwap<String>>, PathBuf),
 }
@@ -26,6 +27,11 @@ impl CertificateSource {
         CertificateSource(SourceKind::Issued(Arc::new(ArcSwap::from_pointee(pem)), ca))
     }
 
+    /// Like `files`, but clients get a certificate from any CA, which needs no process identity.
+    pub fn with_public(files: PemFiles, cert: PathBuf, key: PathBuf) -> CertificateSource {
+        CertificateSource(SourceKind::WithPublic(files, [cert, key]))
+    }
+
     /// Replaces an issued certificate and key, which take effect within seconds. Does nothing for a file source.
     pub fn replace(&self, pem: String) {
         if let SourceKind::Issued(issued, _) = &self.0 {
@@ -36,7 +42,7 @@ impl CertificateSource {
     /// Whether no certificate is configured. Fails if the configuration is incomplete.
     pub(crate) fn is_unset(&self) -> Result<bool, LoadError> {
         match &self.0 {
-            SourceKind::Files(files) => files.is_unset(),
+            SourceKind::Files(files) | SourceKind::WithPublic(files, _) => files.is_unset(),
             SourceKind::Issued(..) => Ok(false),
         }
     }
@@ -45,9 +51,12 @@ impl CertificateSource {
     pub(crate) fn read(&self) -> Result<PemContents, LoadError> {
         match &self.0 {
             SourceKind::Files(files) => files.read(),
+            SourceKind::WithPublic(files, [cert, key]) => {
+                Ok(PemContents { public: Some([read(cert)?, read(key)?]), ..files.read()? })
+            }
             SourceKind::Issued(issued, ca) => {
                 let cert_and_key = issued.load().as_bytes().to_vec();
-                Ok(PemContents { cert: cert_and_key.clone(), key: cert_and_key, ca: read(ca)? })
+                Ok(PemContents { cert: cert_and_key.clone(), key: cert_and_key, ca: read(ca)?, public: None })
             }
         }
     }

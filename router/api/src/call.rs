@@ -6,12 +6,14 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::access::Principal;
+use dnc_core::access::{Principal, Role};
+use dnc_core::failure::FailureKind;
 use dnc_core::ids::TenantId;
 use dnc_core::privacy::{log_key, masked};
+use dnc_diagnostic::reason;
 use dnc_pipeline::Ticket;
 
-use crate::{Context, Result};
+use crate::{Context, Error, Result};
 
 /// One API call (not a phone call). It dereferences to the router's [`Context`].
 #[derive(Clone)]
@@ -28,6 +30,19 @@ impl Call {
     /// The client's identity and role.
     pub fn principal(&self) -> Result<Principal> {
         Ok(self.ticket.principal()?)
+    }
+
+    /// For operations that send data elsewhere, which no other role with `cluster:admin` may read.
+    pub fn require_admin(&self) -> Result<()> {
+        Ok(self.principal()?.check_grant(Role::Admin, None).map_err(dnc_pipeline::AuthError::Denied)?)
+    }
+
+    pub async fn require_level(&self, level: u32) -> Result<()> {
+        if self.cluster.wait_for_level(level).await {
+            return Ok(());
+        }
+        let message = format!("this needs feature level {level}; finish the cluster's upgrade first");
+        Err(Error::of(FailureKind::Precondition, reason!("upgrade_unfinished").message(message)))
     }
 
     /// The tenant that admission resolved for the request.

@@ -25,6 +25,12 @@ pub struct ErrorData {
 }
 
 impl Error {
+    /// For a failure that no caller needs a type for.
+    pub fn of(kind: FailureKind, diagnostic: dnc_diagnostic::Diagnostic) -> Self {
+        let (reason, message) = (diagnostic.reason(), diagnostic.message);
+        Self(Box::new(ErrorData { kind, message, reason, retry_after: None, invalid_field: None, import: None }))
+    }
+
     /// Captures a service's error.
     pub fn new(failure: &dyn Failure) -> Self {
         Self(Box::new(ErrorData {
@@ -53,6 +59,7 @@ macro_rules! from_failures {
 
 from_failures!(
     InvalidField,
+    dnc_cluster::commit::ChangeError,
     dnc_pipeline::AuthError,
     dnc_pipeline::Rejection,
     dnc_pipeline::TenantError,

@@ -3,6 +3,7 @@
 import { call, Failure } from './api.js';
 import { navigation } from './navigation.js';
 import { isHeld, Page } from './page.js';
+import { endSession, isPasswordSession } from './password.js';
 import { resolve } from './routes.js';
 import { may, remember, session } from './session.js';
 import { endSignIn, finishSignIn, startSignIn } from './sso.js';
@@ -68,7 +69,22 @@ const unreachable = (/** @type {string} */ what) => () =>
     row(button('Try again', () => location.reload())),
   );
 
+/** @param {string} kind @param {string} token */
+function showOneTimeLink(kind, token) {
+  locked ??= '';
+  const leave = (/** @type {Api.SessionInfo} */ info) => {
+    history.replaceState(null, '', '/');
+    enter(info);
+  };
+  return open(kind === 'setup' ? 'Set up dnc' : 'Choose your password', '', async () => {
+    const { default: start } = await (kind === 'setup' ? import('./pages/setup.js') : import('./pages/welcome.js'));
+    return (page) => start(page, decodeURIComponent(token), leave);
+  });
+}
+
 function show() {
+  const [, kind, token] = location.hash.match(/^#\/(setup|welcome)\/(.+)/) ?? [];
+  if (token) return showOneTimeLink(kind, token);
   if (locked !== undefined) {
     const why = locked;
     return open('Sign in to dnc', '', async () => {
@@ -110,10 +126,12 @@ function lock(why) {
 }
 
 async function signOut() {
-  const { sso } = session;
+  const { sso, key } = session;
   signOutOtherTabs();
   history.replaceState(null, '', '/');
   lock('');
+  if (isPasswordSession(key))
+    await endSession(key).catch(() => lock('You are signed out here, but the server did not confirm it.'));
   if (!sso) return;
   await endSignIn(sso).catch(() => lock("You are signed out of dnc, but not of your company's sign-in page."));
 }
@@ -134,7 +152,9 @@ async function start() {
 }
 
 const ended = () =>
-  session.sso ? 'Your session has ended. Sign in again.' : 'Your API key is no longer valid. Sign in again.';
+  session.sso || isPasswordSession(session.key)
+    ? 'Your session has ended. Sign in again.'
+    : 'Your API key is no longer valid. Sign in again.';
 
 session.refused = (wasWrite) => {
   if (locked === undefined) lock(`${session.key && ended()}${wasWrite ? ' Your last change was not saved.' : ''}`);

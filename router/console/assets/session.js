@@ -39,6 +39,8 @@ export function may(...needs) {
   );
 }
 
+export const isAdmin = () => session.info?.user?.roles.includes('admin') ?? true;
+
 /** The name to record. Without a user, it is the one typed into `nameField`. @param {Fields} fields */
 export function recordedName(fields = {}) {
   if (fields.your_name) remember({ name: fields.your_name });

@@ -55,9 +55,13 @@ export const primary = (text, click) => html`<button type="button" class="primar
 export const submit = (text) => html`<button class="primary">${text}</button>`;
 
 /** @type {(label: string, name: string, more?: FieldOptions) => unknown} */
-export const field = (label, name, { type = 'text', value = '', hint = '', required = false, checked = false } = {}) =>
+export const field = (
+  label,
+  name,
+  { type = 'text', value = '', hint = '', required = false, checked = false, autocomplete = '' } = {},
+) =>
   html`<label class=${type}>${label}<input name=${name} type=${type} value=${value || nothing} ?checked=${checked}
-    placeholder=${hint || nothing} ?required=${required} spellcheck="false" /></label>`;
+    placeholder=${hint || nothing} ?required=${required} autocomplete=${autocomplete || nothing} spellcheck="false" /></label>`;
 
 /** Asks for the name to record, unless a user is signed in. See `recordedName`. */
 export const nameField = () =>
@@ -74,9 +78,14 @@ export const options = (choices, chosen) =>
 export const select = (label, name, choices, { value, required = false } = {}) =>
   html`<label>${label}<select name=${name} ?required=${required}>${options(choices, value)}</select></label>`;
 
-/** @type {(element: HTMLFormElement) => Fields} */
+/** Trims all values except passwords. @type {(element: HTMLFormElement) => Fields} */
 export const valuesOf = (element) =>
-  Object.fromEntries([...new FormData(element)].map(([name, value]) => [name, String(value).trim()]));
+  Object.fromEntries(
+    [...new FormData(element)].map(([name, value]) => [
+      name,
+      name.endsWith('password') ? String(value) : String(value).trim(),
+    ]),
+  );
 
 /** A form that the browser neither sends nor remembers. @type {(send: Send, ...content: unknown[]) => unknown} */
 export function form(send, ...content) {

@@ -55,7 +55,7 @@ export function dnc(args, folder, variables) {
   return child;
 }
 
-class Router {
+export class Router {
   static async start(args, folder, variables = {}) {
     const [grpc, http] = [await freeAddress(), await freeAddress()];
     const child = dnc([...args, '--grpc-listen', grpc, '--http-listen', http], folder, variables);
@@ -76,11 +76,12 @@ class Router {
   }
 
   /** A request below /api/v1 that must succeed. It is repeated while a busy machine makes it unavailable. */
-  api(method, path, body) {
+  api(method, path, body, moreHeaders = {}) {
     const isJson = typeof body === 'object';
     const headers = {
       'content-type': isJson ? 'application/json' : 'application/octet-stream',
       'idempotency-key': crypto.randomUUID(),
+      ...moreHeaders,
     };
     let mayBeDone = false;
     return until(`${method} ${path} is answered`, async () => {

@@ -8,8 +8,11 @@ declare namespace Api {
     'DELETE /api/v1/dnc/registries/{id}': Registry;
     'DELETE /api/v1/dnc/suppression/rules/{id}': Rule;
     'DELETE /api/v1/dnc/suppression/{phone}': RemovedSuppressions;
+    'DELETE /api/v1/dnc/users/{name}': User;
+    'GET /api/v1/cluster/alerts': AlertSettings;
     'GET /api/v1/cluster/backups': BackupList;
     'GET /api/v1/cluster/backups/status': BackupStatus;
+    'GET /api/v1/cluster/server': ServerStorage;
     'GET /api/v1/cluster/shards': ClusterShards;
     'GET /api/v1/cluster/status': ClusterStatus;
     'GET /api/v1/dnc/activity': Activity;
@@ -39,6 +42,7 @@ declare namespace Api {
     'GET /api/v1/dnc/suppression': Suppressions;
     'GET /api/v1/dnc/suppression/rules': Rules;
     'GET /api/v1/dnc/tenants': Tenants;
+    'GET /api/v1/dnc/users': UserList;
     'GET /api/v1/dnc/webhooks': Webhooks;
     'GET /api/v1/dnc/webhooks/{name}/deliveries': DeliveryLog;
     'GET /api/v1/session': SessionInfo;
@@ -48,10 +52,12 @@ declare namespace Api {
     'PATCH /api/v1/dnc/settings': TenantSettings;
     'PATCH /api/v1/dnc/tenants/{name}': Tenant;
     'PATCH /api/v1/dnc/webhooks/{name}': CreatedWebhook;
+    'POST /api/v1/cluster/alerts/test': AlertTest;
     'POST /api/v1/cluster/backups': BackupResult;
     'POST /api/v1/cluster/backups/confirm': RestoreConfirmed;
     'POST /api/v1/cluster/backups/take-over': TakenOver;
     'POST /api/v1/cluster/backups/verify': BackupResult;
+    'POST /api/v1/cluster/server/recovery-file': RecoveryDownload;
     'POST /api/v1/dnc/calls/upload': UploadResult;
     'POST /api/v1/dnc/check/bulk': BulkAnswer;
     'POST /api/v1/dnc/exemptions': Exemption;
@@ -77,13 +83,19 @@ declare namespace Api {
     'POST /api/v1/dnc/suppression/upload-removals': UploadResult;
     'POST /api/v1/dnc/suppression/{phone}/undo': UndoResult;
     'POST /api/v1/dnc/tenants': Tenant;
+    'POST /api/v1/dnc/users': Invitation;
     'POST /api/v1/dnc/webhooks': CreatedWebhook;
     'POST /api/v1/dnc/webhooks/{name}/resync': Webhook;
     'POST /api/v1/dnc/webhooks/{name}/skip': Webhook;
     'POST /api/v1/dnc/webhooks/{name}/test': DeliveryAttempt;
     'POST /api/v1/session/refresh': SessionTokens;
+    'POST /api/v1/session/sign-in': UserSession;
     'POST /api/v1/session/token': SessionTokens;
+    'POST /api/v1/setup': SetupStatus;
+    'PUT /api/v1/cluster/alerts': AlertSettings;
+    'PUT /api/v1/cluster/server/location': ServerStorage;
     'PUT /api/v1/dnc/layouts/{name}': SavedLayout;
+    'PUT /api/v1/dnc/registries/{id}/ftc': FtcConnection;
     'PUT /api/v1/dnc/rollout/{name}': RegistryStage;
   }
   type Problem = ImportFaults & {
@@ -157,6 +169,21 @@ declare namespace Api {
     registry: string;
     removed: number;
   }
+  interface User {
+    name: string;
+    role: string;
+    state: string;
+    tenant: string;
+  }
+  interface AlertSettings {
+    console_url: string;
+    heartbeat_url: string;
+    recipients: Array<string>;
+    sender: string;
+    smtp_url: string;
+    smtp_user: string;
+    webhook_url: string;
+  }
   interface BackupList {
     backups: Array<Backup>;
     change_logs?: Array<ChangeLog>;
@@ -166,6 +193,14 @@ declare namespace Api {
     location: string | null;
     problems: Array<string>;
     recovery_point: string | null;
+  }
+  interface ServerStorage {
+    location: string;
+    moving: boolean;
+    on_same_disk: boolean;
+    previous_location: string;
+    problem: string;
+    recovery_file_saved: boolean;
   }
   interface ClusterShards {
     revision: number;
@@ -381,6 +416,9 @@ declare namespace Api {
     revision: number;
     tenants: Array<Tenant>;
   }
+  interface UserList {
+    users: Array<User>;
+  }
   interface Webhooks {
     webhooks: Array<Webhook>;
   }
@@ -390,6 +428,7 @@ declare namespace Api {
   }
   interface SessionInfo {
     authentication_required: boolean;
+    password_sign_in?: boolean | null;
     rejection?: string | null;
     rejection_reason?: string | null;
     single_sign_on: boolean;
@@ -415,6 +454,9 @@ declare namespace Api {
     secret?: string;
     webhook: Webhook;
   }
+  interface AlertTest {
+    problems: Array<string>;
+  }
   interface BackupResult {
     backup: Backup;
     complete_through?: string;
@@ -438,6 +480,9 @@ declare namespace Api {
     cluster_id: string;
     resumed_webhooks: number;
     revision: number;
+  }
+  interface RecoveryDownload {
+    content: string;
   }
   interface UploadResult {
     applied: number;
@@ -585,6 +630,11 @@ declare namespace Api {
     refused_lines: Array<RefusedLine>;
     unchanged: number;
   }
+  interface Invitation {
+    expires_at: string;
+    link: string;
+    user?: User | null;
+  }
   interface Webhook {
     backlog?: number;
     backlog_since?: string;
@@ -628,9 +678,19 @@ declare namespace Api {
     refresh_token?: string | null;
     token: string;
   }
+  interface UserSession {
+    token: string;
+  }
+  interface SetupStatus {
+    problem: string;
+    state: string;
+  }
   interface SavedLayout {
     layout?: Layout | null;
     name: string;
+  }
+  interface FtcConnection {
+    sync_id: string;
   }
   interface RegistryStage {
     registry: string;

@@ -11,6 +11,7 @@ type Choice = string | [value: string, text: string];
 type Query = Record<string, string | number | boolean | null | undefined>;
 
 interface FieldOptions {
+  autocomplete?: string;
   type?: string;
   value?: string;
   hint?: string;

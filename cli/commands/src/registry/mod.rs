@@ -2,7 +2,7 @@
 //! registry's settings.
 
 mod lookup;
-mod settings;
+pub(crate) mod settings;
 mod table;
 
 use std::process::ExitCode;

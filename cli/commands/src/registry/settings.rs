@@ -206,7 +206,7 @@ fn read_mapping(file: &Path) -> Result<String> {
     read_limited(reader).with_context(|| format!("cannot read the mapping file {}", file.display()))
 }
 
-fn read_api_key(file: &Path) -> Result<String> {
+pub(crate) fn read_api_key(file: &Path) -> Result<String> {
     let path = file.display();
     let text = if file == Path::new("-") {
         read_limited(std::io::stdin().lock()).context("cannot read the key from standard input")?

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::access::users::UserEvent;
 use crate::audit::{self, Actor, MAX_UNARCHIVED_CHANGES, OpenLog, UnarchivedChange};
 use crate::catalog::{Catalog, CatalogRejection, Change, Decision};
 use crate::ids::{RegistryId, TenantId};
@@ -12,11 +13,12 @@ impl Catalog {
         if self.audit.log.is_none() || !change.is_audited() {
             return self.dispatch(change);
         }
-        // An archive backlog must not block revoking a stolen key, closing the log, fully enforcing a registry, or the
+        // An archive backlog must not block signing in, revoking a stolen key, closing the log, fully enforcing a registry, or the
         // cluster's own changes, which have no actor. Delaying enforcement would let calls to listed numbers through.
         let is_urgent = matches!(
             change,
             Change::RevokeKey { .. }
+                | Change::PutUser { event: UserEvent::SignedIn | UserEvent::SignedOut | UserEvent::Disabled, .. }
                 | Change::CloseAudit
                 | Change::SetSuccessor { .. }
                 | Change::SetRollout { stage: None, .. }
@@ -51,6 +53,7 @@ impl Catalog {
             | Change::SetWebhook { tenant, .. }
             | Change::RemoveWebhook { tenant, .. } => Some(*tenant),
             Change::PatchTenant(patch) => Some(patch.tenant),
+            Change::PutUser { user, .. } => user.tenant,
             Change::AddRule(rule) => rule.tenant,
             Change::RemoveRule { rule } => self.rules.get(rule)?.tenant,
             Change::CreateKey(key) | Change::RotateKey { successor: key, .. } => key.tenant,

@@ -11,6 +11,16 @@ use crate::tenant::Tenant;
 use crate::webhook::{Direction, MAX_WEBHOOKS, MAX_WEBHOOKS_PER_TENANT, Webhook};
 
 impl Catalog {
+    pub(super) fn set_alerts(&mut self, settings: crate::registry::SealedKey) -> Result<Decision, CatalogRejection> {
+        self.check_level(crate::release::LEVEL_6)?;
+        if self.alerts.as_ref() != Some(&settings) {
+            self.alerts = Some(settings);
+            // The change log copies the catalog only when the view or the keys change.
+            self.bump_view_revision();
+        }
+        self.success()
+    }
+
     pub(super) fn set_webhook(
         &mut self,
         tenant: TenantId,

@@ -1,14 +1,17 @@
-//! Creates, rotates, revokes and restores API keys. Restoring them from a backup needs feature level 5. The proposer is
+//! Creates, rotates, revokes and restores API keys, and stores users. Restoring keys from a backup needs feature level 5. The proposer is
 //! responsible for authorization.
 //!
 //! A *feature level* identifies the features that every member of the cluster supports.
 
 use std::sync::Arc;
 
+use crate::access::users::User;
 use crate::access::{self, ApiKey, KeyId, KeyRecord, MAX_INHERITED_SECRETS, MAX_KEYS};
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::registry::check_name;
-use crate::release::LEVEL_5;
+use crate::release::{LEVEL_5, LEVEL_6};
+
+const MAX_USERS: usize = 5_000;
 
 impl Catalog {
     pub(super) fn create_key(&mut self, key: KeyRecord) -> Result<Decision, CatalogRejection> {
@@ -76,6 +79,25 @@ impl Catalog {
         for key in keys {
             self.keys.all.insert(key.id, Arc::new(key));
         }
+        self.bump_keys_revision()
+    }
+
+    pub(super) fn put_user(&mut self, user: User) -> Result<Decision, CatalogRejection> {
+        self.check_level(LEVEL_6)?;
+        let stored = self.keys.users.get(&user.name);
+        if stored.is_some_and(|stored| **stored == user) {
+            return self.success();
+        }
+        if user.version != stored.map_or(0, |stored| stored.version) + 1 {
+            return Err(CatalogRejection::ConcurrentChange);
+        }
+        if user.tenant.is_some_and(|tenant| !self.tenants.contains_key(&tenant)) {
+            return Err(CatalogRejection::UnknownTenant);
+        }
+        if stored.is_none() {
+            self.check_share("users", MAX_USERS, user.tenant, self.keys.users.values().map(|other| other.tenant))?;
+        }
+        self.keys.users.insert(user.name.clone(), Arc::new(user));
         self.bump_keys_revision()
     }
 

@@ -169,6 +169,8 @@ impl Catalog {
             }
             Change::PatchTenant(patch) => self.patch_tenant(LEVEL_5, *patch),
             Change::ObserveClock { now_ms, confirm } => self.observe_clock(now_ms, confirm),
+            Change::PutUser { user, .. } => self.put_user(*user),
+            Change::SetAlerts { settings } => self.set_alerts(settings),
             Change::SetLayout { tenant, name, layout } => self.set_layout(tenant, name, layout),
             Change::SetWebhook { tenant, name, webhook } => self.set_webhook(tenant, name, *webhook),
             Change::RemoveWebhook { tenant, name } => self.remove_webhook(tenant, &name),

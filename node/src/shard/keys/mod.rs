@@ -372,6 +372,7 @@ pub fn cell(name: CellName) -> Vec<u8> {
         CellName::InboundActivity => vec![CELL, b'i'],
         CellName::BackupStart => vec![CELL, b'b'],
         CellName::UnbrokenService => vec![CELL, b'u'],
+        CellName::Alerts => vec![CELL, b'n'],
     }
 }
 

@@ -25,6 +25,9 @@ struct SessionInfo {
     authentication_required: bool,
     /// Whether users can sign in through an identity provider.
     single_sign_on: bool,
+    /// Present if the cluster has users who sign in with a password.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    password_sign_in: Option<bool>,
     /// The owner of the request's key or token, if that is valid.
     #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<SessionUser>,
@@ -133,7 +136,15 @@ async fn session(
     let (authentication_required, single_sign_on) =
         (mode == AuthMode::Required, state.pipeline.oidc_client().is_some());
     let (rejection, rejection_reason) = rejection.unzip();
-    Ok(Json(SessionInfo { authentication_required, single_sign_on, user, rejection, rejection_reason }))
+    let password_sign_in = (!state.cluster.snapshot().catalog.keys.users.is_empty()).then_some(true);
+    Ok(Json(SessionInfo {
+        authentication_required,
+        single_sign_on,
+        password_sign_in,
+        user,
+        rejection,
+        rejection_reason,
+    }))
 }
 
 /// Returns where to sign in with OpenID Connect.

@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use dnc_core::access::KeyRecord;
+use dnc_core::access::users::User;
 use dnc_core::catalog::{Catalog, LastIds, RestorePart};
 use dnc_core::registry::{Registry, SyncState};
 use dnc_core::release::LEVEL_5;
@@ -45,6 +46,8 @@ pub struct CatalogBackup {
     /// The ID of each cluster that this one replaces, and how many of its logged changes this one has.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub merged_changes: BTreeMap<String, u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alerts: Option<dnc_core::registry::SealedKey>,
 }
 
 /// The hashes of API keys, never the keys themselves.
@@ -54,11 +57,21 @@ pub struct ApiKeyBackup {
     pub hmac_keys: Vec<[u8; 32]>,
     /// The hash and metadata of each API key.
     pub records: Vec<KeyRecord>,
+    /// Without their sessions and links.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub users: Vec<User>,
 }
 
 impl ApiKeyBackup {
     /// Applies the revocations and rotations recorded in `later`. Keys that exist only in `later` are not added.
     pub fn apply_revocations(&mut self, later: &ApiKeyBackup) {
+        // A user who has since moved to another tenant is dropped, because that tenant may not exist yet.
+        let later_users: BTreeMap<_, _> = later.users.iter().map(|user| ((&user.name, user.tenant), user)).collect();
+        self.users = self
+            .users
+            .iter()
+            .filter_map(|user| later_users.get(&(&user.name, user.tenant)).copied().cloned())
+            .collect();
         let later: BTreeMap<_, _> = later.records.iter().map(|key| (key.id, key)).collect();
         // Only expired or revoked keys are ever deleted, so drop a key that `later` lacks.
         self.records = self.records.iter().filter_map(|key| later.get(&key.id).copied().cloned()).collect();
@@ -76,6 +89,12 @@ impl CatalogBackup {
                 true => Vec::new(),
                 false => catalog.hmac_key().into_iter().chain(catalog.keys.inherited_secrets.iter().copied()).collect(),
             },
+            users: catalog
+                .keys
+                .users
+                .values()
+                .map(|user| User { link: None, sessions: Vec::new(), ..User::clone(user) })
+                .collect(),
             records: catalog.keys.all.values().map(|key| key.as_ref().clone()).collect(),
         };
         let unconfirmed = catalog.restored.as_ref().filter(|restored| restored.unconfirmed);
@@ -92,6 +111,7 @@ impl CatalogBackup {
             registries: catalog.registries.values().cloned().collect(),
             rules: catalog.rules.values().map(|rule| rule.as_ref().clone()).collect(),
             last_ids: catalog.last_ids,
+            alerts: catalog.alerts.clone(),
         }
     }
 

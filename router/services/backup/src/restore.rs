@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use dnc_clock::{format_rfc3339, now_ms};
 use dnc_cluster::{SharedCluster, can_serve, commit};
+use dnc_core::access::users::{User, UserEvent};
 use dnc_core::catalog::{Catalog, Change, RestoreDetails, RestoreKind, RestoreRecord};
 use dnc_core::command::MAX_BATCH;
 use dnc_core::ids::{RequestId, ShardId};
@@ -128,6 +129,10 @@ impl Backups {
         revoke_keys(cluster, &plan).await?;
         // Another cluster may have given the same ID to a different tenant, or lack a revocation.
         let restored_keys = if request.with_keys && is_source { restore_keys(cluster, &plan).await? } else { 0 };
+        restore_users(cluster, &plan, request.with_keys && is_source).await?;
+        if let Some(settings) = plan.catalog.alerts.clone().filter(|_| cluster.snapshot().catalog.alerts.is_none()) {
+            commit::propose(cluster, &Change::SetAlerts { settings }, commit::deadline()).await?;
+        }
         let missing = self.describe_missing_changes(&request.place, plan.source).await;
         // After the keys, because an unknown key gets a final error once the restore is confirmed.
         if request.confirm && missing.is_empty() {
@@ -332,6 +337,22 @@ async fn revoke_keys(cluster: &SharedCluster, plan: &RestorePlan) -> Result<(), 
         if snapshot.catalog.keys.all.get(&saved.id).is_some_and(|key| key.is_active(now_ms)) {
             commit::propose(cluster, &Change::RevokeKey { key: saved.id, now_ms }, commit::deadline()).await?;
         }
+    }
+    Ok(())
+}
+
+/// Disables the users that the source has disabled since an earlier run, and optionally adds the missing ones.
+async fn restore_users(cluster: &SharedCluster, plan: &RestorePlan, adds_users: bool) -> Result<(), Error> {
+    for saved in plan.catalog.keys.iter().flat_map(|keys| &keys.users) {
+        let (user, event) = match cluster.snapshot().catalog.keys.users.get(&saved.name) {
+            None if adds_users => (User { version: 1, ..saved.clone() }, UserEvent::Restored),
+            Some(own) if saved.is_disabled() && !own.is_disabled() => (
+                User { version: own.version + 1, ..User::new(own.name.clone(), own.tenant, own.role) },
+                UserEvent::Disabled,
+            ),
+            _ => continue,
+        };
+        commit::propose(cluster, &Change::PutUser { user: user.into(), event }, commit::deadline()).await?;
     }
     Ok(())
 }

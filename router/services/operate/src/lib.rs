@@ -13,6 +13,7 @@
 
 mod actions;
 mod advice;
+mod alerts;
 mod api;
 mod clocks;
 mod explain;
@@ -52,6 +53,7 @@ use dnc_proto::v1::explain_request::What;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+pub use self::alerts::Alerts;
 pub use self::api::OperateApi;
 use self::forecast::{Forecast, NodeChanges, plan_moves};
 use self::snapshot::{ClusterSnapshot, ShardStatus};

@@ -17,6 +17,7 @@ mod patch;
 mod policies;
 pub mod rollout;
 mod terms;
+pub mod users;
 
 use std::sync::Arc;
 

@@ -2,6 +2,7 @@
 
 use dnc_clock::now_ms;
 use dnc_core::access::Principal;
+use dnc_core::access::users::SESSION_PREFIX;
 use dnc_meta_client::CatalogSnapshot;
 
 use super::jwt::{OidcClient, TokenVerifier};
@@ -13,7 +14,7 @@ use crate::{Pipeline, telemetry};
 pub struct Identity {
     /// The owner's name, roles and tenant.
     pub principal: Principal,
-    /// The user's name, if the token is from a sign-in at the identity provider.
+    /// The user's name, if the token is from a sign-in.
     pub user: Option<String>,
     /// The names of the tenants that the credential can access; empty if it is cluster-wide.
     pub tenants: Vec<String>,
@@ -49,7 +50,8 @@ impl Authentication {
 
     /// The existing tenants that a token names.
     fn tenants_of_token(&self, snapshot: &CatalogSnapshot, credential: &[u8]) -> Result<Vec<String>, AuthError> {
-        let Some(tokens) = self.tokens.as_ref().filter(|_| TokenVerifier::looks_like_jwt(credential)) else {
+        let is_jwt = TokenVerifier::looks_like_jwt(credential) && !credential.starts_with(SESSION_PREFIX.as_bytes());
+        let Some(tokens) = self.tokens.as_ref().filter(|_| is_jwt) else {
             return Ok(Vec::new());
         };
         let mut names = tokens.verify(credential, now_ms())?.tenants.into_names();

@@ -19,6 +19,7 @@ use std::time::Duration;
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::shares::Account;
+use dnc_core::access::users::SESSION_PREFIX;
 use dnc_core::access::{AccessDeniedError, ApiKey, ParseApiKeyError, Principal, constant_time_eq};
 use dnc_core::failure::{Failure, FailureKind};
 use dnc_core::privacy::{log_key, masked_account};
@@ -120,7 +121,7 @@ pub fn bearer_credential(value: &[u8]) -> &[u8] {
 fn resembles_key(credential: &[u8]) -> bool {
     let text = String::from_utf8_lossy(credential);
     let body = text.rsplit('_').next().unwrap_or_default();
-    text.contains("dnck") || format!("dnck_{body}").parse::<ApiKey>().is_ok()
+    text.starts_with(SESSION_PREFIX) || text.contains("dnck") || format!("dnck_{body}").parse::<ApiKey>().is_ok()
 }
 
 // === impl Authentication ===
@@ -228,6 +229,9 @@ impl Authentication {
         credential: &[u8],
         tenant: Option<&[u8]>,
     ) -> Result<Session, AuthError> {
+        if credential.starts_with(SESSION_PREFIX.as_bytes()) {
+            return self.verify_sign_in(snapshot, &String::from_utf8_lossy(credential));
+        }
         if let Some(tokens) = self.tokens.as_ref().filter(|_| TokenVerifier::looks_like_jwt(credential)) {
             return self.verify_token(snapshot, tokens, credential, tenant);
         }
@@ -252,6 +256,14 @@ impl Authentication {
         Ok(self.new_session(snapshot, record.principal(), validity, self.limits.for_key(snapshot, record), None))
     }
 
+    fn verify_sign_in(&self, snapshot: &CatalogSnapshot, token: &str) -> Result<Session, AuthError> {
+        snapshot.catalog.hmac_key().ok_or(AuthError::NotReady)?;
+        let user = snapshot.catalog.keys.user_named_in(token).ok_or(AuthError::Expired)?;
+        let record = user.session(token, now_ms()).ok_or(AuthError::Expired)?;
+        let validity = Validity { expires_ms: Some(record.expires_ms), sign_in: Some(record), ..Validity::default() };
+        Ok(self.new_session(snapshot, user.principal(), validity, None, Some(user.name.clone())))
+    }
+
     fn verify_token(
         &self,
         snapshot: &CatalogSnapshot,
@@ -266,8 +278,12 @@ impl Authentication {
         })?;
         let name = masked_account(&token.subject, log_key(&snapshot.catalog)).into_owned();
         let choice = token.tenants.depends_on_request().then(|| TenantChoice::new(snapshot, requested_tenant));
-        let validity =
-            Validity { expires_ms: Some(token.expires_ms), signed_by: Some(token.signed_by), tenant_choice: choice };
+        let validity = Validity {
+            expires_ms: Some(token.expires_ms),
+            signed_by: Some(token.signed_by),
+            tenant_choice: choice,
+            sign_in: None,
+        };
         Ok(self.new_session(
             snapshot,
             Principal { key: None, name, tenant, role: token.role, other_roles: token.other_roles },

@@ -55,6 +55,8 @@ pub(super) struct Validity {
     pub signed_by: Option<Weak<PublicKey>>,
     /// For a token that does not have exactly one tenant: the session is reused only while this stays the same.
     pub tenant_choice: Option<TenantChoice>,
+    /// For a sign-in with a password: its record among the user's sessions.
+    pub sign_in: Option<dnc_core::access::users::TokenRecord>,
 }
 
 /// The inputs that select a token's tenant.
@@ -83,7 +85,7 @@ impl Session {
         &self.data.name
     }
 
-    /// The name of the user who signed in through the identity provider. Their changes are recorded under it.
+    /// The name of the user who signed in. Their changes are recorded under it.
     pub fn user(&self) -> Option<&str> {
         self.data.user.as_deref()
     }
@@ -139,6 +141,13 @@ impl Session {
         if !self.data.is_enforced {
             return Ok(());
         }
+        if let Some(record) = &self.data.validity.sign_in {
+            let users = &self.data.cluster.snapshot().catalog.keys.users;
+            users
+                .get(&self.data.principal.name)
+                .filter(|user| user.sessions.contains(record))
+                .ok_or(AuthError::Expired)?;
+        }
         let Some(key) = self.data.principal.key else {
             return self.check_expiry();
         };
@@ -153,7 +162,7 @@ impl Session {
     /// Like [`Session::recheck`], for requests that make changes or do no shard lookup. First runs a dummy check, so
     /// that shards can report a newer catalog. If none responds, the cached catalog is used.
     pub(crate) async fn refresh_and_recheck(&self) -> Result<(), AuthError> {
-        if self.data.principal.key.is_some() && self.data.is_enforced {
+        if (self.data.principal.key.is_some() || self.data.validity.sign_in.is_some()) && self.data.is_enforced {
             // Numbers are sharded in blocks of 10,000, so these probably reach several shards.
             let numbers = (0..4).map(|block| PhoneNumber::from_u64(12_015_550_100 + block * 10_000).expect("a number"));
             let numbers: Vec<PhoneNumber> = numbers.collect();

@@ -25,7 +25,7 @@ import {
 import { LIST_TYPES, listName } from '../../words.js';
 import { age } from './age.js';
 import { coverage } from './coverage.js';
-import { ftcSteps } from './ftc.js';
+import { ftcConnection, ftcSteps } from './ftc.js';
 import load from './load.js';
 import rollouts from './rollouts.js';
 import { sellerOf } from './states.js';
@@ -51,6 +51,7 @@ export default function lists(page) {
   let selected = {
     registry: '',
     stop() {},
+    ftc: () => /** @type {unknown} */ (''),
     upload: () => /** @type {unknown} */ (''),
     history: () => /** @type {unknown} */ (''),
   };
@@ -76,6 +77,7 @@ export default function lists(page) {
     selected = {
       registry: list.registry,
       stop: () => life.abort(),
+      ftc: mayLoad && list.type === 'federal' ? ftcConnection(part, list.registry, changed) : () => '',
       upload: load(part, list, changed),
       history: () => history?.view(),
     };
@@ -141,6 +143,7 @@ export default function lists(page) {
     mayLoad
       ? card(
           `Upload the ${listName(list)}`,
+          selected.ftc(),
           list.type === 'federal' ? folded('Where do I get the files?', ftcSteps()) : '',
           sellerOf(list.jurisdiction ?? '') && hint(['Where to buy it: ', sellerOf(list.jurisdiction ?? '')]),
           selected.upload(),

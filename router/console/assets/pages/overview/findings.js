@@ -20,6 +20,7 @@ const FIXES = [
   [/^(registry_|sync_|waiver|rollout_)/, 'Go to DNC lists', '#/lists'],
   [/^(webhook_|inbound_)/, 'Go to Webhooks', '#/webhooks'],
   [/^key_/, 'Go to API keys', '#/keys'],
+  [/^alerts_/, 'Go to Alerts', '#/alerts'],
   [/^tenant_/, 'Go to Tenants', '#/tenants'],
   [/^closure_/, 'Go to Calling hours', '#/hours'],
   [/backup|^changes_not_restored|^replaced_cluster/, 'Go to Backups', '#/backups'],

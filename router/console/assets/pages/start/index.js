@@ -8,7 +8,7 @@ import { badge, button, html, link, note, primary, row, shown } from '../../ui.j
 import { ABOUT_COLUMNS, exemptionImporter } from '../exemptions/import.js';
 import { settings } from '../hours/settings.js';
 import { connector } from '../integrations/index.js';
-import { ftcSteps } from '../lists/ftc.js';
+import { ftcConnection, ftcSteps } from '../lists/ftc.js';
 import load from '../lists/load.js';
 import { optOutImporter } from '../opt-outs/import.js';
 import { progress, STEPS } from './progress.js';
@@ -18,6 +18,7 @@ import stateLists from './states.js';
 function contents(page, changed) {
   const states = stateLists(page);
   const federal = load(page, { registry: 'federal', type: 'federal' }, () => [states.refresh(), changed()]);
+  const ftc = may('cluster-wide') && ftcConnection(page, 'federal', () => [states.refresh(), changed()]);
   const [optOuts, customers, dialer] = [
     optOutImporter(page, changed),
     exemptionImporter(page, changed),
@@ -28,8 +29,8 @@ function contents(page, changed) {
   return {
     federal: () => [
       html`<p>You may not make sales calls to numbers on the National Do Not Call (DNC) Registry. Until it is loaded, every number is blocked.</p>`,
-      may('cluster-wide')
-        ? [ftcSteps(), federal()]
+      ftc
+        ? [ftc(), html`<p>Or download the files yourself:</p>`, ftcSteps(), federal()]
         : note('', 'Lists are shared by all tenants. Ask the person who runs dnc to load your area codes.'),
     ],
     states: states.view,

@@ -148,6 +148,32 @@ impl ArchiveStorage {
         Ok(names)
     }
 
+    /// Returns the path of every file below a storage root, except temporary ones.
+    pub async fn list_all(&self) -> Result<Vec<String>, Error> {
+        let (mut dirs, mut files) = (vec![String::new()], Vec::new());
+        while let Some(dir) = dirs.pop() {
+            let in_dir = |_: &Path, path: &Path| {
+                let describe = |entry: std::fs::DirEntry| {
+                    Ok(entry.file_name().to_string_lossy().into_owned()
+                        + if entry.file_type()?.is_dir() { "/" } else { "" })
+                };
+                std::fs::read_dir(path)?.map(|entry| describe(entry?)).collect()
+            };
+            let in_bucket = async |bucket: Operator, path: String| {
+                let path = format!("{}/", path.trim_end_matches('/'));
+                let entries = bucket.list(&path).await?.into_iter().filter(|entry| entry.path() != path);
+                Ok(entries.map(|entry| entry.name().to_owned()).collect())
+            };
+            let names: Vec<String> =
+                self.run("list", &dir, in_dir, in_bucket).await?.ok_or_else(|| Error::missing(dir.clone()))?;
+            for name in names.into_iter().filter(|name| !name.starts_with(TEMP_DIR)) {
+                let paths = if name.ends_with('/') { &mut dirs } else { &mut files };
+                paths.push(format!("{dir}{name}"));
+            }
+        }
+        Ok(files)
+    }
+
     /// Deletes a file if it exists, and its directory if that becomes empty.
     pub async fn delete(&self, path: &str) -> Result<(), Error> {
         let in_dir = |root: &Path, path: &Path| {

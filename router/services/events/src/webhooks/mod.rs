@@ -39,7 +39,7 @@ use dnc_proto::v1;
 use self::activity::ActivityBuffer;
 pub use self::inbound::InboundResponse;
 pub use self::providers::InboundRequest;
-use self::target::TargetClients;
+pub use self::target::TargetClients;
 use self::turns::Turns;
 use crate::Events;
 

@@ -95,6 +95,13 @@ impl TargetClients {
         client.as_ref().map(|client| client.post(url)).map_err(Clone::clone)
     }
 
+    /// Resolves a host for another protocol, under the same rules. Connect to the result, and not to the name.
+    pub async fn resolve(&self, host: &str, uses_tls: bool) -> Result<Vec<IpAddr>, String> {
+        let found = tokio::net::lookup_host((host, 0)).await.map_err(|error| error.to_string())?;
+        let (policy, _) = &self.0[usize::from(!uses_tls)];
+        Ok(found.map(|address| address.ip()).filter(|address| policy.allows(*address)).collect())
+    }
+
     fn for_scheme(&self, url: &Url) -> &(AddressPolicy, OnceLock<Result<Client, String>>) {
         &self.0[usize::from(url.scheme() != "https")]
     }

@@ -3,6 +3,7 @@
 //! Short routes have the router's request timeout, while long ones limit their own time. Scheduled syncs are off during
 //! a restore drill, whose temporary cluster must not contact other systems.
 
+mod ftc;
 mod messages;
 mod registries;
 mod rest;

@@ -15,6 +15,7 @@ mod claim;
 mod download;
 mod due;
 mod error;
+pub(crate) mod ftc;
 mod lookup;
 mod progress;
 mod retry;

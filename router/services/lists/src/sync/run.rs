@@ -123,6 +123,9 @@ impl SyncRun<'_> {
         key: Option<&str>,
         summary: &mut SyncResult,
     ) -> Result<(), SyncRunError> {
+        if super::ftc::is_service(url) {
+            return self.run_ftc(registry, url, key, summary).boxed().await;
+        }
         let today = dnc_clock::today();
         let source = Source::open(url, key, today, self.options, self.rate_limit)?;
         self.progress.start_phase(SyncPhase::Listing, 0);
@@ -177,7 +180,7 @@ impl SyncRun<'_> {
     }
 
     /// Imports files together as one version.
-    async fn import_files(
+    pub(super) async fn import_files(
         &self,
         registry: &Registry,
         files: Vec<SpooledList>,
@@ -314,7 +317,7 @@ impl SyncRun<'_> {
         }
     }
 
-    async fn run_cancelable<T>(&self, work: impl Future<Output = T>) -> Result<T, SyncRunError> {
+    pub(super) async fn run_cancelable<T>(&self, work: impl Future<Output = T>) -> Result<T, SyncRunError> {
         tokio::select! {
             value = work => Ok(value),
             () = self.stop.cancelled() => Err(SyncRunError::Canceled),

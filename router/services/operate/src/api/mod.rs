@@ -19,6 +19,7 @@ dnc_proto::handlers!(operate, OperateApi);
 dnc_api::from_failures!(crate::Error);
 
 /// The router service for cluster operations and findings.
+#[derive(Clone)]
 pub struct OperateApi {
     /// Cluster status and plans.
     pub admin: ClusterAdmin,
@@ -28,6 +29,9 @@ pub struct OperateApi {
     pub backups: Backups,
     /// For findings about webhooks.
     pub webhooks: Webhooks,
+    pub alerts: crate::Alerts,
+    /// Set in `dnc server`.
+    pub server: Option<dnc_standalone::ServerDir>,
 }
 
 impl Service for OperateApi {
@@ -42,6 +46,10 @@ impl Service for OperateApi {
     }
 
     fn tasks(&self, context: &Context) -> Vec<Task> {
-        vec![Box::pin(self.admin.clone().update_zone_metrics(context.stop.clone()))]
+        let mut tasks: Vec<Task> = vec![Box::pin(self.admin.clone().update_zone_metrics(context.stop.clone()))];
+        if !context.settings.is_drill {
+            tasks.push(Box::pin(self.clone().send_alerts(context.cluster.clone(), context.stop.clone())));
+        }
+        tasks
     }
 }

@@ -33,31 +33,42 @@ impl OperateApi {
 
     async fn findings(&self, call: &Call, status: &v1::ClusterStatus, with_problems: bool) -> Result<v1::Findings> {
         let principal = call.principal()?;
-        let audit = async {
-            // The audit log is not open until the router is ready, and that should not be reported as a finding.
-            if principal.tenant.is_none() && call.is_ready() {
-                self.audit.status(DEFAULT_TENANT_ID).await.ok()
-            } else {
-                None
-            }
-        };
-        let backup = async {
-            // The status is polled often, and tenants see no backup findings, so only `dnc doctor` inspects the location.
-            let is_inspected = with_problems && principal.tenant.is_none();
-            if is_inspected { self.backups.refreshed_status().await } else { self.backups.status() }
-        };
-        let (audit, backup, webhooks) = tokio::join!(audit, backup, self.webhooks.list_all());
+        // The status is polled often, and tenants see no backup findings, so only `dnc doctor` inspects the location.
+        let is_inspected = with_problems && principal.tenant.is_none();
+        let backup = async { if is_inspected { self.backups.refreshed_status().await } else { self.backups.status() } };
+        let problems = if with_problems { &status.problems[..] } else { &[] };
+        Ok(self.collect_findings(&call.cluster, &principal, (&status.members, problems), backup, call.is_ready()).await)
+    }
+
+    pub(crate) async fn collect_findings(
+        &self,
+        cluster: &dnc_cluster::SharedCluster,
+        principal: &dnc_core::access::Principal,
+        (members, problems): (&[v1::ClusterMember], &[v1::ClusterProblem]),
+        backup: impl Future<Output = dnc_backup::BackupStatus>,
+        is_ready: bool,
+    ) -> v1::Findings {
+        let is_cluster_wide = principal.tenant.is_none();
+        // The audit log is not open until the router is ready, and that should not be reported as a finding.
+        let audit =
+            async { if is_cluster_wide && is_ready { self.audit.status(DEFAULT_TENANT_ID).await.ok() } else { None } };
+        let alerts = async { if is_cluster_wide { self.alerts.problems(cluster).await } else { Vec::new() } };
+        let storage = async { Some(self.server.as_ref().filter(|_| is_cluster_wide)?.storage().await) };
+        let (audit, backup, webhooks, alert_problems, storage) =
+            tokio::join!(audit, backup, self.webhooks.list_all(), alerts, storage);
+        let catalog = &cluster.snapshot().catalog;
         let inputs = FindingInputs {
-            catalog: &call.cluster.snapshot().catalog,
-            problems: if with_problems { &status.problems } else { &[] },
-            members: &status.members,
+            catalog,
+            problems,
+            members,
             audit: audit.as_ref(),
             backup: &backup,
             webhooks: &webhooks,
+            setup: findings::Setup { storage, alert_problems, are_alerts_off: self.alerts.are_off(catalog) },
             today: dnc_clock::today(),
             now_ms: dnc_clock::now_ms(),
         };
-        Ok(findings::list(&inputs, &principal))
+        findings::list(&inputs, principal)
     }
 
     pub(crate) async fn confirm_clock(&self, _: &Call, request: v1::ConfirmClockRequest) -> Result<v1::ConfirmedClock> {

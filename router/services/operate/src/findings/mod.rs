@@ -5,6 +5,7 @@ mod backups;
 mod lists;
 mod operations;
 mod policies;
+mod setup;
 mod tenants;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,8 @@ use dnc_core::ids::TenantId;
 use dnc_diagnostic::Reason;
 use dnc_proto::v1;
 use jiff::civil::Date;
+
+pub use self::setup::Setup;
 
 /// The maximum number of findings in a response.
 const MAX_FINDINGS: usize = 500;
@@ -35,6 +38,7 @@ pub struct FindingInputs<'a> {
     pub backup: &'a BackupStatus,
     /// The webhooks of all tenants, with their delivery state.
     pub webhooks: &'a [(TenantId, v1::Webhook)],
+    pub setup: Setup,
     /// The cluster's date.
     pub today: Date,
     /// The cluster's time, in Unix milliseconds.

@@ -4,6 +4,7 @@ mod messages;
 mod policies;
 mod settings;
 mod tenants;
+mod users;
 
 use std::sync::Arc;
 
@@ -17,13 +18,14 @@ use crate::keys::ApiKeys;
 use crate::rollout::Rollouts;
 
 dnc_proto::handlers!(tenants, TenantsApi);
-dnc_api::from_failures!(crate::Error, crate::keys::Error, crate::rollout::Error);
+dnc_api::from_failures!(crate::Error, crate::keys::Error, crate::rollout::Error, crate::users::Error);
 
 /// The router service for tenants and their settings, policies, rollouts and keys.
 pub struct TenantsApi {
     /// Settings and policies.
     pub tenants: Tenants,
     pub keys: ApiKeys,
+    pub users: crate::users::Users,
     /// Reports on the gradual enforcement of registries on live calls.
     pub rollouts: Rollouts,
     /// For the warning about a misspelled exemption source.
@@ -33,6 +35,7 @@ pub struct TenantsApi {
 impl Service for TenantsApi {
     fn rest(self: Arc<Self>, routes: &mut Routes) {
         handlers::rest(&self, routes);
+        routes.standard.push(users::routes().with_state(self.users.clone()));
     }
 
     fn grpc(self: Arc<Self>, methods: &mut Methods) {

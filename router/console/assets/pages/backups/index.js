@@ -1,9 +1,9 @@
 // Backups: the recovery point, making and verifying backups, and confirming a restore. The restore itself needs a new cluster.
 
-import { is } from '../advice.js';
-import { call } from '../api.js';
-import { changes } from '../changes.js';
-import { bytes, time } from '../format.js';
+import { is } from '../../advice.js';
+import { call } from '../../api.js';
+import { changes } from '../../changes.js';
+import { bytes, time } from '../../format.js';
 import {
   badge,
   button,
@@ -21,16 +21,17 @@ import {
   shown,
   status,
   table,
-} from '../ui.js';
-import { sentence } from '../words.js';
+} from '../../ui.js';
+import { sentence } from '../../words.js';
+import { risk, serverStorage } from './server.js';
 
 /** @type {Record<string, [Tone, string]>} */
 const STATES = { complete: ['good', 'Complete'], incomplete: ['warn', 'Incomplete'], damaged: ['bad', 'Damaged'] };
 /** The change log is normally seconds behind. */
 const MAX_LAG_MS = 300_000;
 
-/** @param {Api.BackupStatus} it */
-function health({ location, recovery_point: point, problems }) {
+/** @param {Api.BackupStatus & { server: Api.ServerStorage }} it */
+function health({ location, recovery_point: point, problems, server }) {
   if (!location) {
     const how = html`The manual says ${manualLink('how to turn them on', 'backup')}. Until then, make backups below.`;
     return status(
@@ -45,12 +46,14 @@ function health({ location, recovery_point: point, problems }) {
     ? ['A restore would contain every change up to ', time(point), '.']
     : 'The first backup has not finished yet.';
   return [
-    status(
-      isCurrent ? 'good' : 'warn',
-      isCurrent ? 'check' : 'alert',
-      isCurrent ? 'Backups are current' : 'Backups are behind',
-      html`<p>${detail}</p>`,
-    ),
+    risk(server)
+      ? status('warn', 'alert', 'Backups are not safe yet', html`<p>${risk(server)}</p>`)
+      : status(
+          isCurrent ? 'good' : 'warn',
+          isCurrent ? 'check' : 'alert',
+          isCurrent ? 'Backups are current' : 'Backups are behind',
+          html`<p>${detail}</p>`,
+        ),
     problems.map((it) => note('bad', sentence(it))),
   ];
 }
@@ -63,8 +66,8 @@ const restoreSteps = () =>
       latest changes and confirmed the restore on this page.</p>`,
   );
 
-/** A restore that waits for its confirmation. @param {Page} page */
-function restored(page) {
+/** A restore that waits for its confirmation. @param {Page} page @param {() => boolean} isServer */
+function restored(page, isServer) {
   const state = page.poll(10, (signal) => call('GET /api/v1/cluster/status', { signal }));
   const change = changes(page, () => state.refresh());
   /** @param {boolean} isReplacement */
@@ -74,7 +77,11 @@ function restored(page) {
     fields: [
       field('All changes since the backup have been re-entered', 'sure', { type: 'checkbox', required: true }),
       isReplacement
-        ? field('Continue the lost system’s audit log and resume its webhooks', 'takeOver', { type: 'checkbox' })
+        ? field('Continue the lost system’s audit log and resume its webhooks', 'takeOver', {
+            type: 'checkbox',
+            checked: isServer(),
+            required: isServer(),
+          })
         : '',
     ],
     action: 'Confirm',
@@ -104,13 +111,15 @@ function restored(page) {
 export default function backups(page) {
   let place = '';
   const all = page.task((signal) => call('GET /api/v1/cluster/backups', { query: { place }, signal, seconds: 60 }));
-  const state = page.poll(10, async (signal) => {
+  const state = page.poll(5, async (signal) => {
+    const server = await call('GET /api/v1/cluster/server', { signal });
     const it = await call('GET /api/v1/cluster/backups/status', { signal });
-    if (it.location && !place) open(it.location);
-    return it;
+    if (it.location && it.location !== place) open(it.location);
+    return { ...it, server };
   });
   const change = changes(page, () => all.refresh());
-  const restore = restored(page);
+  const restore = restored(page, () => !!state.value?.server.location);
+  const storage = serverStorage(page, () => state.refresh());
 
   /** @param {string} location */
   function open(location) {
@@ -151,6 +160,7 @@ export default function backups(page) {
   return () => [
     restore(),
     shown(state, health),
+    storage(state.value?.server),
     cardWith(
       'Full backups',
       place && primary('Back up now', create),
@@ -158,7 +168,7 @@ export default function backups(page) {
       hint(place && html`In <code>${place}</code>`),
       change.view(),
       shown(all, list),
-      restoreSteps(),
+      state.value?.server.location ? '' : restoreSteps(),
     ),
   ];
 }

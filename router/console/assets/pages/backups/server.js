@@ -1,0 +1,65 @@
+// The backup location and the recovery file of `dnc server`.
+
+import { call } from '../../api.js';
+import { changes } from '../../changes.js';
+import { save } from '../../files.js';
+import { isAdmin } from '../../session.js';
+import { button, cardWith, field, folded, hint, html, note, row } from '../../ui.js';
+import { sentence } from '../../words.js';
+
+/** Why the backups would not survive the loss of the server, if so. @param {Api.ServerStorage} it */
+export function risk(it) {
+  if (!it.location) return '';
+  if (it.moving) return 'They are being moved.';
+  if (it.on_same_disk) return "They are on the server's own disk, and would be lost with it. Change the location.";
+  return it.recovery_file_saved ? '' : 'They cannot be restored without the current recovery file. Download it below.';
+}
+
+const question = () => ({
+  title: 'Change the backup location',
+  text: 'The server restarts, and checks fail until it has copied the audit log. Do this when no one is calling.',
+  action: 'Move and restart',
+  fields: [
+    field('Folder on another disk, or S3 bucket', 'location', {
+      required: true,
+      hint: '/mnt/backup or s3://bucket/dnc',
+    }),
+    folded(
+      'Access to the bucket',
+      row(
+        field('Access key ID', 'access_key_id'),
+        field('Secret access key', 'secret_access_key', { type: 'password', autocomplete: 'new-password' }),
+        field('Region', 'region', { hint: 'us-east-1' }),
+        field('Endpoint', 'endpoint', { type: 'url', hint: 'empty for Amazon S3' }),
+      ),
+    ),
+  ],
+});
+
+/** @param {Page} page @param {() => unknown} refresh @returns {(it: Api.ServerStorage | undefined) => unknown} */
+export function serverStorage(page, refresh) {
+  const change = changes(page, refresh);
+  const move = () =>
+    change.ask(question(), async (json) => {
+      await call('PUT /api/v1/cluster/server/location', { json, seconds: 120 });
+      return 'After the restart, download the new recovery file.';
+    });
+  const download = () =>
+    change.run(async () => {
+      save('dnc-recovery.json', (await call('POST /api/v1/cluster/server/recovery-file')).content);
+      return 'Saved as dnc-recovery.json. It unlocks your backups: keep it off this server, such as in a password manager.';
+    });
+  return (it) => [
+    change.view(),
+    it?.location &&
+      cardWith(
+        'Location and recovery file',
+        isAdmin() && !it.moving
+          ? [button('Change the location', move), button('Download the recovery file', download)]
+          : '',
+        it.problem && note('bad', sentence(it.problem)),
+        hint(html`Backups and the audit log are in <code>${it.location}</code>.`),
+        hint('To restore, start dnc on a new server, open its setup link, and choose the recovery file.'),
+      ),
+  ];
+}

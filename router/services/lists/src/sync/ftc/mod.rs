@@ -1,0 +1,253 @@
+//! Syncs a registry from the FTC's download service, which serves each file only once a day. So a download is never
+//! retried within a sync, and stays in the spool directory until it is imported. Start at [`SyncRun::run_ftc`].
+
+mod client;
+mod envelope;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use dnc_cluster::commit;
+use dnc_core::area::Area;
+use dnc_core::catalog::Change;
+use dnc_core::list_name::date_in_name;
+use dnc_core::registry::Registry;
+use dnc_files::parse_list_name;
+use dnc_remote::{LOCATION_NOT_ALLOWED, Location, RetryHint, SourceError};
+use jiff::civil::Date;
+
+pub use self::client::FtcLogin;
+use self::client::{FtcClient, LoginError};
+use self::envelope::disk_error;
+use super::download::Download;
+use super::progress::SyncPhase;
+use super::run::{SyncResult, SyncRun, SyncRunError};
+use crate::import;
+
+pub const SERVICE_URL: &str = "https://telemarketing.donotcall.gov/DownloadSvc/DownloadSvc.asmx";
+/// The extension of a stored response that awaits its import.
+const PENDING: &str = ".soap";
+const MAX_STORED_AGE: Duration = Duration::from_secs(3 * 86_400);
+
+pub fn is_service(url: &str) -> bool {
+    url.starts_with("http") && url.ends_with("/DownloadSvc.asmx")
+}
+
+impl SyncRun<'_> {
+    /// Imports every file that can be imported, and then fails if any could not.
+    pub(super) async fn run_ftc(
+        &self,
+        registry: &Registry,
+        url: &str,
+        key: Option<&str>,
+        summary: &mut SyncResult,
+    ) -> Result<(), SyncRunError> {
+        let snapshot = self.cluster.snapshot();
+        if snapshot.catalog.may_be_duplicate() {
+            return Err(SourceError::permanent(
+                "a restored copy, or an unconfirmed restore, downloads nothing from the FTC",
+            )
+            .into());
+        }
+        let cluster = snapshot.catalog.bootstrap.as_ref().map_or(0, |config| config.cluster);
+        let (dir, mut problems) = (self.spool_dir.join(format!("ftc-{cluster:032x}-{}", registry.id)), Vec::new());
+        tokio::fs::create_dir_all(&dir).await.map_err(disk_error)?;
+        let fetched = self.run_cancelable(self.fetch_new(registry, (url, key), &dir, &mut problems)).await?;
+        problems.extend(fetched.err().map(|error| error.to_string()));
+
+        // One version for all files is best. Otherwise, halving finds the bad ones with few versions.
+        let (mut batches, mut held) = (vec![pending_files(registry, &dir).await.map_err(disk_error)?], Vec::new());
+        while let Some(mut batch) = batches.pop() {
+            match self.import_stored(registry, &dir, &batch, summary).await {
+                Ok(()) => {}
+                Err(_) if self.stop.is_cancelled() => return Err(SyncRunError::Canceled),
+                Err(_) if batch.len() > 1 => batches.extend([batch.split_off(batch.len() / 2), batch]),
+                Err(SyncRunError::Import { cause: import::Error::Held { .. }, .. }) => held.extend(batch),
+                Err(error) => problems.push(error.to_string()),
+            }
+        }
+        // A held version can be activated only if no other was activated after it.
+        let review = self.import_stored(registry, &dir, &held, summary).await;
+        if !problems.is_empty() {
+            problems.extend(review.err().map(|error| error.to_string()));
+            return Err(SourceError::permanent(problems.join("; ")).into());
+        }
+        if summary.message.is_empty() {
+            summary.message = "the FTC has no newer list".into();
+        }
+        review
+    }
+
+    async fn fetch_new(
+        &self,
+        registry: &Registry,
+        (url, key): (&str, Option<&str>),
+        dir: &Path,
+        problems: &mut Vec<String>,
+    ) -> Result<(), SourceError> {
+        if !Location::parse(url).is_ok_and(|location| self.options.allows(&location)) {
+            return Err(SourceError::permanent(LOCATION_NOT_ALLOWED));
+        }
+        let login = key.and_then(|key| serde_json::from_str(key).ok());
+        let login = login.ok_or_else(|| SourceError::permanent("no valid FTC login is stored; enter it again"))?;
+        let mut client = FtcClient::new(url, login, self.options)?;
+        self.progress.start_phase(SyncPhase::Listing, 0);
+        self.log_in(&mut client, registry).await?;
+        let entries = client.list().await?;
+        if entries.is_empty() || entries.len() > self.max_files {
+            return Err(SourceError::permanent(format!(
+                "the FTC lists {} files; check your subscription",
+                entries.len()
+            )));
+        }
+        let stored = pending_files(registry, dir).await.map_err(disk_error)?;
+        for entry in entries {
+            let Some(name) = file_name(&entry) else {
+                problems.extend(describe_error(registry, &stored, &entry));
+                continue;
+            };
+            if !is_newer(registry, &name) || stored.contains(&name) {
+                continue;
+            }
+            let path = stored_path(dir, &name);
+            let mut code = self.download(&client, &entry, &path).await;
+            if matches!(code.as_deref(), Ok("SessionExpired" | "InvalidSessionToken")) {
+                self.log_in(&mut client, registry).await?;
+                code = self.download(&client, &entry, &path).await;
+            }
+            match code.as_deref() {
+                Ok("DownloadOK") => {}
+                Ok(code) => problems.push(format!("{name}: the FTC sent no file ({code:.40})")),
+                Err(error) => problems.push(format!("{name}: {error}")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the service's result code.
+    async fn download(&self, client: &FtcClient<'_>, url: &str, path: &Path) -> Result<String, SourceError> {
+        self.progress.start_phase(SyncPhase::Fetching, 0);
+        self.rate_limit.wait().await;
+        client.download(url, path, self.max_bytes).await?;
+        let code = envelope::code(path).await?;
+        if code != "DownloadOK" {
+            set_aside(path).await?;
+        }
+        Ok(code)
+    }
+
+    /// Deletes a rejected login from the registry, so that no router tries it again.
+    async fn log_in(&self, client: &mut FtcClient<'_>, registry: &Registry) -> Result<(), SourceError> {
+        let code = match client.log_in().await {
+            Ok(()) => return Ok(()),
+            Err(LoginError::Other(error)) => return Err(error),
+            Err(LoginError::Rejected(code)) => code,
+        };
+        let mut settings = registry.settings.clone();
+        settings.fetch.iter_mut().for_each(|fetch| fetch.key = None);
+        let change = Change::UpdateRegistry { registry: registry.id, edition: registry.edition, settings };
+        if let Err(error) = commit::propose(self.cluster, &change, commit::deadline()).await {
+            tracing::warn!(%error, "failed to delete the rejected FTC login");
+        }
+        Err(SourceError::permanent(format!("the FTC rejected the login ({code}); enter it again")))
+    }
+
+    /// Imports stored responses as one version, and then deletes them.
+    async fn import_stored(
+        &self,
+        registry: &Registry,
+        dir: &Path,
+        names: &[String],
+        summary: &mut SyncResult,
+    ) -> Result<(), SyncRunError> {
+        let mut files = Vec::new();
+        for name in names {
+            let path = stored_path(dir, name);
+            let decoded = envelope::decode(&path, Download::create(self.spool_dir, self.max_bytes)?).await;
+            if names.len() == 1 && decoded.as_ref().is_err_and(|error| error.retry == RetryHint::Never) {
+                set_aside(&path).await?;
+            }
+            let mut file = decoded.map_err(|error| error.with_operation(name))?.finish(name.clone(), None)?;
+            file.list_date = date_of(name);
+            files.push(file);
+        }
+        if !files.is_empty() {
+            self.import_files(registry, files, summary).await?;
+        }
+        for name in names {
+            tokio::fs::remove_file(stored_path(dir, name)).await.map_err(disk_error)?;
+        }
+        Ok(())
+    }
+}
+
+fn stored_path(dir: &Path, name: &str) -> PathBuf {
+    dir.join([name, PENDING].concat())
+}
+
+/// Keeps an unusable response for inspection.
+async fn set_aside(path: &Path) -> Result<(), SourceError> {
+    tokio::fs::rename(path, path.with_extension("failed")).await.map_err(disk_error)
+}
+
+/// The name in a URL, without the characters that are unsafe in a path.
+fn file_name(entry: &str) -> Option<String> {
+    let location = Location::parse(entry).ok().filter(|location| location.scheme().starts_with("http"))?;
+    let name = location.url().path_segments()?.next_back()?.chars();
+    Some(name.filter(|c| c.is_ascii_alphanumeric() || "-_.".contains(*c)).take(200).collect())
+}
+
+fn date_of(name: &str) -> Option<Date> {
+    parse_list_name(None, name).list_date.or_else(|| date_in_name(name, dnc_clock::today()))
+}
+
+fn area_of(name: &str) -> Option<Area> {
+    parse_list_name(None, name).areas.first().copied()
+}
+
+/// The date of an area code's active list, or of the oldest one.
+fn active_date(registry: &Registry, area: Option<Area>) -> Option<Date> {
+    let (_, content) = registry.active_version()?;
+    let date = |area: Area| Some(content.coverage.source(area)?.list_date);
+    area.map_or_else(|| content.by_area.keys().copied().filter_map(date).min(), date)
+}
+
+fn is_newer(registry: &Registry, name: &str) -> bool {
+    date_of(name).is_none_or(|date| Some(date) > active_date(registry, area_of(name)))
+}
+
+/// The service lists a file that was fetched today as its area code, a colon and a sentence. That is no problem if this
+/// cluster has the file.
+fn describe_error(registry: &Registry, stored: &[String], entry: &str) -> Option<String> {
+    let Some((label, _)) = entry.split_once(':').filter(|(_, text)| text.to_lowercase().contains("already downloaded"))
+    else {
+        return Some(format!("the FTC responded \"{entry:.80}\"; check your subscription"));
+    };
+    // The FTC's day can be behind the day in UTC.
+    let area = label.trim().parse().ok();
+    let is_here = active_date(registry, area) >= dnc_clock::today().yesterday().ok()
+        || stored.iter().any(|name| area_of(name) == area);
+    (!is_here)
+        .then(|| format!("the list for {label:.20} was already downloaded today, and can be fetched again tomorrow"))
+}
+
+/// The name of the newest stored response for each area code, if it is newer than the active list. Deletes old files.
+async fn pending_files(registry: &Registry, dir: &Path) -> std::io::Result<Vec<String>> {
+    let (mut entries, mut names) = (tokio::fs::read_dir(dir).await?, Vec::new());
+    while let Some(entry) = entries.next_entry().await? {
+        if entry.metadata().await?.modified()?.elapsed().is_ok_and(|age| age > MAX_STORED_AGE) {
+            tokio::fs::remove_file(entry.path()).await?;
+        } else {
+            names.extend(entry.file_name().to_string_lossy().strip_suffix(PENDING).map(String::from));
+        }
+    }
+    let mut newest = BTreeMap::new();
+    for name in &names {
+        let date = newest.entry(area_of(name)).or_insert(None);
+        *date = date_of(name).max(*date);
+    }
+    names.retain(|name| is_newer(registry, name) && newest[&area_of(name)] == date_of(name));
+    names.sort();
+    Ok(names)
+}

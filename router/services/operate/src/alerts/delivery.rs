@@ -1,0 +1,134 @@
+//! Sends a message by email or to a webhook, or a heartbeat. All follow the rules for webhook targets.
+
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use dnc_core::failure::InvalidField;
+use dnc_events::webhooks::TargetClients;
+use dnc_proto::v1::SetAlertsRequest as Settings;
+use lettre::address::Envelope;
+use lettre::transport::smtp::client::{Tls, TlsParameters};
+use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Tokio1Executor};
+use reqwest::{Response, Url};
+use serde::{Deserialize, Serialize};
+
+use super::digest::Message;
+
+const SEND_TIMEOUT: Duration = Duration::from_secs(20);
+const MAX_RECIPIENTS: usize = 20;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Channel {
+    Email,
+    Webhook,
+    Heartbeat,
+}
+
+struct MailRoute {
+    host: String,
+    port: u16,
+    /// `None` for plaintext.
+    tls: Option<fn(TlsParameters) -> Tls>,
+    envelope: Envelope,
+}
+
+impl Channel {
+    pub fn enabled(settings: &Settings) -> Vec<Self> {
+        let all = [
+            (Self::Email, &settings.smtp_url),
+            (Self::Webhook, &settings.webhook_url),
+            (Self::Heartbeat, &settings.heartbeat_url),
+        ];
+        all.into_iter().filter(|(_, url)| !url.is_empty()).map(|(channel, _)| channel).collect()
+    }
+
+    pub fn validate(self, settings: &Settings, targets: &TargetClients) -> Result<(), InvalidField> {
+        match self {
+            Self::Email => MailRoute::parse(settings).map(drop),
+            Self::Webhook => targets.parse_url_field("webhook_url", &settings.webhook_url).map(drop),
+            Self::Heartbeat => targets.parse_url_field("heartbeat_url", &settings.heartbeat_url).map(drop),
+        }
+    }
+
+    pub async fn send(self, settings: &Settings, targets: &TargetClients, message: &Message) -> Result<(), String> {
+        let text = format!("{}\n\nOpen the console: {}\n", message.lines.join("\n\n"), settings.console_url);
+        let sending = async {
+            let request = match self {
+                Self::Email => return send_email(settings, targets, message.subject, &text).await,
+                Self::Heartbeat => targets.post(&settings.heartbeat_url)?.header("content-length", 0),
+                Self::Webhook => {
+                    // Slack reads these characters as markup.
+                    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+                    let body = serde_json::json!({"text": format!("{}\n{text}", message.subject)}).to_string();
+                    targets.post(&settings.webhook_url)?.header("content-type", "application/json").body(body)
+                }
+            };
+            let status = Response::status(&request.send().await.map_err(dnc_remote::http_cause)?);
+            if status.is_success() { Ok(()) } else { Err(format!("it responded with {status}")) }
+        };
+        let result = tokio::time::timeout(SEND_TIMEOUT, sending)
+            .await
+            .unwrap_or_else(|_| Err("it did not respond in time".into()));
+        let name = ["mail server", "webhook", "heartbeat monitor"][self as usize];
+        result.map_err(|cause| format!("cannot send to the {name}: {cause:.200}"))
+    }
+}
+
+impl MailRoute {
+    fn parse(settings: &Settings) -> Result<Self, InvalidField> {
+        let invalid = || InvalidField::new("smtp_url", "must be a mail server such as smtp://mail.example.com:587");
+        let url = Url::parse(&settings.smtp_url)
+            .ok()
+            .filter(|url| url.username().is_empty() && url.password().is_none())
+            .ok_or_else(invalid)?;
+        let (port, tls): (_, Option<fn(_) -> _>) = match url.scheme() {
+            "smtp" => (587, Some(Tls::Required)),
+            "smtps" => (465, Some(Tls::Wrapper)),
+            "smtp+plain" => (25, None),
+            _ => return Err(invalid()),
+        };
+        let address = |field, text: &String| {
+            text.parse::<Address>().map_err(|_| InvalidField::new(field, "must be an email address"))
+        };
+        let recipients =
+            settings.recipients.iter().map(|text| address("recipients", text)).collect::<Result<Vec<_>, _>>()?;
+        let envelope = Envelope::new(Some(address("sender", &settings.sender)?), recipients).ok();
+        Ok(Self {
+            host: url.host_str().ok_or_else(invalid)?.trim_matches(['[', ']']).into(),
+            port: url.port().unwrap_or(port),
+            tls,
+            envelope: envelope
+                .filter(|envelope| envelope.to().len() <= MAX_RECIPIENTS)
+                .ok_or_else(|| InvalidField::new("recipients", format!("must have 1 to {MAX_RECIPIENTS} addresses")))?,
+        })
+    }
+}
+
+async fn send_email(settings: &Settings, targets: &TargetClients, subject: &str, text: &str) -> Result<(), String> {
+    let MailRoute { host, port, tls, envelope } = MailRoute::parse(settings).map_err(|error| error.to_string())?;
+    let addresses = targets.resolve(&host, tls.is_some()).await?;
+    let address = addresses.iter().min().ok_or(
+        "it needs encryption and a public address, unless its network is in the setting events.private_targets",
+    )?;
+    let mut builder = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(address.to_string()).port(port);
+    if let Some(mode) = tls {
+        builder = builder.tls(mode(TlsParameters::new(host).map_err(|error| error.to_string())?));
+    }
+    if !settings.smtp_user.is_empty() {
+        builder = builder.credentials((&settings.smtp_user, &settings.smtp_password).into());
+    }
+    let lines = Vec::from_iter(text.replace('\n', "\r\n").as_bytes().chunks(57).map(|line| STANDARD.encode(line)));
+    let email = format!(
+        "From: {}\r\nTo: {}\r\nSubject: {subject}\r\nDate: {}\r\nMessage-ID: <{}@{}>\r\nAuto-Submitted: auto-generated\r\n\
+         MIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: base64\r\n\r\n{}\r\n",
+        settings.sender,
+        settings.recipients.join(",\r\n "),
+        jiff::Timestamp::now().strftime("%a, %d %b %Y %T +0000"),
+        uuid::Uuid::new_v4(),
+        envelope.from().map_or("", Address::domain),
+        lines.join("\r\n"),
+    );
+    let transport = builder.build::<Tokio1Executor>();
+    transport.send_raw(&envelope, email.as_bytes()).await.map(drop).map_err(|error| error.to_string())
+}

@@ -1,0 +1,166 @@
+//! Decides what to tell one destination, from the findings and what it was already told. Does no I/O.
+
+use std::collections::BTreeMap;
+
+use dnc_proto::v1;
+use serde::{Deserialize, Serialize};
+
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+/// The daily summary is due at this time in UTC, before calling hours in the US.
+const SUMMARY_AT_MS: u64 = 11 * HOUR_MS;
+/// When a critical finding is repeated. The summary repeats the others.
+const REMINDER_MS: u64 = 4 * HOUR_MS;
+const MAX_LINES: usize = 30;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Issue {
+    is_critical: bool,
+    text: String,
+}
+
+/// The findings of one round, by topic.
+#[derive(Clone, Default)]
+pub struct Issues {
+    by_topic: BTreeMap<String, Issue>,
+    /// Whether an issue that is absent is known to be resolved.
+    is_complete: bool,
+}
+
+/// What a destination was told.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Notified {
+    /// Each open issue, and when it was last sent.
+    issues: BTreeMap<String, (Issue, u64)>,
+    summary_day: u64,
+}
+
+pub struct Message {
+    /// ASCII only.
+    pub subject: &'static str,
+    pub lines: Vec<String>,
+}
+
+impl Issues {
+    pub fn new(all: &v1::Findings) -> Self {
+        // The most severe finding of a topic is inserted last.
+        let findings = all.findings.iter().rev().filter(|finding| finding.severity != "info");
+        let issue =
+            |finding: &v1::Finding| Issue { is_critical: finding.severity == "critical", text: describe(finding) };
+        Self {
+            by_topic: findings.map(|finding| (topic(finding), issue(finding))).collect(),
+            is_complete: all.omitted == 0 && all.findings.iter().all(|finding| finding.code != "cluster_down"),
+        }
+    }
+}
+
+impl Notified {
+    /// Records and returns the next message. A change counts once two rounds in a row show it.
+    pub fn advance(&mut self, previous: &Issues, current: &Issues, now_ms: u64) -> Option<Message> {
+        let day = now_ms.saturating_sub(SUMMARY_AT_MS) / DAY_MS;
+        let (is_summary, mut lines) = (std::mem::replace(&mut self.summary_day, day) != day, Vec::new());
+        for (topic, issue) in
+            current.by_topic.iter().filter(|(topic, _)| is_summary || previous.by_topic.contains_key(*topic))
+        {
+            let label = match self.issues.get(topic) {
+                None => "New",
+                Some((old, _)) if issue.is_critical && !old.is_critical => "Worse",
+                Some((old, _)) if old.is_critical && !issue.is_critical => "Better, but still open",
+                Some((_, sent_ms)) if is_summary || (issue.is_critical && now_ms.abs_diff(*sent_ms) >= REMINDER_MS) => {
+                    "Still open"
+                }
+                Some(_) => continue,
+            };
+            lines.push((u8::from(!issue.is_critical), format!("{label}: {}", issue.text)));
+            self.issues.insert(topic.clone(), (issue.clone(), now_ms));
+        }
+        self.issues.retain(|topic, (issue, _)| {
+            let is_open =
+                [previous, current].iter().any(|round| !round.is_complete || round.by_topic.contains_key(topic));
+            lines.extend((!is_open).then(|| (2, format!("Resolved: {}", issue.text))));
+            is_open
+        });
+        lines.sort();
+        let subject = match lines.first() {
+            Some((0, _)) => "dnc: urgent problem",
+            _ if is_summary => "dnc: daily summary",
+            Some((1, _)) => "dnc: needs attention",
+            Some(_) => "dnc: problem resolved",
+            None => return None,
+        };
+        let more = (lines.len() > MAX_LINES).then(|| format!("And {} more.", lines.len() - MAX_LINES));
+        let all_clear =
+            (current.by_topic.is_empty() && current.is_complete).then(|| "Nothing needs attention now.".into());
+        Some(Message {
+            subject,
+            lines: lines.into_iter().take(MAX_LINES).map(|(_, line)| line).chain(more).chain(all_clear).collect(),
+        })
+    }
+}
+
+/// The stages of one problem share a topic, so that an expired list does not resolve the warning about it.
+fn topic(finding: &v1::Finding) -> String {
+    let code = match finding.code.as_str() {
+        "backup_lag" | "backup_failing" | "backup_unverified" | "backup_missing" | "backup_corrupt" => "backup",
+        code => code.trim_end_matches("_expiring").trim_end_matches("_expired"),
+    };
+    let cause = finding.params.get("cause").map(ToString::to_string).unwrap_or_default();
+    [code, &finding.tenant, &finding.subject, &cause].join("/")
+}
+
+fn describe(finding: &v1::Finding) -> String {
+    let list = if finding.subject == "federal" {
+        "The National DNC list".into()
+    } else {
+        format!("The list {}", finding.subject)
+    };
+    let headline = match finding.code.as_str() {
+        "list_expiring" => format!("{list} expires soon. Load a newer one, or calls will be blocked. "),
+        "list_expired" => format!("{list} has expired, so calls are blocked. "),
+        "list_missing" => format!("{list} is not loaded, so calls are blocked. "),
+        "list_held" => format!("{list} has an update that needs your review. "),
+        "sync_failed" => format!("{list} could not be updated. "),
+        _ => String::new(),
+    };
+    let mut detail = format!("{:.400}", dnc_core::privacy::masked(&finding.message, None));
+    detail.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
+    format!("{headline}{detail}.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_finding_is_sent_when_it_appears_worsens_stays_and_is_known_to_be_resolved() {
+        let (mut notified, mut previous) = (Notified::default(), Issues::default());
+        for (hour, code, severity, expected) in [
+            (12, "", "info", ""),
+            (12, "list_expiring", "warning", ""),
+            (12, "list_expiring", "warning", "New"),
+            (13, "list_expired", "critical", "Worse"),
+            (16, "list_expired", "critical", ""),
+            (17, "list_expired", "critical", "Still open"),
+            (17, "cluster_down", "info", ""),
+            (17, "cluster_down", "info", ""),
+            (17, "", "info", ""),
+            (17, "", "info", "Resolved"),
+            (34, "", "info", ""),
+            (35, "", "info", "Nothing needs attention now."),
+        ] {
+            let finding = v1::Finding {
+                code: code.into(),
+                severity: severity.into(),
+                message: "see 201-555-0100".into(),
+                ..Default::default()
+            };
+            let current = Issues::new(&v1::Findings { findings: vec![finding], omitted: 0 });
+            let text = notified
+                .advance(&previous, &current, hour * HOUR_MS)
+                .map(|message| message.lines.concat())
+                .unwrap_or_default();
+            assert!(text.split(':').next() == Some(expected) && !text.contains("555-0100"), "{hour} {code}: {text}");
+            previous = current;
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Sends alerts from one router at a time. A cell has that router's lease and what it has sent. While the cell's shard is
+//! down, the last holder continues from memory, because an outage is what people most need to hear of.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use dnc_clock::now_ms;
+use dnc_cluster::{SharedCluster, actor, can_serve, cells};
+use dnc_core::access::Principal;
+use dnc_core::cell::CellName;
+use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
+
+use super::Alerts;
+use super::delivery::Channel;
+use super::digest::{Issues, Message, Notified};
+use crate::OperateApi;
+
+const ROUND_INTERVAL: Duration = Duration::from_secs(10);
+/// Longer than a round in which every destination times out.
+const LEASE_MS: u64 = 120_000;
+/// The interval of heartbeats, and of retries after a failure.
+const REPEAT_MS: u64 = 60_000;
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+struct AlertState {
+    holder: String,
+    renewed_ms: u64,
+    /// Identifies the settings. New destinations are told of all open issues.
+    settings_nonce: [u8; 12],
+    channels: BTreeMap<Channel, ChannelState>,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+struct ChannelState {
+    notified: Notified,
+    attempted_ms: u64,
+    problem: Option<String>,
+}
+
+struct Sender {
+    api: OperateApi,
+    cluster: SharedCluster,
+    /// `Some` while this router is the last known holder.
+    state: Option<AlertState>,
+    previous: Option<Issues>,
+}
+
+impl Alerts {
+    /// Why alerts are not being delivered.
+    pub(crate) async fn problems(&self, cluster: &SharedCluster) -> Vec<String> {
+        let catalog = &cluster.snapshot().catalog;
+        match self.settings(catalog) {
+            Err(error) => vec![error.to_string()],
+            Ok(settings) if Channel::enabled(&settings).is_empty() || catalog.may_be_duplicate() => Vec::new(),
+            Ok(_) => match cells::read::<AlertState>(cluster, CellName::Alerts).await {
+                Ok((_, state)) => state.channels.into_values().filter_map(|channel| channel.problem).collect(),
+                Err(_) => vec!["their status cannot be read".into()],
+            },
+        }
+    }
+}
+
+impl OperateApi {
+    pub(crate) async fn send_alerts(self, cluster: SharedCluster, stop: CancellationToken) {
+        let mut sender = Sender { api: self, cluster, state: None, previous: None };
+        while stop.run_until_cancelled(tokio::time::sleep(ROUND_INTERVAL)).await.is_some() {
+            stop.run_until_cancelled(sender.round()).await;
+        }
+    }
+}
+
+impl Sender {
+    async fn round(&mut self) -> Option<()> {
+        let snapshot = self.cluster.snapshot();
+        let (catalog, alerts) = (&snapshot.catalog, self.api.alerts.clone());
+        let is_active = can_serve(catalog) && snapshot.fence.is_none() && !catalog.may_be_duplicate();
+        let nonce = catalog.alerts.as_ref().filter(|_| is_active)?.nonce;
+        let settings = alerts.settings(catalog).ok().filter(|settings| !Channel::enabled(settings).is_empty())?;
+        self.renew().await;
+        let before = self.state.clone()?;
+        let status = self.api.admin.status(/* is_router_ready */ true).await;
+        let findings = self
+            .api
+            .collect_findings(
+                &self.cluster,
+                &Principal::admin("alerts"),
+                (&status.members, &status.problems),
+                async { self.api.backups.status() },
+                /* is_ready */ true,
+            )
+            .await;
+        let (current, state) = (Issues::new(&findings), self.state.as_mut()?);
+        let previous = self.previous.replace(current.clone())?;
+        if std::mem::replace(&mut state.settings_nonce, nonce) != nonce {
+            state.channels.clear();
+        }
+        let mut is_healthy = findings.findings.iter().all(|finding| finding.code != "cluster_down");
+        for channel in Channel::enabled(&settings) {
+            let own = state.channels.entry(channel).or_default();
+            let (mut notified, is_due) = (own.notified.clone(), now_ms().abs_diff(own.attempted_ms) >= REPEAT_MS);
+            let message = match channel {
+                Channel::Heartbeat => (is_due && is_healthy).then(|| Message { subject: "", lines: Vec::new() }),
+                _ if own.problem.is_some() && !is_due => None,
+                _ => notified.advance(&previous, &current, now_ms()),
+            };
+            if let Some(message) = message {
+                own.problem = channel.send(&settings, &alerts.targets, &message).await.err();
+                own.attempted_ms = now_ms();
+                match &own.problem {
+                    None => own.notified = notified,
+                    Some(problem) => tracing::warn!(problem, "failed to send an alert"),
+                }
+            }
+            is_healthy &= own.problem.is_none();
+        }
+        if *state != before {
+            self.renew().await;
+        }
+        Some(())
+    }
+
+    /// Takes or extends the lease, and stores what was sent.
+    async fn renew(&mut self) {
+        let Ok((version, stored)) = cells::read::<AlertState>(&self.cluster, CellName::Alerts).await else { return };
+        let holder = actor::router_name().to_owned();
+        self.state.take_if(|_| stored.holder != holder);
+        if stored.holder != holder && now_ms().abs_diff(stored.renewed_ms) < LEASE_MS {
+            self.previous = None;
+            return;
+        }
+        let state = AlertState { holder, renewed_ms: now_ms(), ..self.state.clone().unwrap_or(stored) };
+        if let Ok(is_stored) = cells::compare_and_swap(&self.cluster, CellName::Alerts, version, &state).await {
+            self.state = is_stored.then_some(state);
+        }
+    }
+}

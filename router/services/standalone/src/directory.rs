@@ -1,0 +1,137 @@
+//! The data directory of `dnc server`, and the state file in it.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use dnc_remote::StorageAccess;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Mutex, MutexGuard, Notify, watch};
+
+pub const STATE_FILE: &str = "server.json";
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ServerState {
+    /// The subdirectory with the cluster and its keys. A restore starts a new one, so that one write switches to it.
+    pub(crate) subdirectory: String,
+    /// The secret of the one-time link; empty once it is used.
+    pub setup_token: String,
+    /// Whether the policies of a new server are not set yet.
+    pub needs_policies: bool,
+    pub is_restoring: bool,
+    /// The parent of `backups` and `audit`. `None` is the data directory, wherever that is mounted.
+    pub(crate) storage: Option<StorageAccess>,
+    /// Takes effect at the next start.
+    pub(crate) next_storage: Option<StorageAccess>,
+    pub(crate) previous_location: String,
+    /// The fingerprint of the last recovery file that was downloaded.
+    pub(crate) saved_recovery_file: String,
+    /// Why the last move or restore failed.
+    pub(crate) problem: String,
+}
+
+/// Clones share their state.
+#[derive(Clone)]
+pub struct ServerDir(Arc<Shared>);
+
+struct Shared {
+    path: PathBuf,
+    state: watch::Sender<ServerState>,
+    writer: std::sync::Mutex<()>,
+    setup: Mutex<()>,
+    restart: Notify,
+}
+
+impl ServerDir {
+    /// Opens a directory that this process has locked. `is_new` means that it has no cluster yet.
+    pub async fn open(path: &Path, is_new: bool) -> io::Result<Self> {
+        let path = path.canonicalize()?;
+        let stored = match tokio::fs::read(path.join(STATE_FILE)).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            bytes => Some(serde_json::from_slice(&bytes?)?),
+        };
+        let (is_first_start, (writer, setup, restart)) = (stored.is_none(), Default::default());
+        let dir = Self(Arc::new(Shared {
+            path,
+            state: watch::Sender::new(stored.unwrap_or_default()),
+            writer,
+            setup,
+            restart,
+        }));
+        if is_first_start {
+            crate::storage::create_subdirectories(&dir.0.path).await?;
+            let token = dnc_core::hex(&rand::random::<[u8; 24]>());
+            dir.update(move |state| (state.setup_token, state.needs_policies) = (token, is_new)).await?;
+        }
+        Ok(dir)
+    }
+
+    pub fn state(&self) -> ServerState {
+        self.0.state.borrow().clone()
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.0.path
+    }
+
+    /// The directory with the cluster and its keys.
+    pub fn cluster_path(&self) -> PathBuf {
+        self.0.path.join(self.state().subdirectory)
+    }
+
+    pub async fn wait_until(&self, condition: fn(&ServerState) -> bool) {
+        drop(self.0.state.subscribe().wait_for(condition).await);
+    }
+
+    pub async fn restart_requested(&self) {
+        self.0.restart.notified().await;
+    }
+
+    pub(crate) fn request_restart(&self) {
+        self.0.restart.notify_one();
+    }
+
+    /// Lets one request at a time use the one-time link.
+    pub(crate) async fn lock_setup(&self) -> MutexGuard<'_, ()> {
+        self.0.setup.lock().await
+    }
+
+    /// Changes the state, durably.
+    pub(crate) async fn update(&self, edit: impl FnOnce(&mut ServerState) + Send + 'static) -> io::Result<()> {
+        let dir = self.clone();
+        let task = tokio::task::spawn_blocking(move || {
+            let (_writer, mut state) = (dir.0.writer.lock(), dir.state());
+            edit(&mut state);
+            write_file(&dir.0.path.join(STATE_FILE), &serde_json::to_string_pretty(&state)?)?;
+            dir.0.state.send_replace(state);
+            Ok(())
+        });
+        task.await?
+    }
+}
+
+impl PartialEq for ServerDir {
+    fn eq(&self, other: &Self) -> bool {
+        self.path() == other.path()
+    }
+}
+
+impl Eq for ServerDir {}
+
+impl std::fmt::Debug for ServerDir {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.path().fmt(f)
+    }
+}
+
+/// Replaces a file atomically and durably. Only its owner can read it.
+pub fn write_file(path: &Path, text: &str) -> io::Result<()> {
+    let dir = path.with_file_name("");
+    let mut file = tempfile::NamedTempFile::new_in(&dir)?;
+    file.write_all(text.as_bytes())?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    File::open(dir)?.sync_all()
+}

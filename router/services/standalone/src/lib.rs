@@ -1,0 +1,107 @@
+//! What `dnc server` adds to a router: the setup behind its one-time link, the backup location and the recovery file.
+//!
+//! These settings are in a file in the data directory, because they are needed before there is a catalog. This crate never
+//! changes a running router's settings: it asks for a restart. Start at [`ServerDir`].
+
+mod directory;
+mod recovery;
+mod setup;
+mod storage;
+
+use std::sync::Arc;
+
+use dnc_api::grpc::Methods;
+use dnc_api::rest::Routes;
+use dnc_api::{Call, Context, Error, Result, Service, Task};
+use dnc_core::failure::FailureKind;
+use dnc_diagnostic::reason;
+use dnc_proto::v1;
+use dnc_remote::SyncOptions;
+
+pub use self::directory::{STATE_FILE, ServerDir, ServerState, write_file};
+use self::recovery::RecoveryFile;
+
+dnc_proto::handlers!(standalone, StandaloneApi);
+
+#[derive(Clone)]
+pub struct StandaloneApi {
+    /// `None` unless this is `dnc server`.
+    pub dir: Option<ServerDir>,
+    pub remote: SyncOptions,
+    pub backups: dnc_backup::Backups,
+    pub suppressions: dnc_optouts::suppress::Suppressions,
+    pub users: dnc_tenants::users::Users,
+}
+
+impl Service for StandaloneApi {
+    fn rest(self: Arc<Self>, routes: &mut Routes) {
+        handlers::rest(&self, routes);
+        routes.long.push(setup::routes().with_state(self));
+    }
+
+    fn grpc(self: Arc<Self>, methods: &mut Methods) {
+        handlers::grpc(&self, methods);
+    }
+
+    fn tasks(&self, context: &Context) -> Vec<Task> {
+        let Some(dir) = self.dir.clone() else { return Vec::new() };
+        let (api, cluster) = (self.clone(), context.cluster.clone());
+        let (stop, search_done) = (context.stop.clone(), context.predecessor_search_done.clone());
+        let work = async move {
+            search_done.cancelled().await;
+            api.initialize(&dir, &cluster).await;
+        };
+        vec![Box::pin(async move { _ = stop.run_until_cancelled(work).await })]
+    }
+}
+
+impl StandaloneApi {
+    fn dir(&self) -> Result<&ServerDir> {
+        let message = "only `dnc server` has this; a cluster's routers have the settings backup.place and audit.place";
+        self.dir.as_ref().ok_or_else(|| Error::of(FailureKind::NotFound, reason!("not_standalone").message(message)))
+    }
+
+    async fn get_server(&self, _: &Call, _: v1::GetServerRequest) -> Result<v1::ServerStorage> {
+        let Some(dir) = &self.dir else { return Ok(Default::default()) };
+        Ok(dir.storage().await)
+    }
+
+    async fn move_backups(&self, call: &Call, request: v1::MoveBackupsRequest) -> Result<v1::ServerStorage> {
+        let dir = self.dir()?;
+        call.require_admin()?;
+        // The old location has the marks and the archive that these states depend on.
+        if dir.state().is_restoring || call.cluster.snapshot().catalog.may_be_duplicate() {
+            return Err(unusable("this server was replaced, or its restore is not confirmed yet"));
+        }
+        let target = storage::prepare(request, &self.remote).await?;
+        dir.update(|state| state.next_storage = Some(target)).await.map_err(disk_error)?;
+        tracing::warn!(by = %call.principal()?, "restarting to move the backups");
+        dir.request_restart();
+        Ok(dir.storage().await)
+    }
+
+    async fn create_recovery_file(
+        &self,
+        call: &Call,
+        _: v1::CreateRecoveryFileRequest,
+    ) -> Result<v1::RecoveryDownload> {
+        let dir = self.dir()?;
+        call.require_admin()?;
+        let file = RecoveryFile::read(dir).await.map_err(disk_error)?;
+        let fingerprint = file.fingerprint();
+        dir.update(|state| state.saved_recovery_file = fingerprint).await.map_err(disk_error)?;
+        tracing::warn!(by = %call.principal()?, "the recovery file was downloaded");
+        Ok(v1::RecoveryDownload { content: file.to_json() })
+    }
+}
+
+fn disk_error(error: std::io::Error) -> Error {
+    Error::of(FailureKind::Internal, reason!("internal").message(format!("cannot use the data directory: {error}")))
+}
+
+fn unusable(cause: impl std::fmt::Display) -> Error {
+    Error::of(
+        FailureKind::Precondition,
+        reason!("location_unusable").message(format!("cannot use this location: {cause}")),
+    )
+}

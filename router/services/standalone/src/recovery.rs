@@ -1,0 +1,64 @@
+//! The recovery file: the backup location, and every key that a restore needs.
+//!
+//! It has no cluster ID, so that it stays valid after a restore, which gives the cluster a new one.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use dnc_core::failure::InvalidField;
+use dnc_keyring::Keyring;
+use dnc_remote::StorageAccess;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::{ServerDir, write_file};
+
+const FORMAT: u32 = 1;
+const KEY_FILES: [&str; 3] = ["audit.key", "backup.key", "secret.key"];
+/// With the same CA, dialers trust the restored server.
+const CA_FILE: &str = "ca.key";
+
+#[derive(Serialize, Deserialize)]
+pub struct RecoveryFile {
+    dnc_recovery_file: u32,
+    pub storage: StorageAccess,
+    files: BTreeMap<String, String>,
+}
+
+impl RecoveryFile {
+    pub async fn read(dir: &ServerDir) -> io::Result<Self> {
+        let mut files = BTreeMap::new();
+        for name in KEY_FILES.into_iter().chain([CA_FILE]) {
+            files.insert(name.into(), tokio::fs::read_to_string(dir.cluster_path().join(name)).await?);
+        }
+        Ok(Self { dnc_recovery_file: FORMAT, storage: dir.access(), files })
+    }
+
+    /// Rejects a file with which the server could not start.
+    pub fn parse(text: &str) -> Result<Self, InvalidField> {
+        let is_valid = |file: &Self| {
+            file.dnc_recovery_file == FORMAT
+                && file.files.len() == KEY_FILES.len() + 1
+                && file.files.get(CA_FILE).is_some_and(|pem| dnc_tls::issue::Authority::open(pem, pem).is_ok())
+                && KEY_FILES
+                    .iter()
+                    .all(|name| file.files.get(*name).is_some_and(|text| Keyring::from_text(text).is_some()))
+        };
+        let file = serde_json::from_str(text.trim_start_matches('\u{feff}')).ok().filter(is_valid);
+        file.ok_or_else(|| InvalidField::new("recovery_file", "is damaged, or is not a recovery file of this release"))
+    }
+
+    pub fn to_json(&self) -> String {
+        format!("{:#}\n", serde_json::json!(self))
+    }
+
+    pub fn fingerprint(&self) -> String {
+        dnc_core::hex(&Sha256::digest(self.to_json()))
+    }
+
+    pub fn write_keys(&self, dir: &Path) -> io::Result<()> {
+        std::fs::create_dir(dir)?;
+        self.files.iter().try_for_each(|(name, text)| write_file(&dir.join(name), text))
+    }
+}

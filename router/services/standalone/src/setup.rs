@@ -1,0 +1,207 @@
+//! The setup behind the one-time link: creating the first admin, or restoring a lost server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use dnc_api::rest::{Body, Problem, body_problem};
+use dnc_api::{Call, Error, Result};
+use dnc_backup::Progress;
+use dnc_cluster::{SharedCluster, actor};
+use dnc_core::access::{Principal, Role, constant_time_eq};
+use dnc_core::failure::FailureKind;
+use dnc_core::release::LEVEL_6;
+use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_diagnostic::reason;
+use dnc_optouts::suppress::SearchRequest;
+use dnc_proto::v1;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::recovery::RecoveryFile;
+use crate::{ServerDir, StandaloneApi, disk_error, storage, unusable};
+
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// One step of the setup. With only the token, nothing changes.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SetupStep {
+    /// The part of the one-time link after the last slash.
+    token: String,
+    /// The name of the first admin.
+    name: Option<String>,
+    password: Option<String>,
+    /// Instead, the text of a lost server's recovery file.
+    recovery_file: Option<String>,
+    /// Where its backups are now, if they have moved.
+    location: Option<String>,
+}
+
+/// The progress of the setup.
+#[derive(Serialize, ToSchema)]
+struct SetupStatus {
+    /// `open`, `restoring` or `done`.
+    state: &'static str,
+    /// Why the restore has not succeeded so far. It is retried.
+    problem: String,
+}
+
+pub fn routes() -> OpenApiRouter<Arc<StandaloneApi>> {
+    OpenApiRouter::new().routes(routes!(set_up))
+}
+
+/// Creates the first admin of `dnc server`, or restores it.
+#[utoipa::path(
+    post,
+    path = "/api/v1/setup",
+    tag = "cluster",
+    request_body = SetupStep,
+    responses(
+        (status = 200, description = "The progress.", body = SetupStatus),
+        (status = 404, description = "This is not `dnc server`."),
+        (status = 409, description = "The server is not empty, or the backups cannot be read."),
+    )
+)]
+async fn set_up(
+    State(api): State<Arc<StandaloneApi>>,
+    call: Call,
+    Body(step): Body<SetupStep>,
+) -> std::result::Result<Json<SetupStatus>, Problem> {
+    api.apply(&call.cluster, step).await.map(Json).map_err(|error| body_problem(error, &[]))
+}
+
+fn has_admin(cluster: &SharedCluster) -> bool {
+    let users = &cluster.snapshot().catalog.keys.users;
+    users.values().any(|user| user.role == Role::Admin && user.tenant.is_none() && user.password.is_some())
+}
+
+impl StandaloneApi {
+    async fn apply(&self, cluster: &SharedCluster, step: SetupStep) -> Result<SetupStatus> {
+        let (dir, is_change) = (self.dir()?, step.name.is_some() || step.recovery_file.is_some());
+        let _exclusive = dir.lock_setup().await;
+        let (state, status) = (dir.state(), |state| Ok(SetupStatus { state, problem: String::new() }));
+        let is_done = state.setup_token.is_empty() || (has_admin(cluster) && !state.is_restoring);
+        if is_done && !is_change {
+            return status("done");
+        }
+        if is_done || !constant_time_eq(state.setup_token.as_bytes(), step.token.as_bytes()) {
+            let message = "this setup link is wrong, or was already used";
+            return Err(Error::of(FailureKind::Unauthenticated, reason!("invalid_link").message(message)));
+        }
+        match (step.recovery_file, step.name) {
+            (Some(text), _) => {
+                self.require_empty(cluster).await?;
+                self.prepare_restore(dir, RecoveryFile::parse(&text)?, step.location).await?;
+                status("restoring")
+            }
+            _ if state.is_restoring => Ok(SetupStatus { state: "restoring", problem: state.problem }),
+            (None, Some(name)) => {
+                self.users.create_admin(&name, &step.password.unwrap_or_default()).await?;
+                dir.update(|state| state.setup_token.clear()).await.map_err(disk_error)?;
+                status("done")
+            }
+            (None, None) => status("open"),
+        }
+    }
+
+    /// A restore starts another cluster, in which this one's opt-outs would be missing.
+    async fn require_empty(&self, cluster: &SharedCluster) -> Result<()> {
+        let opt_outs =
+            self.suppressions.search(DEFAULT_TENANT_ID, &SearchRequest { limit: 1, ..Default::default() }).await?;
+        let catalog = &cluster.snapshot().catalog;
+        let has_lists = catalog.registries.values().any(|registry| !registry.versions.is_empty());
+        if opt_outs.suppressions.is_empty() && !has_lists && catalog.rules.is_empty() && catalog.tenants.len() == 1 {
+            return Ok(());
+        }
+        let message = "this server already has data; restore on a server with an empty data directory";
+        Err(Error::of(FailureKind::Precondition, reason!("server_not_empty").message(message)))
+    }
+
+    async fn prepare_restore(&self, dir: &ServerDir, mut file: RecoveryFile, location: Option<String>) -> Result<()> {
+        let fingerprint = file.fingerprint();
+        if let Some(location) = location.filter(|location| !location.is_empty()) {
+            file.storage.url = storage::to_url(&location);
+        }
+        let (access, archive) = (file.storage.clone(), storage::open_archive(&file.storage, &self.remote)?);
+        // A lost server's data directory can have had the same path as this one.
+        let is_own = access.url == storage::to_url(&dir.path().to_string_lossy());
+        if is_own || archive.read(storage::CHECKPOINT).await.map_err(unusable)?.is_none() {
+            return Err(unusable(format_args!(
+                "{} has no backups of that server; connect its disk, or enter where they are now",
+                access.url
+            )));
+        }
+        if let Some(new) = archive.read(storage::MOVED_FILE).await.map_err(unusable)? {
+            return Err(unusable(format_args!(
+                "these backups are outdated, because they were moved to {}; use the newer recovery file, or enter that location",
+                String::from_utf8_lossy(&new)
+            )));
+        }
+        let subdirectory = format!("restored-{:08x}", rand::random::<u32>());
+        let path = dir.path().join(&subdirectory);
+        let switch = async {
+            tokio::task::spawn_blocking(move || file.write_keys(&path)).await??;
+            dir.update(move |state| {
+                (state.subdirectory, state.storage, state.saved_recovery_file) =
+                    (subdirectory, Some(access), fingerprint);
+                (state.is_restoring, state.needs_policies, state.problem) = (true, false, String::new());
+            })
+            .await
+        };
+        switch.await.map_err(disk_error)?;
+        dir.request_restart();
+        Ok(())
+    }
+
+    /// Restores the backups or sets a new server's policies, retrying until that succeeds.
+    pub(crate) async fn initialize(&self, dir: &ServerDir, cluster: &SharedCluster) {
+        let state = dir.state();
+        if !state.is_restoring && !state.needs_policies {
+            return;
+        }
+        while !cluster.wait_for_level(LEVEL_6).await || !dnc_cluster::can_serve(&cluster.snapshot().catalog) {
+            tokio::time::sleep(RETRY_DELAY / 10).await;
+        }
+        // A newer recovery file takes effect only after the restart.
+        while dir.state().subdirectory == state.subdirectory
+            && let Err(Error(error)) =
+                actor::run_as("setup".into(), self.try_initialize(dir, cluster, state.is_restoring)).await
+        {
+            let problem = format!("the setup has not finished: {error}");
+            if dir.state().problem != problem {
+                let stored = dir.update(|state| state.problem = problem).await;
+                tracing::warn!(%error, ?stored, "the setup has not finished; retrying");
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn try_initialize(&self, dir: &ServerDir, cluster: &SharedCluster, is_restore: bool) -> Result<()> {
+        let subdirectory = dir.state().subdirectory;
+        if is_restore {
+            let place = format!("{}/backups", dir.access().url);
+            let request =
+                v1::RestoreBackupRequest { place, latest: true, with_keys: true, replaces: true, ..Default::default() };
+            // A restore stops when its receiver is dropped.
+            let (sender, _receiver) = tokio::sync::mpsc::channel(1);
+            let result = self.backups.restore(&Principal::admin("setup"), &request, &Progress::new(sender)).await?;
+            result.notes.iter().for_each(|note| tracing::warn!("restore: {note}"));
+        } else {
+            let patch =
+                v1::PoliciesPatch { hours: "enforce".into(), state_rules: "enforce".into(), ..Default::default() };
+            dnc_tenants::Tenants::new(cluster.clone()).patch_policies(DEFAULT_TENANT_ID, &patch).await?;
+        }
+        let has_admin = has_admin(cluster);
+        let finish = move |state: &mut crate::ServerState| {
+            if state.subdirectory == subdirectory {
+                (state.is_restoring, state.needs_policies, state.problem) = (false, false, String::new());
+                state.setup_token.retain(|_| !has_admin);
+            }
+        };
+        dir.update(finish).await.map_err(disk_error)
+    }
+}

@@ -1,0 +1,138 @@
+//! The location of the backups and the audit archive: testing a new one, and moving to it.
+
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use dnc_audit::archive::storage::ArchiveStorage;
+use dnc_core::failure::InvalidField;
+use dnc_proto::v1;
+use dnc_remote::{LOCATION_NOT_ALLOWED, Location, StorageAccess, SyncOptions};
+use futures::{StreamExt, TryStreamExt};
+use reqwest::Url;
+
+use crate::recovery::RecoveryFile;
+use crate::{ServerDir, unusable};
+
+const MAX_FIELD_BYTES: usize = 1_024;
+const CONCURRENT_COPIES: usize = 8;
+/// A disk that has disappeared may hang.
+const STAT_TIMEOUT: Duration = Duration::from_secs(2);
+const PROBE_FILE: &str = "_probe";
+/// In an abandoned archive: the location that it was moved to.
+pub const MOVED_FILE: &str = "moved-to";
+pub const CHECKPOINT: &str = "checkpoint";
+
+impl ServerDir {
+    pub fn access(&self) -> StorageAccess {
+        let local = || StorageAccess { url: to_url(&self.path().to_string_lossy()), ..Default::default() };
+        self.state().storage.unwrap_or_else(local)
+    }
+
+    pub async fn storage(&self) -> v1::ServerStorage {
+        let (state, location) = (self.state(), self.access().url);
+        let on_same_disk = match to_path(&location) {
+            Some(path) => device(&path).await == device(self.path()).await,
+            None => false,
+        };
+        v1::ServerStorage {
+            location,
+            on_same_disk,
+            recovery_file_saved: RecoveryFile::read(self)
+                .await
+                .is_ok_and(|file| file.fingerprint() == state.saved_recovery_file),
+            moving: state.next_storage.is_some(),
+            problem: state.problem,
+            previous_location: state.previous_location,
+        }
+    }
+
+    /// Switches to a newly chosen location, if the archive can be copied there. No router may be running.
+    pub async fn finish_move(&self, remote: &SyncOptions) -> io::Result<()> {
+        let (Some(target), source) = (self.state().next_storage, self.access()) else { return Ok(()) };
+        tracing::warn!("copying the audit archive to its new location; checks resume when that is done");
+        let copied = copy_archive(&source, &target, remote).await;
+        self.update(move |state| {
+            state.next_storage = None;
+            match copied {
+                Ok(()) => {
+                    (state.storage, state.previous_location, state.problem) = (Some(target), source.url, String::new())
+                }
+                Err(error) => state.problem = format!("the backups were not moved: {error}"),
+            }
+        })
+        .await
+    }
+}
+
+/// Creates a new subdirectory in the requested location, so that no other server's files are overwritten, and tests it.
+pub async fn prepare(request: v1::MoveBackupsRequest, remote: &SyncOptions) -> dnc_api::Result<StorageAccess> {
+    let v1::MoveBackupsRequest { location, endpoint, region, access_key_id: id, secret_access_key: secret } = request;
+    for (field, text) in [
+        ("location", &location),
+        ("endpoint", &endpoint),
+        ("region", &region),
+        ("access_key_id", &id),
+        ("secret_access_key", &secret),
+    ] {
+        InvalidField::check_len(field, text, MAX_FIELD_BYTES)?;
+    }
+    let url = format!("{}/dnc-{:08x}", to_url(&location), rand::random::<u32>());
+    let target = StorageAccess { url, endpoint, region, key: (!id.is_empty()).then(|| format!("{id}:{secret}")) };
+    let archive = open_archive(&target, remote)?;
+    if !Location::parse(&target.url).is_ok_and(|location| remote.allows(&location)) {
+        return Err(unusable(LOCATION_NOT_ALLOWED));
+    }
+    if let Some(path) = to_path(&target.url) {
+        // The parent must exist, so that an unmounted disk is noticed.
+        tokio::fs::create_dir(&path).await.map_err(unusable)?;
+        create_subdirectories(&path).await.map_err(unusable)?;
+    }
+    archive.write(PROBE_FILE, b"test".into()).await.map_err(unusable)?;
+    archive.read_required(PROBE_FILE).await.map_err(unusable)?;
+    archive.delete(PROBE_FILE).await.map_err(unusable)?;
+    Ok(target)
+}
+
+pub async fn create_subdirectories(path: &Path) -> io::Result<()> {
+    tokio::fs::create_dir_all(path.join("audit")).await?;
+    tokio::fs::create_dir_all(path.join("backups")).await
+}
+
+pub fn open_archive(access: &StorageAccess, remote: &SyncOptions) -> Result<ArchiveStorage, InvalidField> {
+    let options = SyncOptions { own_storage: Some(access.clone()), ..remote.clone() };
+    ArchiveStorage::from_url("location", &format!("{}/audit", access.url), &options)
+}
+
+async fn copy_archive(
+    source: &StorageAccess,
+    target: &StorageAccess,
+    remote: &SyncOptions,
+) -> Result<(), dnc_audit::Error> {
+    let url = target.url.clone();
+    let (source, target) = (&open_archive(source, remote)?, &open_archive(target, remote)?);
+    // An unmounted disk must not be copied as an empty archive.
+    source.read_required(CHECKPOINT).await?;
+    let copy = |path: String| async move { target.write(&path, source.read_required(&path).await?).await };
+    let paths = source.list_all().await?.into_iter().filter(|path| path != MOVED_FILE);
+    futures::stream::iter(paths).map(copy).buffer_unordered(CONCURRENT_COPIES).try_collect::<()>().await?;
+    // A full disk is a reason to move, so it must not prevent that.
+    if let Err(error) = source.write(MOVED_FILE, url.into()).await {
+        tracing::warn!(%error, "failed to mark the previous backups as outdated");
+    }
+    Ok(())
+}
+
+/// Accepts an absolute path too.
+pub fn to_url(location: &str) -> String {
+    Url::from_file_path(location).map_or_else(|()| location.into(), String::from).trim_end_matches('/').into()
+}
+
+fn to_path(url: &str) -> Option<PathBuf> {
+    Url::parse(url).ok().filter(|url| url.scheme() == "file")?.to_file_path().ok()
+}
+
+async fn device(path: &Path) -> Option<u64> {
+    Some(tokio::time::timeout(STAT_TIMEOUT, tokio::fs::metadata(path)).await.ok()?.ok()?.dev())
+}

@@ -1,0 +1,219 @@
+//! Invites, disables and signs in users. Sessions are in the catalog, so they work and end on every router. Start at
+//! [`Users`].
+
+mod error;
+mod passwords;
+
+use std::sync::Arc;
+
+use dnc_clock::now_ms;
+use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
+use dnc_cluster::{SharedCluster, actor};
+use dnc_core::access::users::{LINK_PREFIX, SESSION_PREFIX, TokenRecord, User, UserEvent};
+use dnc_core::access::{ParseRoleError, Principal, Role};
+use dnc_core::catalog::{CatalogRejection, Change};
+use dnc_core::failure::InvalidField;
+use dnc_core::ids::TenantId;
+use dnc_core::privacy::masked;
+use dnc_core::release::LEVEL_6;
+use dnc_proto::v1;
+
+pub use self::error::Error;
+use self::passwords::Passwords;
+
+const HOUR_MS: u64 = 3_600_000;
+const SESSION_MS: u64 = 12 * HOUR_MS;
+const INVITATION_MS: u64 = 72 * HOUR_MS;
+const RESET_MS: u64 = HOUR_MS;
+/// A further sign-in ends the user's oldest session.
+const MAX_SESSIONS: usize = 5;
+const MAX_NAME_BYTES: usize = 64;
+
+#[derive(Clone)]
+pub struct Users {
+    cluster: SharedCluster,
+    passwords: Arc<Passwords>,
+}
+
+impl Users {
+    pub fn new(cluster: SharedCluster) -> Self {
+        Self { cluster, passwords: Arc::new(Passwords::new()) }
+    }
+
+    pub fn list(&self, principal: &Principal) -> Vec<v1::User> {
+        let users = &self.cluster.snapshot().catalog.keys.users;
+        users.values().filter(|user| can_see(principal, user)).map(|user| self.to_proto(user)).collect()
+    }
+
+    pub async fn invite(
+        &self,
+        principal: &Principal,
+        tenant: TenantId,
+        request: v1::InviteUserRequest,
+    ) -> Result<v1::Invitation, Error> {
+        let (name, tenant) = (parse_name(&request.name)?, (!request.cluster_wide).then_some(tenant));
+        let role =
+            request.role.parse().map_err(|error: ParseRoleError| InvalidField::new("role", error.to_string()))?;
+        principal.check_grant(role, tenant)?;
+        let token = new_token(LINK_PREFIX, &name);
+        let edit = |stored: Option<User>| {
+            let mut user = match stored {
+                None if request.existing => return Err(Error::NotFound),
+                None => User::new(name.clone(), tenant, role),
+                Some(user) if request.existing && can_see(principal, &user) => user,
+                Some(_) => return Err(Error::NameTaken),
+            };
+            // A link gives its holder the account.
+            principal.check_grant(user.role, user.tenant)?;
+            if (user.role, user.tenant) != (role, tenant) {
+                reject_own(principal, &user)?;
+                user.sessions.clear();
+            }
+            let expires_ms = now_ms() + if user.password.is_some() { RESET_MS } else { INVITATION_MS };
+            Ok(User { role, tenant, link: Some(TokenRecord::new(&token, expires_ms)), ..user })
+        };
+        let user = self.update(&name, UserEvent::Invited, &edit).await?;
+        let expires_at = user.link.map(|link| dnc_clock::format_rfc3339(link.expires_ms)).unwrap_or_default();
+        Ok(v1::Invitation { user: Some(self.to_proto(&user)), link: format!("/#/welcome/{token}"), expires_at })
+    }
+
+    pub async fn disable(&self, principal: &Principal, name: &str) -> Result<v1::User, Error> {
+        let edit = |stored: Option<User>| {
+            let user = stored.filter(|user| can_see(principal, user)).ok_or(Error::NotFound)?;
+            reject_own(principal, &user)?;
+            Ok(User { password: None, link: None, sessions: Vec::new(), ..user })
+        };
+        Ok(self.to_proto(&self.update(&name.to_lowercase(), UserEvent::Disabled, &edit).await?))
+    }
+
+    /// Creates a cluster-wide admin. The caller must have authorized that.
+    pub async fn create_admin(&self, name: &str, password: &str) -> Result<(), Error> {
+        let name = parse_name(name)?;
+        let password = Some(self.passwords.create(&name, password).await?);
+        let edit = |_| Ok(User { password: password.clone(), ..User::new(name.clone(), None, Role::Admin) });
+        self.update_own(&name, UserEvent::PasswordSet, &edit).await
+    }
+
+    /// Uses up a link, and ends the user's sessions.
+    pub async fn set_password(&self, token: &str, password: &str) -> Result<(), Error> {
+        let has_link = |user: &User| user.link.is_some_and(|link| link.accepts(token, now_ms()));
+        let snapshot = self.cluster.snapshot();
+        let name =
+            &snapshot.catalog.keys.user_named_in(token).filter(|user| has_link(user)).ok_or(Error::InvalidLink)?.name;
+        let password = Some(self.passwords.create(name, password).await?);
+        let edit = |stored: Option<User>| {
+            let user = stored.filter(has_link).ok_or(Error::InvalidLink)?;
+            Ok(User { password: password.clone(), link: None, sessions: Vec::new(), ..user })
+        };
+        self.update_own(name, UserEvent::PasswordSet, &edit).await
+    }
+
+    /// Returns the token of a new session.
+    pub async fn sign_in(&self, name: &str, password: &str) -> Result<String, Error> {
+        let name = parse_name(name).map_err(|_| Error::WrongPassword)?;
+        let verified = self.cluster.snapshot().catalog.keys.users.get(&name).and_then(|user| user.password.clone());
+        self.passwords.verify(&name, password, verified.as_ref()).await.inspect_err(|error| {
+            // An unknown name may be a password that was typed into the wrong field.
+            if matches!(error, Error::WrongPassword) && verified.is_some() {
+                tracing::warn!(user = name, "sign-in with a wrong password");
+            }
+        })?;
+        let (token, now_ms) = (new_token(SESSION_PREFIX, &name), now_ms());
+        let edit = |stored: Option<User>| {
+            let mut user = stored.filter(|user| user.password == verified).ok_or(Error::WrongPassword)?;
+            user.sessions.retain(|session| now_ms < session.expires_ms);
+            user.sessions.drain(..user.sessions.len().saturating_sub(MAX_SESSIONS - 1));
+            user.sessions.push(TokenRecord::new(&token, now_ms + SESSION_MS));
+            Ok(user)
+        };
+        self.update_own(&name, UserEvent::SignedIn, &edit).await?;
+        Ok(token)
+    }
+
+    pub async fn sign_out(&self, token: &str) -> Result<(), Error> {
+        let snapshot = self.cluster.snapshot();
+        let Some(user) = snapshot.catalog.keys.user_named_in(token) else { return Ok(()) };
+        let Some(ended) = user.session(token, now_ms()) else { return Ok(()) };
+        let edit = |stored: Option<User>| {
+            let mut user = stored.ok_or(Error::NotFound)?;
+            user.sessions.retain(|session| *session != ended);
+            Ok(user)
+        };
+        self.update_own(&user.name, UserEvent::SignedOut, &edit).await
+    }
+
+    /// Records the change under the user's own name.
+    async fn update_own(&self, name: &str, event: UserEvent, edit: &Edit<'_>) -> Result<(), Error> {
+        actor::run_as(name.into(), self.update(name, event, edit)).await.map(drop)
+    }
+
+    /// Applies `edit` to the latest version of a user, and puts the result into effect on every router.
+    async fn update(&self, name: &str, event: UserEvent, edit: &Edit<'_>) -> Result<User, Error> {
+        let (deadline, mut retries) = (commit::deadline(), 0);
+        self.cluster.wait_for_level(LEVEL_6).await;
+        loop {
+            let (_, snapshot) = commit::propose(&self.cluster, &Change::Read, deadline).await?;
+            if snapshot.catalog.level < LEVEL_6 {
+                return Err(Error::LevelTooLow);
+            }
+            let stored = snapshot.catalog.keys.users.get(name).map(|user| User::clone(user));
+            let (version, edited) = (stored.as_ref().map_or(0, |user| user.version), edit(stored.clone())?);
+            let user = User { version: version + u64::from(stored.as_ref() != Some(&edited)), ..edited };
+            match commit::propose(&self.cluster, &Change::PutUser { user: user.clone().into(), event }, deadline).await
+            {
+                Err(ChangeError::Rejected(CatalogRejection::ConcurrentChange)) if retries < MAX_CONFLICT_RETRIES => {
+                    retries += 1
+                }
+                Err(error) => return Err(error.into()),
+                // An operator must be able to sign in while a shard is down.
+                Ok(_) if event == UserEvent::SignedIn => return Ok(user),
+                Ok((_, snapshot)) => {
+                    return Ok(commit::confirm(&self.cluster, &snapshot, deadline).await.map(|()| user)?);
+                }
+            }
+        }
+    }
+
+    fn to_proto(&self, user: &User) -> v1::User {
+        let tenant = user.tenant.and_then(|id| Some(self.cluster.snapshot().catalog.tenants.get(&id)?.name.clone()));
+        let state = match user.password {
+            Some(_) => "active",
+            None if user.is_disabled() => "disabled",
+            None => "invited",
+        };
+        v1::User {
+            name: user.name.clone(),
+            tenant: tenant.unwrap_or_default(),
+            role: user.role.to_string(),
+            state: state.into(),
+        }
+    }
+}
+
+type Edit<'a> = dyn Fn(Option<User>) -> Result<User, Error> + Send + Sync + 'a;
+
+fn new_token(prefix: &str, name: &str) -> String {
+    format!("{prefix}{}_{name}", dnc_core::hex(&rand::random::<[u8; 24]>()))
+}
+
+fn parse_name(name: &str) -> Result<String, InvalidField> {
+    InvalidField::require("name", name, MAX_NAME_BYTES)?;
+    let is_valid = name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._@+-".contains(c));
+    // Names appear in logs.
+    if is_valid && masked(name, None) == name {
+        return Ok(name.to_ascii_lowercase());
+    }
+    Err(InvalidField::new(
+        "name",
+        "must be an email address or a name such as maria.lopez, without spaces or a phone number",
+    ))
+}
+
+fn can_see(principal: &Principal, user: &User) -> bool {
+    principal.tenant.is_none() || principal.tenant == user.tenant
+}
+
+fn reject_own(principal: &Principal, user: &User) -> Result<(), Error> {
+    if *principal == user.principal() { Err(Error::OwnAccount) } else { Ok(()) }
+}

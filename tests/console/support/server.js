@@ -1,0 +1,68 @@
+// A process of `dnc server`, on loopback.
+
+import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+
+import { dnc, freeAddress, Router, until } from './cluster.js';
+
+export const PASSWORD = 'planning tulip gravel';
+
+export function temporaryFolder(parent = tmpdir()) {
+  const folder = mkdtempSync(join(parent, 'dnc-server-'));
+  process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+  return folder;
+}
+
+export class Server extends Router {
+  /** `api` works only behind a proxy, because Node does not trust the server's CA. */
+  static async launch(t, { folder = temporaryFolder(), behindProxy = false } = {}) {
+    const [grpc, http] = [await freeAddress(), await freeAddress()];
+    const proxy = behindProxy ? ['--behind-proxy', '--url', 'https://dnc.example'] : [];
+    const child = dnc(
+      ['server', '--data-dir', 'data', '--grpc-listen', grpc, '--http-listen', http, ...proxy],
+      folder,
+      {
+        DNC_EVENTS__PRIVATE_TARGETS: '127.0.0.0/8',
+        DNC_DEADLINE_MS: '8000',
+        DNC_WRITE_DEADLINE_MS: '12000',
+      },
+    );
+    const server = Object.assign(new this(), { url: `http${behindProxy ? '' : 's'}://${http}`, grpc, child, folder });
+    t.after(() => server.kill());
+    [server.setupLink] = await until('the setup link is printed', () => {
+      assert.equal(child.exitCode, null, child.said);
+      return child.said.match(/https:\S+\/setup\/\w+/);
+    });
+    server.adminKey = readFileSync(join(folder, 'data/admin.key'), 'utf8').trim();
+    return server;
+  }
+
+  api(method, path, body) {
+    return super.api(method, path, body, { 'x-api-key': this.adminKey });
+  }
+
+  /** The status and the body of one request. */
+  async send(key, route, json, tenant) {
+    const [method, path] = route.split(' ');
+    const headers = {
+      'content-type': 'application/json',
+      ...(key && { authorization: `Bearer ${key}` }),
+      ...(tenant && { 'x-dnc-tenant': tenant }),
+    };
+    const response = await this.fetch(`/api/v1${path}`, { method, headers, body: JSON.stringify(json) });
+    return { ...JSON.parse((await response.text()) || '{}'), status: response.status };
+  }
+
+  /** The output of a command. */
+  async command(...args) {
+    const child = dnc(args, this.folder, {
+      DNC_ROUTER: `https://${this.grpc}`,
+      DNC_CA: 'data/ca.crt',
+      DNC_KEY_FILE: 'data/admin.key',
+    });
+    await child.ended;
+    return child.said;
+  }
+}
