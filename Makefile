@@ -115,10 +115,10 @@ test-console: $(BUILD_TESTED) ## lint and type-check the console, and test it in
 	tests/console/run.sh lint
 	DNC=$(TESTED) tests/console/run.sh test
 
-test-first-run: $(BUILD_TESTED) ## the same, with only the browser test from the first run to evidence
+test-first-run: $(BUILD_TESTED) ## the same, with only the tests of the first run and of dnc server
 	@tools/setup.sh --console
 	tests/console/run.sh lint
-	DNC=$(TESTED) tests/console/run.sh test tests/console/first-run.test.js
+	DNC=$(TESTED) tests/console/run.sh test tests/console/first-run.test.js tests/console/server*.test.js
 
 test-helm:   ## test the Helm chart against the Kubernetes schemas, and the alert rules and runbooks
 	@tools/setup.sh --rules

@@ -321,6 +321,8 @@ def body(path, fields):
         return {**fields, "calls": [{**with_real_address(call), "called_at": datetime.now(timezone.utc).isoformat()} for call in fields["calls"]]}
     if path.endswith(("/check", "/check/bulk")):
         return with_real_address(fields)
+    if path.endswith("/cluster/alerts"):
+        return {**fields, "console_url": "https://dnc.example"}
     if path.endswith("/ftc"):
         return {**fields, "certify": True}
     if path.endswith("/clock/confirm"):

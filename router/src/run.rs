@@ -41,6 +41,8 @@ use crate::services::{Services, Startup};
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long shutdown then waits for the remaining counters and records to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long `dnc server` archives audit records at shutdown.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(4);
 /// A router that is not ready logs the reason after this delay, and then at the interval below.
 const NOT_READY_LOG_DELAY: Duration = Duration::from_secs(10);
 const NOT_READY_LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -250,6 +252,13 @@ async fn run_inner(
     }
     if !audit_flushed {
         warn!("failed to write the last audit records before shutdown; the audit log will show a gap");
+    }
+    // A single server may be stopping for a move, and no other router would archive its last records.
+    if let (Some(_), Ok(archiver)) = (&options.server, services.audit.archiver()) {
+        let deadline = Instant::now() + ARCHIVE_TIMEOUT;
+        if !matches!(tokio::time::timeout_at(deadline, archiver.catch_up(deadline)).await, Ok(Ok((_, false)))) {
+            warn!("the last audit records are not archived yet; start this server again before you move it");
+        }
     }
     match early_exit {
         Some(Ok(outcome)) => outcome,

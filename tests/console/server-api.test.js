@@ -1,6 +1,7 @@
 // What the browser does not show of `dnc server`: users across tenants, failed FTC downloads, and moving in and out.
 
 import assert from 'node:assert/strict';
+import { renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
@@ -49,6 +50,19 @@ test('a server behind a proxy', async (t) => {
     assert.equal((await signIn('first', 'wrong')).detail, (await signIn('nobody')).detail);
   });
 
+  await t.test('limits guessing without locking out a known browser', async () => {
+    const attempt = (password, cookie = '') =>
+      server.fetch('/api/v1/session/sign-in', {
+        method: 'POST',
+        headers: { 'content-type': 'application/json', cookie },
+        body: JSON.stringify({ name: 'first', password }),
+      });
+    const [cookie] = (await attempt(PASSWORD)).headers.get('set-cookie').split(';');
+    await until('the attempts are used up', async () => (await attempt('a guess')).status === 429);
+    assert.equal((await attempt('a guess', cookie)).status, 401);
+    assert.equal((await attempt(PASSWORD, cookie)).status, 200);
+  });
+
   const ftc = await ftcMock(t, [fullList(212, 5), fullList(646, 5)]);
   /** The result of the sync that a request starts. */
   async function synced(...request) {
@@ -90,7 +104,9 @@ test('a server behind a proxy', async (t) => {
       ['owner'],
     );
     assert.equal(await statusOf(owner, 'DELETE /dnc/users/first'), 404);
-    assert.equal(await statusOf(owner, 'POST /dnc/users', { name: 'first', role: 'admin', existing: true }), 409);
+    assert.equal(await statusOf(owner, 'POST /dnc/users', { name: 'first', role: 'admin', existing: true }), 404);
+    const reset = await server.api('POST', '/dnc/users', { name: 'owner', role: 'admin', existing: true });
+    assert.equal(reset.user.tenant, 'acme');
     for (const key of [owner, operator]) {
       assert.equal(await statusOf(key, 'POST /dnc/users', { name: 'x', role: 'admin', cluster_wide: true }), 403);
       assert.equal(await statusOf(key, 'POST /cluster/server/recovery-file'), 403);
@@ -161,4 +177,49 @@ test('opt-outs and the audit log move from dnc dev to dnc server, and on to a cl
     assert.match(await succeeds('audit', 'history', number), /agent-7/);
   }
   assert.equal(await cluster.verdict('2015550123'), 'CLEAR');
+});
+
+test('a server does not start without its backup disk, and its last opt-out reaches its replacement', async (t) => {
+  const [disk, away, behindProxy] = [temporaryFolder(), temporaryFolder(), true];
+  const restarted = (server) => until('it has restarted', () => server.child.said.split('ready:').length > 2);
+  const backedUp = (server) =>
+    until('it has a backup', async () => (await server.api('GET', '/cluster/backups/status')).recovery_point);
+  const isListed = async (server) => (await server.api('GET', '/dnc/check/2015550122')).verdict === 'LISTED';
+  const old = await Server.launch(t, { behindProxy });
+  await old.api('PUT', '/cluster/server/location', { location: disk });
+  await restarted(old);
+  await backedUp(old);
+  const { content } = await old.api('POST', '/cluster/server/recovery-file');
+  renameSync(disk, away);
+  await old.api('POST', '/dnc/suppression', { phone_number: '2015550122', reason: 'asked', added_by: 'agent-7' });
+  assert.equal((await old.send(old.adminKey, 'PUT /cluster/server/location', { location: old.folder })).status, 409);
+  await old.kill();
+
+  const replacement = await Server.launch(t, { behindProxy });
+  const token = replacement.setupLink.split('/').pop();
+  await replacement.api('POST', '/setup', { token, recovery_file: content, location: away });
+  await restarted(replacement);
+  await until('it is restored', async () => (await replacement.api('POST', '/setup', { token })).state === 'open');
+  await replacement.api('POST', '/cluster/backups/take-over');
+  assert.ok(!(await isListed(replacement)));
+
+  const returned = await Server.launch(t, { folder: old.folder, behindProxy, awaited: /may have been replaced/ });
+  await assert.rejects(returned.fetch('/readyz'));
+  symlinkSync(away, disk);
+  await until('the last opt-out is applied', () => isListed(replacement));
+  assert.equal((await returned.fetch('/readyz')).status, 503);
+
+  const { location } = await replacement.api('GET', '/cluster/server');
+  await Promise.all([returned.kill(), replacement.kill()]);
+  rmSync(away, { recursive: true });
+  const alone = await Server.launch(t, {
+    folder: replacement.folder,
+    behindProxy,
+    variables: { DNC_ABANDON_BACKUPS: location },
+  });
+  await backedUp(alone);
+  await until(
+    'checks are recorded again',
+    async () => (await isListed(alone)) && /LISTED/.test(await alone.command('audit', 'history', '2015550122')),
+  );
 });

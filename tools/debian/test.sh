@@ -179,13 +179,13 @@ eventually dnc backup create file:///var/backups/dnc
 if dnc backup create file:///tmp; then fail "a backup was acknowledged in /tmp, where it does not last"; fi
 says "$(printf 'Seccomp:\t2')" inside cat "/proc/$(pid_of dnc)/status"
 says dnc inside stat --format %U "/proc/$(pid_of dnc)"
-for unit in dnc dnc-meta dnc-node dnc-router; do
+for unit in dnc dnc-server dnc-meta dnc-node dnc-router; do
     said="$(inside systemd-analyze verify --man=no "$unit.service" 2>&1)" || fail "$said"
     [ -z "$said" ] || fail "$said"
     # Exposure from 0 to 100.
     inside systemd-analyze security --offline=yes --threshold=20 "/usr/lib/systemd/system/$unit.service" | tail -n 1
 done
-for page in dnc dnc-{dev,meta,node,router}; do says .TH inside zcat "/usr/share/man/man1/$page.1.gz"; done
+for page in dnc dnc-{dev,server,meta,node,router}; do says .TH inside zcat "/usr/share/man/man1/$page.1.gz"; done
 says dnc inside bash -c '. /usr/share/bash-completion/completions/dnc && complete -p dnc'
 
 # The list, the opt-out and its record are there.
@@ -290,5 +290,12 @@ inside systemctl stop "${roles[@]}"
 inside systemctl start dnc
 caller=()
 opted_out="$single_opted_out"
+all_is_kept
+
+say "dnc-server continues the single machine's data, with TLS and keys"
+inside systemctl stop dnc
+inside systemctl start dnc-server
+eventually says /#/setup/ inside journalctl --no-pager --unit dnc-server
+caller=(DNC_ROUTER=https://localhost:7400 DNC_CA=/var/lib/dnc/single/ca.crt DNC_KEY_FILE=/var/lib/dnc/single/admin.key)
 all_is_kept
 say "All of it held."

@@ -7,6 +7,7 @@ mod certificates;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use axum::http::Uri;
@@ -25,6 +26,8 @@ use crate::dev::{Backends, DevCluster, banner};
 use crate::roles::{exposure, hostname, integrations, serve};
 use crate::telemetry::{self, LogFormat};
 use crate::{listen, recorder, secret_key};
+
+const LOCATION_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Flags of `dnc server`.
 #[derive(clap::Args)]
@@ -55,6 +58,10 @@ pub struct Flags {
     /// Allow --behind-proxy on a non-loopback address.
     #[arg(long, env = "DNC_INSECURE")]
     insecure: bool,
+    /// Start although this backup location is permanently lost, and with it the audit log so far. Never use this if another
+    /// server was restored from it.
+    #[arg(long, value_name = "LOCATION", env = "DNC_ABANDON_BACKUPS", default_value = "")]
+    abandon_backups: String,
     /// File with further router settings (TOML). Environment variables (DNC_...) override it.
     #[arg(long, value_name = "FILE", env = "DNC_CONFIG")]
     config: Option<PathBuf>,
@@ -72,6 +79,19 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let program = std::env::current_exe().context("failed to find this program's file")?;
     let has_data = owner::check(&flags.data_dir, Owner::Dev)?.is_some();
     let _dir_lock = DataDirLock::acquire(&flags.data_dir)?;
+    let telemetry = telemetry::start(telemetry::Options {
+        format: flags.log_format,
+        filter: telemetry::DEV_FILTER,
+        otlp_endpoint: flags.otlp_endpoint,
+        service: "dnc-server",
+        instance: flags.grpc_listen.clone(),
+    })?;
+    let metrics = recorder::install("server", &flags.data_dir)?;
+    let dir =
+        ServerDir::open(&flags.data_dir, !has_data).await.with_context(|| format!("failed to open {STATE_FILE}"))?;
+    // Nothing listens yet, so that clients fail immediately instead of waiting.
+    wait_for_location(&dir, &options, &flags.abandon_backups).await?;
+    dir.finish_move(&options.sync).await.context("failed to save the backup location")?;
     let default_http = if flags.behind_proxy { "127.0.0.1:7480" } else { "0.0.0.0:7480" };
     let grpc = listen::bind(Setting("grpc_listen"), &flags.grpc_listen)?;
     let http = listen::bind(Setting("http_listen"), flags.http_listen.as_deref().unwrap_or(default_http))?;
@@ -79,18 +99,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let warning = exposure::check(&[(Setting("http_listen"), &http)], missing, flags.insecure, async { false }).await?;
     let (integrations, warnings) = addresses.bind(&options, /* has_certificate */ true, flags.insecure).await?;
     let (url, host) = public_address(flags.url, http.address)?;
-    let telemetry = telemetry::start(telemetry::Options {
-        format: flags.log_format,
-        filter: telemetry::DEV_FILTER,
-        otlp_endpoint: flags.otlp_endpoint,
-        service: "dnc-server",
-        instance: grpc.address.to_string(),
-    })?;
     warning.into_iter().chain(warnings).for_each(|warning| warn!("{warning}"));
-    let metrics = recorder::install("server", &flags.data_dir)?;
-    let dir =
-        ServerDir::open(&flags.data_dir, !has_data).await.with_context(|| format!("failed to open {STATE_FILE}"))?;
-    dir.finish_move(&options.sync).await.context("failed to save the backup location")?;
     let (path, options) = (dir.cluster_path(), with_own_files(options, &dir)?);
 
     let hosts = std::collections::BTreeSet::from([host.clone(), "localhost".into(), "127.0.0.1".into()]);
@@ -117,8 +126,11 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let work = async {
         let mut cluster = DevCluster::start_with_listeners(&path, &backends, options, listeners, metrics, &stop)?;
         // A national list can take minutes to load.
-        if cluster.wait_ready(std::time::Duration::MAX).await?
-            && stop.run_until_cancelled(dir.wait_until(|state| !state.needs_policies)).await.is_some()
+        if cluster.wait_ready(Duration::MAX).await?
+            && stop
+                .run_until_cancelled(dir.wait_until(|state| !state.needs_policies && !state.needs_new_log))
+                .await
+                .is_some()
         {
             output::line(banner)?;
             let token = dir.state().setup_token;
@@ -145,6 +157,17 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
             .context("failed to restart");
     }
     Ok(code)
+}
+
+/// A restore can take the backup disk to another machine, and with it the mark that must stop this server.
+async fn wait_for_location(dir: &ServerDir, options: &Options, lost: &str) -> Result<()> {
+    while let Err(problem) = dir.check_location(&options.sync).await {
+        if !dir.abandon(lost).await.context("failed to abandon the backup location")? {
+            tracing::error!("not serving, because this server may have been replaced: {problem}");
+            tokio::time::sleep(LOCATION_RETRY_DELAY).await;
+        }
+    }
+    Ok(())
 }
 
 fn load_settings(flags: &Flags) -> Result<(integrations::Addresses, Options)> {

@@ -9,8 +9,6 @@ const MAX_REDIRECTS: usize = 5;
 
 /// Builds a client with connect and read timeouts and a redirect limit. It never follows a redirect from HTTPS to HTTP.
 pub fn client(options: &SyncOptions) -> Result<Client, SourceError> {
-    // The crypto provider is process-wide. An error only means that the same one is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
     let redirects = Policy::custom(|attempt| {
         let from_https = attempt.previous().last().is_some_and(|url| url.scheme() == "https");
         if attempt.previous().len() > MAX_REDIRECTS {
@@ -21,6 +19,13 @@ pub fn client(options: &SyncOptions) -> Result<Client, SourceError> {
             attempt.follow()
         }
     });
+    client_with_redirects(options, redirects)
+}
+
+/// Like [`client`], with another redirect policy.
+pub fn client_with_redirects(options: &SyncOptions, redirects: Policy) -> Result<Client, SourceError> {
+    // The crypto provider is process-wide. An error only means that the same one is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
     Client::builder()
         .user_agent(concat!("dnc/", env!("CARGO_PKG_VERSION")))
         .redirect(redirects)

@@ -13,7 +13,7 @@ mod rate_limit;
 
 pub use self::bucket::{bucket_error, object_storage_cause, open_bucket, open_bucket_with_checksums};
 pub use self::error::{RetryHint, SourceError};
-pub use self::http_client::{client, http_cause};
+pub use self::http_client::{client, client_with_redirects, http_cause};
 pub use self::location::{Location, LocationError};
 pub use self::options::{StorageAccess, SyncOptions};
 pub use self::rate_limit::RateLimit;

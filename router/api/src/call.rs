@@ -34,7 +34,10 @@ impl Call {
 
     /// For operations that send data elsewhere, which no other role with `cluster:admin` may read.
     pub fn require_admin(&self) -> Result<()> {
-        Ok(self.principal()?.check_grant(Role::Admin, None).map_err(dnc_pipeline::AuthError::Denied)?)
+        let denied = |_| {
+            Error::of(FailureKind::Forbidden, reason!("permission_denied").message("this needs a cluster-wide admin"))
+        };
+        self.principal()?.check_grant(Role::Admin, None).map_err(denied)
     }
 
     pub async fn require_level(&self, level: u32) -> Result<()> {

@@ -49,6 +49,10 @@ const MESSAGES = {
 
 /** The labels of the API's fields. @type {Record<string, string>} */
 const FIELDS = {
+  recovery_file: 'The file',
+  smtp_url: '“Mail server”',
+  webhook_url: '“Slack webhook URL”',
+  heartbeat_url: '“Heartbeat URL”',
   phone_number: 'Phone number',
   since: 'Date',
   requested_at: 'Request date',

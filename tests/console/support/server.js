@@ -17,7 +17,10 @@ export function temporaryFolder(parent = tmpdir()) {
 
 export class Server extends Router {
   /** `api` works only behind a proxy, because Node does not trust the server's CA. */
-  static async launch(t, { folder = temporaryFolder(), behindProxy = false } = {}) {
+  static async launch(
+    t,
+    { folder = temporaryFolder(), behindProxy = false, variables = {}, awaited = /https:\S+\/setup\/\w+/ } = {},
+  ) {
     const [grpc, http] = [await freeAddress(), await freeAddress()];
     const proxy = behindProxy ? ['--behind-proxy', '--url', 'https://dnc.example'] : [];
     const child = dnc(
@@ -25,15 +28,16 @@ export class Server extends Router {
       folder,
       {
         DNC_EVENTS__PRIVATE_TARGETS: '127.0.0.0/8',
+        ...variables,
         DNC_DEADLINE_MS: '8000',
         DNC_WRITE_DEADLINE_MS: '12000',
       },
     );
     const server = Object.assign(new this(), { url: `http${behindProxy ? '' : 's'}://${http}`, grpc, child, folder });
     t.after(() => server.kill());
-    [server.setupLink] = await until('the setup link is printed', () => {
+    [server.setupLink] = await until(`the server prints ${awaited}`, () => {
       assert.equal(child.exitCode, null, child.said);
-      return child.said.match(/https:\S+\/setup\/\w+/);
+      return child.said.match(awaited);
     });
     server.adminKey = readFileSync(join(folder, 'data/admin.key'), 'utf8').trim();
     return server;

@@ -42,12 +42,12 @@ export default function setup(page, token, enter) {
   const restoreForm = () =>
     html`<section>${folded(
       'Restore a lost server instead',
-      hint('This replaces the lost server. If that one is still running, it stops allowing calls.'),
+      hint('This replaces the lost server. Shut that one down first, if it still runs.'),
       form(
         (fields) => restore.once(fields),
         dropZone('dnc-recovery.json', files, (given) => [(files = given), page.draw()]),
         field('Where the backups are now, if they have moved', 'location'),
-        field('The old server is lost or shut down for good', 'sure', { type: 'checkbox', required: true }),
+        field('The old server is lost or permanently shut down', 'sure', { type: 'checkbox', required: true }),
         submit('Restore'),
       ),
       outcome(restore),

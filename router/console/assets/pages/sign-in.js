@@ -42,6 +42,7 @@ export default function signIn(page, why, enter) {
     ${hasSso ? [primary('Sign in with your company account', () => redirect.run()), outcome(redirect)] : ''}
     ${hasPasswords ? withPassword() : ''}
     ${hasSso || hasPasswords ? folded('Use an API key instead', withKey()) : withKey()}
+    ${hasSso || hasPasswords ? '' : hint('On a new server, open the setup link that it printed when it started.')}
     ${isSecureContext ? '' : note('warn', 'This connection is not encrypted, so your key or password could be intercepted.')}
   </section>`;
 }

@@ -87,7 +87,9 @@ impl BackupStore {
                     .map_err(|()| invalid("must be a directory on the router's machine"))?;
                 // Never create the directory: if its volume is not mounted, the backup would go to the underlying disk.
                 if !tokio::fs::metadata(&path).await.is_ok_and(|metadata| metadata.is_dir()) {
-                    return Err(invalid("the directory does not exist on the router's machine; create it first"));
+                    return Err(invalid(
+                        "the directory does not exist on the server; connect its disk, or create it first",
+                    ));
                 }
                 if writable && let Some(error) = data_dir_conflict(path.clone()).await {
                     return Err(invalid(&error));

@@ -21,6 +21,8 @@ pub struct ServerState {
     /// Whether the policies of a new server are not set yet.
     pub needs_policies: bool,
     pub is_restoring: bool,
+    /// Whether the audit log of an abandoned location is still open.
+    pub needs_new_log: bool,
     /// The parent of `backups` and `audit`. `None` is the data directory, wherever that is mounted.
     pub(crate) storage: Option<StorageAccess>,
     /// Takes effect at the next start.

@@ -50,6 +50,7 @@ impl Service for StandaloneApi {
         let work = async move {
             search_done.cancelled().await;
             api.initialize(&dir, &cluster).await;
+            api.apply_late_changes(&dir).await;
         };
         vec![Box::pin(async move { _ = stop.run_until_cancelled(work).await })]
     }
@@ -73,6 +74,7 @@ impl StandaloneApi {
         if dir.state().is_restoring || call.cluster.snapshot().catalog.may_be_duplicate() {
             return Err(unusable("this server was replaced, or its restore is not confirmed yet"));
         }
+        dir.check_location(&self.remote).await.map_err(unusable)?;
         let target = storage::prepare(request, &self.remote).await?;
         dir.update(|state| state.next_storage = Some(target)).await.map_err(disk_error)?;
         tracing::warn!(by = %call.principal()?, "restarting to move the backups");

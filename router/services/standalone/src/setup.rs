@@ -8,8 +8,9 @@ use axum::extract::State;
 use dnc_api::rest::{Body, Problem, body_problem};
 use dnc_api::{Call, Error, Result};
 use dnc_backup::Progress;
-use dnc_cluster::{SharedCluster, actor};
+use dnc_cluster::{SharedCluster, actor, commit};
 use dnc_core::access::{Principal, Role, constant_time_eq};
+use dnc_core::catalog::Change;
 use dnc_core::failure::FailureKind;
 use dnc_core::release::LEVEL_6;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
@@ -124,7 +125,15 @@ impl StandaloneApi {
     async fn prepare_restore(&self, dir: &ServerDir, mut file: RecoveryFile, location: Option<String>) -> Result<()> {
         let fingerprint = file.fingerprint();
         if let Some(location) = location.filter(|location| !location.is_empty()) {
-            file.storage.url = storage::to_url(&location);
+            // People enter the directory that they chose, in which the server created its own.
+            let (parent, own) = (storage::to_url(&location), file.storage.url.rsplit('/').next().unwrap_or_default());
+            file.storage.url = format!("{parent}/{own}");
+            if !matches!(
+                storage::open_archive(&file.storage, &self.remote)?.read(storage::CHECKPOINT).await,
+                Ok(Some(_))
+            ) {
+                file.storage.url = parent;
+            }
         }
         let (access, archive) = (file.storage.clone(), storage::open_archive(&file.storage, &self.remote)?);
         // A lost server's data directory can have had the same path as this one.
@@ -157,10 +166,10 @@ impl StandaloneApi {
         Ok(())
     }
 
-    /// Restores the backups or sets a new server's policies, retrying until that succeeds.
+    /// Restores the backups, sets a new server's policies or closes an abandoned audit log, retrying until that succeeds.
     pub(crate) async fn initialize(&self, dir: &ServerDir, cluster: &SharedCluster) {
         let state = dir.state();
-        if !state.is_restoring && !state.needs_policies {
+        if !state.is_restoring && !state.needs_policies && !state.needs_new_log {
             return;
         }
         while !cluster.wait_for_level(LEVEL_6).await || !dnc_cluster::can_serve(&cluster.snapshot().catalog) {
@@ -180,16 +189,42 @@ impl StandaloneApi {
         }
     }
 
+    /// A replaced server that comes back writes its last changes to the backup location. A restored server applies them.
+    pub(crate) async fn apply_late_changes(&self, dir: &ServerDir) {
+        while !dir.state().subdirectory.is_empty() {
+            tokio::time::sleep(RETRY_DELAY).await;
+            let replaced = self.backups.status().replaced;
+            let Some(id) = replaced.iter().find_map(|(id, old)| (old.missing_changes > 0).then_some(*id)) else {
+                continue;
+            };
+            let request = v1::RestoreBackupRequest { cluster_id: format!("{id:032x}"), ..Default::default() };
+            if let Err(Error(error)) = actor::run_as("setup".into(), self.restore_latest(dir, request)).await {
+                tracing::warn!(%error, "failed to apply the last changes of the replaced server; retrying");
+            }
+        }
+    }
+
+    async fn restore_latest(&self, dir: &ServerDir, options: v1::RestoreBackupRequest) -> Result<()> {
+        let request =
+            v1::RestoreBackupRequest { place: format!("{}/backups", dir.access().url), latest: true, ..options };
+        // A restore stops when its receiver is dropped.
+        let (sender, _receiver) = tokio::sync::mpsc::channel(1);
+        let result = self.backups.restore(&Principal::admin("setup"), &request, &Progress::new(sender)).await?;
+        result.notes.iter().for_each(|note| tracing::warn!("restore: {note}"));
+        Ok(())
+    }
+
     async fn try_initialize(&self, dir: &ServerDir, cluster: &SharedCluster, is_restore: bool) -> Result<()> {
         let subdirectory = dir.state().subdirectory;
         if is_restore {
-            let place = format!("{}/backups", dir.access().url);
-            let request =
-                v1::RestoreBackupRequest { place, latest: true, with_keys: true, replaces: true, ..Default::default() };
-            // A restore stops when its receiver is dropped.
-            let (sender, _receiver) = tokio::sync::mpsc::channel(1);
-            let result = self.backups.restore(&Principal::admin("setup"), &request, &Progress::new(sender)).await?;
-            result.notes.iter().for_each(|note| tracing::warn!("restore: {note}"));
+            self.restore_latest(
+                dir,
+                v1::RestoreBackupRequest { with_keys: true, replaces: true, ..Default::default() },
+            )
+            .await?;
+        } else if dir.state().needs_new_log {
+            // The archiver then opens a new log, which starts with a gap.
+            commit::propose(cluster, &Change::CloseAudit, commit::deadline()).await?;
         } else {
             let patch =
                 v1::PoliciesPatch { hours: "enforce".into(), state_rules: "enforce".into(), ..Default::default() };
@@ -199,6 +234,7 @@ impl StandaloneApi {
         let finish = move |state: &mut crate::ServerState| {
             if state.subdirectory == subdirectory {
                 (state.is_restoring, state.needs_policies, state.problem) = (false, false, String::new());
+                state.needs_new_log = false;
                 state.setup_token.retain(|_| !has_admin);
             }
         };

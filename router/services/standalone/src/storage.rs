@@ -19,6 +19,7 @@ const MAX_FIELD_BYTES: usize = 1_024;
 const CONCURRENT_COPIES: usize = 8;
 /// A disk that has disappeared may hang.
 const STAT_TIMEOUT: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
 const PROBE_FILE: &str = "_probe";
 /// In an abandoned archive: the location that it was moved to.
 pub const MOVED_FILE: &str = "moved-to";
@@ -46,6 +47,44 @@ impl ServerDir {
             problem: state.problem,
             previous_location: state.previous_location,
         }
+    }
+
+    /// Fails if the location is elsewhere and cannot be read. It may then be in use by a server that replaced this one.
+    pub async fn check_location(&self, remote: &SyncOptions) -> Result<(), String> {
+        let access = self.access();
+        if self.state().is_restoring || to_path(&access.url).is_some_and(|path| path.starts_with(self.path())) {
+            return Ok(());
+        }
+        let read = async { open_archive(&access, remote)?.read(CHECKPOINT).await };
+        let cause = match tokio::time::timeout(READ_TIMEOUT, read).await {
+            Ok(Ok(Some(_))) => return Ok(()),
+            Ok(Ok(None)) => "its files are missing".into(),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "it does not respond".into(),
+        };
+        Err(format!(
+            "the current backup location cannot be read ({cause}). Reconnect it. If it is permanently lost, and no other server was \
+             restored from it, start dnc with --abandon-backups {}",
+            access.url
+        ))
+    }
+
+    /// Starts new backups and a new audit archive in the data directory, if `location` is the current one.
+    pub async fn abandon(&self, location: &str) -> io::Result<bool> {
+        let lost = self.access().url;
+        if to_url(location) != lost {
+            return Ok(false);
+        }
+        tracing::warn!(location = lost, "abandoning the backups and the audit archive");
+        let path = self.path().join(format!("dnc-{:08x}", rand::random::<u32>()));
+        create_subdirectories(&path).await?;
+        let local = StorageAccess { url: to_url(&path.to_string_lossy()), ..Default::default() };
+        self.update(|state| {
+            (state.storage, state.next_storage, state.previous_location, state.needs_new_log) =
+                (Some(local), None, lost, true)
+        })
+        .await?;
+        Ok(true)
     }
 
     /// Switches to a newly chosen location, if the archive can be copied there. No router may be running.
@@ -78,6 +117,9 @@ pub async fn prepare(request: v1::MoveBackupsRequest, remote: &SyncOptions) -> d
     ] {
         InvalidField::check_len(field, text, MAX_FIELD_BYTES)?;
     }
+    if !location.starts_with('/') && !location.contains("://") {
+        return Err(unusable("enter a full path such as /mnt/backup, or a bucket such as s3://bucket/dnc"));
+    }
     let url = format!("{}/dnc-{:08x}", to_url(&location), rand::random::<u32>());
     let target = StorageAccess { url, endpoint, region, key: (!id.is_empty()).then(|| format!("{id}:{secret}")) };
     let archive = open_archive(&target, remote)?;
@@ -86,7 +128,10 @@ pub async fn prepare(request: v1::MoveBackupsRequest, remote: &SyncOptions) -> d
     }
     if let Some(path) = to_path(&target.url) {
         // The parent must exist, so that an unmounted disk is noticed.
-        tokio::fs::create_dir(&path).await.map_err(unusable)?;
+        tokio::fs::create_dir(&path).await.map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => unusable("the directory does not exist on the server"),
+            _ => unusable(error),
+        })?;
         create_subdirectories(&path).await.map_err(unusable)?;
     }
     archive.write(PROBE_FILE, b"test".into()).await.map_err(unusable)?;

@@ -44,14 +44,16 @@ function health({ location, recovery_point: point, problems, server }) {
   const isCurrent = point && Date.now() - Date.parse(point) < MAX_LAG_MS && !problems.length;
   const detail = point
     ? ['A restore would contain every change up to ', time(point), '.']
-    : 'The first backup has not finished yet.';
+    : problems.length
+      ? 'No backup is known to be usable.'
+      : 'The first backup has not finished yet.';
   return [
     risk(server)
       ? status('warn', 'alert', 'Backups are not safe yet', html`<p>${risk(server)}</p>`)
       : status(
-          isCurrent ? 'good' : 'warn',
+          isCurrent ? 'good' : problems.length ? 'bad' : 'warn',
           isCurrent ? 'check' : 'alert',
-          isCurrent ? 'Backups are current' : 'Backups are behind',
+          isCurrent ? 'Backups are current' : problems.length ? 'Backups need attention' : 'Backups are behind',
           html`<p>${detail}</p>`,
         ),
     problems.map((it) => note('bad', sentence(it))),
@@ -115,7 +117,12 @@ export default function backups(page) {
     const server = await call('GET /api/v1/cluster/server', { signal });
     const it = await call('GET /api/v1/cluster/backups/status', { signal });
     if (it.location && it.location !== place) open(it.location);
-    return { ...it, server };
+    else if (all.value?.backups.every(({ state }) => state !== 'complete') && !all.busy) all.refresh();
+    const { findings } = await call('GET /api/v1/dnc/findings', { signal });
+    const conflicts = findings.filter((it) =>
+      is(it, 'cluster_replaced', 'changes_not_restored', 'replaced_cluster_serving'),
+    );
+    return { ...it, server, problems: [...it.problems, ...conflicts.map(({ message }) => message)] };
   });
   const change = changes(page, () => all.refresh());
   const restore = restored(page, () => !!state.value?.server.location);

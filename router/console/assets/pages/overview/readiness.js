@@ -1,5 +1,6 @@
 // Can we call right now? The answer comes from the verdicts that a new lead would get in each area code.
 
+import { is } from '../../advice.js';
 import { listed, some, time } from '../../format.js';
 import { placeName, statesWithoutList } from '../../places.js';
 import { html, link, status } from '../../ui.js';
@@ -46,6 +47,10 @@ function causes(blocked, lists) {
 export function readiness({ groups, lists, findings, settings, policies, isSetUp }) {
   const no = (/** @type {unknown} */ why) => status('bad', 'ban', "You can't call right now", why);
   if (settings.suspended) return no(paragraph(`Your account is suspended: ${settings.suspended}.`));
+  if (findings.some((it) => is(it, 'cluster_replaced')))
+    return no(paragraph('This system was replaced by a restore on another one. Use that one, and shut this one down.'));
+  if (findings.some((it) => is(it, 'restore_unconfirmed')))
+    return no(paragraph('All numbers are blocked, because a restore is not confirmed.'));
   // The verdicts assume that the nodes respond.
   if (findings.some((it) => it.code === 'cluster_down'))
     return no(paragraph('Part of the service is down, so numbers cannot be verified.'));

@@ -77,7 +77,7 @@ impl Notified {
         self.issues.retain(|topic, (issue, _)| {
             let is_open =
                 [previous, current].iter().any(|round| !round.is_complete || round.by_topic.contains_key(topic));
-            lines.extend((!is_open).then(|| (2, format!("Resolved: {}", issue.text))));
+            lines.extend((!is_open).then(|| (2, format!("Resolved: this no longer applies. \"{}\"", issue.text))));
             is_open
         });
         lines.sort();
@@ -119,17 +119,38 @@ fn describe(finding: &v1::Finding) -> String {
         "list_expired" => format!("{list} has expired, so calls are blocked. "),
         "list_missing" => format!("{list} is not loaded, so calls are blocked. "),
         "list_held" => format!("{list} has an update that needs your review. "),
-        "sync_failed" => format!("{list} could not be updated. "),
+        "sync_failed" => format!("{list} could not be updated. The page DNC lists says why. "),
         _ => String::new(),
     };
-    let mut detail = format!("{:.400}", dnc_core::privacy::masked(&finding.message, None));
+    let mut detail = format!("{:.400}", dnc_core::privacy::masked(&with_month_names(&finding.message), None));
     detail.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
     format!("{headline}{detail}.")
+}
+
+/// Rewrites ISO dates and times, which would be masked as possible phone numbers.
+fn with_month_names(message: &str) -> String {
+    let rewrite = |word: &str| {
+        let bare = word.trim_matches(|c: char| c.is_ascii_punctuation());
+        let text = match (bare.parse::<jiff::Timestamp>(), jiff::civil::Date::strptime("%F", bare)) {
+            (Ok(time), _) => time.strftime("%H:%M UTC on %B %-d, %Y").to_string(),
+            (_, Ok(date)) => date.strftime("%B %-d, %Y").to_string(),
+            _ => return word.to_owned(),
+        };
+        word.replace(bare, &text)
+    };
+    Vec::from_iter(message.split(' ').map(rewrite)).join(" ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dates_stay_readable_and_phone_numbers_do_not() {
+        let message = "dated 2027-01-12, failed at 2027-01-13T07:38:39.776Z: 2015550100".into();
+        let text = describe(&v1::Finding { message, ..Default::default() });
+        assert_eq!(text, "Dated January 12, 2027, failed at 07:38 UTC on January 13, 2027: <digits>.");
+    }
 
     #[test]
     fn a_finding_is_sent_when_it_appears_worsens_stays_and_is_known_to_be_resolved() {

@@ -71,6 +71,9 @@ impl OperateApi {
     pub(crate) async fn set_alerts(&self, call: &Call, mut new: Settings) -> Result<v1::AlertSettings> {
         InvalidField::require("console_url", &new.console_url, MAX_FIELD_BYTES)?;
         call.require_admin()?;
+        if !["https://", "http://"].iter().any(|scheme| new.console_url.starts_with(scheme)) {
+            return Err(InvalidField::new("console_url", "must start with https:// or http://").into());
+        }
         for (field, text) in [
             ("smtp_url", &new.smtp_url),
             ("smtp_user", &new.smtp_user),

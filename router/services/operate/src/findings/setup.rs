@@ -16,8 +16,8 @@ pub struct Setup {
 
 impl Setup {
     pub(super) fn findings(&self) -> Vec<Finding> {
-        const BACKUPS: &str = "open Backups in the console";
-        const ALERTS: &str = "open Alerts in the console";
+        const BACKUPS: &str = "in the console, open Backups and alerts";
+        const ALERTS: &str = "in the console, open Backups and alerts, and then Alerts";
         let failing = |problem| {
             Finding::new(
                 Warning,

@@ -26,7 +26,17 @@ fn catalog_with_list() -> Catalog {
 
 fn inputs<'a>(catalog: &'a Catalog, backup: &'a BackupStatus) -> FindingInputs<'a> {
     let today = dnc_clock::today();
-    FindingInputs { catalog, problems: &[], members: &[], audit: None, backup, webhooks: &[], today, now_ms: NOW_MS }
+    FindingInputs {
+        catalog,
+        problems: &[],
+        members: &[],
+        audit: None,
+        backup,
+        webhooks: &[],
+        setup: Default::default(),
+        today,
+        now_ms: NOW_MS,
+    }
 }
 
 fn backup_with_lag(lag_ms: u64) -> BackupStatus {

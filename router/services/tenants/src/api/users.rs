@@ -2,7 +2,9 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::header::{COOKIE, SET_COOKIE};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::IntoResponse;
 use dnc_api::Call;
 use dnc_api::rest::{Body, Problem};
 use dnc_core::ids::TenantId;
@@ -13,7 +15,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::TenantsApi;
-use crate::users::Users;
+use crate::users::{NewSession, Users};
+
+const DEVICE_COOKIE: &str = "dnc_device=";
 
 /// A user's name and password.
 #[derive(Deserialize, ToSchema)]
@@ -73,8 +77,20 @@ pub fn routes() -> OpenApiRouter<Users> {
     request_body = PasswordSignIn,
     responses((status = 200, description = "The new session.", body = UserSession))
 )]
-async fn sign_in(State(users): State<Users>, Body(body): Body<PasswordSignIn>) -> Result<Json<UserSession>, Problem> {
-    Ok(Json(UserSession { token: users.sign_in(&body.name, &body.password).await.map_err(Problem::in_body)? }))
+async fn sign_in(
+    State(users): State<Users>,
+    headers: HeaderMap,
+    Body(body): Body<PasswordSignIn>,
+) -> Result<impl IntoResponse, Problem> {
+    let cookies = headers.get_all(COOKIE).into_iter().filter_map(|header| header.to_str().ok());
+    let device =
+        cookies.flat_map(|header| header.split(';')).find_map(|cookie| cookie.trim().strip_prefix(DEVICE_COOKIE));
+    let NewSession { token, device } =
+        users.sign_in(&body.name, &body.password, device.unwrap_or_default()).await.map_err(Problem::in_body)?;
+    let cookie = format!(
+        "{DEVICE_COOKIE}{device}; Path=/api/v1/session/sign-in; Max-Age=31536000; Secure; HttpOnly; SameSite=Strict"
+    );
+    Ok(([(SET_COOKIE, cookie)], Json(UserSession { token })))
 }
 
 /// Sets a user's password, and ends the user's sessions.

@@ -17,6 +17,8 @@ pub enum Error {
     NameTaken,
     #[error("cannot invite a user with more permissions than your own: {0}")]
     Denied(#[from] AccessDeniedError),
+    #[error("only an admin can create a link for an existing user")]
+    NotAdmin,
     #[error("you cannot disable yourself or change your own role; ask another admin")]
     OwnAccount,
     #[error("the name or the password is wrong")]
@@ -39,7 +41,7 @@ impl Failure for Error {
             Self::Invalid(_) => FailureKind::Invalid,
             Self::NotFound => FailureKind::NotFound,
             Self::NameTaken => FailureKind::Exists,
-            Self::Denied(_) => FailureKind::Forbidden,
+            Self::Denied(_) | Self::NotAdmin => FailureKind::Forbidden,
             Self::OwnAccount | Self::LevelTooLow => FailureKind::Precondition,
             Self::WrongPassword | Self::InvalidLink => FailureKind::Unauthenticated,
             Self::Throttled(_) => FailureKind::Exhausted,
@@ -63,7 +65,7 @@ impl Diagnose for Error {
             Self::Invalid(error) => error.reason(),
             Self::NotFound => reason!("user_not_found"),
             Self::NameTaken => reason!("user_name_taken"),
-            Self::Denied(_) => reason!("permission_denied"),
+            Self::Denied(_) | Self::NotAdmin => reason!("permission_denied"),
             Self::OwnAccount => reason!("own_account"),
             Self::WrongPassword => reason!("wrong_password"),
             Self::InvalidLink => reason!("invalid_link"),

@@ -35,6 +35,12 @@ pub struct Users {
     passwords: Arc<Passwords>,
 }
 
+pub struct NewSession {
+    pub token: String,
+    /// Shows that a browser has known the password. Such browsers have their own attempts, which a stranger cannot use up.
+    pub device: String,
+}
+
 impl Users {
     pub fn new(cluster: SharedCluster) -> Self {
         Self { cluster, passwords: Arc::new(Passwords::new()) }
@@ -58,13 +64,17 @@ impl Users {
         let token = new_token(LINK_PREFIX, &name);
         let edit = |stored: Option<User>| {
             let mut user = match stored {
-                None if request.existing => return Err(Error::NotFound),
-                None => User::new(name.clone(), tenant, role),
                 Some(user) if request.existing && can_see(principal, &user) => user,
+                _ if request.existing => return Err(Error::NotFound),
+                None => User::new(name.clone(), tenant, role),
                 Some(_) => return Err(Error::NameTaken),
             };
             // A link gives its holder the account.
-            principal.check_grant(user.role, user.tenant)?;
+            if request.existing && principal.check_grant(Role::Admin, user.tenant).is_err() {
+                return Err(Error::NotAdmin);
+            }
+            // A forgotten tenant must not move the user to the default one.
+            let tenant = tenant.map(|requested| user.tenant.unwrap_or(requested));
             if (user.role, user.tenant) != (role, tenant) {
                 reject_own(principal, &user)?;
                 user.sessions.clear();
@@ -108,11 +118,11 @@ impl Users {
         self.update_own(name, UserEvent::PasswordSet, &edit).await
     }
 
-    /// Returns the token of a new session.
-    pub async fn sign_in(&self, name: &str, password: &str) -> Result<String, Error> {
+    /// Starts a session. `device` is the [`NewSession::device`] of an earlier one, or empty.
+    pub async fn sign_in(&self, name: &str, password: &str, device: &str) -> Result<NewSession, Error> {
         let name = parse_name(name).map_err(|_| Error::WrongPassword)?;
         let verified = self.cluster.snapshot().catalog.keys.users.get(&name).and_then(|user| user.password.clone());
-        self.passwords.verify(&name, password, verified.as_ref()).await.inspect_err(|error| {
+        let device = self.passwords.verify(&name, password, device, verified.as_ref()).await.inspect_err(|error| {
             // An unknown name may be a password that was typed into the wrong field.
             if matches!(error, Error::WrongPassword) && verified.is_some() {
                 tracing::warn!(user = name, "sign-in with a wrong password");
@@ -127,7 +137,7 @@ impl Users {
             Ok(user)
         };
         self.update_own(&name, UserEvent::SignedIn, &edit).await?;
-        Ok(token)
+        Ok(NewSession { token, device })
     }
 
     pub async fn sign_out(&self, token: &str) -> Result<(), Error> {

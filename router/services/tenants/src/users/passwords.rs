@@ -9,6 +9,7 @@ use dnc_core::access::constant_time_eq;
 use dnc_core::access::users::PasswordHash;
 use dnc_core::failure::InvalidField;
 use parking_lot::Mutex;
+use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -30,7 +31,8 @@ const SLOTS: usize = 1 << 16;
 pub struct Passwords {
     waiting: Semaphore,
     running: Arc<Semaphore>,
-    /// For each slot, the second since `started` at which it has all of its attempts again.
+    /// For each slot, the second since `started` at which it has all of its attempts again. The second half is for
+    /// known devices.
     refilled_s: Mutex<Vec<u64>>,
     slot_hasher: RandomState,
     started: Instant,
@@ -41,7 +43,7 @@ impl Passwords {
         Self {
             waiting: Semaphore::new(MAX_WAITING),
             running: Arc::new(Semaphore::new(1)),
-            refilled_s: Mutex::new(vec![0; SLOTS]),
+            refilled_s: Mutex::new(vec![0; 2 * SLOTS]),
             slot_hasher: RandomState::new(),
             started: Instant::now(),
         }
@@ -56,10 +58,20 @@ impl Passwords {
         Ok(PasswordHash { hash, ..salted })
     }
 
-    pub async fn verify(&self, name: &str, password: &str, stored: Option<&PasswordHash>) -> Result<(), Error> {
-        self.spend_attempt(name)?;
-        let hash = self.compute(stored.cloned().unwrap_or(TEMPLATE), password).await?;
-        stored.filter(|stored| constant_time_eq(&stored.hash, &hash)).map(drop).ok_or(Error::WrongPassword)
+    /// Returns the device token of this password.
+    pub async fn verify(
+        &self,
+        name: &str,
+        password: &str,
+        device: &str,
+        stored: Option<&PasswordHash>,
+    ) -> Result<String, Error> {
+        let expected = stored.cloned().unwrap_or(TEMPLATE);
+        let token = dnc_core::hex(&Sha256::new().chain_update(expected.salt).chain_update(expected.hash).finalize());
+        let is_known_device = constant_time_eq(token.as_bytes(), device.as_bytes()) && stored.is_some();
+        self.spend_attempt(self.slot(name) + if is_known_device { SLOTS } else { 0 })?;
+        let hash = self.compute(expected, password).await?;
+        stored.filter(|stored| constant_time_eq(&stored.hash, &hash)).map(|_| token).ok_or(Error::WrongPassword)
     }
 
     fn slot(&self, name: &str) -> usize {
@@ -67,8 +79,8 @@ impl Passwords {
     }
 
     /// A correct password counts too, because each sign-in writes to the catalog.
-    fn spend_attempt(&self, name: &str) -> Result<(), Error> {
-        let (now_s, slot, mut all) = (self.started.elapsed().as_secs(), self.slot(name), self.refilled_s.lock());
+    fn spend_attempt(&self, slot: usize) -> Result<(), Error> {
+        let (now_s, mut all) = (self.started.elapsed().as_secs(), self.refilled_s.lock());
         let refilled_s = all[slot].max(now_s) + ATTEMPT_INTERVAL_S;
         if let wait_s @ 1.. = refilled_s.saturating_sub(now_s + ATTEMPTS * ATTEMPT_INTERVAL_S) {
             return Err(Error::Throttled(Duration::from_secs(wait_s)));
@@ -116,7 +128,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_name_has_ten_attempts_and_then_one_a_minute() {
         let passwords = Passwords::new();
-        let allowed = || (0..20).filter(|_| passwords.spend_attempt("ann").is_ok()).count();
+        let allowed = || (0..20).filter(|_| passwords.spend_attempt(0).is_ok()).count();
         assert_eq!(allowed(), 10);
         tokio::time::advance(Duration::from_secs(150)).await;
         assert_eq!(allowed(), 2);

@@ -40,7 +40,9 @@ pub enum LoginError {
 
 impl<'a> FtcClient<'a> {
     pub fn new(url: &'a str, login: FtcLogin, options: &SyncOptions) -> Result<Self, SourceError> {
-        let http = dnc_remote::client(&SyncOptions { idle_ms: options.idle_ms.max(MIN_IDLE_MS), ..options.clone() })?;
+        let options = SyncOptions { idle_ms: options.idle_ms.max(MIN_IDLE_MS), ..options.clone() };
+        // A redirect would send the password elsewhere.
+        let http = dnc_remote::client_with_redirects(&options, reqwest::redirect::Policy::none())?;
         Ok(Self { http, url, login, token: String::new() })
     }
 
