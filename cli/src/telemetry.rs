@@ -35,7 +35,7 @@ pub const DEV_FILTER: &str =
 /// are not traced.
 const TRACED_CRATES: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];
 /// The crates that make up the router. A filter directive for `dnc_router` also applies to them.
-const ROUTER_CRATES: [&str; 22] = [
+const ROUTER_CRATES: [&str; 23] = [
     "dnc_api",
     "dnc_audit",
     "dnc_backup",
@@ -57,6 +57,7 @@ const ROUTER_CRATES: [&str; 22] = [
     "dnc_scrub_service",
     "dnc_server",
     "dnc_shortcut",
+    "dnc_standalone",
     "dnc_tenants",
 ];
 /// Timeout for exporting one batch of spans.

@@ -63,6 +63,7 @@ test('a server behind a proxy', async (t) => {
     assert.equal((await attempt(PASSWORD, cookie)).status, 200);
   });
 
+  await server.api('PATCH', '/dnc/policies', { hours: 'report' });
   const ftc = await ftcMock(t, [fullList(212, 5), fullList(646, 5)]);
   /** The result of the sync that a request starts. */
   async function synced(...request) {
@@ -82,10 +83,12 @@ test('a server behind a proxy', async (t) => {
   });
 
   await t.test('keeps the old list and date of an area code whose download is damaged', async () => {
-    assert.equal((await connect(LOGIN)).records_added, 40_000);
+    assert.equal((await connect({ ...LOGIN, all_area_codes: true })).records_added, 40_000);
+    assert.equal((await server.api('GET', '/dnc/check/7185550101')).unknown_cause, 'not_covered');
     ftc.files = [fullList(212, 1, [5550101]), fullList(646, 1, [5550101])];
     ftc.files[1].content = ftc.files[1].content.subarray(0, 9_000);
-    for (const attempt of [1, 2]) assert.equal((await syncAgain()).status, 'failed', `attempt ${attempt}`);
+    assert.match((await syncAgain()).message, /area codes not updated: 646;/);
+    assert.equal((await syncAgain()).status, 'failed');
     assert.match(await server.command('check', '2125550101'), new RegExp(`LISTED[^]*${day(1)}`));
     assert.match(await server.command('check', '6465550000'), new RegExp(`LISTED[^]*${day(5)}`));
     assert.equal(ftc.calls.filter((it) => it === 'GetDNCFileByUrl').length, 4);
@@ -107,6 +110,10 @@ test('a server behind a proxy', async (t) => {
     assert.equal(await statusOf(owner, 'POST /dnc/users', { name: 'first', role: 'admin', existing: true }), 404);
     const reset = await server.api('POST', '/dnc/users', { name: 'owner', role: 'admin', existing: true });
     assert.equal(reset.user.tenant, 'acme');
+    assert.equal(
+      await statusOf(server.adminKey, 'POST /dnc/users', { name: 'first', role: 'admin', existing: true }),
+      409,
+    );
     for (const key of [owner, operator]) {
       assert.equal(await statusOf(key, 'POST /dnc/users', { name: 'x', role: 'admin', cluster_wide: true }), 403);
       assert.equal(await statusOf(key, 'POST /cluster/server/recovery-file'), 403);

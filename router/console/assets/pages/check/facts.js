@@ -101,7 +101,7 @@ function stateRules({ state_rules: rules }) {
   ]);
 }
 
-/** @typedef {import('../exemptions/status.js').ExemptionWithStatus} Exemption */
+/** @typedef {import('../../exemption-status.js').ExemptionWithStatus} Exemption */
 
 /** The newest exemption, if none is active. @param {Exemption[]} exemptions @returns {Fact[]} */
 function inactiveExemption(exemptions) {

@@ -5,7 +5,7 @@ import { clock, phone } from '../../format.js';
 import { icon } from '../../icons.js';
 import { may, recordedName, takeHandover } from '../../session.js';
 import { cardWith, form, hint, html, link, moreOptions, nameField, note, outcome, shown, submit } from '../../ui.js';
-import { withStatus } from '../exemptions/status.js';
+import { withStatus } from '../../exemption-status.js';
 import { callFields, checks } from './checks.js';
 import { facts, localTime, whereIs } from './facts.js';
 import { hasClosure, verdictOf, VERDICTS } from './verdict.js';

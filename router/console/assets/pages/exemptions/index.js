@@ -22,7 +22,7 @@ import {
   table,
 } from '../../ui.js';
 import { BASES } from '../../words.js';
-import { withStatus } from './status.js';
+import { withStatus } from '../../exemption-status.js';
 
 /** @param {Page} page */
 export default function exemptions(page) {

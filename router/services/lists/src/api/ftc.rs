@@ -39,7 +39,7 @@ impl ListsApi {
             lookup_url: Some(String::new()),
             api_key: Some(serde_json::json!(login).to_string()),
             schedule: current.registry().settings.schedule.is_none().then(daily),
-            covers: all_area_codes.then(|| "everywhere".into()),
+            covers: all_area_codes.then(|| "all".into()),
             ..Default::default()
         };
         let update =

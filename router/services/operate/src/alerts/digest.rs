@@ -1,4 +1,4 @@
-//! Decides what to tell one destination, from the findings and what it was already told. Does no I/O.
+//! Decides what to send to one destination, from the findings and what it has received. Does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub struct Issues {
     is_complete: bool,
 }
 
-/// What a destination was told.
+/// What a destination has received.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Notified {
     /// Each open issue, and when it was last sent.

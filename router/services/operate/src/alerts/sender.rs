@@ -26,7 +26,7 @@ const REPEAT_MS: u64 = 60_000;
 struct AlertState {
     holder: String,
     renewed_ms: u64,
-    /// Identifies the settings. New destinations are told of all open issues.
+    /// Identifies the settings. New destinations receive all open issues.
     settings_nonce: [u8; 12],
     channels: BTreeMap<Channel, ChannelState>,
 }

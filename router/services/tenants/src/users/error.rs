@@ -19,6 +19,8 @@ pub enum Error {
     Denied(#[from] AccessDeniedError),
     #[error("only an admin can create a link for an existing user")]
     NotAdmin,
+    #[error("this user is cluster-wide; invite the user as that again, or disable the user first to choose one tenant")]
+    ClusterWide,
     #[error("you cannot disable yourself or change your own role; ask another admin")]
     OwnAccount,
     #[error("the name or the password is wrong")]
@@ -42,7 +44,7 @@ impl Failure for Error {
             Self::NotFound => FailureKind::NotFound,
             Self::NameTaken => FailureKind::Exists,
             Self::Denied(_) | Self::NotAdmin => FailureKind::Forbidden,
-            Self::OwnAccount | Self::LevelTooLow => FailureKind::Precondition,
+            Self::OwnAccount | Self::ClusterWide | Self::LevelTooLow => FailureKind::Precondition,
             Self::WrongPassword | Self::InvalidLink => FailureKind::Unauthenticated,
             Self::Throttled(_) => FailureKind::Exhausted,
             Self::Hash => FailureKind::Internal,
@@ -66,6 +68,7 @@ impl Diagnose for Error {
             Self::NotFound => reason!("user_not_found"),
             Self::NameTaken => reason!("user_name_taken"),
             Self::Denied(_) | Self::NotAdmin => reason!("permission_denied"),
+            Self::ClusterWide => reason!("user_is_cluster_wide"),
             Self::OwnAccount => reason!("own_account"),
             Self::WrongPassword => reason!("wrong_password"),
             Self::InvalidLink => reason!("invalid_link"),

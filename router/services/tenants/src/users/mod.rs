@@ -73,6 +73,10 @@ impl Users {
             if request.existing && principal.check_grant(Role::Admin, user.tenant).is_err() {
                 return Err(Error::NotAdmin);
             }
+            let is_demotion = role != user.role && self.cluster.snapshot().catalog.tenants.len() == 1;
+            if user.tenant.is_none() && tenant.is_some() && !user.is_disabled() && !is_demotion {
+                return Err(Error::ClusterWide);
+            }
             // A forgotten tenant must not move the user to the default one.
             let tenant = tenant.map(|requested| user.tenant.unwrap_or(requested));
             if (user.role, user.tenant) != (role, tenant) {

@@ -53,7 +53,9 @@ impl SyncRun<'_> {
         let cluster = snapshot.catalog.bootstrap.as_ref().map_or(0, |config| config.cluster);
         let (dir, mut problems) = (self.spool_dir.join(format!("ftc-{cluster:032x}-{}", registry.id)), Vec::new());
         tokio::fs::create_dir_all(&dir).await.map_err(disk_error)?;
-        let fetched = self.run_cancelable(self.fetch_new(registry, (url, key), &dir, &mut problems)).await?;
+        let mut offered = Vec::new();
+        let fetched =
+            self.run_cancelable(self.fetch_new(registry, (url, key), &dir, &mut offered, &mut problems)).await?;
         problems.extend(fetched.err().map(|error| error.to_string()));
 
         // One version for all files is best. Otherwise, halving finds the bad ones with few versions.
@@ -71,6 +73,13 @@ impl SyncRun<'_> {
         let review = self.import_stored(registry, &dir, &held, summary).await;
         if !problems.is_empty() {
             problems.extend(review.err().map(|error| error.to_string()));
+            // The history keeps only the start of the message.
+            let after = self.cluster.snapshot();
+            offered.retain(|name| after.catalog.registries.get(&registry.id).is_some_and(|now| is_newer(now, name)));
+            let areas = Vec::from_iter(offered.iter().filter_map(|name| Some(area_of(name)?.to_string())));
+            if !areas.is_empty() {
+                problems.insert(0, format!("area codes not updated: {}", areas.join(", ")));
+            }
             return Err(SourceError::permanent(problems.join("; ")).into());
         }
         if summary.message.is_empty() {
@@ -84,6 +93,7 @@ impl SyncRun<'_> {
         registry: &Registry,
         (url, key): (&str, Option<&str>),
         dir: &Path,
+        offered: &mut Vec<String>,
         problems: &mut Vec<String>,
     ) -> Result<(), SourceError> {
         if !Location::parse(url).is_ok_and(|location| self.options.allows(&location)) {
@@ -107,6 +117,7 @@ impl SyncRun<'_> {
                 problems.extend(describe_error(registry, &stored, &entry));
                 continue;
             };
+            offered.push(name.clone());
             if !is_newer(registry, &name) || stored.contains(&name) {
                 continue;
             }

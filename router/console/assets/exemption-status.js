@@ -1,7 +1,7 @@
 // Whether an exemption still counts. The API lists an EBR until it is revoked, because its period differs by list.
 
-import { call } from '../../api.js';
-import { date, DAY_MS, day, time } from '../../format.js';
+import { call } from './api.js';
+import { date, DAY_MS, day, time } from './format.js';
 
 /** The periods of the Telemarketing Sales Rule. */
 const FEDERAL_MONTHS = { purchase_months: 18, inquiry_months: 3 };
