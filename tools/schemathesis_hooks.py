@@ -321,10 +321,6 @@ def body(path, fields):
         return {**fields, "calls": [{**with_real_address(call), "called_at": datetime.now(timezone.utc).isoformat()} for call in fields["calls"]]}
     if path.endswith(("/check", "/check/bulk")):
         return with_real_address(fields)
-    if path.endswith("/cluster/alerts"):
-        return {**fields, "console_url": "https://dnc.example"}
-    if path.endswith("/ftc"):
-        return {**fields, "certify": True}
     if path.endswith("/clock/confirm"):
         return {"date": str(date.today())}
     if path.endswith("/webhooks"):
@@ -374,9 +370,13 @@ def query(path, fields):
 
 def on_loopback(path: str, fields: dict[str, object]) -> dict[str, object]:
     """No request, valid or not, may make the router contact the FTC or a generated host."""
+    if path.endswith("/ftc") and fields.get("certify") is False:
+        fields = {**fields, "certify": True}
     if path.endswith("/ftc") and isinstance(fields.get("url") or "", str):
         return {**fields, "url": "http://127.0.0.1:9/DownloadSvc.asmx"}
     if path.endswith("/cluster/alerts"):
+        if isinstance(fields.get("console_url"), str) and fields["console_url"]:
+            fields = {**fields, "console_url": "https://dnc.example"}
         return without(fields, "smtp_url", "webhook_url", "heartbeat_url")
     return fields
 
