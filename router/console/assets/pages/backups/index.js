@@ -68,9 +68,14 @@ const restoreSteps = () =>
       latest changes and confirmed the restore on this page.</p>`,
   );
 
-/** A restore that waits for its confirmation. @param {Page} page @param {() => boolean} isServer */
-function restored(page, isServer) {
-  const state = page.poll(10, (signal) => call('GET /api/v1/cluster/status', { signal }));
+/** A restore that waits for its confirmation. @param {Page} page */
+function restored(page) {
+  /** `dnc server` always takes over, because it has no other audit archive. */
+  let isServer = false;
+  const state = page.poll(10, async (signal) => {
+    isServer = !!(await call('GET /api/v1/cluster/server', { signal })).location;
+    return call('GET /api/v1/cluster/status', { signal });
+  });
   const change = changes(page, () => state.refresh());
   /** @param {boolean} isReplacement */
   const question = (isReplacement) => ({
@@ -81,8 +86,8 @@ function restored(page, isServer) {
       isReplacement
         ? field('Continue the lost system’s audit log and resume its webhooks', 'takeOver', {
             type: 'checkbox',
-            checked: isServer(),
-            required: isServer(),
+            checked: isServer,
+            required: isServer,
           })
         : '',
     ],
@@ -125,7 +130,7 @@ export default function backups(page) {
     return { ...it, server, problems: [...it.problems, ...conflicts.map(({ message }) => message)] };
   });
   const change = changes(page, () => all.refresh());
-  const restore = restored(page, () => !!state.value?.server.location);
+  const restore = restored(page);
   const storage = serverStorage(page, () => state.refresh());
 
   /** @param {string} location */
