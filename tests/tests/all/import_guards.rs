@@ -111,7 +111,8 @@ async fn list_truncated_at_line_boundary_is_held_but_removals_elsewhere_are_acce
     router.import(federal(), &list(3, &lines)).await?;
     expect_held(router.import(federal(), &list(2, &lines[..3_979])).await, "removes 21 of 4000 numbers")?;
     ensure!(router.check(PhoneNumber::parse("3089990108")?).await? == Verdict::Listed);
-    let imported = router.import(federal(), &list(1, &lines[100..3_980])).await?;
+    expect_held(router.import(federal(), &list(2, &lines[100..3_980])).await, "removes 120 of 4000 numbers")?;
+    let imported = router.import(federal(), &list(1, &lines[118..3_998])).await?;
     ensure!(imported.dropped == 120, "{imported:?}");
     Ok(())
 }
