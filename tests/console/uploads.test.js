@@ -31,7 +31,8 @@ test(
     await drop(tab, 'deals.csv', file);
     await choose(tab, 'Column “Closed”', 'purchase_date');
     await press(tab, 'Ignore all undecided columns');
-    await sees(tab, 'This adds 2 exemptions.');
+    await sees(tab, 'these columns may say which rows count: Stage');
+    assert.equal(await canImport(tab), false);
     await choose(tab, 'Column “Stage”', '=');
     await sees(tab, 'Select at least one value');
     assert.equal(await canImport(tab), false);
