@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::ClusterClient;
 
-/// Longer than a commit, and shorter than an election.
+/// The time limit of the first attempt. Longer than a usual commit, and shorter than an election.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// Delays between attempts.
 const RETRY: RetryPolicy = RetryPolicy::without_jitter(Duration::from_millis(10), Duration::from_millis(200));
@@ -55,6 +55,16 @@ enum AttemptOutcome {
     NotAccepting(String),
 }
 
+/// Doubles with each unanswered attempt. Otherwise, a slow write would never be acknowledged, and its retries would add to
+/// the load. Most of the remaining time is kept for a new leader.
+fn attempt_limit(unanswered: u32, remaining: Duration) -> Duration {
+    ATTEMPT_TIMEOUT
+        .saturating_mul(2u32.saturating_pow(unanswered))
+        .min(remaining / 4)
+        .max(ATTEMPT_TIMEOUT)
+        .min(remaining)
+}
+
 // === impl ClusterClient ===
 
 impl ClusterClient {
@@ -66,7 +76,7 @@ impl ClusterClient {
         deadline: Instant,
     ) -> Result<ShardReply, WriteError> {
         let encoded = codec::encode(command);
-        let mut maybe_applied = false;
+        let mut unanswered = 0;
         let mut last_reason = None;
         let mut backoff = RETRY.backoff();
         let mut rotation = self.nodes().next_rotation();
@@ -82,7 +92,8 @@ impl ClusterClient {
                 rotation += 1;
                 hosts[rotation % hosts.len()]
             });
-            match self.try_write(node, shard, &encoded, deadline).await {
+            let time_limit = attempt_limit(unanswered, deadline.saturating_duration_since(Instant::now()));
+            match self.try_write(node, shard, &encoded, time_limit).await {
                 AttemptOutcome::Done(reply) => {
                     self.nodes().record_leader(shard, node);
                     return codec::decode(&reply).map_err(|_| WriteError::InvalidReply(shard));
@@ -105,14 +116,14 @@ impl ClusterClient {
                     self.nodes().forget_leader(shard);
                 }
                 AttemptOutcome::Unknown => {
-                    maybe_applied = true;
+                    unanswered += 1;
                     self.nodes().forget_leader(shard);
                 }
             }
             let delay = backoff.next_delay();
             if Instant::now() + delay >= deadline {
                 return Err(match last_reason {
-                    _ if maybe_applied => WriteError::OutcomeUnknown(shard),
+                    _ if unanswered > 0 => WriteError::OutcomeUnknown(shard),
                     Some(reason) => WriteError::NotAccepting { shard, reason },
                     None => WriteError::NoLeader(shard),
                 });
@@ -121,12 +132,11 @@ impl ClusterClient {
         }
     }
 
-    async fn try_write(&self, node: NodeId, shard: ShardId, command: &[u8], deadline: Instant) -> AttemptOutcome {
+    async fn try_write(&self, node: NodeId, shard: ShardId, command: &[u8], time_limit: Duration) -> AttemptOutcome {
         let snapshot = self.snapshot();
         let Ok(mut client) = self.nodes().client(&snapshot.catalog, node) else {
             return AttemptOutcome::NotApplied;
         };
-        let time_limit = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT_TIMEOUT);
         if time_limit.is_zero() {
             // Nothing was sent, so the write cannot have been applied.
             return AttemptOutcome::NotApplied;
@@ -179,5 +189,20 @@ impl ClusterClient {
             }
             None => AttemptOutcome::Unknown,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn attempts_get_longer_only_if_time_remains_for_a_failover() {
+        let limits = |remaining_ms| {
+            [0, 1, 2, 99].map(|count| attempt_limit(count, Duration::from_millis(remaining_ms)).as_millis())
+        };
+        assert_eq!(limits(24_000), [1_000, 2_000, 4_000, 6_000]);
+        assert_eq!(limits(4_000), [1_000; 4]);
+        assert_eq!(limits(300), [300; 4]);
     }
 }
