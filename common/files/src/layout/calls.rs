@@ -1,5 +1,6 @@
 //! Detects the layout of a call log. Names come first, because the calling and the called number look alike.
 
+use dnc_core::policy::Address;
 use dnc_diagnostic::{Diagnostic, reason};
 
 use super::Field::{self, *};
@@ -7,6 +8,7 @@ use super::sample::ColumnSample;
 use super::vocabulary::{Phrase, VOCABULARY, is_stop_disposition};
 use super::{Proposal, phones};
 use crate::cells::{TimeParser, count_digits, is_clock_time};
+use crate::name::some_of;
 use crate::{FileKind, Options};
 
 pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), Diagnostic> {
@@ -40,13 +42,14 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     assign(proposal, CalledAt, |sample| {
         has_times(sample) && is_start(sample) && (sample.is_dates() || sample.is_named(&names.date))
     });
+    assign_address(proposal);
     for definition in FileKind::Calls.definitions() {
         assign_by_alias(proposal, definition.field, |_| true);
     }
     if proposal.layout.position(CalledAt).is_some_and(|index| proposal.samples[index].any(is_clock_time)) {
         assign_if_unambiguous(proposal, Date, |sample| is_days(sample) && is_start(sample));
     }
-    let is_outbound = |cell: &str| Phrase::new(cell).either(&values.outbound, &values.inbound);
+    let is_outbound = |cell: &str| Phrase::new(cell).is_outbound();
     assign(proposal, Direction, |sample| {
         // A direction skips rows, so its values are not enough: a lead's source can be `Inbound` too.
         let is_named = sample.name.key.contains("direction") || sample.name.has_only(&names.direction);
@@ -93,7 +96,72 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         layout.formats.time_zone = "UTC".into();
         proposal.notes.push("times are in UTC, as their column's name says".into());
     }
+    check_unused(proposal)?;
     check_dial_prefix(proposal, options)
+}
+
+/// The part of an address that most of a column's cells are.
+fn address_part(sample: &ColumnSample) -> Option<Field> {
+    let is_mostly =
+        |test: fn(&str) -> bool| sample.cells.iter().filter(|cell| test(cell)).count() * 2 > sample.cells.len();
+    if sample.is_named(&VOCABULARY.names.zip) {
+        is_mostly(|cell| Address::parse("", cell, "").is_ok()).then_some(Zip)
+    } else if is_mostly(|cell| Address::parse(cell, "", "").is_ok()) {
+        Some(State)
+    } else {
+        is_mostly(|cell| Address::parse("", "", cell).is_ok()).then_some(TimeZone)
+    }
+}
+
+fn assign_address(proposal: &mut Proposal) {
+    let names = &VOCABULARY.names;
+    let is_of_called = |field, sample: &ColumnSample| match field {
+        // One zone for all rows is usually the log's own.
+        TimeZone => sample.is_named(&names.customer) || !sample.all(|cell| cell == sample.cells[0]),
+        // A customer can be named Virginia.
+        State => sample.is_named(&names.state_or_zip) || sample.name.key.ends_with("state"),
+        _ => true,
+    };
+    for field in [State, Zip, TimeZone] {
+        let fits = |sample: &ColumnSample| {
+            sample.name.has_only(&names.called_address)
+                && address_part(sample) == Some(field)
+                && is_of_called(field, sample)
+        };
+        assign_by_alias(proposal, field, fits);
+        assign(proposal, field, fits);
+    }
+}
+
+/// Reports the unused columns that may change the result of a call.
+fn check_unused(proposal: &mut Proposal) -> Result<(), Diagnostic> {
+    let (names, layout) = (&VOCABULARY.names, &proposal.layout);
+    let is_own = |sample: &ColumnSample| sample.is_named(&names.calling_party) || sample.is_named(&names.own_line);
+    let facts = candidates(proposal, |sample| {
+        let may_be_brand = sample.is_named(&names.maybe_brand) && !layout.has(Brand) && !layout.has(Seller);
+        !is_own(sample) && (may_be_brand || address_part(sample).is_some_and(|field| !layout.has(field)))
+    });
+    proposal.warn(&facts, |columns| {
+        reason!("call_columns_unused").message(format!(
+            "these columns may have the brand or the called party's location, but are not used, so the report assumes them: {}",
+            some_of(&columns)
+        ))
+    });
+    let guessed = proposal.guessed(|field, sample| field == PhoneNumber && !sample.is_named(&names.called_party));
+    let [phone] = guessed[..] else { return Ok(()) };
+    let others = candidates(proposal, |sample| {
+        sample.is_named(&names.dialed)
+            && sample.is_phones()
+            && !is_own(sample)
+            && sample.cells != proposal.samples[phone].cells
+    });
+    let columns = proposal.layout.labels(&[guessed, others.clone()].concat());
+    proposal.ask(&others, |_| {
+        reason!("called_column_unclear").message(format!(
+            "several columns may have the called number ({}); select one, and import the log once for each if all were dialed",
+            columns.join(", ")
+        ))
+    })
 }
 
 /// Whether a cell has prose, and not a code, a name or an address.

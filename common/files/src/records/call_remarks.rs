@@ -66,7 +66,7 @@ impl RowRules {
         }
         // If the direction is unknown, the request may be the caller's.
         let is_party_unclear = || {
-            let is_unknown = |index| cells.phrase(index).either(&values.outbound, &values.inbound).is_none();
+            let is_unknown = |index| cells.phrase(index).is_outbound().is_none();
             self.layout.has(Field::CallingNumber) && self.layout.position(Field::Direction).is_some_and(is_unknown)
         };
         let has_unread_note = has_note && (columns.is_empty() || is_party_unclear());

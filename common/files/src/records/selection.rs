@@ -474,7 +474,7 @@ impl RowRules {
                 && called.len() < 10
                 && called[0] != b'+'
                 && is_whole);
-        phrase(Direction).is_some_and(|direction| direction.either(&values.outbound, &values.inbound) == Some(false))
+        phrase(Direction).is_some_and(|direction| direction.is_outbound() == Some(false))
             || phrase(Context).is_some_and(|context| context.has(&values.inbound_context))
             || is_extension
     }

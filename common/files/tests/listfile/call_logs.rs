@@ -95,3 +95,30 @@ fn a_request_in_a_call_of_unknown_direction_needs_a_reader() {
         assert_eq!(all_records(text, &options(Calls, "")).unwrap()[0].remarks.has_unread_note, is_unread);
     }
 }
+
+#[test]
+fn the_called_partys_address_is_found_under_its_usual_names() {
+    use dnc_files::Field::{State, TimeZone, Unused, Zip};
+
+    for (column, cell, field) in [
+        ("Lead State", "Illinois", State),
+        ("ST", "IL", State),
+        ("State/Province", "IL", State),
+        ("BILLING_POSTAL_CODE", "60601", Zip),
+        ("Contact Time Zone", "America/Chicago", TimeZone),
+        ("Time Zone", "America/Chicago", Unused),
+        ("Agent State", "IL", Unused),
+        ("Lead State", "New", Unused),
+        ("Customer Name", "Virginia", Unused),
+    ] {
+        let text = format!("Phone,Time,{column}\n2015550101,2026-12-01 10:00:05,{cell}\n");
+        assert_eq!(all_records(text, &options(Calls, "")).unwrap()[0].layout.columns[2].field, field, "{column}");
+    }
+}
+
+#[test]
+fn neither_a_second_dialed_number_nor_a_follow_up_is_dropped() {
+    let text = expand("Phone,Time,Alt Phone Dialed,Call Type/~1,2026-12-01 10:00:05,~2,Inbound Lead Follow-up");
+    assert!(all_records(&text, &options(Calls, "")).is_err());
+    assert_eq!(all_records(&text, &options(Calls, "column phone_number=Phone")).unwrap().len(), 1);
+}

@@ -62,6 +62,11 @@ impl LogCoverage {
         Self { start_ms, unlogged: ran_before.then_some([0, start_ms]).into_iter().chain(closures).collect() }
     }
 
+    /// Whether the system ran before this log. Requests of that time that never became opt-outs are then unknown.
+    pub fn lacks_start(&self) -> bool {
+        self.unlogged.iter().any(|[from_ms, _]| *from_ms == 0)
+    }
+
     /// When the log was last opened again after it had been closed.
     pub fn last_reopened_ms(&self) -> Option<u64> {
         self.unlogged.iter().filter(|[from_ms, _]| *from_ms > 0).map(|[_, until_ms]| *until_ms).max()
@@ -127,8 +132,8 @@ impl ComplianceService {
         let checks = period.times.start().saturating_sub(CHECK_VALIDITY_MS)..=*period.times.end();
         period.omissions.recording_off =
             period.times_without_recording().into_iter().any(|span| overlaps(span, &checks));
-        period.corrections.has_unmarked_notes =
-            !period.corrections.has_direct_confirmation() && self.has_unmarked_notes(log, dir, &period).await?;
+        period.corrections.has_unmarked_notes = !period.corrections.has_direct_confirmation()
+            && (period.coverage.lacks_start() || self.has_unmarked_notes(log, dir, &period).await?);
         for day in period.corrections.finish_changes() {
             let mut scan = self.audit.scan(log, ScanScope::new(dir, day..=day, Some(RecordKind::Calls))).await?;
             while let Some((_, Some(block))) = scan.next().await? {

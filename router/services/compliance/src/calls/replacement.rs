@@ -82,10 +82,10 @@ impl ReplacedImport {
                 "import {id} did not finish, so this file cannot be compared with it, and nothing was recorded; undo that import, and then import this file"
             )));
         }
-        let (count, rows) = (self.calls, file.rows);
+        let (count, rows) = (self.calls + self.unread_rows, file.rows);
         if rows < count {
             return Err(reason!("replacement_too_short", count, rows).message(format!(
-                "the import to replace has {count} calls, but this file has only {rows} rows, so nothing was recorded; check the ID and the file, or else undo that import and then import this file"
+                "the import to replace has {count} rows, but this file has only {rows}, so nothing was recorded; check the ID and the file, or else undo that import and then import this file"
             )));
         }
         Ok(())
@@ -106,9 +106,9 @@ impl ReplacedImport {
                 "this file was imported, but import {id} was NOT withdrawn, because its calls are from other days; if its dates were wrong, undo it"
             )));
         }
-        if file.unmatched.calls.len() * 2 > self.sample.calls.len() {
+        if file.unmatched.calls.len() * 2 >= self.sample.calls.len().max(1) {
             return Err(reason!("replacement_unrelated", id).message(format!(
-                "this file was imported, but import {id} was NOT withdrawn, because this file seems to lack most of its calls; check the ID, and if it is right, undo that import"
+                "this file was imported, but import {id} was NOT withdrawn, because this file seems to lack many of its calls; check the ID, and if it is right, undo that import"
             )));
         }
         Ok(reason!("call_log_replaced", id).message(format!(

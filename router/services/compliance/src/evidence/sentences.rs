@@ -96,7 +96,10 @@ impl SentenceWriter<'_> {
         let is_phone_char = |c: char| c.is_ascii_digit() || "+()-. ".contains(c);
         let own_digits = (self.number.to_u64() % 10_000_000_000).to_string();
         let mut masked = text.to_owned();
-        for run in text
+        let is_import_id = |word: &str| word.len() == 32 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let entered = text.rsplit_once(' ').filter(|(_, last)| is_import_id(last.trim_end_matches(')')));
+        for run in entered
+            .map_or(text, |(start, _)| start)
             .split(|c| !is_phone_char(c))
             .map(|run| run.trim_matches(|c: char| !c.is_ascii_digit() && c != '(' && c != '+'))
         {
@@ -335,6 +338,7 @@ mod tests {
             ("2015550100 2015550199", "[digits withheld]"),
             ("call-12015550199", "call-[digits withheld]"),
             ("asked from +1 201-555-0100 on 2026-12-01", "asked from +1 201-555-0100 on 2026-12-01"),
+            ("(by e5e20155501990000000000000000aaa)", "(by e5e20155501990000000000000000aaa)"),
             ("1797000000.1234", "1797000000.1234"),
         ] {
             assert_eq!(writer.redact(text), expected);

@@ -298,6 +298,9 @@ impl Tally {
         for (id, log) in &mut call_logs {
             log.import_id = id.to_string();
             log.file_name = match *id {
+                DIRECT_ID if corrections.has_unmarked_notes && period.coverage.lacks_start() => {
+                    "(calls from before this audit log, and calls sent by API)".into()
+                }
                 DIRECT_ID if log.unread_notes > 0 && !corrections.unknown_disposition.is_empty() => {
                     format!("(calls sent by API, with dispositions such as {:?})", corrections.unknown_disposition)
                 }

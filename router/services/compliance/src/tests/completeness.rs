@@ -192,3 +192,15 @@ async fn an_opt_out_that_is_undone_and_promptly_entered_again_is_not_late() {
         assert_eq!(report.opt_outs.expect("complete").entered_late, late);
     }
 }
+
+#[tokio::test]
+async fn requests_from_before_the_log_are_unknown_in_later_periods_too() {
+    let fixture = AuditFixture::open().await;
+    fixture.record_checks(&[BOB]).await;
+    fixture.archive_pending().await;
+    let start_ms = now_ms() - 60 * DAY_MS;
+    let coverage = Some(period::LogCoverage { start_ms, unlogged: vec![[0, start_ms]] });
+    let report =
+        ComplianceExt::report(&ComplianceService { coverage, ..fixture.compliance() }, today()..=today()).await;
+    assert_eq!(report.call_logs[0].unread_notes, 1);
+}
