@@ -114,8 +114,12 @@ const OTHERS: &[Endpoint] = &[
     // These validate a password, or the token of a link or a session.
     unauthenticated("POST", "/api/v1/session/sign-in", Weight::SelfLimited),
     unauthenticated("POST", "/api/v1/session/password", Weight::SelfLimited),
+    unauthenticated("POST", "/api/v1/session/password-change", Weight::SelfLimited),
+    unauthenticated("POST", "/api/v1/session/extend", Weight::SelfLimited),
     unauthenticated("POST", "/api/v1/session/sign-out", Weight::SelfLimited),
     unauthenticated("POST", "/api/v1/setup", Weight::SelfLimited),
+    // Each request is encrypted with the backup key.
+    unauthenticated("POST", "/api/v1/setup/lineage", Weight::SelfLimited),
     // Each request is signed with its webhook's secret.
     unauthenticated("POST", "/api/v1/dnc/inbound/{tenant}/{name}", Weight::SelfLimited),
     Endpoint {

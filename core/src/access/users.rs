@@ -53,6 +53,10 @@ pub enum UserEvent {
     SignedOut,
     Disabled,
     Restored,
+    ResetLinkCreated,
+    AccessChanged,
+    /// Not audited.
+    SessionExtended,
 }
 
 impl User {
@@ -79,6 +83,10 @@ impl TokenRecord {
         Self { digest: Sha256::digest(token).into(), expires_ms }
     }
 
+    pub fn has_same_token(&self, other: &Self) -> bool {
+        self.digest == other.digest
+    }
+
     pub fn accepts(&self, token: &str, now_ms: u64) -> bool {
         now_ms < self.expires_ms && constant_time_eq(&self.digest, &Sha256::digest(token))
     }
@@ -101,6 +109,9 @@ impl UserEvent {
             Self::SignedOut => "user_signed_out",
             Self::Disabled => "user_disabled",
             Self::Restored => "user_restored",
+            Self::ResetLinkCreated => "user_reset_link_created",
+            Self::AccessChanged => "user_access_changed",
+            Self::SessionExtended => "user_session_extended",
         }
     }
 }

@@ -471,6 +471,7 @@ impl Change {
                 | Change::Preload { .. }
                 | Change::Discard { .. }
                 | Change::RemoveDiscarded { .. }
+                | Change::PutUser { event: UserEvent::SessionExtended, .. }
                 | Change::ClaimSync { .. }
                 | Change::ScheduleSync { .. }
                 | Change::RestorePart { .. }

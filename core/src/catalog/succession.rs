@@ -31,7 +31,7 @@ pub enum RestoreKind {
 /// What this cluster did about one successor's mark. A later mark is greater, and so is a later state of the same mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Replacement {
-    /// The time in the mark, in Unix milliseconds. 0 if the successor is known only as the audit archive's new owner.
+    /// The time in the mark, in Unix milliseconds. 0 if the successor is known from elsewhere, such as the audit archive.
     pub at_ms: u64,
     pub state: ReplacementState,
 }

@@ -44,6 +44,8 @@ export async function request(route, options, read) {
   }
 
   const deadline = AbortSignal.timeout(seconds * 1000);
+  const transfers = Number(method !== 'GET' && seconds > 120);
+  session.transfers += transfers;
   try {
     const ends = AbortSignal.any(signal ? [signal, deadline] : [deadline]);
     const answer = await (options.progress
@@ -59,6 +61,8 @@ export async function request(route, options, read) {
     if (error instanceof Failure) throw error;
     const what = deadline.aborted ? `The server did not respond within ${seconds} s.` : 'The server did not respond.';
     throw new Failure(writes ? `${what} The change may or may not have been saved. Try again.` : `${what} Try again.`);
+  } finally {
+    session.transfers -= transfers;
   }
 }
 

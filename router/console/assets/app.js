@@ -3,7 +3,7 @@
 import { call, Failure } from './api.js';
 import { navigation } from './navigation.js';
 import { isHeld, Page } from './page.js';
-import { endSession, isPasswordSession } from './password.js';
+import { changePassword, endSession, extendWhileActive, isPasswordSession } from './password.js';
 import { resolve } from './routes.js';
 import { may, remember, session } from './session.js';
 import { endSignIn, finishSignIn, startSignIn } from './sso.js';
@@ -24,7 +24,12 @@ let main = document.body.appendChild(document.createElement('main'));
 function drawHeader() {
   const isOpen = locked === undefined && session.info;
   document.body.classList.toggle('locked', !isOpen);
-  const actions = { changed: () => show(), signIn: () => lock(''), signOut };
+  const actions = {
+    changed: () => show(),
+    signIn: () => lock(''),
+    signOut,
+    changePassword: async () => (await changePassword()) && lock('Your password is changed. Sign in again.'),
+  };
   render(isOpen ? navigation(tenants.value ?? [], actions) : '', header);
 }
 
@@ -159,6 +164,7 @@ const ended = () =>
 session.refused = (wasWrite) => {
   if (locked === undefined) lock(`${session.key && ended()}${wasWrite ? ' Your last change was not saved.' : ''}`);
 };
+extendWhileActive();
 onSignOutElsewhere(() => session.key && lock(''));
 addEventListener('tenants-changed', () => tenants.refresh());
 addEventListener('hashchange', ({ oldURL }) => {

@@ -1,6 +1,7 @@
 // The sidebar: the pages that the user may open, the tenant, and who is signed in.
 
 import { icon } from './icons.js';
+import { isPasswordSession } from './password.js';
 import { allowedGroups, resolve } from './routes.js';
 import { may, remember, session } from './session.js';
 import { button, html, manualLink, options } from './ui.js';
@@ -28,8 +29,10 @@ function tenantChooser(names, changed) {
   return html`<label class="tenant">Tenant${input}</label>`;
 }
 
-/** @param {{ signIn: () => void, signOut: () => void }} actions */
-function account({ signIn, signOut }) {
+/** @typedef {Record<'changed' | 'signIn' | 'signOut' | 'changePassword', () => void>} Actions */
+
+/** @param {Actions} actions */
+function account({ signIn, signOut, changePassword }) {
   const user = session.info?.user;
   const roles = user?.roles.map((role) => ROLES[role]?.name ?? role).join(', ');
   const reach = user && !may('cluster-wide') && user.tenants.length === 1 && user.tenants[0] !== 'default';
@@ -37,11 +40,12 @@ function account({ signIn, signOut }) {
   return html`<div class="account" role="group" aria-label="Account">
     <span class="avatar" aria-hidden="true">${user ? user.name.slice(0, 1) : icon('person')}</span>
     <div><b>${user?.name ?? 'Full access'}</b><p class="hint">${about}</p></div>
+    ${isPasswordSession(session.key) ? button('Password', changePassword) : ''}
     ${user ? button('Sign out', signOut) : session.info?.single_sign_on ? button('Sign in', signIn) : ''}
   </div>`;
 }
 
-/** @param {string[]} tenants @param {{ changed: () => void, signIn: () => void, signOut: () => void }} actions */
+/** @param {string[]} tenants @param {Actions} actions */
 export function navigation(tenants, actions) {
   const current = resolve(location.hash).entry.title;
   const link = (/** @type {Entry} */ it) =>

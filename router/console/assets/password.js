@@ -1,7 +1,7 @@
 // Sessions that start with a password.
 
 import { call, Failure, request } from './api.js';
-import { remember } from './session.js';
+import { remember, session } from './session.js';
 import { field, hint } from './ui.js';
 
 export const isPasswordSession = (/** @type {string} */ key) => key.startsWith('dncs_');
@@ -19,6 +19,42 @@ export async function startSession(name, password) {
 /** @param {string} token */
 export const endSession = (token) =>
   request('POST /api/v1/session/sign-out', { json: { token }, key: '' }, async () => {});
+
+/** Extends the session while its user is active. Pages that refresh themselves do not count. */
+export function extendWhileActive() {
+  let isActive = true;
+  for (const type of ['pointerdown', 'keydown', 'drop']) addEventListener(type, () => (isActive = true), true);
+  setInterval(() => {
+    if (!isPasswordSession(session.key) || !(isActive || session.transfers)) return;
+    isActive = false;
+    const options = { json: { token: session.key }, key: '', readOnly: true };
+    request('POST /api/v1/session/extend', options, async () => {}).catch(() => (isActive = true));
+  }, 60_000);
+}
+
+/** Whether the user changed the password, which ends all of the user's sessions. */
+export async function changePassword() {
+  const { ask } = await import('./changes.js');
+  const current = field('Current password', 'current_password', {
+    type: 'password',
+    required: true,
+    autocomplete: 'current-password',
+  });
+  const question = {
+    title: 'Change your password',
+    text: 'You will be signed out everywhere.',
+    action: 'Save',
+    fields: [current, ...newPasswordFields()],
+  };
+  return ask(question, (fields) => {
+    const json = {
+      name: session.info?.user?.name,
+      current_password: fields.current_password,
+      password: newPassword(fields),
+    };
+    return request('POST /api/v1/session/password-change', { json, key: '', seconds: 40 }, async () => true);
+  });
+}
 
 export const newPasswordFields = () => [
   field('New password', 'password', { type: 'password', required: true, autocomplete: 'new-password' }),

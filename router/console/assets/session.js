@@ -12,6 +12,8 @@ export const session = {
   handover: '',
   /** Whether this tab has scrubbed a file. */
   hasScrubbed: false,
+  /** The number of uploads and long changes in progress. They count as the user's activity. */
+  transfers: 0,
   /** Called when the router rejects the key. @type {(wasWrite: boolean) => void} */
   refused: () => {},
   /** Renews a token that would expire within this time. @type {(seconds: number) => Promise<void>} */

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::access::users::User;
+use crate::access::users::{User, UserEvent};
 use crate::access::{self, ApiKey, KeyId, KeyRecord, MAX_INHERITED_SECRETS, MAX_KEYS};
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::registry::check_name;
@@ -82,7 +82,7 @@ impl Catalog {
         self.bump_keys_revision()
     }
 
-    pub(super) fn put_user(&mut self, user: User) -> Result<Decision, CatalogRejection> {
+    pub(super) fn put_user(&mut self, user: User, event: UserEvent) -> Result<Decision, CatalogRejection> {
         self.check_level(LEVEL_6)?;
         let stored = self.keys.users.get(&user.name);
         if stored.is_some_and(|stored| **stored == user) {
@@ -98,6 +98,11 @@ impl Catalog {
             self.check_share("users", MAX_USERS, user.tenant, self.keys.users.values().map(|other| other.tenant))?;
         }
         self.keys.users.insert(user.name.clone(), Arc::new(user));
+        // An extension invalidates no cached credential, and needs no backup.
+        if event == UserEvent::SessionExtended {
+            self.bump_revision();
+            return self.success();
+        }
         self.bump_keys_revision()
     }
 

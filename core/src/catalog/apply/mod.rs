@@ -169,7 +169,7 @@ impl Catalog {
             }
             Change::PatchTenant(patch) => self.patch_tenant(LEVEL_5, *patch),
             Change::ObserveClock { now_ms, confirm } => self.observe_clock(now_ms, confirm),
-            Change::PutUser { user, .. } => self.put_user(*user),
+            Change::PutUser { user, event } => self.put_user(*user, event),
             Change::SetAlerts { settings } => self.set_alerts(settings),
             Change::SetLayout { tenant, name, layout } => self.set_layout(tenant, name, layout),
             Change::SetWebhook { tenant, name, webhook } => self.set_webhook(tenant, name, *webhook),

@@ -233,7 +233,10 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
             .with("api_key", successor.principal())
             .with("replaces", key)
             .with("ends_at", format_rfc3339(*expires_ms)),
-        Change::PutUser { user, event } => outcome(event.as_str()).with("user", &user.name).with("role", user.role),
+        Change::PutUser { user, event } => outcome(event.as_str())
+            .with("user", &user.name)
+            .with("role", user.role)
+            .with("cluster_wide", user.tenant.is_none()),
         Change::SetAlerts { .. } => outcome("alerts_set"),
         Change::RevokeKey { key, .. } => outcome("key_revoked").with("api_key", key),
         Change::RegisterNode { addresses, .. } => outcome("node_joined").with("address", &addresses.service),

@@ -141,12 +141,8 @@ impl Session {
         if !self.data.is_enforced {
             return Ok(());
         }
-        if let Some(record) = &self.data.validity.sign_in {
-            let users = &self.data.cluster.snapshot().catalog.keys.users;
-            users
-                .get(&self.data.principal.name)
-                .filter(|user| user.sessions.contains(record))
-                .ok_or(AuthError::Expired)?;
+        if self.data.validity.sign_in.is_some() {
+            return self.sign_in_expiry_ms().filter(|expiry| now_ms() < *expiry).map(drop).ok_or(AuthError::Expired);
         }
         let Some(key) = self.data.principal.key else {
             return self.check_expiry();
@@ -157,6 +153,13 @@ impl Session {
         }
         let is_active = snapshot.catalog.keys.all.get(&key).is_some_and(|record| record.is_active(now_ms()));
         if is_active { Ok(()) } else { Err(AuthError::Expired) }
+    }
+
+    /// When a user's session ends, which is later after each extension. `None` if it was ended.
+    fn sign_in_expiry_ms(&self) -> Option<u64> {
+        let (record, snapshot) = (self.data.validity.sign_in?, self.data.cluster.snapshot());
+        let user = snapshot.catalog.keys.users.get(&self.data.principal.name)?;
+        user.sessions.iter().find(|session| session.has_same_token(&record)).map(|session| session.expires_ms)
     }
 
     /// Like [`Session::recheck`], for requests that make changes or do no shard lookup. First runs a dummy check, so
@@ -181,7 +184,10 @@ impl Session {
                 return error;
             }
             let Validity { expires_ms, signed_by, .. } = &self.data.validity;
-            let remaining = expires_ms.map(|expiry| Duration::from_millis(expiry.saturating_sub(now_ms())));
+            let remaining = self
+                .sign_in_expiry_ms()
+                .or(*expires_ms)
+                .map(|expiry| Duration::from_millis(expiry.saturating_sub(now_ms())));
             let remaining = if signed_by.is_some() {
                 remaining.map(|remaining| remaining.min(SIGNING_KEY_POLL_INTERVAL))
             } else {

@@ -38,11 +38,22 @@ struct NewPassword {
     password: String,
 }
 
+/// A new password, with the current one.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PasswordChange {
+    name: String,
+    #[schema(max_length = 256)]
+    current_password: String,
+    /// At least 15 characters.
+    password: String,
+}
+
 /// A user's session.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct UserSession {
-    /// The bearer token for requests. It is valid for 12 hours.
+    /// The bearer token for requests. It is valid for 1 hour, and can be extended up to 12 hours.
     token: String,
 }
 
@@ -66,7 +77,18 @@ impl TenantsApi {
 }
 
 pub fn routes() -> OpenApiRouter<Users> {
-    OpenApiRouter::new().routes(routes!(sign_in)).routes(routes!(set_password)).routes(routes!(sign_out))
+    OpenApiRouter::new()
+        .routes(routes!(sign_in))
+        .routes(routes!(set_password))
+        .routes(routes!(change_password))
+        .routes(routes!(extend_session))
+        .routes(routes!(sign_out))
+}
+
+fn device_cookie(headers: &HeaderMap) -> &str {
+    let cookies = headers.get_all(COOKIE).into_iter().filter_map(|header| header.to_str().ok());
+    let mut cookies = cookies.flat_map(|header| header.split(';'));
+    cookies.find_map(|cookie| cookie.trim().strip_prefix(DEVICE_COOKIE)).unwrap_or_default()
 }
 
 /// Signs a user in with a password.
@@ -82,14 +104,10 @@ async fn sign_in(
     headers: HeaderMap,
     Body(body): Body<PasswordSignIn>,
 ) -> Result<impl IntoResponse, Problem> {
-    let cookies = headers.get_all(COOKIE).into_iter().filter_map(|header| header.to_str().ok());
-    let device =
-        cookies.flat_map(|header| header.split(';')).find_map(|cookie| cookie.trim().strip_prefix(DEVICE_COOKIE));
     let NewSession { token, device } =
-        users.sign_in(&body.name, &body.password, device.unwrap_or_default()).await.map_err(Problem::in_body)?;
-    let cookie = format!(
-        "{DEVICE_COOKIE}{device}; Path=/api/v1/session/sign-in; Max-Age=31536000; Secure; HttpOnly; SameSite=Strict"
-    );
+        users.sign_in(&body.name, &body.password, device_cookie(&headers)).await.map_err(Problem::in_body)?;
+    let cookie =
+        format!("{DEVICE_COOKIE}{device}; Path=/api/v1/session; Max-Age=31536000; Secure; HttpOnly; SameSite=Strict");
     Ok(([(SET_COOKIE, cookie)], Json(UserSession { token })))
 }
 
@@ -103,6 +121,37 @@ async fn sign_in(
 )]
 async fn set_password(State(users): State<Users>, Body(body): Body<NewPassword>) -> Result<StatusCode, Problem> {
     users.set_password(&body.token, &body.password).await.map_err(Problem::in_body)?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Changes a user's own password, and ends the user's sessions.
+#[utoipa::path(
+    post,
+    path = "/api/v1/session/password-change",
+    tag = "key",
+    request_body = PasswordChange,
+    responses((status = 204, description = "The password is changed."))
+)]
+async fn change_password(
+    State(users): State<Users>,
+    headers: HeaderMap,
+    Body(body): Body<PasswordChange>,
+) -> Result<StatusCode, Problem> {
+    let change = users.change_password(&body.name, &body.current_password, device_cookie(&headers), &body.password);
+    change.await.map_err(Problem::in_body)?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Postpones the idle timeout of a user's session.
+#[utoipa::path(
+    post,
+    path = "/api/v1/session/extend",
+    tag = "key",
+    request_body = UserSession,
+    responses((status = 204, description = "The session is extended, unless it has ended."))
+)]
+async fn extend_session(State(users): State<Users>, Body(body): Body<UserSession>) -> Result<StatusCode, Problem> {
+    users.extend_session(&body.token).await.map_err(Problem::in_body)?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -3,13 +3,14 @@
 
 mod error;
 mod passwords;
+mod sessions;
 
 use std::sync::Arc;
 
 use dnc_clock::now_ms;
 use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
 use dnc_cluster::{SharedCluster, actor};
-use dnc_core::access::users::{LINK_PREFIX, SESSION_PREFIX, TokenRecord, User, UserEvent};
+use dnc_core::access::users::{LINK_PREFIX, PasswordHash, TokenRecord, User, UserEvent};
 use dnc_core::access::{ParseRoleError, Principal, Role};
 use dnc_core::catalog::{CatalogRejection, Change};
 use dnc_core::failure::InvalidField;
@@ -22,11 +23,8 @@ pub use self::error::Error;
 use self::passwords::Passwords;
 
 const HOUR_MS: u64 = 3_600_000;
-const SESSION_MS: u64 = 12 * HOUR_MS;
 const INVITATION_MS: u64 = 72 * HOUR_MS;
 const RESET_MS: u64 = HOUR_MS;
-/// A further sign-in ends the user's oldest session.
-const MAX_SESSIONS: usize = 5;
 const MAX_NAME_BYTES: usize = 64;
 
 #[derive(Clone)]
@@ -39,6 +37,13 @@ pub struct NewSession {
     pub token: String,
     /// Shows that a browser has known the password. Such browsers have their own attempts, which a stranger cannot use up.
     pub device: String,
+}
+
+/// A correct name and password.
+struct Verified {
+    name: String,
+    password: Option<PasswordHash>,
+    device: String,
 }
 
 impl Users {
@@ -115,6 +120,7 @@ impl Users {
         let name =
             &snapshot.catalog.keys.user_named_in(token).filter(|user| has_link(user)).ok_or(Error::InvalidLink)?.name;
         let password = Some(self.passwords.create(name, password).await?);
+        self.passwords.restore_attempts(name);
         let edit = |stored: Option<User>| {
             let user = stored.filter(has_link).ok_or(Error::InvalidLink)?;
             Ok(User { password: password.clone(), link: None, sessions: Vec::new(), ..user })
@@ -122,35 +128,57 @@ impl Users {
         self.update_own(name, UserEvent::PasswordSet, &edit).await
     }
 
+    /// Replaces a password that its user still knows, and ends the user's sessions.
+    pub async fn change_password(&self, name: &str, password: &str, device: &str, new: &str) -> Result<(), Error> {
+        let Verified { name, password, .. } = self.verify(name, password, device).await?;
+        let new = Some(self.passwords.create(&name, new).await?);
+        let edit = |stored: Option<User>| {
+            let user = stored.filter(|user| user.password == password).ok_or(Error::WrongPassword)?;
+            Ok(User { password: new.clone(), link: None, sessions: Vec::new(), ..user })
+        };
+        self.update_own(&name, UserEvent::PasswordSet, &edit).await
+    }
+
     /// Starts a session. `device` is the [`NewSession::device`] of an earlier one, or empty.
     pub async fn sign_in(&self, name: &str, password: &str, device: &str) -> Result<NewSession, Error> {
-        let name = parse_name(name).map_err(|_| Error::WrongPassword)?;
-        let verified = self.cluster.snapshot().catalog.keys.users.get(&name).and_then(|user| user.password.clone());
-        let device = self.passwords.verify(&name, password, device, verified.as_ref()).await.inspect_err(|error| {
-            // An unknown name may be a password that was typed into the wrong field.
-            if matches!(error, Error::WrongPassword) && verified.is_some() {
-                tracing::warn!(user = name, "sign-in with a wrong password");
-            }
-        })?;
-        let (token, now_ms) = (new_token(SESSION_PREFIX, &name), now_ms());
+        let Verified { name, password, device } = self.verify(name, password, device).await?;
+        let token = sessions::new_token(&name, now_ms());
         let edit = |stored: Option<User>| {
-            let mut user = stored.filter(|user| user.password == verified).ok_or(Error::WrongPassword)?;
-            user.sessions.retain(|session| now_ms < session.expires_ms);
-            user.sessions.drain(..user.sessions.len().saturating_sub(MAX_SESSIONS - 1));
-            user.sessions.push(TokenRecord::new(&token, now_ms + SESSION_MS));
+            let mut user = stored.filter(|user| user.password == password).ok_or(Error::WrongPassword)?;
+            sessions::start(&mut user, &token, now_ms());
             Ok(user)
         };
         self.update_own(&name, UserEvent::SignedIn, &edit).await?;
         Ok(NewSession { token, device })
     }
 
+    async fn verify(&self, name: &str, password: &str, device: &str) -> Result<Verified, Error> {
+        let name = parse_name(name).map_err(|_| Error::WrongPassword)?;
+        let stored = self.cluster.snapshot().catalog.keys.users.get(&name).and_then(|user| user.password.clone());
+        let device = self.passwords.verify(&name, password, device, stored.as_ref()).await.inspect_err(|error| {
+            // An unknown name may be a password that was typed into the wrong field.
+            if matches!(error, Error::WrongPassword) && stored.is_some() {
+                tracing::warn!(user = name, "sign-in with a wrong password");
+            }
+        })?;
+        Ok(Verified { name, password: stored, device })
+    }
+
+    /// Postpones a session's idle timeout.
+    pub async fn extend_session(&self, token: &str) -> Result<(), Error> {
+        let (snapshot, extend) = (self.cluster.snapshot(), |user: &User| sessions::extended(user, token, now_ms()));
+        let Some(user) = snapshot.catalog.keys.user_named_in(token).and_then(extend) else { return Ok(()) };
+        let edit = |stored: Option<User>| stored.as_ref().and_then(extend).or(stored).ok_or(Error::NotFound);
+        self.update_own(&user.name, UserEvent::SessionExtended, &edit).await
+    }
+
     pub async fn sign_out(&self, token: &str) -> Result<(), Error> {
         let snapshot = self.cluster.snapshot();
-        let Some(user) = snapshot.catalog.keys.user_named_in(token) else { return Ok(()) };
-        let Some(ended) = user.session(token, now_ms()) else { return Ok(()) };
+        let has_session = |user: &&User| user.session(token, now_ms()).is_some();
+        let Some(user) = snapshot.catalog.keys.user_named_in(token).filter(has_session) else { return Ok(()) };
         let edit = |stored: Option<User>| {
             let mut user = stored.ok_or(Error::NotFound)?;
-            user.sessions.retain(|session| *session != ended);
+            user.sessions.retain(|session| !session.accepts(token, now_ms()));
             Ok(user)
         };
         self.update_own(&user.name, UserEvent::SignedOut, &edit).await
@@ -173,6 +201,11 @@ impl Users {
             let stored = snapshot.catalog.keys.users.get(name).map(|user| User::clone(user));
             let (version, edited) = (stored.as_ref().map_or(0, |user| user.version), edit(stored.clone())?);
             let user = User { version: version + u64::from(stored.as_ref() != Some(&edited)), ..edited };
+            let event = match stored.filter(|stored| event == UserEvent::Invited && !stored.is_disabled()) {
+                Some(stored) if stored.principal() != user.principal() => UserEvent::AccessChanged,
+                Some(stored) if stored.password.is_some() => UserEvent::ResetLinkCreated,
+                _ => event,
+            };
             match commit::propose(&self.cluster, &Change::PutUser { user: user.clone().into(), event }, deadline).await
             {
                 Err(ChangeError::Rejected(CatalogRejection::ConcurrentChange)) if retries < MAX_CONFLICT_RETRIES => {
@@ -180,7 +213,7 @@ impl Users {
                 }
                 Err(error) => return Err(error.into()),
                 // An operator must be able to sign in while a shard is down.
-                Ok(_) if event == UserEvent::SignedIn => return Ok(user),
+                Ok(_) if matches!(event, UserEvent::SignedIn | UserEvent::SessionExtended) => return Ok(user),
                 Ok((_, snapshot)) => {
                     return Ok(commit::confirm(&self.cluster, &snapshot, deadline).await.map(|()| user)?);
                 }

@@ -49,13 +49,16 @@ impl Passwords {
         }
     }
 
-    /// Hashes a user's new password, which gets a new set of attempts.
+    /// Hashes a user's new password.
     pub async fn create(&self, name: &str, password: &str) -> Result<PasswordHash, Error> {
         check_strength(name, password)?;
         let salted = PasswordHash { salt: rand::random(), ..TEMPLATE };
         let hash = self.compute(salted.clone(), password).await?;
-        self.refilled_s.lock()[self.slot(name)] = 0;
         Ok(PasswordHash { hash, ..salted })
+    }
+
+    pub fn restore_attempts(&self, name: &str) {
+        self.refilled_s.lock()[self.slot(name)] = 0;
     }
 
     /// Returns the device token of this password.
