@@ -30,7 +30,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas debug build dist tools pgo demo test check test-cluster test-client-mocks test-first-run lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas debug build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -119,6 +119,9 @@ test-first-run: $(BUILD_TESTED) ## the same, with only the tests of the first ru
 	@tools/setup.sh --console
 	tests/console/run.sh lint
 	DNC=$(TESTED) tests/console/run.sh test tests/console/first-run.test.js tests/console/server*.test.js
+
+test-ftc: $(BUILD_TESTED) ## download a national-size list from the FTC mock in bounded memory; use PROFILE=release
+	DNC=$(TESTED) PATIENCE_MS=1800000 tests/console/run.sh test tests/console/ftc-national.js
 
 test-helm:   ## test the Helm chart against the Kubernetes schemas, and the alert rules and runbooks
 	@tools/setup.sh --rules
@@ -269,7 +272,7 @@ nightly-tests: ## all tests and both upgrades on the optimized binary, and the i
 	$(MAKE) test test-upgrade test-upgrade-offline instructions ALL=1 PROFILE=release
 
 nightly-interfaces: ## the API, clients, calling hours, integrations, console and dashboards on the optimized binary
-	$(MAKE) api-test client-test test-clients test-hours test-integrations test-console test-dashboards EXAMPLES=50 SECONDS_MAX=3600 PROFILE=release
+	$(MAKE) api-test client-test test-clients test-hours test-integrations test-console test-ftc test-dashboards EXAMPLES=50 SECONDS_MAX=3600 PROFILE=release
 
 nightly-packages: ## the chart, the image and the Debian package
 	$(MAKE) test-chart test-image test-deb test-deb-image

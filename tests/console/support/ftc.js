@@ -1,8 +1,10 @@
 // A mock of the FTC's SOAP download service. Like the service, it serves each file only once.
 
 import { once } from 'node:events';
+import { createReadStream } from 'node:fs';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
 
 import { zipSync } from 'fflate';
 
@@ -19,9 +21,10 @@ export function fullList(area, daysAgo, extra = []) {
   return { area, name: `${name}.zip`, content: Buffer.from(archive) };
 }
 
+/** A file has its `content`, or a `path` from which it is streamed. */
 export async function ftcMock(t, files) {
   const [mock, token] = [{ files, calls: [] }, crypto.randomUUID()];
-  const result = (code, value = '') => `<code>${code}</code><value>${value}</value>`;
+  const result = (code, value = '') => [`<code>${code}</code><value>`, value, '</value>'];
   const urlOf = (file) => `${new URL(mock.url).origin}/full/${file.name}`;
   const operations = {
     Login(given) {
@@ -30,14 +33,12 @@ export async function ftcMock(t, files) {
       return isValid ? result('LoginOK', token) : result('LoginFailed');
     },
     GetURLS: () =>
-      mock.files
-        .map((it) => `<string>${it.isServed ? `${it.area}: Already downloaded today.` : urlOf(it)}</string>`)
-        .join(''),
+      mock.files.map((it) => `<string>${it.isServed ? `${it.area}: Already downloaded today.` : urlOf(it)}</string>`),
     GetDNCFileByUrl(given) {
       const file = mock.files.find((it) => urlOf(it) === given('fileUrl'));
       if (!file || file.isServed) return result(file ? 'AlreadyDownloadedToday' : 'InvalidRequest');
       file.isServed = true;
-      return result('DownloadOK', file.content.toString('base64'));
+      return result('DownloadOK', file.path ? createReadStream(file.path, 'base64') : file.content.toString('base64'));
     },
   };
   const server = createServer(async (request, response) => {
@@ -48,10 +49,15 @@ export async function ftcMock(t, files) {
     let content = result(name === 'Login' ? 'InvalidCompanyID' : 'InvalidSessionToken');
     if (given('strCoID') === LOGIN.organization_id && (name === 'Login' || given('strSessionToken') === token))
       content = operations[name](given);
-    response.setHeader('content-type', 'text/xml; charset=utf-8').end(
+    response.setHeader('content-type', 'text/xml; charset=utf-8').write(
       `<?xml version="1.0" encoding="utf-8"?><soap:Envelope xmlns:soap="http://schemas.xmlsoap.org/soap/envelope/"><soap:Body>
-      <${name}Response xmlns="${NAMESPACE}"><${name}Result>${content}</${name}Result></${name}Response></soap:Body></soap:Envelope>`,
+      <${name}Response xmlns="${NAMESPACE}"><${name}Result>`,
     );
+    for (const part of content) {
+      if (typeof part === 'string') response.write(part);
+      else await pipeline(part, response, { end: false });
+    }
+    response.end(`</${name}Result></${name}Response></soap:Body></soap:Envelope>`);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close().closeAllConnections());

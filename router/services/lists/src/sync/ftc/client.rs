@@ -34,7 +34,7 @@ pub struct FtcClient<'a> {
 
 pub enum LoginError {
     /// With the service's code. Another attempt could lock the account.
-    Rejected(&'static str),
+    Rejected(String),
     Other(SourceError),
 }
 
@@ -56,12 +56,12 @@ impl<'a> FtcClient<'a> {
         ];
         let xml = self.call("Login", &parameters).await.map_err(LoginError::Other)?;
         let code = texts(&xml, "code").concat();
-        let rejections = ["LoginFailed", "LoginDisabled", "InvalidCompanyID", "CertificationNotAgreed"];
         self.token = texts(&xml, "value").concat();
-        match rejections.into_iter().find(|rejection| *rejection == code) {
-            Some(code) => Err(LoginError::Rejected(code)),
-            None if code == "LoginOK" => Ok(()),
-            None => Err(LoginError::Other(SourceError::transient("the response to the login is not understood"))),
+        match code.as_str() {
+            "LoginOK" => Ok(()),
+            // A maintenance page is no result of a login.
+            "" => Err(LoginError::Other(SourceError::transient("the response to the login is not understood"))),
+            _ => Err(LoginError::Rejected(format!("{code:.40}"))),
         }
     }
 

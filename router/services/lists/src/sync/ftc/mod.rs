@@ -61,7 +61,13 @@ impl SyncRun<'_> {
         // One version for all files is best. Otherwise, halving finds the bad ones with few versions.
         let (mut batches, mut held) = (vec![pending_files(registry, &dir).await.map_err(disk_error)?], Vec::new());
         while let Some(mut batch) = batches.pop() {
-            match self.import_stored(registry, &dir, &batch, summary).await {
+            let result = self.import_stored(registry, &dir, &batch, summary).await;
+            if let Err(SyncRunError::Import { cause: import::Error::Held { version, .. }, .. }) = &result
+                && let Err(error) = self.imports.discard_held(&registry.name, *version).await
+            {
+                tracing::warn!(%error, "failed to discard a trial version");
+            }
+            match result {
                 Ok(()) => {}
                 Err(_) if self.stop.is_cancelled() => return Err(SyncRunError::Canceled),
                 Err(_) if batch.len() > 1 => batches.extend([batch.split_off(batch.len() / 2), batch]),
@@ -103,7 +109,7 @@ impl SyncRun<'_> {
         let login = login.ok_or_else(|| SourceError::permanent("no valid FTC login is stored; enter it again"))?;
         let mut client = FtcClient::new(url, login, self.options)?;
         self.progress.start_phase(SyncPhase::Listing, 0);
-        self.log_in(&mut client, registry).await?;
+        self.log_in(&mut client, registry, dir).await?;
         let entries = client.list().await?;
         if entries.is_empty() || entries.len() > self.max_files {
             return Err(SourceError::permanent(format!(
@@ -124,7 +130,7 @@ impl SyncRun<'_> {
             let path = stored_path(dir, &name);
             let mut code = self.download(&client, &entry, &path).await;
             if matches!(code.as_deref(), Ok("SessionExpired" | "InvalidSessionToken")) {
-                self.log_in(&mut client, registry).await?;
+                self.log_in(&mut client, registry, dir).await?;
                 code = self.download(&client, &entry, &path).await;
             }
             match code.as_deref() {
@@ -149,17 +155,24 @@ impl SyncRun<'_> {
     }
 
     /// Deletes a rejected login from the registry, so that no router tries it again.
-    async fn log_in(&self, client: &mut FtcClient<'_>, registry: &Registry) -> Result<(), SourceError> {
-        let code = match client.log_in().await {
-            Ok(()) => return Ok(()),
-            Err(LoginError::Other(error)) => return Err(error),
-            Err(LoginError::Rejected(code)) => code,
+    async fn log_in(&self, client: &mut FtcClient<'_>, registry: &Registry, dir: &Path) -> Result<(), SourceError> {
+        // This file prevents another attempt if the deletion fails. Each stored login has its own nonce.
+        let nonce = registry.settings.fetch.as_ref().and_then(|fetch| Some(fetch.key.as_ref()?.nonce));
+        let rejection = dir.join(format!("{}.rejected", dnc_core::hex(&nonce.unwrap_or_default())));
+        let code = match tokio::fs::read_to_string(&rejection).await {
+            Ok(code) => code,
+            Err(_) => match client.log_in().await {
+                Ok(()) => return Ok(()),
+                Err(LoginError::Other(error)) => return Err(error),
+                Err(LoginError::Rejected(code)) => code,
+            },
         };
+        let noted = tokio::fs::write(&rejection, &code).await;
         let mut settings = registry.settings.clone();
         settings.fetch.iter_mut().for_each(|fetch| fetch.key = None);
         let change = Change::UpdateRegistry { registry: registry.id, edition: registry.edition, settings };
         if let Err(error) = commit::propose(self.cluster, &change, commit::deadline()).await {
-            tracing::warn!(%error, "failed to delete the rejected FTC login");
+            tracing::warn!(%error, ?noted, "failed to delete the rejected FTC login");
         }
         Err(SourceError::permanent(format!("the FTC rejected the login ({code}); enter it again")))
     }
