@@ -13,7 +13,7 @@ FROM ${BASE} AS runtime
 COPY --chown=65532:65532 deploy/image/folder /var/lib/dnc
 COPY --chown=65532:65532 deploy/image/folder /var/spool/dnc
 USER 65532:65532
-# This checks a router without TLS. For voters, nodes and routers with TLS, check the metrics port instead (see deploy/compose.yml).
+# This checks a router; with TLS, set DNC_HEALTH_CA. For voters and nodes, check the metrics port instead (see deploy/compose.yml).
 HEALTHCHECK --interval=5s --timeout=5s --start-period=30s --retries=3 CMD ["/usr/local/bin/dnc", "health"]
 ENTRYPOINT ["/usr/local/bin/dnc"]
 

@@ -173,7 +173,7 @@ async fn run_inner(
     let mut background: JoinSet<()> = services.all.iter().flat_map(|service| service.tasks(context)).collect();
     background.spawn(gossip::load_from_seeds(meta, cache.clone(), seeds, stop_serving.clone()));
     background.spawn(services.counters.clone().run(cluster.clone(), stop_serving.clone()));
-    background.spawn(watch_succession(Arc::clone(&services), options.expected_cluster()));
+    background.spawn(watch_succession(Arc::clone(&services), options.expected_cluster(), options.server.clone()));
     // These tasks outlast the servers: a check with strict auditing that is in flight waits for its audit record.
     let (mut recorders, mut change_log) = (JoinSet::new(), JoinSet::new());
     recorders.spawn(services.audit.recorder().clone().run());
@@ -278,11 +278,19 @@ fn integration_services(services: &Services, ready: watch::Receiver<bool>) -> dn
 }
 
 /// Looks for a cluster that this one replaces, and for one that has replaced it.
-async fn watch_succession(services: Arc<Services>, expected: Option<u128>) {
+async fn watch_succession(services: Arc<Services>, expected: Option<u128>, server: Option<dnc_standalone::ServerDir>) {
     let Services { context, audit, backups, .. } = &*services;
     let search = backups.look_for_predecessor(expected, audit.archive_owner(), context.predecessor_search_done.clone());
     let archive_successor = || audit.archive_successor();
-    let guard = backups.guard(GuardSources { expected, archive_successor: &archive_successor });
+    let peer_successor = || server.as_ref()?.successor();
+    let guard = async {
+        if let Some(server) = &server {
+            server.wait_for_successor(&context.cluster).await;
+        }
+        backups
+            .guard(GuardSources { expected, archive_successor: &archive_successor, peer_successor: &peer_successor })
+            .await;
+    };
     context.stop.run_until_cancelled(futures::future::join(search, guard)).await;
 }
 

@@ -1,7 +1,6 @@
 // What the browser does not show of `dnc server`: users across tenants, failed FTC downloads, and moving in and out.
 
 import assert from 'node:assert/strict';
-import { renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
@@ -34,15 +33,25 @@ test('a server behind a proxy', async (t) => {
     for (const token of [json.token, '']) assert.equal(await statusOf('', 'POST /setup', { ...json, token }), 401);
   });
 
-  await t.test('ends a session at sign-out, at a password reset, and when its user is disabled', async () => {
+  await t.test('ends a session at sign-out, at a password reset or change, and when its user is disabled', async () => {
     let token = await join('agent', 'telephony');
     for (const end of [
       () => server.send('', 'POST /session/sign-out', { token }),
       () => join('agent', 'telephony', '', true),
+      async () => {
+        const change = (current) =>
+          statusOf('', 'POST /session/password-change', {
+            name: 'agent',
+            current_password: current,
+            password: PASSWORD,
+          });
+        assert.deepEqual([await change('a guess'), await change(PASSWORD)], [401, 204]);
+      },
       () => server.command('user', 'disable', 'agent'),
     ]) {
       assert.equal(await statusOf(token, 'GET /dnc/check/2125550100'), 200);
       await end();
+      assert.equal(await statusOf('', 'POST /session/extend', { token }), 204);
       assert.equal(await statusOf(token, 'GET /dnc/check/2125550100'), 401);
       ({ token } = await signIn('Agent'));
     }
@@ -132,10 +141,7 @@ test('opt-outs and the audit log move from dnc dev to dnc server, and on to a cl
   await stopGracefully(dev);
 
   const server = await Server.launch(t, { folder, behindProxy: true });
-  await until(
-    'the first backup is done',
-    async () => (await server.api('GET', '/cluster/backups/status')).recovery_point,
-  );
+  await server.backedUp();
   await server.api('POST', '/dnc/suppression', { phone_number: '2015550122', reason: 'asked', added_by: 'agent-7' });
   await stopGracefully(server);
   const unsecured = dnc(['dev', '--data-dir', 'data'], folder);
@@ -184,49 +190,4 @@ test('opt-outs and the audit log move from dnc dev to dnc server, and on to a cl
     assert.match(await succeeds('audit', 'history', number), /agent-7/);
   }
   assert.equal(await cluster.verdict('2015550123'), 'CLEAR');
-});
-
-test('a server does not start without its backup disk, and its last opt-out reaches its replacement', async (t) => {
-  const [disk, away, behindProxy] = [temporaryFolder(), temporaryFolder(), true];
-  const restarted = (server) => until('it has restarted', () => server.child.said.split('ready:').length > 2);
-  const backedUp = (server) =>
-    until('it has a backup', async () => (await server.api('GET', '/cluster/backups/status')).recovery_point);
-  const isListed = async (server) => (await server.api('GET', '/dnc/check/2015550122')).verdict === 'LISTED';
-  const old = await Server.launch(t, { behindProxy });
-  await old.api('PUT', '/cluster/server/location', { location: disk });
-  await restarted(old);
-  await backedUp(old);
-  const { content } = await old.api('POST', '/cluster/server/recovery-file');
-  renameSync(disk, away);
-  await old.api('POST', '/dnc/suppression', { phone_number: '2015550122', reason: 'asked', added_by: 'agent-7' });
-  assert.equal((await old.send(old.adminKey, 'PUT /cluster/server/location', { location: old.folder })).status, 409);
-  await old.kill();
-
-  const replacement = await Server.launch(t, { behindProxy });
-  const token = replacement.setupLink.split('/').pop();
-  await replacement.api('POST', '/setup', { token, recovery_file: content, location: away });
-  await restarted(replacement);
-  await until('it is restored', async () => (await replacement.api('POST', '/setup', { token })).state === 'open');
-  await replacement.api('POST', '/cluster/backups/take-over');
-  assert.ok(!(await isListed(replacement)));
-
-  const returned = await Server.launch(t, { folder: old.folder, behindProxy, awaited: /may have been replaced/ });
-  await assert.rejects(returned.fetch('/readyz'));
-  symlinkSync(away, disk);
-  await until('the last opt-out is applied', () => isListed(replacement));
-  assert.equal((await returned.fetch('/readyz')).status, 503);
-
-  const { location } = await replacement.api('GET', '/cluster/server');
-  await Promise.all([returned.kill(), replacement.kill()]);
-  rmSync(away, { recursive: true });
-  const alone = await Server.launch(t, {
-    folder: replacement.folder,
-    behindProxy,
-    variables: { DNC_ABANDON_BACKUPS: location },
-  });
-  await backedUp(alone);
-  await until(
-    'checks are recorded again',
-    async () => (await isListed(alone)) && /LISTED/.test(await alone.command('audit', 'history', '2015550122')),
-  );
 });

@@ -1,7 +1,9 @@
 // The life of `dnc server` in the browser alone: from its first start to the restore of a lost disk.
 
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 
@@ -31,12 +33,16 @@ const [ADMIN, AGENT] = ['manager@example.com', 'agent+7@example.com'];
 /** Requests fail while the server restarts. */
 const RESTARTS = { failing: /ERR_|409/ };
 
+/** Accepts mail only after STARTTLS and a login. */
 async function mailServer(t) {
-  const messages = [];
+  const [messages, folder] = [[], temporaryFolder()];
+  const certificate = 'req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=mail';
+  const extensions = '-addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE';
+  execFileSync('openssl', `${certificate} ${extensions}`.split(' '), { cwd: folder, stdio: 'pipe' });
   const server = new SMTPServer({
-    allowInsecureAuth: true,
+    key: readFileSync(join(folder, 'key.pem')),
+    cert: readFileSync(join(folder, 'cert.pem')),
     disableReverseLookup: true,
-    disabledCommands: ['STARTTLS'],
     onAuth: ({ username, password }, _, done) =>
       done(password === 'mail secret' ? null : new Error('no'), { user: username }),
     async onData(stream, _, done) {
@@ -47,7 +53,7 @@ async function mailServer(t) {
   server.on('error', (error) => t.diagnostic(error.message));
   await new Promise((listening) => server.listen(0, '127.0.0.1', listening));
   t.after(() => server.close());
-  return { messages, host: `127.0.0.1:${server.server.address().port}` };
+  return { messages, ca: join(folder, 'cert.pem'), host: `127.0.0.1:${server.server.address().port}` };
 }
 
 async function signIn(tab, name) {
@@ -64,7 +70,7 @@ async function optOut(tab, number) {
 test('a server is set up, warns by email, loses its disk, and is restored with every opt-out', async (t) => {
   const [ftc, mail, tab] = [await ftcMock(t, [fullList(212, 27)]), await mailServer(t), await launch()];
   t.after(() => tab.context().browser().close());
-  const lost = await Server.launch(t);
+  const lost = await Server.launch(t, { variables: { SSL_CERT_FILE: mail.ca } });
   let recoveryFile;
 
   await visit(tab, lost.setupLink, RESTARTS, async () => {
@@ -87,7 +93,7 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
     await go(tab, 'Backups and alerts');
     await tab.getByRole('link', { name: 'Alerts', exact: true }).click();
     await press(tab, 'Set up alerts');
-    await choose(tab, 'Encryption', 'smtp+plain');
+    await choose(tab, 'Encryption', 'smtp');
     await answer(tab, 'Save', {
       'Send email to': ADMIN,
       'Send email from': 'dnc@example.com',
@@ -109,7 +115,9 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
     await press(tab, 'Save and sign in');
     await optOut(tab, '212-555-0123');
     assert.deepEqual(await pagesOf(tab), ['Look up a number']);
-    await press(tab, 'Sign out');
+    await press(tab, 'Password');
+    await answer(tab, 'Save', { 'Current password': PASSWORD, ...NEW_PASSWORD });
+    await sees(tab, 'Your password is changed');
 
     await signIn(tab, ADMIN);
     await go(tab, 'Scrub leads');
@@ -153,6 +161,10 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
     await tab.getByRole('link', { name: 'Alerts', exact: true }).click();
     await press(tab, 'Send a test');
     await sees(tab, 'No alerts are sent');
+    await replacement.command('sync', 'federal');
+    await until('the sync is refused', async () =>
+      /downloads nothing from the FTC/.test(await replacement.command('sync', 'federal', '--history')),
+    );
     await tab.getByRole('link', { name: 'Backups', exact: true }).click();
     await press(tab, 'Confirm the restore');
     await tab.getByLabel('All changes since the backup').check();

@@ -30,7 +30,7 @@ dnc() { docker exec dnc dnc "$@"; }
 start() {
     local until=$((SECONDS + 90))
     docker run --detach --name dnc --network none --read-only --cap-drop ALL --volume dnc:/var/lib/dnc --volume "$PWD/lists:/lists:ro" \
-        dnc dev --data-dir /var/lib/dnc >/dev/null
+        "$@" --data-dir /var/lib/dnc >/dev/null
     until dnc health >/dev/null 2>&1; do
         if [ "$SECONDS" -ge "$until" ]; then fail "not ready within 90 s: $(docker logs --tail 20 dnc 2>&1)"; fi
         sleep 0.2
@@ -48,13 +48,18 @@ dpkg-deb --fsys-tarfile dnc_*.deb | docker build --quiet --file usr/share/dnc/im
 mkdir lists
 printf '%s\n' 201-555-0100 201-555-0101 >lists/list.txt
 chmod -R a+rX lists
-start
+start dnc dev
 dnc import /lists/list.txt --list-date "$(date -u +%F)" --covers 201
 dnc check 201-555-0123 --expect clear
 dnc suppress add 201-555-0123 --reason "asked by phone" --added-by image-test
 docker stop --time 20 dnc >/dev/null
 docker rm dnc >/dev/null
-start
+start dnc dev
 dnc check 201-555-0100 201-555-0123 --expect listed
 dnc check 201-555-0177 --expect clear
+docker stop --time 20 dnc >/dev/null
+docker rm dnc >/dev/null
+start --env DNC_HEALTH_CA=/var/lib/dnc/ca.crt dnc server --url https://localhost:7480
+docker exec --env DNC_ROUTER=https://localhost:7400 --env DNC_CA=/var/lib/dnc/ca.crt --env DNC_KEY_FILE=/var/lib/dnc/admin.key \
+    dnc dnc check 201-555-0100 201-555-0123 --expect listed
 echo "All of it held."

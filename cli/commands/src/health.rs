@@ -27,7 +27,7 @@ pub struct HealthArgs {
     address: String,
     /// CA certificate file, for a router that uses TLS. Not for voters and nodes, whose http_listen is always
     /// plaintext.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", env = "DNC_HEALTH_CA")]
     ca: Option<PathBuf>,
     /// Check liveness (/healthz) instead of readiness (/readyz).
     #[arg(long)]

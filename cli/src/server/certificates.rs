@@ -79,3 +79,26 @@ impl Certificates {
         self.dir.join(format!("{role}.pem"))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_expiring_certificate_is_renewed() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let certificates = Certificates {
+            dir: dir.path().into(),
+            ca_file: dir.path().join("ca.crt"),
+            hosts: vec!["localhost".into()],
+        };
+        certificates.renew()?;
+        let (ca, current) = (files::read(&dir.path().join("ca.key"))?, files::read(&certificates.path(Role::Node))?);
+        let expiring = Authority::open(&ca, &ca)?.issue(Role::Router, "server", &certificates.hosts, DAY)?.pem();
+        write_file(&certificates.path(Role::Router), &expiring)?;
+        certificates.renew()?;
+        assert_ne!(files::read(&certificates.path(Role::Router))?, expiring);
+        assert_eq!(files::read(&certificates.path(Role::Node))?, current);
+        Ok(())
+    }
+}

@@ -99,6 +99,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let warning = exposure::check(&[(Setting("http_listen"), &http)], missing, flags.insecure, async { false }).await?;
     let (integrations, warnings) = addresses.bind(&options, /* has_certificate */ true, flags.insecure).await?;
     let (url, host) = public_address(flags.url, http.address)?;
+    dir.set_url(url.clone()).await.with_context(|| format!("failed to write {STATE_FILE}"))?;
     warning.into_iter().chain(warnings).for_each(|warning| warn!("{warning}"));
     let (path, options) = (dir.cluster_path(), with_own_files(options, &dir)?);
 
@@ -163,7 +164,11 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
 async fn wait_for_location(dir: &ServerDir, options: &Options, lost: &str) -> Result<()> {
     while let Err(problem) = dir.check_location(&options.sync).await {
         if !dir.abandon(lost).await.context("failed to abandon the backup location")? {
-            tracing::error!("not serving, because this server may have been replaced: {problem}");
+            tracing::error!(
+                "not serving, because this server may have been replaced: {problem}. Reconnect it. If it is \
+                 permanently lost, and no other server was restored from it, start dnc with --abandon-backups {}",
+                dir.access().url
+            );
             tokio::time::sleep(LOCATION_RETRY_DELAY).await;
         }
     }

@@ -1,11 +1,14 @@
 // A process of `dnc server`, on loopback.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 
-import { dnc, freeAddress, Router, until } from './cluster.js';
+import { dnc, freeAddress, PATIENCE_MS, Router, until } from './cluster.js';
 
 export const PASSWORD = 'planning tulip gravel';
 
@@ -16,13 +19,13 @@ export function temporaryFolder(parent = tmpdir()) {
 }
 
 export class Server extends Router {
-  /** `api` works only behind a proxy, because Node does not trust the server's CA. */
   static async launch(
     t,
-    { folder = temporaryFolder(), behindProxy = false, variables = {}, awaited = /https:\S+\/setup\/\w+/ } = {},
+    { folder = temporaryFolder(), behindProxy = false, variables = {}, http, awaited = /https:\S+\/setup\/\w+/ } = {},
   ) {
-    const [grpc, http] = [await freeAddress(), await freeAddress()];
-    const proxy = behindProxy ? ['--behind-proxy', '--url', 'https://dnc.example'] : [];
+    const grpc = await freeAddress();
+    http ??= await freeAddress();
+    const proxy = behindProxy ? ['--behind-proxy', '--url', variables.DNC_URL ?? `https://${http}`] : [];
     const child = dnc(
       ['server', '--data-dir', 'data', '--grpc-listen', grpc, '--http-listen', http, ...proxy],
       folder,
@@ -33,7 +36,13 @@ export class Server extends Router {
         DNC_WRITE_DEADLINE_MS: '12000',
       },
     );
-    const server = Object.assign(new this(), { url: `http${behindProxy ? '' : 's'}://${http}`, grpc, child, folder });
+    const server = Object.assign(new this(), {
+      url: `http${behindProxy ? '' : 's'}://${http}`,
+      grpc,
+      http,
+      child,
+      folder,
+    });
     t.after(() => server.kill());
     [server.setupLink] = await until(`the server prints ${awaited}`, () => {
       assert.equal(child.exitCode, null, child.said);
@@ -41,6 +50,28 @@ export class Server extends Router {
     });
     server.adminKey = readFileSync(join(folder, 'data/admin.key'), 'utf8').trim();
     return server;
+  }
+
+  /** Node's own `fetch` cannot be told to trust the server's CA. */
+  async fetch(path, options = {}) {
+    if (this.url.startsWith('http:')) return super.fetch(path, options);
+    const [ca, signal] = [readFileSync(join(this.folder, 'data/ca.crt')), AbortSignal.timeout(PATIENCE_MS)];
+    const [response] = await once(
+      request(this.url + path, { ...options, ca, signal, agent: false }).end(options.body),
+      'response',
+    );
+    return new Response((await text(response)) || null, { status: response.statusCode });
+  }
+
+  /** Waits until the server has started again after `work`. */
+  async restarts(work) {
+    const { length } = this.child.said;
+    await work();
+    await until('the server has restarted', () => this.child.said.includes('ready:', length));
+  }
+
+  backedUp() {
+    return until('there is a backup', async () => (await this.api('GET', '/cluster/backups/status')).recovery_point);
   }
 
   api(method, path, body) {

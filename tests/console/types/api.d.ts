@@ -195,6 +195,7 @@ declare namespace Api {
     recovery_point: string | null;
   }
   interface ServerStorage {
+    disconnected: boolean;
     location: string;
     moving: boolean;
     on_same_disk: boolean;

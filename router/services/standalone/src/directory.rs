@@ -9,7 +9,10 @@ use dnc_remote::StorageAccess;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
 
+use crate::lineage::Peers;
+
 pub const STATE_FILE: &str = "server.json";
+pub const MAX_URLS: usize = 8;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -32,6 +35,8 @@ pub struct ServerState {
     pub(crate) saved_recovery_file: String,
     /// Why the last move or restore failed.
     pub(crate) problem: String,
+    /// This server's URL, followed by its earlier ones and those of the servers that it replaces.
+    pub(crate) urls: Vec<String>,
 }
 
 /// Clones share their state.
@@ -44,6 +49,7 @@ struct Shared {
     writer: std::sync::Mutex<()>,
     setup: Mutex<()>,
     restart: Notify,
+    peers: Peers,
 }
 
 impl ServerDir {
@@ -61,6 +67,7 @@ impl ServerDir {
             writer,
             setup,
             restart,
+            peers: Peers::default(),
         }));
         if is_first_start {
             crate::storage::create_subdirectories(&dir.0.path).await?;
@@ -72,6 +79,22 @@ impl ServerDir {
 
     pub fn state(&self) -> ServerState {
         self.0.state.borrow().clone()
+    }
+
+    pub async fn set_url(&self, url: String) -> io::Result<()> {
+        if self.state().urls.first() == Some(&url) {
+            return Ok(());
+        }
+        self.update(|state| {
+            state.urls.retain(|known| *known != url);
+            state.urls.insert(0, url);
+            state.urls.truncate(MAX_URLS);
+        })
+        .await
+    }
+
+    pub(crate) fn peers(&self) -> &Peers {
+        &self.0.peers
     }
 
     pub fn path(&self) -> &Path {

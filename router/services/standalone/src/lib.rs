@@ -4,6 +4,7 @@
 //! changes a running router's settings: it asks for a restart. Start at [`ServerDir`].
 
 mod directory;
+mod lineage;
 mod recovery;
 mod setup;
 mod storage;
@@ -36,7 +37,7 @@ pub struct StandaloneApi {
 impl Service for StandaloneApi {
     fn rest(self: Arc<Self>, routes: &mut Routes) {
         handlers::rest(&self, routes);
-        routes.long.push(setup::routes().with_state(self));
+        routes.long.push(setup::routes().merge(lineage::routes()).with_state(self));
     }
 
     fn grpc(self: Arc<Self>, methods: &mut Methods) {
@@ -48,9 +49,12 @@ impl Service for StandaloneApi {
         let (api, cluster) = (self.clone(), context.cluster.clone());
         let (stop, search_done) = (context.stop.clone(), context.predecessor_search_done.clone());
         let work = async move {
-            search_done.cancelled().await;
-            api.initialize(&dir, &cluster).await;
-            api.apply_late_changes(&dir).await;
+            let set_up = async {
+                search_done.cancelled().await;
+                api.initialize(&dir, &cluster).await;
+                api.apply_late_changes(&dir).await;
+            };
+            tokio::join!(set_up, dir.contact_peers(&cluster));
         };
         vec![Box::pin(async move { _ = stop.run_until_cancelled(work).await })]
     }
@@ -74,10 +78,21 @@ impl StandaloneApi {
         if dir.state().is_restoring || call.cluster.snapshot().catalog.may_be_duplicate() {
             return Err(unusable("this server was replaced, or its restore is not confirmed yet"));
         }
-        dir.check_location(&self.remote).await.map_err(unusable)?;
+        let is_lost = match dir.check_location(&self.remote).await {
+            Err(problem) if !request.abandon_current => {
+                let message = format!("{problem}. Reconnect it, or confirm that it is permanently lost");
+                return Err(Error::of(FailureKind::Precondition, reason!("location_disconnected").message(message)));
+            }
+            result => result.is_err(),
+        };
         let target = storage::prepare(request, &self.remote).await?;
-        dir.update(|state| state.next_storage = Some(target)).await.map_err(disk_error)?;
-        tracing::warn!(by = %call.principal()?, "restarting to move the backups");
+        let stored = if is_lost {
+            dir.start_over_in(target).await
+        } else {
+            dir.update(|state| state.next_storage = Some(target)).await
+        };
+        stored.map_err(disk_error)?;
+        tracing::warn!(by = %call.principal()?, is_lost, "restarting to move the backups");
         dir.request_restart();
         Ok(dir.storage().await)
     }

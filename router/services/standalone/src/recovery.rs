@@ -12,6 +12,7 @@ use dnc_remote::StorageAccess;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::directory::MAX_URLS;
 use crate::{ServerDir, write_file};
 
 const FORMAT: u32 = 1;
@@ -23,6 +24,9 @@ const CA_FILE: &str = "ca.key";
 pub struct RecoveryFile {
     dnc_recovery_file: u32,
     pub storage: StorageAccess,
+    /// Where the server and its predecessors respond while they are running.
+    #[serde(default)]
+    pub urls: Vec<String>,
     files: BTreeMap<String, String>,
 }
 
@@ -32,13 +36,14 @@ impl RecoveryFile {
         for name in KEY_FILES.into_iter().chain([CA_FILE]) {
             files.insert(name.into(), tokio::fs::read_to_string(dir.cluster_path().join(name)).await?);
         }
-        Ok(Self { dnc_recovery_file: FORMAT, storage: dir.access(), files })
+        Ok(Self { dnc_recovery_file: FORMAT, storage: dir.access(), urls: dir.state().urls, files })
     }
 
     /// Rejects a file with which the server could not start.
     pub fn parse(text: &str) -> Result<Self, InvalidField> {
         let is_valid = |file: &Self| {
             file.dnc_recovery_file == FORMAT
+                && file.urls.len() <= MAX_URLS
                 && file.files.len() == KEY_FILES.len() + 1
                 && file.files.get(CA_FILE).is_some_and(|pem| dnc_tls::issue::Authority::open(pem, pem).is_ok())
                 && KEY_FILES
@@ -47,6 +52,10 @@ impl RecoveryFile {
         };
         let file = serde_json::from_str(text.trim_start_matches('\u{feff}')).ok().filter(is_valid);
         file.ok_or_else(|| InvalidField::new("recovery_file", "is damaged, or is not a recovery file of this release"))
+    }
+
+    pub fn backup_keys(&self) -> Keyring {
+        self.files.get("backup.key").and_then(|text| Keyring::from_text(text)).unwrap_or_default()
     }
 
     pub fn to_json(&self) -> String {

@@ -10,7 +10,7 @@ use dnc_api::{Call, Error, Result};
 use dnc_backup::Progress;
 use dnc_cluster::{SharedCluster, actor, commit};
 use dnc_core::access::{Principal, Role, constant_time_eq};
-use dnc_core::catalog::Change;
+use dnc_core::catalog::{Change, Fence};
 use dnc_core::failure::FailureKind;
 use dnc_core::release::LEVEL_6;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
@@ -23,7 +23,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::recovery::RecoveryFile;
-use crate::{ServerDir, StandaloneApi, disk_error, storage, unusable};
+use crate::{ServerDir, StandaloneApi, disk_error, lineage, storage, unusable};
 
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
@@ -96,7 +96,9 @@ impl StandaloneApi {
         match (step.recovery_file, step.name) {
             (Some(text), _) => {
                 self.require_empty(cluster).await?;
-                self.prepare_restore(dir, RecoveryFile::parse(&text)?, step.location).await?;
+                let file = RecoveryFile::parse(&text)?;
+                lineage::require_stopped(&file, cluster).await?;
+                self.prepare_restore(dir, file, step.location).await?;
                 status("restoring")
             }
             _ if state.is_restoring => Ok(SetupStatus { state: "restoring", problem: state.problem }),
@@ -123,7 +125,7 @@ impl StandaloneApi {
     }
 
     async fn prepare_restore(&self, dir: &ServerDir, mut file: RecoveryFile, location: Option<String>) -> Result<()> {
-        let fingerprint = file.fingerprint();
+        let (fingerprint, urls) = (file.fingerprint(), file.urls.clone());
         if let Some(location) = location.filter(|location| !location.is_empty()) {
             // People enter the directory that they chose, in which the server created its own.
             let (parent, own) = (storage::to_url(&location), file.storage.url.rsplit('/').next().unwrap_or_default());
@@ -158,6 +160,7 @@ impl StandaloneApi {
                 (state.subdirectory, state.storage, state.saved_recovery_file) =
                     (subdirectory, Some(access), fingerprint);
                 (state.is_restoring, state.needs_policies, state.problem) = (true, false, String::new());
+                state.urls = urls;
             })
             .await
         };
@@ -172,7 +175,10 @@ impl StandaloneApi {
         if !state.is_restoring && !state.needs_policies && !state.needs_new_log {
             return;
         }
-        while !cluster.wait_for_level(LEVEL_6).await || !dnc_cluster::can_serve(&cluster.snapshot().catalog) {
+        while !cluster.wait_for_level(LEVEL_6).await
+            || !dnc_cluster::can_serve(&cluster.snapshot().catalog)
+            || cluster.snapshot().fence == Some(Fence::Starting)
+        {
             tokio::time::sleep(RETRY_DELAY / 10).await;
         }
         // A newer recovery file takes effect only after the restart.

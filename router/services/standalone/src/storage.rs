@@ -33,17 +33,21 @@ impl ServerDir {
 
     pub async fn storage(&self) -> v1::ServerStorage {
         let (state, location) = (self.state(), self.access().url);
-        let on_same_disk = match to_path(&location) {
-            Some(path) => device(&path).await == device(self.path()).await,
-            None => false,
+        let (on_same_disk, disconnected) = match to_path(&location) {
+            Some(path) => match device(&path).await {
+                Some(other) => (device(self.path()).await.is_none_or(|own| own == other), false),
+                None => (false, true),
+            },
+            None => (false, false),
         };
         v1::ServerStorage {
             location,
             on_same_disk,
+            disconnected,
             recovery_file_saved: RecoveryFile::read(self)
                 .await
                 .is_ok_and(|file| file.fingerprint() == state.saved_recovery_file),
-            moving: state.next_storage.is_some(),
+            moving: state.next_storage.is_some() || state.needs_new_log,
             problem: state.problem,
             previous_location: state.previous_location,
         }
@@ -51,8 +55,11 @@ impl ServerDir {
 
     /// Fails if the location is elsewhere and cannot be read. It may then be in use by a server that replaced this one.
     pub async fn check_location(&self, remote: &SyncOptions) -> Result<(), String> {
-        let access = self.access();
-        if self.state().is_restoring || to_path(&access.url).is_some_and(|path| path.starts_with(self.path())) {
+        let (access, state) = (self.access(), self.state());
+        if state.is_restoring
+            || state.needs_new_log
+            || to_path(&access.url).is_some_and(|path| path.starts_with(self.path()))
+        {
             return Ok(());
         }
         let read = async { open_archive(&access, remote)?.read(CHECKPOINT).await };
@@ -62,29 +69,29 @@ impl ServerDir {
             Ok(Err(error)) => error.to_string(),
             Err(_) => "it does not respond".into(),
         };
-        Err(format!(
-            "the current backup location cannot be read ({cause}). Reconnect it. If it is permanently lost, and no other server was \
-             restored from it, start dnc with --abandon-backups {}",
-            access.url
-        ))
+        Err(format!("the current backup location cannot be read ({cause})"))
     }
 
     /// Starts new backups and a new audit archive in the data directory, if `location` is the current one.
     pub async fn abandon(&self, location: &str) -> io::Result<bool> {
-        let lost = self.access().url;
-        if to_url(location) != lost {
+        if to_url(location) != self.access().url {
             return Ok(false);
         }
-        tracing::warn!(location = lost, "abandoning the backups and the audit archive");
         let path = self.path().join(format!("dnc-{:08x}", rand::random::<u32>()));
         create_subdirectories(&path).await?;
-        let local = StorageAccess { url: to_url(&path.to_string_lossy()), ..Default::default() };
+        self.start_over_in(StorageAccess { url: to_url(&path.to_string_lossy()), ..Default::default() }).await?;
+        Ok(true)
+    }
+
+    /// Abandons the current location for an empty one. This takes effect when a router starts.
+    pub(crate) async fn start_over_in(&self, target: StorageAccess) -> io::Result<()> {
+        let lost = self.access().url;
+        tracing::warn!(location = lost, "abandoning the backups and the audit archive");
         self.update(|state| {
             (state.storage, state.next_storage, state.previous_location, state.needs_new_log) =
-                (Some(local), None, lost, true)
+                (Some(target), None, lost, true)
         })
-        .await?;
-        Ok(true)
+        .await
     }
 
     /// Switches to a newly chosen location, if the archive can be copied there. No router may be running.
@@ -107,7 +114,8 @@ impl ServerDir {
 
 /// Creates a new subdirectory in the requested location, so that no other server's files are overwritten, and tests it.
 pub async fn prepare(request: v1::MoveBackupsRequest, remote: &SyncOptions) -> dnc_api::Result<StorageAccess> {
-    let v1::MoveBackupsRequest { location, endpoint, region, access_key_id: id, secret_access_key: secret } = request;
+    let v1::MoveBackupsRequest { location, endpoint, region, access_key_id: id, secret_access_key: secret, .. } =
+        request;
     for (field, text) in [
         ("location", &location),
         ("endpoint", &endpoint),

@@ -11,6 +11,8 @@ import { sentence } from '../../words.js';
 export function risk(it) {
   if (!it.location) return '';
   if (it.moving) return 'They are being moved.';
+  if (it.disconnected)
+    return 'Their disk is not connected. Reconnect it, or change the location before the server restarts.';
   if (it.on_same_disk) return "They are on the server's own disk, and would be lost with it. Change the location.";
   return it.recovery_file_saved ? '' : 'They cannot be restored without the current recovery file. Download it below.';
 }
@@ -33,6 +35,13 @@ const question = () => ({
         field('Endpoint', 'endpoint', { type: 'url', hint: 'empty for Amazon S3' }),
       ),
     ),
+    folded(
+      'If the current location is permanently lost',
+      hint(
+        'Lists and opt-outs stay, but the audit log so far is lost. Never do this if another server was restored from it.',
+      ),
+      field('Continue without it', 'abandon_current', { type: 'checkbox' }),
+    ),
   ],
 });
 
@@ -40,7 +49,8 @@ const question = () => ({
 export function serverStorage(page, refresh) {
   const change = changes(page, refresh);
   const move = () =>
-    change.ask(question(), async (json) => {
+    change.ask(question(), async (fields) => {
+      const json = { ...fields, abandon_current: Boolean(fields.abandon_current) };
       await call('PUT /api/v1/cluster/server/location', { json, seconds: 120 });
       return 'After the restart, download the new recovery file.';
     });

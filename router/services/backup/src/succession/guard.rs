@@ -44,6 +44,8 @@ pub struct GuardSources<'a> {
     pub expected: Option<u128>,
     /// Returns the cluster that has taken over this cluster's audit archive.
     pub archive_successor: &'a (dyn Fn() -> BoxFuture<'a, Option<u128>> + Sync),
+    /// Returns the cluster that has told this router directly that it replaces this one.
+    pub peer_successor: &'a (dyn Fn() -> Option<u128> + Sync),
 }
 
 /// A mark, and when this router first saw it, in Unix milliseconds.
@@ -162,7 +164,7 @@ impl Backups {
         })
     }
 
-    /// Updates `marks` from the location, the audit archive and the catalog. Returns false if the location is unreadable.
+    /// Updates `marks` from the location, the catalog and `sources`. Returns false if the location is unreadable.
     async fn look_for_marks(&self, sources: &GuardSources<'_>, marks: &mut SeenMarks) -> bool {
         let (in_location, in_archive) =
             tokio::join!(timeout(LOOK_TIMEOUT, self.own_marks()), timeout(LOOK_TIMEOUT, (sources.archive_successor)()));
@@ -172,7 +174,8 @@ impl Backups {
         let contested =
             contested.map(|(successor, at_ms)| (successor, Mark { at_ms, is_inferred: true, is_lifted: false }));
         remember(marks, in_location.into_iter().flatten().chain(contested), now_ms());
-        remember(marks, in_archive.ok().flatten().map(|successor| (successor, Mark::default())), now_ms());
+        let undated = in_archive.ok().flatten().into_iter().chain((sources.peer_successor)());
+        remember(marks, undated.map(|successor| (successor, Mark::default())), now_ms());
         is_read
     }
 

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use dnc_core::failure::InvalidField;
 use dnc_events::webhooks::TargetClients;
 use dnc_proto::v1::SetAlertsRequest as Settings;
 use lettre::address::Envelope;
+use lettre::message::header::{ContentTransferEncoding, ContentType, HeaderName, HeaderValue, MIME_VERSION_1_0};
 use lettre::transport::smtp::client::{Tls, TlsParameters};
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Tokio1Executor};
 use reqwest::{Response, Url};
@@ -118,17 +117,21 @@ async fn send_email(settings: &Settings, targets: &TargetClients, subject: &str,
     if !settings.smtp_user.is_empty() {
         builder = builder.credentials((&settings.smtp_user, &settings.smtp_password).into());
     }
-    let lines = Vec::from_iter(text.replace('\n', "\r\n").as_bytes().chunks(57).map(|line| STANDARD.encode(line)));
-    let email = format!(
-        "From: {}\r\nTo: {}\r\nSubject: {subject}\r\nDate: {}\r\nMessage-ID: <{}@{}>\r\nAuto-Submitted: auto-generated\r\n\
-         MIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: base64\r\n\r\n{}\r\n",
-        settings.sender,
-        settings.recipients.join(",\r\n "),
-        jiff::Timestamp::now().strftime("%a, %d %b %Y %T +0000"),
-        uuid::Uuid::new_v4(),
-        envelope.from().map_or("", Address::domain),
-        lines.join("\r\n"),
-    );
-    let transport = builder.build::<Tokio1Executor>();
-    transport.send_raw(&envelope, email.as_bytes()).await.map(drop).map_err(|error| error.to_string())
+    let email = compose(&envelope, subject, text).map_err(|error| error.to_string())?;
+    builder.build::<Tokio1Executor>().send(email).await.map(drop).map_err(|error| error.to_string())
+}
+
+fn compose(envelope: &Envelope, subject: &str, text: &str) -> Result<lettre::Message, lettre::error::Error> {
+    let sender = envelope.from().ok_or(lettre::error::Error::MissingFrom)?;
+    let email =
+        envelope.to().iter().fold(lettre::Message::builder(), |email, address| email.to(address.clone().into()));
+    email
+        .from(sender.clone().into())
+        .subject(subject)
+        .message_id(Some(format!("<{}@{}>", uuid::Uuid::new_v4(), sender.domain())))
+        .raw_header(HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".into()))
+        .header(MIME_VERSION_1_0)
+        .header(ContentType::TEXT_PLAIN)
+        .header(ContentTransferEncoding::Base64)
+        .body(text.to_owned())
 }

@@ -1,10 +1,15 @@
 //! Findings about alerts, and about the unfinished setup of `dnc server`.
 
+use dnc_core::catalog::Catalog;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
 use super::Finding;
-use super::Severity::Warning;
+use super::Severity::{Critical, Warning};
+
+const BACKUPS: &str = "in the console, open Backups and alerts";
+const RECONNECT: &str =
+    "check that the backup location is connected and has free space, or change it under Backups and alerts";
 
 #[derive(Default)]
 pub struct Setup {
@@ -15,8 +20,34 @@ pub struct Setup {
 }
 
 impl Setup {
+    /// Replaces advice about routers and settings, which `dnc server` manages itself.
+    pub(super) fn adapt(&self, finding: &mut Finding, catalog: &Catalog) {
+        if self.storage.is_none() {
+            return;
+        }
+        let fix = match finding.reason.code.as_str() {
+            "archive_failing" if catalog.audit.awaited_archive.is_some() => {
+                finding.message = "the audit log continues once the restore is confirmed".into();
+                BACKUPS
+            }
+            "archive_failing"
+            | "archive_unreachable"
+            | "backup_location_unreachable"
+            | "backup_failing"
+            | "backup_lag" => RECONNECT,
+            "backup_unverified" if finding.severity == Critical => RECONNECT,
+            "backup_missing" | "backup_corrupt" => {
+                &format!("a new backup is made automatically; if none appears, {RECONNECT}")
+            }
+            "certificate_expiring" | "certificate_expired" => {
+                "renew the file of --tls-cert; without one, see the server's log"
+            }
+            _ => return,
+        };
+        finding.fix = fix.into();
+    }
+
     pub(super) fn findings(&self) -> Vec<Finding> {
-        const BACKUPS: &str = "in the console, open Backups and alerts";
         const ALERTS: &str = "in the console, open Backups and alerts, and then Alerts";
         let failing = |problem| {
             Finding::new(
@@ -30,6 +61,12 @@ impl Setup {
         let Some(storage) = &self.storage else { return findings };
         let candidates = [
             (!storage.problem.is_empty(), reason!("backup_setup_failed"), storage.problem.as_str(), BACKUPS),
+            (
+                storage.disconnected,
+                reason!("backup_disk_disconnected"),
+                "the backup disk is not connected, and the server would not start again without it",
+                RECONNECT,
+            ),
             (
                 storage.on_same_disk,
                 reason!("backup_on_same_disk"),

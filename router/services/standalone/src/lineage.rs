@@ -1,0 +1,198 @@
+//! Lets a server and its replacement find each other over the network. A mark in the backup location is not enough: a
+//! restore can use a copy of the backups, or a disk that was taken from the running server.
+//!
+//! Each server sends its [`Lineage`] to its own URL, which a replacement may have taken over, and to the URLs of the servers
+//! that it replaces. The receiver responds with its own. See `docs/adr/0038`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use dnc_api::rest::{Body, Problem, body_problem};
+use dnc_api::{Call, Error, Result};
+use dnc_cluster::SharedCluster;
+use dnc_core::failure::FailureKind;
+use dnc_diagnostic::reason;
+use dnc_keyring::Keyring;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::recovery::RecoveryFile;
+use crate::{ServerDir, StandaloneApi};
+
+const PATH: &str = "/api/v1/setup/lineage";
+/// The interval of exchanges, and the time limit of each.
+const INTERVAL: Duration = Duration::from_secs(3);
+/// Long enough for a replacement's next exchange.
+const START_DELAY: Duration = Duration::from_secs(5);
+const MAX_MESSAGE_BYTES: usize = 64 << 10;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Lineage {
+    cluster: u128,
+    replaced: Vec<u128>,
+    is_fenced: bool,
+}
+
+/// A server's ID and those of the servers that it replaces.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SealedLineage {
+    /// Encrypted with the backup key.
+    sealed: String,
+}
+
+impl Lineage {
+    fn of(cluster: &SharedCluster) -> Option<Self> {
+        let catalog = &cluster.snapshot().catalog;
+        Some(Self {
+            cluster: catalog.bootstrap.as_ref()?.cluster,
+            replaced: catalog.replaced_clusters().chain(catalog.watched_predecessors()).collect(),
+            is_fenced: catalog.fence().is_some(),
+        })
+    }
+
+    fn seal(&self, keys: &Keyring) -> Option<SealedLineage> {
+        let message = keys.seal(PATH.as_bytes(), &serde_json::to_vec(self).ok()?)?;
+        Some(SealedLineage { sealed: STANDARD.encode([&message.nonce[..], &message.ciphertext].concat()) })
+    }
+
+    /// Returns the lineage of the server at `url`, if one responds and has the same backup key.
+    async fn exchange(&self, keys: &Keyring, url: &str) -> Option<Self> {
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        // The key protects both messages. The certificate can be from a company's own CA, or have expired.
+        let client = reqwest::Client::builder().danger_accept_invalid_certs(true).no_proxy().timeout(INTERVAL);
+        let request = client.redirect(reqwest::redirect::Policy::none()).build().ok()?.post([url, PATH].concat());
+        let request =
+            request.header("content-type", "application/json").body(serde_json::to_vec(&self.seal(keys)?).ok()?);
+        let (mut response, mut body) = (request.send().await.ok()?, Vec::new());
+        while let Some(chunk) = response.chunk().await.ok()?.filter(|_| body.len() < MAX_MESSAGE_BYTES) {
+            body.extend_from_slice(&chunk);
+        }
+        serde_json::from_slice::<SealedLineage>(&body).ok()?.open(keys)
+    }
+}
+
+impl SealedLineage {
+    fn open(&self, keys: &Keyring) -> Option<Lineage> {
+        let bytes = STANDARD.decode(&self.sealed).ok()?;
+        let (nonce, ciphertext) = bytes.split_first_chunk()?;
+        serde_json::from_slice(&keys.open(PATH.as_bytes(), *nonce, ciphertext)?).ok()
+    }
+}
+
+pub fn routes() -> OpenApiRouter<Arc<StandaloneApi>> {
+    OpenApiRouter::new().routes(routes!(exchange_lineage))
+}
+
+/// Tells `dnc server` that another one has replaced it. Only servers send this request.
+#[utoipa::path(
+    post,
+    path = "/api/v1/setup/lineage",
+    tag = "cluster",
+    request_body = SealedLineage,
+    responses(
+        (status = 200, description = "The receiver's lineage.", body = SealedLineage),
+        (status = 404, description = "This is not `dnc server`."),
+    )
+)]
+async fn exchange_lineage(
+    State(api): State<Arc<StandaloneApi>>,
+    call: Call,
+    Body(sender): Body<SealedLineage>,
+) -> std::result::Result<Json<SealedLineage>, Problem> {
+    let respond = |dir: &ServerDir| {
+        let (keys, own) = (dir.peers().keys.get()?, Lineage::of(&call.cluster)?);
+        dir.peers().observe(&own, &sender.open(keys)?);
+        own.seal(keys)
+    };
+    let rejection = || {
+        let message = "this message is not encrypted with this server's backup key";
+        Error::of(FailureKind::Unauthenticated, reason!("unrelated_server").message(message))
+    };
+    api.dir().and_then(|dir| respond(dir).ok_or_else(rejection)).map(Json).map_err(|error| body_problem(error, &[]))
+}
+
+/// Fails while the server of a recovery file is running, because it still accepts opt-outs that a restore would lack.
+pub async fn require_stopped(file: &RecoveryFile, cluster: &SharedCluster) -> Result<()> {
+    let (keys, own) = (file.backup_keys(), Lineage::of(cluster).unwrap_or_default());
+    let stranger = Lineage::default();
+    let peers = futures::future::join_all(file.urls.iter().map(|url| stranger.exchange(&keys, url))).await;
+    let is_running = |peer: &Lineage| !peer.is_fenced && peer.cluster != own.cluster;
+    let Some(index) = peers.iter().position(|peer| peer.as_ref().is_some_and(is_running)) else { return Ok(()) };
+    let message = format!(
+        "the old server is still running at {}; shut it down with its backup location connected, and then restore from \
+         that location or a new copy of it",
+        file.urls[index]
+    );
+    Err(Error::of(FailureKind::Precondition, reason!("server_still_running").message(message)))
+}
+
+/// What this process knows of the servers that share its backup key.
+#[derive(Default)]
+pub struct Peers {
+    keys: std::sync::OnceLock<Keyring>,
+    successor: parking_lot::Mutex<Option<u128>>,
+}
+
+impl Peers {
+    fn observe(&self, own: &Lineage, peer: &Lineage) {
+        if peer.replaced.contains(&own.cluster) {
+            *self.successor.lock() = Some(peer.cluster);
+        }
+    }
+}
+
+impl ServerDir {
+    /// The cluster that has told this server that it replaces it.
+    pub fn successor(&self) -> Option<u128> {
+        *self.peers().successor.lock()
+    }
+
+    /// Gives a replacement time to be heard before this server allows a call.
+    pub async fn wait_for_successor(&self, cluster: &SharedCluster) {
+        if self.can_have_peers() {
+            while Lineage::of(cluster).is_none() || self.peers().keys.get().is_none() {
+                tokio::time::sleep(INTERVAL / 30).await;
+            }
+            tokio::time::sleep(START_DELAY).await;
+        }
+    }
+
+    /// A restore needs a recovery file.
+    fn can_have_peers(&self) -> bool {
+        !self.state().saved_recovery_file.is_empty()
+    }
+
+    /// Never returns.
+    pub(crate) async fn contact_peers(&self, cluster: &SharedCluster) {
+        let keys = loop {
+            match RecoveryFile::read(self).await {
+                Ok(file) => break self.peers().keys.get_or_init(|| file.backup_keys()),
+                Err(error) => tracing::error!(%error, "failed to read the server's keys; retrying"),
+            }
+            tokio::time::sleep(INTERVAL).await;
+        };
+        loop {
+            let Some(own) = Lineage::of(cluster).filter(|_| self.can_have_peers()) else {
+                tokio::time::sleep(INTERVAL / 10).await;
+                continue;
+            };
+            let own = &own;
+            let contact = |url: String| async move {
+                if let Some(peer) = own.exchange(keys, &url).await {
+                    self.peers().observe(own, &peer);
+                }
+            };
+            tokio::join!(
+                futures::future::join_all(self.state().urls.into_iter().map(contact)),
+                tokio::time::sleep(INTERVAL)
+            );
+        }
+    }
+}

@@ -1,0 +1,107 @@
+// A server and its replacement never both allow calls.
+
+import assert from 'node:assert/strict';
+import { cpSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { test } from 'node:test';
+
+import { day, until } from './support/cluster.js';
+import { Server, temporaryFolder } from './support/server.js';
+
+const NUMBER = '2015550122';
+const optOut = (server) =>
+  server.api('POST', '/dnc/suppression', { phone_number: NUMBER, reason: 'asked', added_by: 'agent-7' });
+const verdict = async (server) => (await server.api('GET', `/dnc/check/${NUMBER}`)).verdict;
+const tokenOf = (server) => server.setupLink.split('/').pop();
+const isRecording = async (server) =>
+  (await verdict(server)) === 'LISTED' && /LISTED/.test(await server.command('audit', 'history', NUMBER));
+
+/** A server with a backup on `disk`, and its recovery file. */
+async function backedUpServer(t, disk, options) {
+  const server = await Server.launch(t, options);
+  await server.api('PATCH', '/dnc/policies', { hours: 'off', state_rules: 'off' });
+  await server.api(
+    'POST',
+    `/dnc/import?registry=federal&file_name=list.txt&list_date=${day()}&covers=201`,
+    '2015550100',
+  );
+  await server.restarts(() => server.api('PUT', '/cluster/server/location', { location: disk }));
+  await server.backedUp();
+  return [server, (await server.api('POST', '/cluster/server/recovery-file')).content];
+}
+
+async function restore(server, content, location) {
+  const token = tokenOf(server);
+  await server.restarts(() => server.api('POST', '/setup', { token, recovery_file: content, location }));
+  await until('it is restored', async () => (await server.api('POST', '/setup', { token })).state === 'open');
+  await server.api('POST', '/cluster/backups/take-over');
+}
+
+test('a server does not start without its backup disk, and its last opt-out reaches its replacement', async (t) => {
+  const [disk, away, behindProxy] = [temporaryFolder(), temporaryFolder(), true];
+  const [old, content] = await backedUpServer(t, disk, { behindProxy });
+  renameSync(disk, away);
+  await optOut(old);
+  assert.equal((await old.send(old.adminKey, 'PUT /cluster/server/location', { location: old.folder })).status, 409);
+  await old.kill();
+
+  const replacement = await Server.launch(t, { behindProxy });
+  await restore(replacement, content, away);
+  assert.notEqual(await verdict(replacement), 'LISTED');
+
+  const returned = await Server.launch(t, { folder: old.folder, behindProxy, awaited: /may have been replaced/ });
+  await assert.rejects(returned.fetch('/readyz'));
+  symlinkSync(away, disk);
+  await until('the last opt-out is applied', async () => (await verdict(replacement)) === 'LISTED');
+  assert.equal((await returned.fetch('/readyz')).status, 503);
+
+  const { location } = await replacement.api('GET', '/cluster/server');
+  await Promise.all([returned.kill(), replacement.kill()]);
+  rmSync(away, { recursive: true });
+  const alone = await Server.launch(t, {
+    folder: replacement.folder,
+    behindProxy,
+    variables: { DNC_ABANDON_BACKUPS: location },
+  });
+  await alone.backedUp();
+  await until('checks are recorded again', () => isRecording(alone));
+});
+
+test('a restore from a copy of the backups', async (t) => {
+  const [disk, copy, clone] = [temporaryFolder(), temporaryFolder(), temporaryFolder()];
+  const [[old, content], replacement] = await Promise.all([backedUpServer(t, disk), Server.launch(t)]);
+
+  await t.test('is refused while the old server runs', async () => {
+    const step = { token: tokenOf(replacement), recovery_file: content };
+    assert.equal((await replacement.send('', 'POST /setup', step)).reason, 'server_still_running');
+    assert.equal((await old.send('', 'POST /setup/lineage', { sealed: 'A'.repeat(80) })).status, 401);
+    assert.equal(await verdict(old), 'CLEAR');
+  });
+  await old.kill();
+  cpSync(disk, copy, { recursive: true });
+  cpSync(old.folder, clone, { recursive: true });
+  await restore(replacement, content, copy);
+  await optOut(replacement);
+
+  for (const [name, options] of [
+    ['at its old address', { folder: old.folder, http: old.http }],
+    ['when its URL leads to the new one', { folder: clone, variables: { DNC_URL: replacement.url } }],
+  ]) {
+    await t.test(`stops an old server that returns ${name}`, async (t) => {
+      const returned = await Server.launch(t, { ...options, awaited: /^/ });
+      await until('it knows that it was replaced', async () => {
+        const result = await returned.send(old.adminKey, `GET /dnc/check/${NUMBER}`).catch(() => ({}));
+        assert.notEqual(result.verdict, 'CLEAR');
+        return result.verdict && returned.child.said.includes('this cluster was replaced');
+      });
+    });
+  }
+
+  await t.test('can replace a dead backup disk without a shell', async () => {
+    renameSync(copy, temporaryFolder());
+    assert.ok((await replacement.api('GET', '/cluster/server')).disconnected);
+    const move = { location: temporaryFolder(), abandon_current: true };
+    await replacement.restarts(() => replacement.api('PUT', '/cluster/server/location', move));
+    await replacement.backedUp();
+    await until('checks are recorded again', () => isRecording(replacement));
+  });
+});
