@@ -100,10 +100,10 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     check_dial_prefix(proposal, options)
 }
 
-/// The part of an address that most of a column's cells are.
+/// The part of an address that at least half of a column's cells are.
 fn address_part(sample: &ColumnSample) -> Option<Field> {
     let is_mostly =
-        |test: fn(&str) -> bool| sample.cells.iter().filter(|cell| test(cell)).count() * 2 > sample.cells.len();
+        |test: fn(&str) -> bool| sample.cells.iter().filter(|cell| test(cell)).count() * 2 >= sample.cells.len().max(1);
     if sample.is_named(&VOCABULARY.names.zip) {
         is_mostly(|cell| Address::parse("", cell, "").is_ok()).then_some(Zip)
     } else if is_mostly(|cell| Address::parse(cell, "", "").is_ok()) {
@@ -131,6 +131,12 @@ fn assign_address(proposal: &mut Proposal) {
         assign_by_alias(proposal, field, fits);
         assign(proposal, field, fits);
     }
+    // A zone such as PST is not understood, but the area code must not replace it.
+    assign(proposal, TimeZone, |sample| {
+        sample.name.has_only(&names.called_address)
+            && sample.is_named(&names.customer)
+            && sample.name.key.ends_with("timezone")
+    });
 }
 
 /// Reports the unused columns that may change the result of a call.
@@ -139,7 +145,11 @@ fn check_unused(proposal: &mut Proposal) -> Result<(), Diagnostic> {
     let is_own = |sample: &ColumnSample| sample.is_named(&names.calling_party) || sample.is_named(&names.own_line);
     let facts = candidates(proposal, |sample| {
         let may_be_brand = sample.is_named(&names.maybe_brand) && !layout.has(Brand) && !layout.has(Seller);
-        !is_own(sample) && (may_be_brand || address_part(sample).is_some_and(|field| !layout.has(field)))
+        !is_own(sample)
+            && (may_be_brand
+                || address_part(sample).is_some_and(|field| {
+                    layout.position(field).is_none_or(|used| proposal.samples[used].cells != sample.cells)
+                }))
     });
     proposal.warn(&facts, |columns| {
         reason!("call_columns_unused").message(format!(

@@ -15,7 +15,7 @@ pub const REQUEST_DISMISSED: &str = "call_request_dismissed";
 pub const EXEMPTIONS_UNDONE: &str = "exemption_import_undone";
 /// A call's disposition says that the person asked not to be called again.
 pub const STOP_DISPOSITION: &str = "call_asked_to_stop";
-/// A call to a number that has an exemption reached someone else.
+/// A call reached someone other than the intended person.
 pub const WRONG_NUMBER: &str = "call_wrong_number";
 /// The gate records this.
 pub const ROLLOUT_PASS: &str = "call_let_pass";
@@ -35,7 +35,7 @@ pub const FROM_REJECTS: &str = "from_reject_file";
 pub const LINE: &str = "line";
 pub const TIME_PRECISION: &str = "time_precision";
 pub const MINUTE: &str = "minute";
-/// The value of a channel, purpose or technology that is none of the known ones.
+/// The value of a channel, purpose or technology that is none of the known ones, and the state of an unreadable address.
 pub const OTHER: &str = "other";
 pub const DEFAULT_PROFILE: &str = "call_kind_default";
 pub const STATES: &str = "states";

@@ -81,6 +81,10 @@ fn set_option(call: &mut MadeCall, field: Field, cell: &str) -> bool {
     };
     let otherwise = if matches!(field, Field::Channel | Field::Purpose | Field::Technology) { OTHER } else { "" };
     if is_valid { cell } else { otherwise }.clone_into(target);
+    // A column named State can have the state of the call instead.
+    if !is_valid && otherwise.is_empty() && call.state.is_empty() && !dnc_files::is_routine_disposition(cell) {
+        call.state = OTHER.into();
+    }
     is_valid
 }
 

@@ -131,9 +131,12 @@ impl ReportedCall {
         if call.prerecorded == Some(true) && profile.technology != Some(Technology::AiVoice) {
             profile.technology = Some(Technology::Prerecorded);
         }
-        let options = CallOptions { profile, address: Address::parse(&call.state, &call.zip, &call.time_zone)? };
+        let state = if call.state == details::OTHER { "" } else { &call.state };
+        let options = CallOptions { profile, address: Address::parse(state, &call.zip, &call.time_zone)? };
         let mut details = convert::policy::stated_facts(options);
-        for (field, value) in stated.into_iter().filter(|(_, value)| *value == details::OTHER) {
+        for (field, value) in
+            stated.into_iter().chain([("state", &call.state)]).filter(|(_, value)| *value == details::OTHER)
+        {
             details.entry(field.into()).or_insert_with(|| value.clone());
         }
         for (field, text) in [

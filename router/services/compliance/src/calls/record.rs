@@ -216,7 +216,7 @@ impl RecordBatch {
         calls.iter_mut().for_each(|call| history.apply_seller(call));
         // Earlier releases do not know these records.
         if history.snapshot.catalog.level >= LEVEL_6 {
-            self.add_dispositions(&calls, history);
+            self.add_dispositions(&calls);
         }
         let (verdicts, mut outcomes, mut fingerprints) = (history.evaluate(&calls), BTreeMap::new(), Vec::new());
         for (mut call, verdict) in calls.into_iter().zip(&verdicts) {
@@ -250,16 +250,19 @@ impl RecordBatch {
     }
 
     /// Records the dispositions that matter to later calls.
-    fn add_dispositions(&mut self, calls: &[ReportedCall], history: &CallHistory) {
+    fn add_dispositions(&mut self, calls: &[ReportedCall]) {
         let mut known = BTreeMap::new();
         for call in calls {
             let Some(disposition) = call.disposition() else { continue };
-            let may_be_exempt = history.numbers.get(&call.number).is_none_or(|number| !number.exemptions.is_empty());
-            if may_be_exempt && dnc_files::is_wrong_number(disposition) {
+            let (is_wrong_number, is_request) = *known.entry(disposition).or_insert_with(|| {
+                (dnc_files::is_wrong_number(disposition), dnc_files::is_stop_disposition(disposition))
+            });
+            // An exemption from before this call may be entered later.
+            if is_wrong_number {
                 let outcome = RecordOutcome::new(WRONG_NUMBER).with("called_at", format_rfc3339(call.end_ms()));
                 self.add_change(Some(call.number), &call.id, outcome);
             }
-            if *known.entry(disposition).or_insert_with(|| dnc_files::is_stop_disposition(disposition)) {
+            if is_request {
                 let outcome = stop_request(call.lacks_seconds.then_some(call.at_ms), call.end_ms())
                     .with("brand", &call.brand)
                     .with("campaign", &call.campaign);

@@ -7,10 +7,12 @@ use dnc_core::policy::{Compliance, Consent};
 
 use super::assessment::{Assessment, OptOutStatus};
 use super::events::{CheckEvent, StopRequest};
+use super::facts::TextHash;
 use super::profiles::{PROFILE_FIELDS, ProfileSet, ProfileTable};
 use super::readings::NumberRecords;
 use super::stored::{Case, StoredCall, StoredConsent};
 use super::{UndeterminedCause, ViolationKind};
+use crate::calls::details::OTHER;
 
 /// For this long after a check's calling window closes, the check implies that calls may not be allowed. No overnight
 /// restriction is shorter.
@@ -35,10 +37,12 @@ impl PolicyInputs<'_> {
     pub fn apply(&self, result: &mut Assessment) {
         let checks = || self.checks.into_iter().flatten();
         let elsewhere = checks().find(|check| self.is_in_other_state(check) || self.is_in_other_zone(check));
+        let is_unreadable = result.facts.stated.states == TextHash::new(OTHER);
         // An address in both records is a conflict.
         let relocate = |own: ProfileTable, other| if self.call.has_address { own.common(other) } else { other };
         if let Some(own) = self.case.hours {
             let table = match (elsewhere, self.checks[0].filter(|_| self.call.is_legacy)) {
+                _ if is_unreadable => ProfileTable::default(),
                 (Some(check), _) => relocate(own, self.hours_by(check, own)),
                 (None, Some(check)) => own.or(self.hours_by(check, own)),
                 (None, None) if self.may_lack_address => own.without_violations(),
@@ -62,6 +66,7 @@ impl PolicyInputs<'_> {
             let other_state = elsewhere.filter(|check| self.is_in_other_state(check));
             let table_of = |consent: StoredConsent| match (other_state, self.checks[0].filter(|_| self.call.is_legacy))
             {
+                _ if is_unreadable && consent.recorded[0] < Consent::Written => consent.federal.violations(),
                 (Some(check), _) => relocate(consent.results, consent_by(check, consent)),
                 (None, Some(check)) => consent.results.or(consent_by(check, consent)),
                 (None, None) if self.may_lack_address => consent.results.common(consent.federal),
@@ -87,7 +92,7 @@ impl PolicyInputs<'_> {
                 () if is_consent_undone => UndeterminedCause::ExemptionUndone,
                 () if is_wrong_number => UndeterminedCause::WrongNumber,
                 () if self.call.is_legacy => UndeterminedCause::Technology,
-                () if consent.knows_line_type || other_state.is_some() || self.may_lack_address => {
+                () if consent.knows_line_type || other_state.is_some() || is_unreadable || self.may_lack_address => {
                     UndeterminedCause::Address
                 }
                 () => UndeterminedCause::LineType,
@@ -99,7 +104,7 @@ impl PolicyInputs<'_> {
         if result.is_after_refusal {
             result.doubts.insert(UndeterminedCause::ConsentWithdrawn);
         }
-        self.apply_state_rules(result);
+        self.apply_state_rules(result, is_unreadable);
     }
 
     /// A check from an earlier release has its address only in its results.
@@ -170,7 +175,7 @@ impl PolicyInputs<'_> {
         }
     }
 
-    fn apply_state_rules(&self, result: &mut Assessment) {
+    fn apply_state_rules(&self, result: &mut Assessment, is_address_unreadable: bool) {
         let (mut compliance, mut is_enforced) = (self.case.state_rules, self.case.is_enforced[2]);
         for check in self.checks.into_iter().flatten() {
             let at_check = check.stored.state_rules;
@@ -182,6 +187,9 @@ impl PolicyInputs<'_> {
         }
         if self.may_lack_address {
             compliance = compliance.min(Some(Compliance::Indeterminate));
+        }
+        if is_address_unreadable {
+            compliance = compliance.and(Some(Compliance::Indeterminate));
         }
         result.policies[2] = compliance;
         match compliance.filter(|_| is_enforced) {

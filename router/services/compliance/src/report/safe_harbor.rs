@@ -32,6 +32,10 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
     let missing_opt_outs = [
         when(calls == 0, "The records have no call that counts in this period."),
         when(facts.lacks_opt_outs, "Opt-out records of this period or later may be missing."),
+        when(
+            period.corrections.has_unmarked_notes && period.coverage.lacks_start(),
+            "No one has confirmed that the requests from before this audit log were entered.",
+        ),
     ];
     // `caveats` keep a requirement from being met.
     let safeguard =

@@ -106,3 +106,18 @@ async fn a_log_with_local_times_and_no_zone_or_without_a_called_number_is_reject
         assert!(error.contains(hint), "{error}");
     }
 }
+
+#[tokio::test]
+async fn an_unreadable_address_is_not_dropped() {
+    let day = recent_nth_sunday(1, 3);
+    for (column, cell, state) in [
+        ("State", "Calif.", "other"),
+        ("ZIP", "9x", "other"),
+        ("Lead Time Zone", "PST", "other"),
+        ("State", "Completed", ""),
+    ] {
+        let (_, calls) =
+            import(format!("to,time,{column}\n2015550100,{day}T20:30:05Z,{cell}\n"), "").await.expect("read");
+        assert_eq!(calls[0].state, state, "{column}");
+    }
+}
