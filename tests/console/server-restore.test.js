@@ -105,3 +105,15 @@ test('a restore from a copy of the backups', async (t) => {
     await until('checks are recorded again', () => isRecording(replacement));
   });
 });
+
+test('a restore is refused while the old server runs, although its URL leads to the new one', async (t) => {
+  const replacement = await Server.launch(t);
+  const old = await Server.launch(t, { variables: { DNC_URL: replacement.url } });
+  const { content } = await old.api('POST', '/cluster/server/recovery-file');
+  const step = { token: tokenOf(replacement), recovery_file: content, location: temporaryFolder() };
+  const failsWith = (reason) =>
+    until(reason, async () => (await replacement.send('', 'POST /setup', step)).reason === reason);
+  await failsWith('server_still_running');
+  await old.kill();
+  await failsWith('location_unusable');
+});

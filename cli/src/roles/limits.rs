@@ -44,7 +44,9 @@ fn endpoint_row(endpoint: &Endpoint) -> Option<&'static str> {
         (_, Access::Open, _) => match name {
             "inbound/{tenant}/{name}" => "inbound webhooks",
             "session" | "provider" | "token" | "refresh" | "revoke" => "sign-in",
-            "sign-in" | "password" | "sign-out" | "setup" => "passwords and setup",
+            "sign-in" | "password" | "password-change" | "extend" | "sign-out" | "setup" | "lineage" => {
+                "passwords and setup"
+            }
             "openapi.json" | "docs" | "ServerReflectionInfo" | "Watch" => "public descriptions",
             _ => return None,
         },

@@ -39,8 +39,7 @@ function account({ signIn, signOut, changePassword }) {
   const about = user ? `${roles}${reach ? ` at ${user.tenants[0]}` : ''}` : 'Sign-in is not required';
   return html`<div class="account" role="group" aria-label="Account">
     <span class="avatar" aria-hidden="true">${user ? user.name.slice(0, 1) : icon('person')}</span>
-    <div><b>${user?.name ?? 'Full access'}</b><p class="hint">${about}</p></div>
-    ${isPasswordSession(session.key) ? button('Password', changePassword) : ''}
+    <div><b>${user?.name ?? 'Full access'}</b><p class="hint">${about} ${isPasswordSession(session.key) ? button('Password', changePassword) : ''}</p></div>
     ${user ? button('Sign out', signOut) : session.info?.single_sign_on ? button('Sign in', signIn) : ''}
   </div>`;
 }

@@ -4,8 +4,9 @@
 //! Each server sends its [`Lineage`] to its own URL, which a replacement may have taken over, and to the URLs of the servers
 //! that it replaces. The receiver responds with its own. See `docs/adr/0038`.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::State;
@@ -31,6 +32,7 @@ const INTERVAL: Duration = Duration::from_secs(3);
 /// Long enough for a replacement's next exchange.
 const START_DELAY: Duration = Duration::from_secs(5);
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
+const MAX_KEPT_MESSAGES: usize = 16;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Lineage {
@@ -108,7 +110,11 @@ async fn exchange_lineage(
 ) -> std::result::Result<Json<SealedLineage>, Problem> {
     let respond = |dir: &ServerDir| {
         let (keys, own) = (dir.peers().keys.get()?, Lineage::of(&call.cluster)?);
-        dir.peers().observe(&own, &sender.open(keys)?);
+        let Some(peer) = sender.open(keys) else {
+            dir.peers().keep(sender);
+            return None;
+        };
+        dir.peers().observe(&own, &peer);
         own.seal(keys)
     };
     let rejection = || {
@@ -119,17 +125,16 @@ async fn exchange_lineage(
 }
 
 /// Fails while the server of a recovery file is running, because it still accepts opt-outs that a restore would lack.
-pub async fn require_stopped(file: &RecoveryFile, cluster: &SharedCluster) -> Result<()> {
+pub async fn require_stopped(dir: &ServerDir, file: &RecoveryFile, cluster: &SharedCluster) -> Result<()> {
     let (keys, own) = (file.backup_keys(), Lineage::of(cluster).unwrap_or_default());
     let stranger = Lineage::default();
     let peers = futures::future::join_all(file.urls.iter().map(|url| stranger.exchange(&keys, url))).await;
-    let is_running = |peer: &Lineage| !peer.is_fenced && peer.cluster != own.cluster;
-    let Some(index) = peers.iter().position(|peer| peer.as_ref().is_some_and(is_running)) else { return Ok(()) };
-    let message = format!(
-        "the old server is still running at {}; shut it down with its backup location connected, and then restore from \
-         that location or a new copy of it",
-        file.urls[index]
-    );
+    let mut peers = peers.into_iter().flatten().chain(dir.peers().recent_senders(&keys));
+    if peers.all(|peer| peer.is_fenced || peer.cluster == own.cluster) {
+        return Ok(());
+    }
+    let message = "the old server is still running; shut it down with its backup location connected, and then restore \
+                   from that location or a new copy of it";
     Err(Error::of(FailureKind::Precondition, reason!("server_still_running").message(message)))
 }
 
@@ -138,9 +143,28 @@ pub async fn require_stopped(file: &RecoveryFile, cluster: &SharedCluster) -> Re
 pub struct Peers {
     keys: std::sync::OnceLock<Keyring>,
     successor: parking_lot::Mutex<Option<u128>>,
+    /// The latest messages under another key. An old server sends them here if its URL is repointed before the restore.
+    unopened: parking_lot::Mutex<VecDeque<(Instant, SealedLineage)>>,
 }
 
 impl Peers {
+    fn keep(&self, message: SealedLineage) {
+        if message.sealed.len() <= MAX_MESSAGE_BYTES {
+            let mut unopened = self.unopened.lock();
+            unopened.push_front((Instant::now(), message));
+            unopened.truncate(MAX_KEPT_MESSAGES);
+        }
+    }
+
+    fn recent_senders(&self, keys: &Keyring) -> Vec<Lineage> {
+        let unopened = self.unopened.lock();
+        unopened
+            .iter()
+            .filter(|(at, _)| at.elapsed() < 2 * INTERVAL)
+            .filter_map(|(_, message)| message.open(keys))
+            .collect()
+    }
+
     fn observe(&self, own: &Lineage, peer: &Lineage) {
         if peer.replaced.contains(&own.cluster) {
             *self.successor.lock() = Some(peer.cluster);

@@ -97,7 +97,7 @@ impl StandaloneApi {
             (Some(text), _) => {
                 self.require_empty(cluster).await?;
                 let file = RecoveryFile::parse(&text)?;
-                lineage::require_stopped(&file, cluster).await?;
+                lineage::require_stopped(dir, &file, cluster).await?;
                 self.prepare_restore(dir, file, step.location).await?;
                 status("restoring")
             }
@@ -142,7 +142,7 @@ impl StandaloneApi {
         let is_own = access.url == storage::to_url(&dir.path().to_string_lossy());
         if is_own || archive.read(storage::CHECKPOINT).await.map_err(unusable)?.is_none() {
             return Err(unusable(format_args!(
-                "{} has no backups of that server; connect its disk, or enter where they are now",
+                "{} has no backups of that server; connect its disk, enter where they are now, or use a newer recovery file",
                 access.url
             )));
         }

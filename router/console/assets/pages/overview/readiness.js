@@ -82,6 +82,7 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
         )
       : '',
     closed.length ? closedText(closed) : '',
+    closed.length && policies.hours !== 'enforce' ? paragraph('Calls outside these hours are not blocked.') : '',
   ];
   const warning = (/** @type {string} */ headline) => status('warn', 'alert', headline, details);
   const open = verified.filter(

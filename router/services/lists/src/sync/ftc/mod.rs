@@ -77,6 +77,12 @@ impl SyncRun<'_> {
         }
         // A held version can be activated only if no other was activated after it.
         let review = self.import_stored(registry, &dir, &held, summary).await;
+        if matches!(review, Err(SyncRunError::Import { cause: import::Error::Held { .. }, .. })) {
+            // Otherwise, the next sync would bring back a version that its reviewer has discarded.
+            for name in &held {
+                set_aside(&stored_path(&dir, name)).await?;
+            }
+        }
         if !problems.is_empty() {
             problems.extend(review.err().map(|error| error.to_string()));
             // The history keeps only the start of the message.
