@@ -173,7 +173,7 @@ impl Peers {
 }
 
 impl ServerDir {
-    /// The cluster that has told this server that it replaces it.
+    /// The cluster that has notified this server that it replaces it.
     pub fn successor(&self) -> Option<u128> {
         *self.peers().successor.lock()
     }

@@ -44,7 +44,7 @@ pub struct GuardSources<'a> {
     pub expected: Option<u128>,
     /// Returns the cluster that has taken over this cluster's audit archive.
     pub archive_successor: &'a (dyn Fn() -> BoxFuture<'a, Option<u128>> + Sync),
-    /// Returns the cluster that has told this router directly that it replaces this one.
+    /// Returns the cluster that has notified this router directly that it replaces this one.
     pub peer_successor: &'a (dyn Fn() -> Option<u128> + Sync),
 }
 
