@@ -148,14 +148,14 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
     cli.expect_output("calls import excel.csv --time-zone UTC", "already imported")?;
     assert_eq!(report(&cli)?["calls"], 4);
     cli.write("short.csv", &format!("to,time\n{row}"))?;
-    cli.expect_error(&format!("calls import short.csv --time-zone UTC --replace {id} --reason cut"), "only 1 rows")?;
+    cli.expect_error(&format!("calls import short.csv --time-zone UTC --replace {id} --reason cut"), "has only 1,")?;
     cli.run(&format!("imports undo {id} --reason test~data"))?;
     assert_eq!(report(&cli)?["calls"], 2);
-    cli.write("old.csv", &format!("to,time\n3125559005,{} 12:00:01\n", days_ago(3)))?;
-    cli.expect_error(
-        &format!("calls import old.csv --time-zone UTC --replace {right} --reason typo"),
-        "NOT withdrawn",
-    )?;
+    // That import has one call and three other rows.
+    for (rows, error) in [(1, "has 4 rows"), (4, "NOT withdrawn")] {
+        cli.write("old.csv", &format!("to,time\n{}", format!("3125559005,{} 12:00:01\n", days_ago(3)).repeat(rows)))?;
+        cli.expect_error(&format!("calls import old.csv --time-zone UTC --replace {right} --reason typo"), error)?;
+    }
     cli.dev.stop().await
 }
 
@@ -361,7 +361,7 @@ async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_a
     let rows = format!("3125559005,{now:.3},DNC,{}\n3125559006,{now:.3},Answered,{}\n", days_ago(3), days_ago(0));
     cli.write("dated.csv", &format!("to,time,result,opt out date\n{rows}"))?;
     for _ in 0..2 {
-        cli.expect_error(&format!("calls import dated.csv --replace {today} --reason fix"), "lack most of its calls")?;
+        cli.expect_error(&format!("calls import dated.csv --replace {today} --reason fix"), "lack many of its calls")?;
     }
     evidence(&cli, "3125559005", &["Cannot be determined: 1"])?;
     evidence(&cli, "3125559006", &["Cannot be determined: 1"])?;
@@ -483,5 +483,22 @@ async fn a_request_is_no_more_exact_than_its_date_and_notes_can_mark_a_wrong_num
     let report = report(&cli)?;
     assert_eq!(calls(&report, "first_undetermined", "reasons"), json!({"00": "wrong_number", "03": "request_date"}));
     assert_eq!(calls(&report, "first_violations", "kinds"), json!({"04": "no_consent"}));
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn an_unreadable_state_and_a_consent_entered_after_a_wrong_number_leave_calls_undetermined() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("policy defaults --technology manual --purpose marketing --channel voice")?;
+    cli.write("first.csv", &format!("to,result,time\n{LISTED},Wrong Number,{:.3}\n", Timestamp::now()))?;
+    cli.run("calls import first.csv")?;
+    cli.run(&format!("exempt grant {LISTED} --basis consent --since {} --granted-by web", days_ago(9)))?;
+    cli.run(&format!("check {LISTED} 3125559001 3125559002"))?;
+    let later = Timestamp::now() + jiff::SignedDuration::from_secs(61);
+    let rows = ["0100,", "9001,Calif.", "9002,IL"].map(|row| format!("312555{row},{later:.3}\n")).concat();
+    cli.write("second.csv", &format!("to,Lead State,time\n{rows}"))?;
+    cli.run("calls import second.csv")?;
+    assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), json!({"00": "wrong_number", "01": "address"}));
     cli.dev.stop().await
 }
