@@ -1,7 +1,7 @@
 // A server and its replacement never both allow calls.
 
 import assert from 'node:assert/strict';
-import { cpSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { test } from 'node:test';
 
 import { day, until } from './support/cluster.js';
@@ -50,6 +50,8 @@ test('a server does not start without its backup disk, and its last opt-out reac
 
   const returned = await Server.launch(t, { folder: old.folder, behindProxy, awaited: /may have been replaced/ });
   await assert.rejects(returned.fetch('/readyz'));
+  // A backup write that was in progress can have created the path again.
+  rmSync(disk, { recursive: true, force: true });
   symlinkSync(away, disk);
   await until('the last opt-out is applied', async () => (await verdict(replacement)) === 'LISTED');
   assert.equal((await returned.fetch('/readyz')).status, 503);
@@ -97,8 +99,10 @@ test('a restore from a copy of the backups', async (t) => {
   }
 
   await t.test('can replace a dead backup disk without a shell', async () => {
-    renameSync(copy, temporaryFolder());
-    assert.ok((await replacement.api('GET', '/cluster/server')).disconnected);
+    await until('the disk is reported as disconnected', async () => {
+      if (existsSync(copy)) renameSync(copy, temporaryFolder());
+      return (await replacement.api('GET', '/cluster/server')).disconnected;
+    });
     const move = { location: temporaryFolder(), abandon_current: true };
     await replacement.restarts(() => replacement.api('PUT', '/cluster/server/location', move));
     await replacement.backedUp();

@@ -127,7 +127,8 @@ async fn exchange_lineage(
 /// Fails while the server of a recovery file is running, because it still accepts opt-outs that a restore would lack.
 pub async fn require_stopped(dir: &ServerDir, file: &RecoveryFile, cluster: &SharedCluster) -> Result<()> {
     let (keys, own) = (file.backup_keys(), Lineage::of(cluster).unwrap_or_default());
-    let stranger = Lineage::default();
+    // This probe can reach this server itself, and must not count as a running one.
+    let stranger = Lineage { is_fenced: true, ..Lineage::default() };
     let peers = futures::future::join_all(file.urls.iter().map(|url| stranger.exchange(&keys, url))).await;
     let mut peers = peers.into_iter().flatten().chain(dir.peers().recent_senders(&keys));
     if peers.all(|peer| peer.is_fenced || peer.cluster == own.cluster) {
