@@ -110,6 +110,8 @@ pub enum LineError {
     TimeZoneMissing,
     #[error("this local time does not exist, because clocks were set ahead; check the time zone")]
     NonexistentTime,
+    #[error("one column says that the call is inbound, and another that it is outbound")]
+    DirectionConflict,
 }
 
 /// Why a list file is rejected. Only the errors that cross the boundary of [`crate::isolation`] can be serialized.

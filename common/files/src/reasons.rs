@@ -45,6 +45,7 @@ impl Diagnose for LineError {
             Self::Time | Self::TimeOfDayMissing | Self::NonexistentTime => reason!("invalid_date"),
             Self::DayOrMonth => reason!("ambiguous_date"),
             Self::TimeForm => reason!("mixed_date_formats"),
+            Self::DirectionConflict => reason!("direction_conflict"),
             Self::NotAscii => reason!("not_ascii"),
             Self::OtherCountry => reason!("country_mismatch"),
             Self::UnreadNumber => reason!("number_in_unread_column"),

@@ -502,3 +502,53 @@ async fn an_unreadable_state_and_a_consent_entered_after_a_wrong_number_leave_ca
     assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), json!({"00": "wrong_number", "01": "address"}));
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_brand_in_any_other_column_puts_the_checks_brand_in_doubt() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --hours off")?;
+    let numbers = "3125559001 3125559002 3125559003 3125559004 3125559005";
+    for number in numbers.split(' ').take(4) {
+        cli.run(&format!("suppress add {number} --reason stop --added-by kim --brand Summit~Solar"))?;
+    }
+    cli.run(&format!("exempt grant {LISTED} --basis consent --brand Harbor --since {} --granted-by web", days_ago(9)))?;
+    cli.run(&format!("check {numbers} {LISTED} --brand Harbor"))?;
+    let rows = [
+        "9001,SUMMIT SOLAR LL,,",
+        "9002,,Summit,",
+        "9003,Harbor,Harbor,Harbor",
+        "9004,,,",
+        "9005,,Vale,",
+        "0100,,,Vale",
+    ];
+    let rows = rows.map(|row| format!("312555{row},{:.3}\n", Timestamp::now())).concat();
+    cli.write("cdr.csv", &format!("phone,Caller ID Name,Program,DBA,time\n{rows}"))?;
+    cli.run("calls import cdr.csv")?;
+    cli.run(&format!(
+        "suppress add 3125559005 --reason late --added-by kim --brand Vale --requested-at {}",
+        days_ago(5)
+    ))?;
+    let doubts = json!({ "00": "brand", "01": "brand", "02": "brand", "05": "brand" });
+    let report = report(&cli)?;
+    assert_eq!((calls(&report, "first_undetermined", "reasons"), &report["violations"]), (doubts, &json!(0)));
+    evidence(&cli, "3125559001", &["suggests the brand Summit Solar"])?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn a_replacement_clears_a_violation_by_correcting_a_fact_but_not_by_omitting_it() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("policy defaults --technology manual --purpose marketing --channel voice")?;
+    cli.run("check 3125559001")?;
+    cli.write("cdr.csv", &format!("phone,technology,time\n3125559001,prerecorded,{:.3}\n", Timestamp::now()))?;
+    let mut id = import_id(&cli.run("calls import cdr.csv -o json")?)?;
+    assert_eq!(report(&cli)?["violations"], 1);
+    for (options, doubts) in [("", json!({"01": "technology"})), ("--set technology=manual", json!({}))] {
+        let replace = format!("calls import cdr.csv --ignore-column technology --replace {id} --reason fix -o json");
+        id = import_id(&cli.run(format!("{replace} {options}").trim())?)?;
+        let report = report(&cli)?;
+        assert_eq!((calls(&report, "first_undetermined", "reasons"), &report["violations"]), (doubts, &json!(0)));
+    }
+    cli.dev.stop().await
+}

@@ -1,10 +1,12 @@
-//! The parsers for the values in cells: [`PhoneParser`] and [`TimeParser`].
+//! The parsers for the values in cells: [`PhoneParser`], [`TimeParser`] and [`AddressPart`].
 
+mod address;
 pub(crate) mod digits;
 mod phone;
 mod time;
 pub(crate) mod time_pattern;
 
+pub use self::address::AddressPart;
 pub(crate) use self::digits::PhoneParser;
 pub(crate) use self::phone::MAX_REMARK_BYTES;
 pub use self::phone::phone_numbers;

@@ -1,15 +1,17 @@
 //! Detects the layout of a call log. Names come first, because the calling and the called number look alike.
 
-use dnc_core::policy::Address;
 use dnc_diagnostic::{Diagnostic, reason};
 
 use super::Field::{self, *};
 use super::sample::ColumnSample;
 use super::vocabulary::{Phrase, VOCABULARY, is_stop_disposition};
 use super::{Proposal, phones};
-use crate::cells::{TimeParser, count_digits, is_clock_time};
+use crate::cells::{AddressPart, TimeParser, count_digits, is_clock_time};
 use crate::name::some_of;
 use crate::{FileKind, Options};
+
+/// A column with more values in its sample names customers, not brands.
+const MAX_BRANDS: usize = 100;
 
 pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), Diagnostic> {
     let (names, values) = (&VOCABULARY.names, &VOCABULARY.values);
@@ -27,7 +29,6 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     let has_days = proposal.samples.iter().any(|sample| is_days(sample) && is_start(sample));
 
     assign_by_alias(proposal, PhoneNumber, has_phones);
-    let is_own = |sample: &ColumnSample| sample.is_named(&names.calling_party) || sample.is_named(&names.own_line);
     let may_be_called =
         |sample: &ColumnSample| has_phones(sample) && !is_own(sample) && !sample.is_named(&names.identifier);
     for terms in [&names.called_party, &names.customer] {
@@ -52,7 +53,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     let is_outbound = |cell: &str| Phrase::new(cell).is_outbound();
     assign(proposal, Direction, |sample| {
         // A direction skips rows, so its values are not enough: a lead's source can be `Inbound` too.
-        let is_named = sample.name.key.contains("direction") || sample.name.has_only(&names.direction);
+        let is_named = sample.name.names_direction();
         let is_plain = |cell: &str| {
             cell.chars().all(char::is_alphabetic) && cell.len() <= "outbound".len() && is_outbound(cell).is_some()
         };
@@ -60,6 +61,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
             && (is_named || (sample.name.key.is_empty() && sample.all(is_plain)))
     });
     proposal.set_all(&candidates(proposal, |sample| sample.name.stop_answer().is_some()), Objection);
+    assign_possible_facts(proposal);
     let may_ask_to_stop = |sample: &ColumnSample| {
         sample.is_named(&names.remark)
             || (sample.is_named(&names.call_outcome)
@@ -96,30 +98,40 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         layout.formats.time_zone = "UTC".into();
         proposal.notes.push("times are in UTC, as their column's name says".into());
     }
-    check_unused(proposal)?;
+    check_called_column(proposal)?;
     check_dial_prefix(proposal, options)
 }
 
 /// The part of an address that at least half of a column's cells are.
 fn address_part(sample: &ColumnSample) -> Option<Field> {
-    let is_mostly =
-        |test: fn(&str) -> bool| sample.cells.iter().filter(|cell| test(cell)).count() * 2 >= sample.cells.len().max(1);
-    if sample.is_named(&VOCABULARY.names.zip) {
-        is_mostly(|cell| Address::parse("", cell, "").is_ok()).then_some(Zip)
-    } else if is_mostly(|cell| Address::parse(cell, "", "").is_ok()) {
-        Some(State)
-    } else {
-        is_mostly(|cell| Address::parse("", "", cell).is_ok()).then_some(TimeZone)
-    }
+    let (is_zip, is_zone) = (sample.is_named(&VOCABULARY.names.zip), sample.is_named(&VOCABULARY.names.zone));
+    // A bare number can be anything, so it counts only under a fitting name.
+    let field_of = |cell: &String| match AddressPart::parse(cell, is_zone)? {
+        AddressPart::Zip(_) if is_zip => Some(Zip),
+        AddressPart::State(_) | AddressPart::Zip(_) => cell.contains(char::is_alphabetic).then_some(State),
+        AddressPart::UtcOffset(_) if !is_zone && cell.len() < "PST".len() => None,
+        AddressPart::Zone(_) | AddressPart::UtcOffset(_) => {
+            (is_zone || cell.contains(char::is_alphabetic)).then_some(TimeZone)
+        }
+    };
+    let fields = Vec::from_iter(sample.cells.iter().filter_map(field_of));
+    let count = |field: &Field| fields.iter().filter(|other| *other == field).count();
+    [State, Zip, TimeZone].into_iter().find(|field| count(field) * 2 >= sample.cells.len().max(1))
+}
+
+/// One zone for all rows is usually the log's own.
+fn may_be_called_zone(sample: &ColumnSample) -> bool {
+    sample.is_named(&VOCABULARY.names.customer) || !sample.all(|cell| cell == sample.cells[0])
 }
 
 fn assign_address(proposal: &mut Proposal) {
     let names = &VOCABULARY.names;
     let is_of_called = |field, sample: &ColumnSample| match field {
-        // One zone for all rows is usually the log's own.
-        TimeZone => sample.is_named(&names.customer) || !sample.all(|cell| cell == sample.cells[0]),
+        TimeZone => may_be_called_zone(sample),
         // A customer can be named Virginia.
-        State => sample.is_named(&names.state_or_zip) || sample.name.key.ends_with("state"),
+        State => {
+            sample.is_named(&names.state_or_zip) || sample.name.key.ends_with("state") || sample.is_named(&names.street)
+        }
         _ => true,
     };
     for field in [State, Zip, TimeZone] {
@@ -129,9 +141,10 @@ fn assign_address(proposal: &mut Proposal) {
                 && is_of_called(field, sample)
         };
         assign_by_alias(proposal, field, fits);
-        assign(proposal, field, fits);
+        // A bare `Location` can also be the call center's.
+        assign(proposal, field, |sample| fits(sample) && sample.name.key != "location");
     }
-    // A zone such as PST is not understood, but the area code must not replace it.
+    // The area code must not replace a zone that is not understood.
     assign(proposal, TimeZone, |sample| {
         sample.name.has_only(&names.called_address)
             && sample.is_named(&names.customer)
@@ -139,24 +152,49 @@ fn assign_address(proposal: &mut Proposal) {
     });
 }
 
-/// Reports the unused columns that may change the result of a call.
-fn check_unused(proposal: &mut Proposal) -> Result<(), Diagnostic> {
+fn is_own(sample: &ColumnSample) -> bool {
+    sample.is_named(&VOCABULARY.names.calling_party) || sample.is_named(&VOCABULARY.names.own_line)
+}
+
+/// Marks the remaining columns that may have a call's address or brand.
+fn assign_possible_facts(proposal: &mut Proposal) {
     let (names, layout) = (&VOCABULARY.names, &proposal.layout);
-    let is_own = |sample: &ColumnSample| sample.is_named(&names.calling_party) || sample.is_named(&names.own_line);
-    let facts = candidates(proposal, |sample| {
-        let may_be_brand = sample.is_named(&names.maybe_brand) && !layout.has(Brand) && !layout.has(Seller);
-        !is_own(sample)
-            && (may_be_brand
-                || address_part(sample).is_some_and(|field| {
-                    layout.position(field).is_none_or(|used| proposal.samples[used].cells != sample.cells)
-                }))
+    let places = candidates(proposal, |sample| {
+        let is_new = |field| layout.position(field).is_none_or(|used| proposal.samples[used].cells != sample.cells);
+        let is_person = sample.is_named(&names.person) && !sample.name.key.contains("state");
+        !(is_own(sample) || sample.is_named(&names.own_place) || is_person) && address_part(sample).is_some_and(is_new)
     });
-    proposal.warn(&facts, |columns| {
+    let is_log_zone = |index: &usize| {
+        let sample = &proposal.samples[*index];
+        sample.name.has_only(&names.called_address)
+            && address_part(sample) == Some(TimeZone)
+            && !may_be_called_zone(sample)
+    };
+    let (log_zones, places): (Vec<_>, Vec<_>) = places.into_iter().partition(is_log_zone);
+    proposal.warn(&log_zones, |columns| {
         reason!("call_columns_unused").message(format!(
-            "these columns may have the brand or the called party's location, but are not used, so the report assumes them: {}",
+            "these columns have one time zone for all calls, so they are not read as the called party's: {}",
             some_of(&columns)
         ))
     });
+    proposal.set_all(&places, PossibleAddress);
+    assign(proposal, PossibleBrand, |sample| {
+        !is_own(sample)
+            && sample.is_named(&names.maybe_brand)
+            && sample.any(|cell| cell.contains(char::is_alphabetic))
+            && std::collections::BTreeSet::from_iter(&sample.cells).len() <= MAX_BRANDS
+    });
+    proposal.warn(&proposal.guessed(|field, _| matches!(field, PossibleAddress | PossibleBrand)), |columns| {
+        reason!("call_columns_unclear").message(format!(
+            "these columns may have the brand or the called party's location, so a call can be undetermined if they differ from its other facts: {}",
+            some_of(&columns)
+        ))
+    });
+}
+
+/// Fails if another column may have the number that was dialed.
+fn check_called_column(proposal: &mut Proposal) -> Result<(), Diagnostic> {
+    let names = &VOCABULARY.names;
     let guessed = proposal.guessed(|field, sample| field == PhoneNumber && !sample.is_named(&names.called_party));
     let [phone] = guessed[..] else { return Ok(()) };
     let others = candidates(proposal, |sample| {

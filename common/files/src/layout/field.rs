@@ -47,6 +47,8 @@ pub enum Field {
     CalledAt, Date, CallId, Direction, Context, Campaign, CallingNumber, DurationS, Disposition, Subject, Script,
     Prerecorded, CalledParty, CallerIdName, CallerIdProof, TransferredTo, Channel, Purpose, Technology, State, Zip, TimeZone,
     Agent,
+    /// These put a call's brand or address in doubt if they differ from it.
+    PossibleBrand, PossibleAddress,
 }
 
 impl Field {
@@ -81,6 +83,10 @@ impl Field {
 
     pub fn is_exemption_date(self) -> bool {
         (Self::PurchaseDate..=Self::Since).contains(&self)
+    }
+
+    pub fn is_address(self) -> bool {
+        matches!(self, Self::State | Self::Zip | Self::TimeZone | Self::PossibleAddress)
     }
 
     pub fn is_unused(self) -> bool {

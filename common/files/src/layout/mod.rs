@@ -70,6 +70,14 @@ pub struct ValueFormats {
     pub basis: String,
 }
 
+impl Column {
+    /// Whether the column's addresses are time zones.
+    pub fn has_zones(&self) -> bool {
+        self.field == Field::TimeZone
+            || (self.field == Field::PossibleAddress && vocabulary::VOCABULARY.names.zone.matches(&self.name))
+    }
+}
+
 impl Layout {
     /// The indexes of the columns whose field passes a test.
     pub fn select(&self, test: impl Fn(Field) -> bool) -> Vec<usize> {

@@ -49,7 +49,7 @@ term_lists! { Names:
     action status identifier never_called state_or_zip approves asks_approval keeps negation generic own_flag
     callable_sheet harmless company restricting consent withdrawal revocation own_do_not_call scrub_output address_state address
     voice_channel not_an_answer modified message remark reason request customer_data person call_outcome
-    blocked_sheet order_status direction duration payment called_address zip maybe_brand dialed
+    blocked_sheet order_status direction duration payment called_address own_place street zone zip maybe_brand dialed
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
@@ -288,6 +288,10 @@ impl Phrase {
             || [&names.keeps, &names.negation, &values.denial, &values.no_consent]
                 .into_iter()
                 .any(|terms| self.has(terms))
+    }
+
+    pub fn names_direction(&self) -> bool {
+        self.key.contains("direction") || self.has_only(&VOCABULARY.names.direction)
     }
 
     /// Whether a call with this direction or type is outbound, if that is known.

@@ -208,7 +208,12 @@ impl RowRules {
         }
         let count = phones.len();
         let selection = match kind {
-            FileKind::Calls if self.is_inbound(cells) => Selection::Inbound,
+            FileKind::Calls if self.is_inbound(cells) => {
+                if phones.iter().any(|phone| phone.number.is_ok()) && self.has_outbound_mark(cells) {
+                    return Err(LineError::DirectionConflict);
+                }
+                Selection::Inbound
+            }
             FileKind::Calls if phones.is_empty() => return Err(LineError::Missing),
             FileKind::Calls => Selection::Counts,
             FileKind::Leads => self.mark_leads(cells, phones),
@@ -457,6 +462,16 @@ impl RowRules {
         } else {
             super::SkipReason::Filtered
         }
+    }
+
+    /// Whether a column other than the direction says that a call is outbound.
+    fn has_outbound_mark(&self, cells: &Splitter) -> bool {
+        let is_unread = |(_, column): &(usize, &crate::Column)| matches!(column.field, Unused | FreeText | Technology);
+        self.layout.columns.iter().enumerate().filter(is_unread).any(|(index, column)| {
+            let phrase = cells.phrase(index);
+            ["outbound", "outgoing", "outboundcall", "outgoingcall"].contains(&&*phrase.key)
+                || (phrase.is_outbound() == Some(true) && Phrase::new(&column.name).names_direction())
+        })
     }
 
     /// Whether a call is inbound or internal. An unknown direction counts as outbound.

@@ -98,7 +98,7 @@ fn a_request_in_a_call_of_unknown_direction_needs_a_reader() {
 
 #[test]
 fn the_called_partys_address_is_found_under_its_usual_names() {
-    use dnc_files::Field::{State, TimeZone, Unused, Zip};
+    use dnc_files::Field::{PossibleAddress, PossibleBrand, State, TimeZone, Unused, Zip};
 
     for (column, cell, field) in [
         ("Lead State", "Illinois", State),
@@ -110,6 +110,12 @@ fn the_called_partys_address_is_found_under_its_usual_names() {
         ("Agent State", "IL", Unused),
         ("Lead State", "New", Unused),
         ("Customer Name", "Virginia", Unused),
+        ("Address", "12 North Main Street Chicago IL 60601", State),
+        ("Service Territory", "IL", PossibleAddress),
+        ("gmt_offset_now", "-6.00", PossibleAddress),
+        ("Office", "Illinois", Unused),
+        ("Balance", "-6.00", Unused),
+        ("DBA", "Harbor", PossibleBrand),
     ] {
         let text = format!("Phone,Time,{column}\n2015550101,2026-12-01 10:00:05,{cell}\n");
         assert_eq!(all_records(text, &options(Calls, "")).unwrap()[0].layout.columns[2].field, field, "{column}");
@@ -121,4 +127,16 @@ fn neither_a_second_dialed_number_nor_a_follow_up_is_dropped() {
     let text = expand("Phone,Time,Alt Phone Dialed,Call Type/~1,2026-12-01 10:00:05,~2,Inbound Lead Follow-up");
     assert!(all_records(&text, &options(Calls, "")).is_err());
     assert_eq!(all_records(&text, &options(Calls, "column phone_number=Phone")).unwrap().len(), 1);
+}
+
+#[test]
+fn an_inbound_call_that_another_column_calls_outbound_is_invalid() {
+    for (column, cell, is_invalid) in
+        [("Call Type", "Dialed", true), ("Queue", "Outbound", true), ("Queue", "Outbound Sales", false)]
+    {
+        let rows = format!("~1,2026-12-01 10:00:05,Outbound,/~2,2026-12-01 10:00:05,Inbound,{cell}");
+        let calls = all_records(expand(&format!("Phone,Time,Direction,{column}/{rows}")), &options(Calls, "")).unwrap();
+        let errors = Vec::from_iter(calls.iter().filter_map(|call| call.error));
+        assert_eq!(errors, Vec::from_iter(is_invalid.then_some(dnc_files::LineError::DirectionConflict)), "{cell}");
+    }
 }

@@ -196,6 +196,25 @@ impl Period {
         )
     }
 
+    /// Whether the requests from before the log may be missing, and no one has confirmed entering them.
+    pub fn lacks_earlier_requests(&self) -> bool {
+        self.corrections.has_unmarked_notes && self.coverage.lacks_start()
+    }
+
+    pub fn earlier_requests_note(&self) -> Option<Diagnostic> {
+        self.lacks_earlier_requests().then(|| {
+            reason!("earlier_requests_unconfirmed").message(
+                "the system ran before this audit log, and no one has confirmed that the do-not-call requests of that time were entered",
+            )
+        })
+    }
+
+    /// The end of the latest gap that a restore or a lost shard left in the 31 days before the period.
+    pub fn earlier_loss(&self) -> Option<jiff::Timestamp> {
+        let lost = self.omissions.gaps.iter().filter(|gap| gap.cause == GapCause::Lost);
+        lost.filter_map(|gap| gap.until).filter(|until| millis(*until) < *self.times.start()).max()
+    }
+
     /// The count of call notes from this period or earlier that nobody has confirmed reading.
     pub fn unread_notes(&self) -> u64 {
         self.corrections.unread_notes(*self.times.end()).map(|(_, count)| count).sum()

@@ -43,6 +43,11 @@ pub const UNDECLARED_NAMES: [&str; 2] = ["brand_undeclared", "campaign_undeclare
 pub const ACROSS_CAMPAIGNS: &str = "opt_outs_across_campaigns";
 /// Set if the call has no brand, and its seller is neither the company nor a known brand.
 pub const OTHER_SELLER: &str = "seller_unknown";
+/// The brands that a call's other fields name.
+pub const POSSIBLE_BRANDS: &str = "possible_brands";
+pub const BRAND_SEPARATOR: &str = " | ";
+/// Set if the call has no brand, and has text that may name one that no entry of its number had yet.
+pub const UNMATCHED_TEXT: &str = "text_unmatched";
 pub const CASES: &str = "cases";
 
 // Details of a call, and of each of its cases.

@@ -3,9 +3,10 @@
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::policy::{Address, CallProfile, Technology};
 use dnc_diagnostic::{Diagnostic, reason};
-use dnc_files::{Automation, Field, FileKind};
+use dnc_files::{Automation, Field, FileKind, Record};
 use dnc_proto::v1::MadeCall;
 
+use super::MAX_OTHER_TEXT_BYTES;
 use super::details::OTHER;
 
 /// Parses `FIELD=VALUE`, and sets it as a default for every row.
@@ -16,7 +17,10 @@ pub fn set_default(call: &mut MadeCall, setting: &str) -> Result<(), Diagnostic>
     let field = Field::parse(FileKind::Calls, field)
         .map_err(|error| reason!("invalid_default_value").message(format!("invalid default value: {error}")))?;
     let is_per_row = !field.is_stored()
-        || matches!(field, Field::CalledAt | Field::Date | Field::CallId | Field::Direction | Field::Context);
+        || matches!(
+            field,
+            Field::CalledAt | Field::Date | Field::CallId | Field::Direction | Field::Context | Field::PossibleAddress
+        );
     if is_per_row || !set_field(call, field, value.trim()) {
         let field = field.name();
         Err(reason!("invalid_default_value", field).message(format!("{field} cannot have this value")))
@@ -31,6 +35,7 @@ pub fn set_field(call: &mut MadeCall, field: Field, cell: &str) -> bool {
         Field::CallId => &mut call.call_id,
         Field::Agent => &mut call.agent,
         Field::Brand => &mut call.brand,
+        Field::PossibleBrand => &mut call.possible_brand,
         Field::Campaign => &mut call.campaign,
         Field::CallingNumber => &mut call.calling_number,
         Field::Disposition => &mut call.disposition,
@@ -79,13 +84,21 @@ fn set_option(call: &mut MadeCall, field: Field, cell: &str) -> bool {
         Field::Zip => (&mut call.zip, Address::parse("", cell, "").is_ok()),
         _ => (&mut call.time_zone, Address::parse("", "", cell).is_ok()),
     };
-    let otherwise = if matches!(field, Field::Channel | Field::Purpose | Field::Technology) { OTHER } else { "" };
-    if is_valid { cell } else { otherwise }.clone_into(target);
-    // A column named State can have the state of the call instead.
-    if !is_valid && otherwise.is_empty() && call.state.is_empty() && !dnc_files::is_routine_disposition(cell) {
-        call.state = OTHER.into();
-    }
+    if is_valid { cell } else { OTHER }.clone_into(target);
     is_valid
+}
+
+/// The text of a row that no field takes, one cell on each line. Notes come last, because the result has a limit.
+pub fn other_text(record: &Record) -> String {
+    let mut text = String::new();
+    for field in [Field::Unused, Field::NotPhone, Field::FreeText] {
+        let cells = record.layout.columns.iter().zip(&record.cells).filter(|(column, _)| column.field == field);
+        for (_, cell) in cells.filter(|(_, cell)| cell.contains(char::is_alphabetic)) {
+            text.extend([&cell[..cell.floor_char_boundary(MAX_ID_BYTES)], "\n"]);
+        }
+    }
+    text.truncate(text.floor_char_boundary(MAX_OTHER_TEXT_BYTES));
+    text
 }
 
 /// Puts a call's technology in doubt if its type, result or note suggests a more restricted one.

@@ -21,8 +21,9 @@ use super::replacement::ReplacedImport;
 use crate::Error;
 use crate::findings::UndeterminedCause;
 
-/// Rows per request. Even with all fields at their limits, a request stays below gRPC's 4 MiB.
+/// Rows per request, and their `other_text`. Even with all fields at their limits, a request stays below gRPC's 4 MiB.
 const BATCH_SIZE: usize = 1_800;
+const BATCH_TEXT_BYTES: usize = 256 << 10;
 /// Limits the invalid lines that the result lists individually.
 const MAX_LISTED_ERRORS: usize = 20;
 /// Leaves space for the ID of the replacing import.
@@ -169,6 +170,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             UploadResult { diagnostics, layout_name: table.layout.name.clone(), ..UploadResult::default() };
         let (mut rejects, mut batch, mut undated) =
             (RejectTable::new(self.max_reject_bytes), ReportCallLogRequest::default(), Vec::new());
+        let mut text_bytes = 0;
         let send = |batch| {
             _ = (!self.dry_run && batch != ReportCallLogRequest::default())
                 .then(|| batches.blocking_send(batch).is_ok())
@@ -184,6 +186,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 None => match reader.parse(&record) {
                     Ok((call, line)) => {
                         result.valid += 1;
+                        text_bytes += call.other_text.len();
                         batch.calls.push(call);
                         batch.lines.push(line);
                         None
@@ -206,7 +209,10 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             if undated.len() == BATCH_SIZE {
                 send_undated(&mut undated, &reader, false);
             }
-            if batch.calls.len() + batch.unread_rows.len() + batch.dated_requests.len() >= BATCH_SIZE {
+            if batch.calls.len() + batch.unread_rows.len() + batch.dated_requests.len() >= BATCH_SIZE
+                || text_bytes >= BATCH_TEXT_BYTES
+            {
+                text_bytes = 0;
                 send(std::mem::take(&mut batch));
             }
         })?;

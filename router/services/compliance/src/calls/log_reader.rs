@@ -13,7 +13,7 @@ use dnc_proto::v1::{CallLogProgress, DatedRequest, MadeCall, UnreadCallRow};
 use jiff::Timestamp;
 
 use super::replacement::CallSample;
-use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, ReportedCall, RowKind, fields};
+use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, ReportedCall, RowKind, address, fields};
 use crate::Error;
 use crate::findings::DAY_MS;
 
@@ -45,6 +45,7 @@ pub struct RowReader {
     inbound: u64,
     ambiguous_times: u64,
     times_without_seconds: u64,
+    unclear_addresses: u64,
     /// By field, the number of cells that were truncated or dropped.
     truncated: BTreeMap<Field, u64>,
 }
@@ -155,7 +156,11 @@ impl RowReader {
             (
                 _,
                 Some(
-                    error @ (LineError::Columns | LineError::OpenQuote | LineError::CutOff | LineError::CarriageReturn),
+                    error @ (LineError::Columns
+                    | LineError::OpenQuote
+                    | LineError::CutOff
+                    | LineError::CarriageReturn
+                    | LineError::DirectionConflict),
                 ),
             ) => return Err(error.diagnostic()),
             _ => return Err(reason!("invalid_number").message("the called number is missing or invalid")),
@@ -166,7 +171,9 @@ impl RowReader {
             millis(time).is_multiple_of(60_000) && (self.has_whole_minutes || !self.times.has_seconds(&text));
         let called_at = if lacks_seconds { time.strftime("%FT%RZ").to_string() } else { time.to_string() };
         let mut call = MadeCall { phone_number: number.to_string(), called_at, ..self.defaults.clone() };
-        for (column, cell) in record.values() {
+        self.unclear_addresses += u64::from(!address::set_address(&mut call, record, *number, time));
+        call.other_text = fields::other_text(record);
+        for (column, cell) in record.values().filter(|(column, _)| !column.field.is_address()) {
             if !fields::set_field(&mut call, column.field, cell) {
                 *self.truncated.entry(column.field).or_default() += 1;
             }
@@ -276,6 +283,12 @@ impl RowReader {
 
     pub fn notes(&self) -> Vec<Diagnostic> {
         let counts = [
+            (
+                self.unclear_addresses,
+                reason!("call_addresses_unclear", count = self.unclear_addresses).message(
+                    "calls whose location is not understood, or differs between columns, so that their calling hours are not known",
+                ),
+            ),
             (
                 self.unread_notes.into(),
                 reason!("call_notes_unread", count = self.unread_notes).message(

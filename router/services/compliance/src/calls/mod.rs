@@ -1,6 +1,8 @@
 //! Records the phone calls that were made, each with its [`verdict`] at the time of the call. [`import`] reads a
 //! dialer's call log.
 
+mod address;
+mod brands;
 mod corrections;
 pub mod details;
 pub mod direct;
@@ -25,12 +27,14 @@ use dnc_proto::v1;
 use dnc_read::response::invalid_number;
 use serde::{Deserialize, Serialize};
 
+use self::brands::BrandHints;
 pub use self::replacement::may_be_same_time;
 
 /// The maximum age of a reported call.
 const MAX_AGE_MS: u64 = 400 * 86_400_000;
 /// How far the client's clock may be ahead.
 const MAX_CLOCK_SKEW_MS: u64 = 300_000;
+const MAX_OTHER_TEXT_BYTES: usize = 2_048;
 /// The fields that 16 CFR 310.5(a)(2) requires of every call.
 pub const REQUIRED_FIELDS: [&str; 11] = [
     "calling_number",
@@ -53,8 +57,9 @@ pub struct ReportedCall {
     lacks_seconds: bool,
     id: String,
     brand: String,
-    /// See [`details::OTHER_SELLER`].
-    has_other_seller: bool,
+    possible_brand: String,
+    other_text: String,
+    hints: BrandHints,
     campaign: String,
     options: CallOptions,
     /// The remaining non-empty fields, by name.
@@ -104,9 +109,15 @@ impl ReportedCall {
     }
 
     fn parse(mut call: v1::MadeCall, now_ms: u64) -> Result<ReportedCall, InvalidField> {
-        for (field, text) in [("call_id", &call.call_id), ("brand", &call.brand), ("campaign", &call.campaign)] {
+        for (field, text) in [
+            ("call_id", &call.call_id),
+            ("brand", &call.brand),
+            ("campaign", &call.campaign),
+            ("possible_brand", &call.possible_brand),
+        ] {
             InvalidField::check_len(field, text, MAX_ID_BYTES)?;
         }
+        InvalidField::check_len("other_text", &call.other_text, MAX_OTHER_TEXT_BYTES)?;
         let invalid = |error| InvalidField::new("called_at", error);
         let called_at = call.called_at.parse();
         let at_ms = convert::millis(
@@ -163,7 +174,9 @@ impl ReportedCall {
             lacks_seconds: at_ms.is_multiple_of(60_000) && !TimeParser::default().has_seconds(&call.called_at),
             id: call.call_id,
             brand: call.brand,
-            has_other_seller: false,
+            possible_brand: call.possible_brand,
+            other_text: call.other_text,
+            hints: BrandHints::default(),
             campaign: call.campaign,
             options,
             details,

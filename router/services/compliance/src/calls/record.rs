@@ -213,7 +213,7 @@ impl RecordBatch {
         history: &CallHistory,
         response: &mut v1::ReportCallsResponse,
     ) -> Vec<Fingerprint> {
-        calls.iter_mut().for_each(|call| history.apply_seller(call));
+        history.resolve_brands(&mut calls);
         // Earlier releases do not know these records.
         if history.snapshot.catalog.level >= LEVEL_6 {
             self.add_dispositions(&calls);

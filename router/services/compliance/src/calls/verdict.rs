@@ -26,6 +26,7 @@ use jiff::civil::Date;
 use smallvec::SmallVec;
 
 use super::ReportedCall;
+use super::brands::BrandHints;
 use super::details::*;
 use super::history::CallHistory;
 use super::policy::{CallPolicyEvaluator, CallPolicyResults};
@@ -71,7 +72,7 @@ struct MomentVerdict {
     is_undeclared: [bool; 2],
     opt_outs_across_campaigns: bool,
     has_address: bool,
-    has_other_seller: bool,
+    hints: BrandHints,
     lacks_seconds: bool,
 }
 
@@ -175,7 +176,9 @@ impl CallVerdict {
             .with(policy::ADDRESS_PROVIDED, flag(first.has_address))
             .with(UNDECLARED_NAMES[0], flag(first.is_undeclared[0]))
             .with(UNDECLARED_NAMES[1], flag(first.is_undeclared[1]))
-            .with(OTHER_SELLER, flag(first.has_other_seller))
+            .with(OTHER_SELLER, flag(first.hints.has_other_seller))
+            .with(POSSIBLE_BRANDS, Vec::from_iter(first.hints.possible.iter().cloned()).join(BRAND_SEPARATOR))
+            .with(UNMATCHED_TEXT, flag(first.hints.has_unmatched_text))
             .with(ACROSS_CAMPAIGNS, flag(first.opt_outs_across_campaigns))
     }
 }
@@ -215,28 +218,6 @@ impl CallHistory {
             }
         }
         verdicts
-    }
-
-    /// Takes a call's seller for its brand, if that is a declared brand or one that the number's opt-outs or exemptions
-    /// name. Any other seller is the company behind all brands, unless the company has another name.
-    pub fn apply_seller(&self, call: &mut ReportedCall) {
-        let seller = call.details.get("seller").filter(|_| call.brand.is_empty());
-        let (Some(seller), Some(tenant)) = (seller, self.snapshot.catalog.tenants.get(&self.tenant)) else { return };
-        let (brands, history) = (&tenant.options.brands, self.numbers.get(&call.number));
-        let [named, _] = history.and_then(|number| relevant_names(number, call)).unwrap_or_default();
-        let has_declared = brands.spellings().len() > 0;
-        if named.is_empty() && !has_declared {
-            return;
-        }
-        let [key, company] = [seller.as_str(), self.company_name()].map(scope_name::key);
-        if key.is_none() || key == company {
-            return;
-        }
-        if (has_declared && brands.resolve(seller).is_some()) || named.iter().any(|name| scope_name::key(name) == key) {
-            call.brand = seller.clone();
-        } else {
-            call.has_other_seller = company.is_some() && !named.is_empty();
-        }
     }
 
     /// The start of a call's second or minute, and each change within it.
@@ -308,7 +289,7 @@ impl EpochEvaluator<'_> {
             }),
             opt_outs_across_campaigns: options.opt_outs_across_campaigns,
             has_address: !call.options.address.is_empty(),
-            has_other_seller: call.has_other_seller,
+            hints: call.hints.clone(),
             lacks_seconds: call.lacks_seconds,
         }
     }
@@ -415,7 +396,7 @@ impl EpochEvaluator<'_> {
 }
 
 /// The brands and the campaigns that a number's opt-outs and exemptions name, if any. The call's own come first.
-fn relevant_names(number: &NumberHistory, call: &ReportedCall) -> Option<[Vec<String>; 2]> {
+pub fn relevant_names(number: &NumberHistory, call: &ReportedCall) -> Option<[Vec<String>; 2]> {
     let has_not_ended =
         |end: &Option<dnc_core::suppression::Removal>| end.as_ref().is_none_or(|end| end.removed_ms > call.at_ms);
     let exemptions = number.exemptions.iter().filter(|(_, end)| has_not_ended(end));

@@ -6,7 +6,7 @@ use dnc_proto::v1::{AuditRecord, EvidenceCall};
 use super::sentences::{SentenceWriter, detail};
 use super::{Dossier, record_time_ms};
 use crate::calls::RowKind;
-use crate::calls::details::{MINUTE, OTHER, TIME_PRECISION};
+use crate::calls::details::{MINUTE, OTHER, POSSIBLE_BRANDS, TIME_PRECISION, UNMATCHED_TEXT};
 use crate::findings::events::UNLOGGED;
 use crate::findings::facts::{CallFacts, FACTS, FactSource};
 use crate::findings::profiles::PROFILE_FIELDS;
@@ -141,6 +141,9 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
         )
     }));
     lines.push(describe_facts(result.facts, &Vec::from_iter(reports.clone().chain(source).chain(address)), writer));
+    if result.doubts.iter().any(|cause| cause == UndeterminedCause::Brand) {
+        lines.extend(reports.clone().find_map(|report| describe_other_brands(report, writer)));
+    }
     lines.extend(writer.describe_call_policy(record, finding.at_ms, result));
     let mut lists = writer.describe_lists(record);
     for (label, check) in [
@@ -187,6 +190,14 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
     CallBox { class, time, status, record: finding.record.to_string(), lines, lists }
 }
 
+fn describe_other_brands(report: &AuditRecord, writer: &SentenceWriter<'_>) -> Option<String> {
+    match detail(report, POSSIBLE_BRANDS) {
+        "" if detail(report, UNMATCHED_TEXT).is_empty() => None,
+        "" => Some("The call's report has other text, which may name a brand.".into()),
+        brands => Some(format!("Another field of the call's report suggests the brand {}.", writer.redact(brands))),
+    }
+}
+
 /// Names each fact of a call, and where it came from.
 fn describe_facts(facts: CallFacts, records: &[&AuditRecord], writer: &SentenceWriter<'_>) -> String {
     let describe = |(index, fact): (usize, UndeterminedCause)| {
@@ -200,6 +211,9 @@ fn describe_facts(facts: CallFacts, records: &[&AuditRecord], writer: &SentenceW
         let values = PROFILE_FIELDS.get(index).map_or_else(stated, |field| facts.profile.names(*field));
         let (name, value) = (fact.as_str(), writer.redact(&values.join(" or ")));
         match facts.sources[index] {
+            FactSource::Call if fact == UndeterminedCause::Address && value == OTHER => {
+                "address: the reported one is NOT UNDERSTOOD, or its columns DISAGREE".into()
+            }
             FactSource::Missing if fact == UndeterminedCause::Address => "state: ASSUMED from the area code".into(),
             FactSource::Missing => format!("{name}: not known"),
             FactSource::Default => format!("{name}: {value} (ASSUMED from a default)"),

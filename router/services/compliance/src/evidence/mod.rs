@@ -259,7 +259,7 @@ impl Dossier {
             .extend(period.corrections.rows().map(|(row, _)| row).filter(|row| row.number == self.number.to_u64()));
         self.rows.sort();
         self.omissions = [period.omissions.notes_with_gaps(), period.coverage_notes()].concat();
-        self.omissions.extend(period.unfinished_note());
+        self.omissions.extend(period.unfinished_note().into_iter().chain(period.earlier_requests_note()));
         self.omissions.extend(unread_note(self.rows.iter().filter(|row| row.may_be_call()).count() as u64));
     }
 

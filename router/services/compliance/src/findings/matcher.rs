@@ -6,13 +6,14 @@ use std::collections::VecDeque;
 use dnc_audit::archive::name::RecordId;
 use smallvec::SmallVec;
 
+use super::assessment::Assessment;
 use super::checks::Check;
 use super::corrections::{Corrections, UnreadRow};
 use super::events::{CallEvent, Dictionary, EventKind, ReportEvent, StopRequest, StoredCallRef, UNLOGGED};
-use super::facts::TextHash;
+use super::facts::{FACTS, FactSource, TextHash};
 use super::readings::{CallReport, CheckGap, NumberRecords, call_id};
 use super::stored::{CheckResult, StoredCall};
-use super::{CallFinding, Finding, MAX_SPREAD_MS, OpenRequest};
+use super::{CallFinding, Finding, MAX_SPREAD_MS, OpenRequest, UndeterminedCause};
 use crate::calls::may_be_same_time;
 
 /// Two reports of a call differ by less than this if only one of them has milliseconds.
@@ -21,6 +22,8 @@ const SAME_CALL_MS: u64 = 1_000;
 const MAX_RECENT: usize = 10_000;
 /// Limits the reports of one call, such as from a growing log that is imported hourly. Further ones count as another call.
 const MAX_REPORTS: usize = 10_000;
+/// Limits the withdrawn calls that one call is compared with.
+const MAX_REPLACED: usize = 16;
 
 /// A call that a later report or check can still affect.
 struct OpenCall {
@@ -36,6 +39,8 @@ pub struct Matcher<'a> {
     dismissed_requests: Vec<StopRequest>,
     last_call_ms: u64,
     open: VecDeque<OpenCall>,
+    /// The number's latest withdrawn call that is no longer open.
+    last_withdrawn: Option<OpenCall>,
     finished: Vec<Finding>,
 }
 
@@ -55,6 +60,7 @@ impl<'a> Matcher<'a> {
             dismissed_requests: Vec::new(),
             last_call_ms: 0,
             open: VecDeque::new(),
+            last_withdrawn: None,
             finished: Vec::new(),
         }
     }
@@ -110,6 +116,7 @@ impl<'a> Matcher<'a> {
             self.close_requests();
         }
         self.dismissed_requests.clear();
+        self.last_withdrawn = None;
         self.last_call_ms = 0;
         self.records.wrong_number_ms = None;
         self.records.opt_outs.clear();
@@ -178,6 +185,8 @@ impl<'a> Matcher<'a> {
             (is_same && results.has_verdict()).then(|| StoredCall {
                 import: stored.import,
                 missing: stored.missing,
+                possible_brands: stored.possible_brands.clone(),
+                has_unmatched_text: stored.has_unmatched_text,
                 results_from: results.results_from.or(Some(*record)),
                 ..results.clone()
             })
@@ -228,16 +237,48 @@ impl<'a> Matcher<'a> {
         {
             call.reports.sort_unstable_by_key(|(_, record, event)| (event.reported_ms, *record));
             self.finished.extend(self.evaluate(&call));
+            if call.withdrawal.is_some() {
+                self.last_withdrawn = Some(call);
+            }
         }
     }
 
-    fn evaluate(&self, call: &OpenCall) -> Option<Finding> {
-        let all = call.reports.iter().map(|(at_ms, record, event)| CallReport {
+    fn reports<'c>(&'c self, call: &'c OpenCall) -> impl Iterator<Item = CallReport<'c>> + Clone {
+        call.reports.iter().map(|(at_ms, record, event)| CallReport {
             at_ms: *at_ms,
             record: *record,
             event,
             stored: self.dictionary.stored(event),
-        });
+        })
+    }
+
+    /// A replacement clears a violation by correcting a fact. If it only omits the fact, the call is undetermined.
+    fn assess(&self, call: &OpenCall, reports: &[CallReport<'_>]) -> Assessment {
+        let result = self.records.assess(reports);
+        if result.is_violation() || call.withdrawal.is_some() || self.corrections.by_import.is_empty() {
+            return result;
+        }
+        let withdrawn = self.last_withdrawn.iter().chain(&self.open).filter(|old| old.withdrawal.is_some());
+        let has_address = |reports: &[CallReport<'_>]| reports.iter().any(|report| report.stored.has_address);
+        let doubt = |old: &OpenCall| {
+            let old =
+                Vec::from_iter(self.reports(old).filter(|report| {
+                    report.stored.skipped.is_none() && report.at_ms.abs_diff(reports[0].at_ms) < 60_000
+                }));
+            let earlier = (!old.is_empty()).then(|| self.records.assess(&old)).filter(Assessment::is_violation)?;
+            let is_omitted = |index: usize| {
+                let [before, after] = [earlier, result].map(|result| result.facts.sources[index] >= FactSource::Call);
+                (before && !after)
+                    || (FACTS[index] == UndeterminedCause::Address && has_address(&old) && !has_address(reports))
+            };
+            let fact = FACTS[(0..FACTS.len()).find(|index| is_omitted(*index))?];
+            Some(Assessment { verdict: result.verdict, facts: result.facts, ..result.or(earlier, fact) })
+        };
+        withdrawn.take(MAX_REPLACED).find_map(doubt).unwrap_or(result)
+    }
+
+    fn evaluate(&self, call: &OpenCall) -> Option<Finding> {
+        let all = self.reports(call);
         let content = |CallReport { event, stored, .. }: &CallReport<'_>| {
             (
                 event.facts,
@@ -245,7 +286,7 @@ impl<'a> Matcher<'a> {
                 event.asks_to_stop,
                 event.call_id.len(),
                 stored.location,
-                stored.missing,
+                (stored.missing, stored.possible_brands.clone()),
                 stored.lacks_seconds,
                 stored.is_legacy,
                 stored.has_verdict(),
@@ -281,7 +322,7 @@ impl<'a> Matcher<'a> {
             record: main.record,
             number: self.records.number,
             call_id: call_id(&reports).into(),
-            result: self.records.assess(&reports),
+            result: self.assess(call, &reports),
             agent: reports.iter().map(|report| report.event.agent).find(|agent| !agent.is_empty()).unwrap_or_default(),
             other_reports: reports.iter().map(|report| report.record).filter(|record| *record != main.record).collect(),
             results_from: main.stored.results_from,

@@ -311,10 +311,17 @@ impl Reading<'_> {
         let name = |names: ScopeHash| Some(names.0[part]).filter(|name| !name.is_empty());
         let stated = self.reports.iter().map(|report| report.event.facts).chain(check.map(|check| check.event.facts));
         let mut names = SmallVec::from_iter(stated.filter_map(|facts| name(facts.names)));
-        if names.is_empty() || (part == 0 && self.reports.iter().all(|report| report.stored.has_other_seller)) {
-            let requests = self.records.opt_outs.iter().chain(&self.records.refusals).map(|(_, request)| request.names);
-            names.extend(self.base.stored.cases.iter().map(|case| case.names).chain(requests).filter_map(name));
-            names.push(TextHash::OTHER);
+        let requests = self.records.opt_outs.iter().chain(&self.records.refusals);
+        let requested = requests.filter_map(|(_, request)| name(request.names));
+        let evaluated = self.base.stored.cases.iter().filter_map(|case| name(case.names));
+        let mut stored = self.reports.iter().map(|report| report.stored);
+        if names.is_empty() || (part == 0 && stored.clone().all(|call| call.has_other_seller)) {
+            names.extend(evaluated.chain(requested).chain([TextHash::OTHER]));
+        } else if part == 0 {
+            names.extend(stored.clone().flat_map(|call| call.possible_brands.iter().copied()));
+            if stored.all(|call| call.has_unmatched_text) {
+                names.extend(requested.filter(|name| evaluated.clone().all(|known| known != *name)));
+            }
         }
         names.sort_unstable();
         names.dedup();

@@ -64,6 +64,8 @@ pub struct StoredCall {
     pub is_undeclared: [bool; 2],
     pub opt_outs_across_campaigns: bool,
     pub has_other_seller: bool,
+    pub possible_brands: Vec<TextHash>,
+    pub has_unmatched_text: bool,
     pub lacks_seconds: bool,
     /// A bit for each of the [`REQUIRED_FIELDS`] that the call lacks.
     pub missing: u16,
@@ -236,6 +238,12 @@ impl StoredCall {
             rules: TextHash::new(outcome.detail(RULES_VERSION)),
             is_undeclared: UNDECLARED_NAMES.map(has),
             has_other_seller: has(OTHER_SELLER),
+            possible_brands: outcome
+                .detail(POSSIBLE_BRANDS)
+                .split_terminator(BRAND_SEPARATOR)
+                .map(|name| ScopeHash::new(name, "").0[0])
+                .collect(),
+            has_unmatched_text: has(UNMATCHED_TEXT),
             opt_outs_across_campaigns: has(ACROSS_CAMPAIGNS),
             lacks_seconds: outcome.detail(TIME_PRECISION) == MINUTE,
             missing: bitmask(REQUIRED_FIELDS.into_iter(), |field| {

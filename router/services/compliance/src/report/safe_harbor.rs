@@ -33,7 +33,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
         when(calls == 0, "The records have no call that counts in this period."),
         when(facts.lacks_opt_outs, "Opt-out records of this period or later may be missing."),
         when(
-            period.corrections.has_unmarked_notes && period.coverage.lacks_start(),
+            period.lacks_earlier_requests(),
             "No one has confirmed that the requests from before this audit log were entered.",
         ),
     ];
@@ -118,6 +118,9 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                     opt_outs.added, opt_outs.calls_after, opt_outs.calls_after_request
                 )),
                 counted(opt_outs.dismissed_requests, DISMISSED_REQUESTS),
+                period.earlier_loss().map(|until| {
+                    format!("This ASSUMES that any opt-out lost in the log's gap before {until:.0} was entered again.")
+                }),
             ],
             &[
                 &missing_calls,

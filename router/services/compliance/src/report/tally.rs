@@ -298,7 +298,7 @@ impl Tally {
         for (id, log) in &mut call_logs {
             log.import_id = id.to_string();
             log.file_name = match *id {
-                DIRECT_ID if corrections.has_unmarked_notes && period.coverage.lacks_start() => {
+                DIRECT_ID if period.lacks_earlier_requests() => {
                     "(calls from before this audit log, and calls sent by API)".into()
                 }
                 DIRECT_ID if log.unread_notes > 0 && !corrections.unknown_disposition.is_empty() => {
@@ -385,6 +385,7 @@ impl Totals {
             .chain(later)
             .chain(self.period.coverage_notes())
             .chain(self.period.unfinished_note())
+            .chain(self.period.earlier_requests_note())
             .chain(unread_note(self.safe_harbor.unread_rows))
             .collect()
     }

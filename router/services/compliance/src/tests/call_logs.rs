@@ -108,13 +108,22 @@ async fn a_log_with_local_times_and_no_zone_or_without_a_called_number_is_reject
 }
 
 #[tokio::test]
-async fn an_unreadable_address_is_not_dropped() {
+async fn an_unreadable_or_conflicting_address_is_not_dropped() {
     let day = recent_nth_sunday(1, 3);
     for (column, cell, state) in [
         ("State", "Calif.", "other"),
         ("ZIP", "9x", "other"),
         ("Lead Time Zone", "PST", "other"),
+        ("Lead Time Zone", "EST", ""),
         ("State", "Completed", ""),
+        ("Billing State,Mailing State", "NJ,CA", "other"),
+        ("Billing State,Mailing State", "NJ,New Jersey", "NJ"),
+        ("State,ZIP", "CA,93701.0", "CA"),
+        ("Address", "\"Fresno, CA\"", "CA"),
+        ("Territory", "CA", "other"),
+        ("Territory", "NJ", ""),
+        ("State,gmt_offset_now", "CA,-8.00", "CA"),
+        ("gmt_offset_now", "-8.00", "other"),
     ] {
         let (_, calls) =
             import(format!("to,time,{column}\n2015550100,{day}T20:30:05Z,{cell}\n"), "").await.expect("read");

@@ -203,4 +203,5 @@ async fn requests_from_before_the_log_are_unknown_in_later_periods_too() {
     let report =
         ComplianceExt::report(&ComplianceService { coverage, ..fixture.compliance() }, today()..=today()).await;
     assert_eq!(report.call_logs[0].unread_notes, 1);
+    assert!(report.diagnostics.iter().any(|note| note.code == "earlier_requests_unconfirmed"), "{report:?}");
 }
