@@ -161,8 +161,14 @@ async fn run_inner(
     actor::set_router_name(grpc_listener.local_addr().map_or(0, |address| address.port()));
     let address = grpc_listener.local_addr().map_or_else(|_| "unnamed".into(), |address| address.to_string());
     meta.set_router(&address, || clock::process_clock().offset_ms());
-    let startup =
-        Startup { secrets, admin_key, tokens, address, predecessor_search_done: predecessor_search_done.clone() };
+    let startup = Startup {
+        secrets,
+        admin_key,
+        tokens,
+        address,
+        predecessor_search_done: predecessor_search_done.clone(),
+        tls: tls.clone(),
+    };
     let services = Arc::new(Services::new(cluster.clone(), &options, startup)?);
     let (context, stop_serving) = (&services.context, &services.context.stop);
     let (rpcs, health) = grpc::services(context, &services.all)?;

@@ -48,6 +48,7 @@ pub struct Startup {
     pub address: String,
     /// See [`Context::predecessor_search_done`].
     pub predecessor_search_done: CancellationToken,
+    pub tls: dnc_tls::Tls,
 }
 
 /// A router's services, and handles to those that take part in its startup or shutdown.
@@ -66,7 +67,7 @@ pub struct Services {
 impl Services {
     /// Builds the services. Nothing runs yet.
     pub fn new(cluster: SharedCluster, options: &Options, startup: Startup) -> Result<Self, dnc_audit::Error> {
-        let Startup { secrets, admin_key, tokens, address, predecessor_search_done } = startup;
+        let Startup { secrets, admin_key, tokens, address, predecessor_search_done, tls } = startup;
         let (stop, counters, list_options) =
             (CancellationToken::new(), CheckCounters::default(), Arc::new(options.lists()));
         let audit =
@@ -120,6 +121,7 @@ impl Services {
                 backups: backups.clone(),
                 webhooks,
                 alerts,
+                tls,
                 server: options.server.clone(),
             }),
             Arc::new(StandaloneApi {

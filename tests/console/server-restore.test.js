@@ -1,7 +1,7 @@
 // A server and its replacement never both allow calls.
 
 import assert from 'node:assert/strict';
-import { cpSync, existsSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { test } from 'node:test';
 
 import { day, until } from './support/cluster.js';
@@ -99,15 +99,45 @@ test('a restore from a copy of the backups', async (t) => {
   }
 
   await t.test('can replace a dead backup disk without a shell', async () => {
-    await until('the disk is reported as disconnected', async () => {
-      if (existsSync(copy)) renameSync(copy, temporaryFolder());
-      return (await replacement.api('GET', '/cluster/server')).disconnected;
-    });
+    renameSync(copy, temporaryFolder());
+    // A backup that is being written does this.
+    mkdirSync(new URL(`${(await replacement.api('GET', '/cluster/server')).location}/backups`), { recursive: true });
+    assert.ok((await replacement.api('GET', '/cluster/server')).disconnected);
     const move = { location: temporaryFolder(), abandon_current: true };
     await replacement.restarts(() => replacement.api('PUT', '/cluster/server/location', move));
     await replacement.backedUp();
     await until('checks are recorded again', () => isRecording(replacement));
   });
+});
+
+test('a server that was restored from a stale copy stops calls when the old one returns with more opt-outs', async (t) => {
+  const [disk, copy, moved] = [temporaryFolder(), temporaryFolder(), temporaryFolder()];
+  // The new server cannot read the old one's disk, as on another machine.
+  const variables = { DNC_SYNC__PLACES: `file://${copy},file://${moved}` };
+  const [[old, content], replacement] = await Promise.all([backedUpServer(t, disk), Server.launch(t, { variables })]);
+  const { location } = await old.api('GET', '/cluster/server');
+  old.child.kill('SIGSTOP');
+  cpSync(disk, copy, { recursive: true });
+  old.child.kill('SIGCONT');
+  await optOut(old);
+  await old.kill();
+  await restore(replacement, content, copy);
+  assert.equal(await verdict(replacement), 'CLEAR');
+
+  const returned = await Server.launch(t, { folder: old.folder, http: old.http, awaited: /^/ });
+  const command = await until('the missing change is reported', async () =>
+    /dnc (backup restore DIRECTORY\S+ --latest --cluster \w+)/.exec(
+      (await replacement.api('GET', '/cluster/server')).problem,
+    ),
+  );
+  assert.equal(await verdict(replacement), 'UNKNOWN');
+  await returned.kill();
+  cpSync(new URL(location), moved, { recursive: true });
+  await replacement.command(...command[1].replace('DIRECTORY', `file://${moved}`).split(' '));
+  await replacement.api('POST', '/cluster/backups/take-over');
+  assert.equal(await verdict(replacement), 'LISTED');
+  assert.equal((await replacement.api('GET', '/dnc/check/2015550123')).verdict, 'CLEAR');
+  await until('the notice is gone', async () => !(await replacement.api('GET', '/cluster/server')).problem);
 });
 
 test('a restore is refused while the old server runs, although its URL leads to the new one', async (t) => {

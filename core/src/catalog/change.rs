@@ -433,6 +433,8 @@ pub enum Change {
     SetAlerts {
         settings: SealedKey,
     },
+    /// Takes back the confirmation of a restore, because a predecessor has changes that are missing here.
+    ReopenRestore,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

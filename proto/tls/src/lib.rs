@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, SystemTime};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::Semaphore;
 
 pub use self::accept::{Incoming, PortKind};
@@ -68,6 +68,8 @@ struct Shared {
     roles: &'static [Role],
     /// Loaded for each connection, so a reload applies from the next connection.
     current: ArcSwap<TlsMaterial>,
+    /// Why the current files are not in use.
+    reload_error: ArcSwapOption<String>,
     /// The number of times that the files have been polled for changes.
     poll_count: AtomicU64,
     handshake_permits: Semaphore,
@@ -102,6 +104,7 @@ impl Tls {
             mode,
             roles,
             current: ArcSwap::from_pointee(material),
+            reload_error: ArcSwapOption::empty(),
             poll_count: AtomicU64::new(0),
             handshake_permits: Semaphore::new(MAX_CONCURRENT_HANDSHAKES),
             rejection_log: LogLimiter::new(REJECTION_LOG_INTERVAL),

@@ -12,16 +12,21 @@ use crate::{Shared, Tls, TlsMode, error_chain, plaintext};
 /// unreliable.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The invalid contents or read error from the previous poll, if any, and whether it has been logged.
+/// The invalid contents or read error from the previous poll, if any, and the error once it has been logged.
 #[derive(Default)]
 pub(crate) struct ReloadFailure {
     observed: Option<Result<PemContents, String>>,
-    logged: bool,
+    logged: Option<Arc<String>>,
 }
 
 // === impl Tls ===
 
 impl Tls {
+    /// Why the certificate files, as they are now, could not be loaded.
+    pub fn reload_error(&self) -> Option<String> {
+        self.0.as_ref()?.reload_error.load().as_deref().cloned()
+    }
+
     /// Reloads the files whenever they change, and never returns. Invalid files are ignored, and their error is logged
     /// once.
     pub async fn run_reloader(&self) {
@@ -43,6 +48,7 @@ impl Tls {
 impl Shared {
     pub(crate) async fn poll_files(&self, last_failure: &mut ReloadFailure) {
         self.reload_if_changed(last_failure).await;
+        self.reload_error.store(last_failure.logged.clone());
         // Makes open connections revalidate their peers against the current CAs.
         self.poll_count.fetch_add(1, Ordering::Relaxed);
     }
@@ -73,9 +79,9 @@ impl ReloadFailure {
     /// Logs a failure only if the next poll finds the same contents, because the files are replaced one at a time.
     fn record(&mut self, observed: Result<PemContents, String>, error: &LoadError) {
         if self.observed.as_ref() != Some(&observed) {
-            *self = ReloadFailure { observed: Some(observed), logged: false };
-        } else if !self.logged {
-            self.logged = true;
+            *self = ReloadFailure { observed: Some(observed), logged: None };
+        } else if self.logged.is_none() {
+            self.logged = Some(Arc::new(error_chain(error)));
             tracing::error!("failed to reload the TLS files; keeping the previous ones: {}", error_chain(error));
         }
     }

@@ -137,6 +137,7 @@ impl Catalog {
             Change::ExtendRestore { complete_through_ms, merged_changes } => {
                 self.extend_restore(complete_through_ms, merged_changes)
             }
+            Change::ReopenRestore => self.reopen_restore(),
             Change::TakeOver => self.take_over(),
             Change::AwaitArchive { owner } => self.await_archive(owner),
             Change::SetSuccessor { cluster, replacement } => self.set_successor(cluster, replacement),

@@ -62,6 +62,15 @@ impl Catalog {
         self.success()
     }
 
+    pub(super) fn reopen_restore(&mut self) -> Result<Decision, CatalogRejection> {
+        self.check_level(LEVEL_6)?;
+        let restored = self.restored.as_mut().ok_or(CatalogRejection::NotRestored)?;
+        if !std::mem::replace(&mut restored.unconfirmed, true) {
+            self.bump_view_revision();
+        }
+        self.success()
+    }
+
     pub(super) fn await_archive(&mut self, owner: u128) -> Result<Decision, CatalogRejection> {
         self.check_level(LEVEL_6)?;
         if self.audit.log.is_none() && self.audit.awaited_archive.replace(owner) != Some(owner) {

@@ -265,6 +265,7 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
         Change::BeginRestore { backup } => outcome("restore_begun").with("backup", backup),
         Change::FinishRestore(restored) => outcome("restore_finished").with("backup", restored.backup_id()),
         Change::ConfirmRestore => outcome("restore_confirmed"),
+        Change::ReopenRestore => outcome("restore_reopened"),
         Change::AwaitRestore { cluster, .. } => outcome("restore_awaited").with("cluster", format!("{cluster:032x}")),
         Change::StartFresh => outcome("started_fresh"),
         Change::SetRestoreKind { cluster, kind } => {

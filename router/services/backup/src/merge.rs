@@ -27,14 +27,15 @@ pub async fn run(
     let (manifest, replay, names, own_names) =
         (&plan.manifest, &plan.replay, &plan.catalog.names(), &entry_names(catalog));
     let (is_source, homeless) = (plan.source == earlier.cluster, AtomicU64::new(0));
+    // A restore that was reopened has allowed calls before.
+    let is_unused = earlier.unconfirmed && !catalog.predecessors.takes_over;
     let select = |record: Record| {
         let is_restrictive = is_restrictive(&record);
         // Both clusters may have given the same ID to different tenants or registries since the restore.
         let translated = names.translate(record, own_names);
         homeless.fetch_add(u64::from(is_restrictive && translated.is_none()), Ordering::Relaxed);
         // Once numbers can be CLEAR, people may have opted out or withdrawn consent here, after the source's change.
-        translated
-            .filter(|record| is_restrictive || matches!(record, Record::Job(_)) || (is_source && earlier.unconfirmed))
+        translated.filter(|record| is_restrictive || matches!(record, Record::Job(_)) || (is_source && is_unused))
     };
     let loader =
         ShardLoader { cluster, store, manifest, replay, names, select: &select, progress, new_entries: 0.into() };
@@ -43,7 +44,7 @@ pub async fn run(
     loader.load_entries(if has_tables { &[] } else { &ENTRY_TABLES }).await?;
 
     let (changes, homeless) = (loader.new_entries.into_inner(), homeless.load(Ordering::Relaxed));
-    let mut warnings = vec![reason!("restore_extended", entries = changes).message(match earlier.unconfirmed {
+    let mut warnings = vec![reason!("restore_extended", entries = changes).message(match is_unused {
         _ if !is_source => format!(
             "this cluster was restored from another one, so only opt-outs and revocations were applied, of which {changes} \
              were new; re-enter any removals, exemptions, lists, rules, settings and API keys"
@@ -53,7 +54,7 @@ pub async fn run(
              repeat any revocation of an exemption that you have entered here since"
         ),
         false => format!(
-            "this restore is already confirmed, so only opt-outs and revocations were applied, of which {changes} were \
+            "this restore was already confirmed, so only opt-outs and revocations were applied, of which {changes} were \
              new; re-enter any later removals and exemptions"
         ),
     })];

@@ -13,6 +13,8 @@ pub struct BackupStatus {
     pub expected_since_ms: Option<u64>,
     /// The time up to which a restore would be complete; `None` before the first backup.
     pub recovery_point_ms: Option<u64>,
+    /// The number of changes of opt-outs and exemptions in the change log.
+    pub logged_changes: u64,
     /// Why this router last failed to read or write the change log.
     pub log_problem: Option<String>,
     /// The result of this router's last integrity check.
@@ -92,6 +94,11 @@ pub struct ReplacedCluster {
 }
 
 impl BackupStatus {
+    pub(crate) fn observe(&mut self, head: &crate::change_log::Head) {
+        (self.recovery_point_ms, self.logged_changes) =
+            (Some(head.recovery_point_ms()), head.checkpoint.change_count());
+    }
+
     /// The age of the oldest change that the location may lack, in milliseconds.
     pub fn lag_ms(&self, now_ms: u64) -> Option<u64> {
         let complete_ms = match &self.integrity {

@@ -178,7 +178,7 @@ impl ClusterAdmin {
         let CatalogSnapshot { catalog, fence, .. } = &*reports.metadata;
         // The catalog's own fence is among its problems.
         if !is_router_ready && can_serve(catalog) && catalog.fence().is_none() {
-            extra_problems.push(fence.map_or_else(health::router_not_ready, restores::fenced));
+            extra_problems.push(fence.map_or_else(health::router_not_ready, |fence| restores::fenced(fence, catalog)));
         }
         let cluster_id = reports
             .metadata

@@ -9,7 +9,7 @@ use crate::health::{Problem, Severity, format_shards};
 /// The problems that the catalog records, for all routers.
 pub fn problems(catalog: &Catalog) -> impl Iterator<Item = Problem> {
     let problems = [
-        catalog.fence().map(fenced),
+        catalog.fence().map(|fence| fenced(fence, catalog)),
         restore_in_progress(catalog),
         awaiting_restore(catalog),
         restore_unconfirmed(catalog),
@@ -18,28 +18,33 @@ pub fn problems(catalog: &Catalog) -> impl Iterator<Item = Problem> {
     problems
         .into_iter()
         .flatten()
-        .chain(catalog.successors_in(ReplacementState::Contested).map(|(id, _)| contested(id)))
+        .chain(catalog.successors_in(ReplacementState::Contested).map(|(id, _)| contested(id, catalog)))
+}
+
+fn own_id(catalog: &Catalog) -> String {
+    format!("{:032x}", catalog.bootstrap.as_ref().map_or(0, |config| config.cluster))
 }
 
 /// Reports why a router returns UNKNOWN for every number and rejects writes.
-pub fn fenced(fence: Fence) -> Problem {
+pub fn fenced(fence: Fence, catalog: &Catalog) -> Problem {
     let advice = match fence {
         Fence::Starting => "wait a few seconds",
         Fence::UnexpectedCluster { .. } => {
             "correct expected_cluster_id or the meta addresses, and restart this router; other routers are not affected"
         }
-        Fence::Replaced { .. } => {
+        Fence::Replaced { .. } => &format!(
             "send clients to that cluster, and bring this one's last changes there by running this against it: dnc backup \
-            restore LOCATION --latest --cluster THIS_CLUSTER_ID; or, to use this cluster instead, run dnc backup reinstate here, and import that \
-            cluster's opt-outs before you call"
-        }
+            restore LOCATION --latest --cluster {}; or, to use this cluster instead, run dnc backup reinstate here, and import that \
+            cluster's opt-outs before you call",
+            own_id(catalog)
+        ),
     };
     let diagnostic = fence.reason().message(format!("{fence}: every check is UNKNOWN, and writes are rejected"));
     Problem { severity: Severity::Down, diagnostic, advice: advice.into() }
 }
 
 /// Reports a cluster that was restored from this one, and inferred that it is the replacement.
-fn contested(successor: u128) -> Problem {
+fn contested(successor: u128, catalog: &Catalog) -> Problem {
     let cluster_id = format!("{successor:032x}");
     Problem {
         severity: Severity::Degraded,
@@ -47,9 +52,8 @@ fn contested(successor: u128) -> Problem {
             "cluster {cluster_id} was restored from this one's backup and took it for lost, but this one kept serving: each \
              lacks the other's new opt-outs, and this one stops after its next break in service"
         )),
-        advice: "if that cluster is only a copy, run dnc backup reinstate here; if it is the replacement, run this against \
-            it: dnc backup restore LOCATION --latest --cluster THIS_CLUSTER_ID --replaces"
-            .into(),
+        advice: format!("if that cluster is only a copy, run dnc backup reinstate here; if it is the replacement, run this against \
+            it: dnc backup restore LOCATION --latest --cluster {} --replaces", own_id(catalog)),
     }
 }
 

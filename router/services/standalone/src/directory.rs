@@ -35,6 +35,10 @@ pub struct ServerState {
     pub(crate) saved_recovery_file: String,
     /// Why the last move or restore failed.
     pub(crate) problem: String,
+    /// Says that a replaced server has changes that are missing here, until the restore is confirmed again.
+    pub(crate) late_changes: String,
+    /// By the ID of a replaced server, how many changes it had when that was last said.
+    pub(crate) reported_changes: std::collections::BTreeMap<String, u64>,
     /// This server's URL, followed by its earlier ones and those of the servers that it replaces.
     pub(crate) urls: Vec<String>,
 }

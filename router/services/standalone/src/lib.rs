@@ -4,6 +4,7 @@
 //! changes a running router's settings: it asks for a restart. Start at [`ServerDir`].
 
 mod directory;
+mod late_changes;
 mod lineage;
 mod recovery;
 mod setup;
@@ -52,9 +53,9 @@ impl Service for StandaloneApi {
             let set_up = async {
                 search_done.cancelled().await;
                 api.initialize(&dir, &cluster).await;
-                api.apply_late_changes(&dir).await;
+                api.watch_late_changes(&dir, &cluster).await;
             };
-            tokio::join!(set_up, dir.contact_peers(&cluster));
+            tokio::join!(set_up, api.contact_peers(&dir, &cluster));
         };
         vec![Box::pin(async move { _ = stop.run_until_cancelled(work).await })]
     }

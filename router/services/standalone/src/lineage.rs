@@ -4,7 +4,7 @@
 //! Each server sends its [`Lineage`] to its own URL, which a replacement may have taken over, and to the URLs of the servers
 //! that it replaces. The receiver responds with its own. See `docs/adr/0038`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -34,11 +34,14 @@ const START_DELAY: Duration = Duration::from_secs(5);
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
 const MAX_KEPT_MESSAGES: usize = 16;
 
-#[derive(Default, Serialize, Deserialize)]
-struct Lineage {
-    cluster: u128,
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Lineage {
+    pub cluster: u128,
     replaced: Vec<u128>,
     is_fenced: bool,
+    /// The backup location, and the number of changes that the server has written there.
+    pub location: String,
+    pub logged_changes: u64,
 }
 
 /// A server's ID and those of the servers that it replaces.
@@ -56,6 +59,7 @@ impl Lineage {
             cluster: catalog.bootstrap.as_ref()?.cluster,
             replaced: catalog.replaced_clusters().chain(catalog.watched_predecessors()).collect(),
             is_fenced: catalog.fence().is_some(),
+            ..Self::default()
         })
     }
 
@@ -109,7 +113,7 @@ async fn exchange_lineage(
     Body(sender): Body<SealedLineage>,
 ) -> std::result::Result<Json<SealedLineage>, Problem> {
     let respond = |dir: &ServerDir| {
-        let (keys, own) = (dir.peers().keys.get()?, Lineage::of(&call.cluster)?);
+        let (keys, own) = (dir.peers().keys.get()?, api.lineage(dir, &call.cluster)?);
         let Some(peer) = sender.open(keys) else {
             dir.peers().keep(sender);
             return None;
@@ -144,6 +148,8 @@ pub async fn require_stopped(dir: &ServerDir, file: &RecoveryFile, cluster: &Sha
 pub struct Peers {
     keys: std::sync::OnceLock<Keyring>,
     successor: parking_lot::Mutex<Option<u128>>,
+    /// The servers that this one replaces, as they last described themselves.
+    predecessors: parking_lot::Mutex<BTreeMap<u128, Lineage>>,
     /// The latest messages under another key. An old server sends them here if its URL is repointed before the restore.
     unopened: parking_lot::Mutex<VecDeque<(Instant, SealedLineage)>>,
 }
@@ -170,6 +176,14 @@ impl Peers {
         if peer.replaced.contains(&own.cluster) {
             *self.successor.lock() = Some(peer.cluster);
         }
+        // A server that has just started does not know its number of changes yet.
+        if own.replaced.contains(&peer.cluster) && peer.logged_changes > 0 {
+            self.predecessors.lock().insert(peer.cluster, peer.clone());
+        }
+    }
+
+    pub fn predecessors(&self) -> Vec<Lineage> {
+        self.predecessors.lock().values().cloned().collect()
     }
 }
 
@@ -193,29 +207,36 @@ impl ServerDir {
     fn can_have_peers(&self) -> bool {
         !self.state().saved_recovery_file.is_empty()
     }
+}
+
+impl StandaloneApi {
+    fn lineage(&self, dir: &ServerDir, cluster: &SharedCluster) -> Option<Lineage> {
+        let logged_changes = self.backups.status().logged_changes;
+        Some(Lineage { location: dir.access().url, logged_changes, ..Lineage::of(cluster)? })
+    }
 
     /// Never returns.
-    pub(crate) async fn contact_peers(&self, cluster: &SharedCluster) {
+    pub(crate) async fn contact_peers(&self, dir: &ServerDir, cluster: &SharedCluster) {
         let keys = loop {
-            match RecoveryFile::read(self).await {
-                Ok(file) => break self.peers().keys.get_or_init(|| file.backup_keys()),
+            match RecoveryFile::read(dir).await {
+                Ok(file) => break dir.peers().keys.get_or_init(|| file.backup_keys()),
                 Err(error) => tracing::error!(%error, "failed to read the server's keys; retrying"),
             }
             tokio::time::sleep(INTERVAL).await;
         };
         loop {
-            let Some(own) = Lineage::of(cluster).filter(|_| self.can_have_peers()) else {
+            let Some(own) = self.lineage(dir, cluster).filter(|_| dir.can_have_peers()) else {
                 tokio::time::sleep(INTERVAL / 10).await;
                 continue;
             };
             let own = &own;
             let contact = |url: String| async move {
                 if let Some(peer) = own.exchange(keys, &url).await {
-                    self.peers().observe(own, &peer);
+                    dir.peers().observe(own, &peer);
                 }
             };
             tokio::join!(
-                futures::future::join_all(self.state().urls.into_iter().map(contact)),
+                futures::future::join_all(dir.state().urls.into_iter().map(contact)),
                 tokio::time::sleep(INTERVAL)
             );
         }

@@ -195,24 +195,8 @@ impl StandaloneApi {
         }
     }
 
-    /// A replaced server that comes back writes its last changes to the backup location. A restored server applies them.
-    pub(crate) async fn apply_late_changes(&self, dir: &ServerDir) {
-        while !dir.state().subdirectory.is_empty() {
-            tokio::time::sleep(RETRY_DELAY).await;
-            let replaced = self.backups.status().replaced;
-            let Some(id) = replaced.iter().find_map(|(id, old)| (old.missing_changes > 0).then_some(*id)) else {
-                continue;
-            };
-            let request = v1::RestoreBackupRequest { cluster_id: format!("{id:032x}"), ..Default::default() };
-            if let Err(Error(error)) = actor::run_as("setup".into(), self.restore_latest(dir, request)).await {
-                tracing::warn!(%error, "failed to apply the last changes of the replaced server; retrying");
-            }
-        }
-    }
-
-    async fn restore_latest(&self, dir: &ServerDir, options: v1::RestoreBackupRequest) -> Result<()> {
-        let request =
-            v1::RestoreBackupRequest { place: format!("{}/backups", dir.access().url), latest: true, ..options };
+    pub(crate) async fn restore_latest(&self, location: &str, options: v1::RestoreBackupRequest) -> Result<()> {
+        let request = v1::RestoreBackupRequest { place: format!("{location}/backups"), latest: true, ..options };
         // A restore stops when its receiver is dropped.
         let (sender, _receiver) = tokio::sync::mpsc::channel(1);
         let result = self.backups.restore(&Principal::admin("setup"), &request, &Progress::new(sender)).await?;
@@ -224,7 +208,7 @@ impl StandaloneApi {
         let subdirectory = dir.state().subdirectory;
         if is_restore {
             self.restore_latest(
-                dir,
+                &dir.access().url,
                 v1::RestoreBackupRequest { with_keys: true, replaces: true, ..Default::default() },
             )
             .await?;

@@ -33,8 +33,9 @@ impl ServerDir {
 
     pub async fn storage(&self) -> v1::ServerStorage {
         let (state, location) = (self.state(), self.access().url);
+        // A backup that is being written when the disk goes away creates its directories again, but never the archive's.
         let (on_same_disk, disconnected) = match to_path(&location) {
-            Some(path) => match device(&path).await {
+            Some(path) => match device(&path.join("audit")).await {
                 Some(other) => (device(self.path()).await.is_none_or(|own| own == other), false),
                 None => (false, true),
             },
@@ -48,7 +49,7 @@ impl ServerDir {
                 .await
                 .is_ok_and(|file| file.fingerprint() == state.saved_recovery_file),
             moving: state.next_storage.is_some() || state.needs_new_log,
-            problem: state.problem,
+            problem: if state.late_changes.is_empty() { state.problem } else { state.late_changes },
             previous_location: state.previous_location,
         }
     }

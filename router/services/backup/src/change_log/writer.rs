@@ -144,7 +144,7 @@ impl ChangeLogWriter {
             return Ok(Pause::Standby);
         };
         head.location.clone_from(&options.place);
-        self.backups.status.lock().recovery_point_ms = Some(head.recovery_point_ms());
+        self.backups.status.lock().observe(&head);
         // Only a complete round renews the lease, so a router that cannot reach every shard gives way to one that can.
         let (holder, since_ms) = head.writer.unzip();
         let age_ms = since_ms.unwrap_or(0).abs_diff(now_ms()).min(head.checkpoint.through_ms.abs_diff(now_ms()));
@@ -244,7 +244,7 @@ impl ChangeLogWriter {
             builder.segment.to.through_ms = started_ms;
         }
         let bytes = builder.write(log, &mut head, round).await?;
-        self.backups.status.lock().recovery_point_ms = Some(head.recovery_point_ms());
+        self.backups.status.lock().observe(&head);
         match last_error {
             // Without the head, another step would start from the same positions.
             _ if !pending.is_empty() && round == Round::SegmentsOnly => Err(Error::ShuttingDown),

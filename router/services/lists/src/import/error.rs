@@ -46,7 +46,7 @@ pub enum Error {
     Incompatible(Diagnostic),
     /// The version failed a safety check, and stays inactive unless an operator forces it.
     #[error(
-        "version {version} of {registry} is held because it failed a safety check: {}; nothing was changed. {}; \
+        "version {version} of {registry} is held because it failed a safety check: {}; nothing was changed by this version. {}; \
          or, if the list is correct, force its activation",
         format_objections(.objections),
         format_remedies(.objections)

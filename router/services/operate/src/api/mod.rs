@@ -30,6 +30,7 @@ pub struct OperateApi {
     /// For findings about webhooks.
     pub webhooks: Webhooks,
     pub alerts: crate::Alerts,
+    pub tls: dnc_tls::Tls,
     /// Set in `dnc server`.
     pub server: Option<dnc_standalone::ServerDir>,
 }

@@ -64,7 +64,12 @@ impl OperateApi {
             audit: audit.as_ref(),
             backup: &backup,
             webhooks: &webhooks,
-            setup: findings::Setup { storage, alert_problems, are_alerts_off: self.alerts.are_off(catalog) },
+            setup: findings::Setup {
+                storage,
+                alert_problems,
+                are_alerts_off: self.alerts.are_off(catalog),
+                tls_problem: self.tls.reload_error(),
+            },
             today: dnc_clock::today(),
             now_ms: dnc_clock::now_ms(),
         };

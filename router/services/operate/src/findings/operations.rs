@@ -26,7 +26,7 @@ pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
     findings.extend(inputs.members.iter().filter_map(|member| certificate_expiry(member, inputs.now_ms)));
     findings.extend(inputs.audit.and_then(|status| archive_finding(status, inputs.now_ms)));
     findings.extend(backups::all(inputs));
-    findings.iter_mut().for_each(|finding| inputs.setup.adapt(finding, inputs.catalog));
+    findings.retain_mut(|finding| inputs.setup.adapt(finding, inputs.catalog));
     findings.extend(inputs.setup.findings());
     findings
 }

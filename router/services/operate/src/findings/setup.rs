@@ -1,4 +1,4 @@
-//! Findings about alerts, and about the unfinished setup of `dnc server`.
+//! Findings about alerts and TLS files, and about the unfinished setup of `dnc server`.
 
 use dnc_core::catalog::Catalog;
 use dnc_diagnostic::reason;
@@ -10,6 +10,18 @@ use super::Severity::{Critical, Warning};
 const BACKUPS: &str = "in the console, open Backups and alerts";
 const RECONNECT: &str =
     "check that the backup location is connected and has free space, or change it under Backups and alerts";
+const REPLACED: &str = "use the new server, and keep this one running until the new one has its last opt-outs, or reports \
+    them as missing; then shut this one down. To use this one instead, shut the new one down, run dnc backup reinstate \
+    here, and import the new one's opt-outs before you call";
+/// The terms of a cluster, and what the manager of one server calls them.
+const TERMS: [(&str, &str); 6] = [
+    ("this router", "the server"),
+    ("the routers", "the server"),
+    ("losing the cluster", "losing the server"),
+    ("backup.place", "the backup location"),
+    ("audit.place", "the backup location"),
+    ("backup.key_file", "backup.key"),
+];
 
 #[derive(Default)]
 pub struct Setup {
@@ -17,15 +29,22 @@ pub struct Setup {
     pub storage: Option<v1::ServerStorage>,
     pub are_alerts_off: bool,
     pub alert_problems: Vec<String>,
+    pub tls_problem: Option<String>,
 }
 
 impl Setup {
     /// Replaces advice about routers and settings, which `dnc server` manages itself.
-    pub(super) fn adapt(&self, finding: &mut Finding, catalog: &Catalog) {
-        if self.storage.is_none() {
-            return;
+    /// Returns `false` if the finding is only an effect of a disconnected disk.
+    pub(super) fn adapt(&self, finding: &mut Finding, catalog: &Catalog) -> bool {
+        let Some(storage) = &self.storage else { return true };
+        for text in [&mut finding.message, &mut finding.fix] {
+            *text = TERMS.iter().fold(text.clone(), |text, (old, new)| text.replace(old, new));
         }
+        finding.fix = finding.fix.replace("LOCATION", &format!("{}/backups", storage.location));
+        let cause = finding.reason.params.get("cause").map(ToString::to_string);
         let fix = match finding.reason.code.as_str() {
+            "cluster_down" if cause.as_deref() == Some("cluster_replaced") => REPLACED,
+            "cluster_down" if cause.as_deref() == Some("restore_unconfirmed") => BACKUPS,
             "archive_failing" if catalog.audit.awaited_archive.is_some() => {
                 finding.message = "the audit log continues once the restore is confirmed".into();
                 BACKUPS
@@ -42,9 +61,10 @@ impl Setup {
             "certificate_expiring" | "certificate_expired" => {
                 "renew the file of --tls-cert; without one, see the server's log"
             }
-            _ => return,
+            _ => return true,
         };
         finding.fix = fix.into();
+        !(storage.disconnected && fix.ends_with(RECONNECT))
     }
 
     pub(super) fn findings(&self) -> Vec<Finding> {
@@ -58,15 +78,18 @@ impl Setup {
             )
         };
         let mut findings = Vec::from_iter(self.alert_problems.iter().map(failing));
+        findings.extend(self.tls_problem.iter().map(|problem| {
+            let message = format!("the changed certificate files cannot be loaded, so a restart would fail: {problem}");
+            Finding::new(Warning, reason!("certificate_not_loaded"), message, "install a matching certificate and key")
+        }));
         let Some(storage) = &self.storage else { return findings };
+        findings.extend(storage.disconnected.then(|| {
+            let message = "the backup disk is not connected: nothing is backed up or archived, and the server would not \
+                start again without it";
+            Finding::new(Critical, reason!("backup_disk_disconnected"), message, RECONNECT)
+        }));
         let candidates = [
             (!storage.problem.is_empty(), reason!("backup_setup_failed"), storage.problem.as_str(), BACKUPS),
-            (
-                storage.disconnected,
-                reason!("backup_disk_disconnected"),
-                "the backup disk is not connected, and the server would not start again without it",
-                RECONNECT,
-            ),
             (
                 storage.on_same_disk,
                 reason!("backup_on_same_disk"),
