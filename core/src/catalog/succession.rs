@@ -89,7 +89,9 @@ impl Catalog {
 
     /// Whether another cluster may be the one in service, so that this one must not send alerts or use up downloads.
     pub fn may_be_duplicate(&self) -> bool {
-        self.restore_kind() == Some(RestoreKind::Copy) || self.is_restore_unconfirmed() || self.fence().is_some()
+        // After a take-over, the restore is unconfirmed only if it was reopened, which people must hear of.
+        let is_undecided = self.is_restore_unconfirmed() && !self.predecessors.takes_over;
+        self.restore_kind() == Some(RestoreKind::Copy) || is_undecided || self.fence().is_some()
     }
 
     /// The clusters that this one succeeds, directly or not. A copy succeeds none.

@@ -192,10 +192,13 @@ async fn reload_applies_valid_files_and_ignores_invalid_ones() {
     fs::write(&files.cert, "no certificate").expect("written");
     reload().await;
     assert_eq!(connect_and_send_one(&old_client, address, Role::Node).await.expect("the old files stay in use"), 2);
+    reload().await;
+    assert!(server.reload_error().is_some());
 
     write_files(&dir, "server", &issue(&new_ca, Role::Node, "server", "127.0.0.1"), &[&new_ca]);
     reload().await;
     assert_eq!(connect_and_send_one(&new_client, address, Role::Node).await.expect("trusted now"), 2);
+    assert_eq!(server.reload_error(), None);
     assert!(connect_and_send_one(&old_client, address, Role::Node).await.is_err(), "the old CA is no longer trusted");
     assert!(send_one(&mut connection).await.is_err(), "open connections should be closed too");
 }

@@ -552,3 +552,49 @@ async fn a_replacement_clears_a_violation_by_correcting_a_fact_but_not_by_omitti
     }
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_more_restricted_kind_of_call_in_any_column_conflicts_with_the_check() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    let kind = "--technology manual --purpose marketing --channel voice";
+    cli.run(&format!("check 3125559001 3125559002 3125559003 3125559004 {kind}"))?;
+    for number in ["3125559005", "3125559006"] {
+        cli.run(&format!("exempt grant {number} --basis express_consent --since {} --granted-by web", days_ago(9)))?;
+        cli.run(&format!("check {number} --technology prerecorded --purpose informational --channel voice"))?;
+    }
+    let rows = [
+        "1,Auto,N,,",
+        "2,Manual,Y,,",
+        "3,,N,,Ringless voicemail",
+        "4,Manual,N,Sales,Auto",
+        "5,,N,marketing,",
+        "6,,N,,Sales",
+    ];
+    let rows = rows.map(|row| format!("312555900{row},{:.3}\n", Timestamp::now())).concat();
+    cli.write("cdr.csv", &format!("phone,Dialer Type,Autodialed,Purpose,Group,time\n{rows}"))?;
+    cli.run("calls import cdr.csv")?;
+    let doubts =
+        json!({ "01": "technology", "02": "technology", "03": "technology", "05": "purpose", "06": "purpose" });
+    assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), doubts);
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn neither_a_shorter_export_nor_the_order_of_entries_clears_a_doubt() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("check 3125559001 3125559002 --brand Harbor --technology manual --purpose marketing --channel voice")?;
+    let now = format!("{:.3}", Timestamp::now());
+    cli.write(
+        "cdr.csv",
+        &format!("phone,Campaign,Mode,time\n3125559001,,Robocall,{now}\n3125559002,SUMMIT_JAN,,{now}\n"),
+    )?;
+    let id = import_id(&cli.run("calls import cdr.csv -o json")?)?;
+    cli.write("short.csv", &format!("phone,Campaign,time\n3125559001,,{now}\n3125559002,SUMMIT_JAN,{now}\n"))?;
+    cli.run(&format!("calls import short.csv --replace {id} --reason tidy"))?;
+    let opt_out = "suppress add 3125559002 --reason late --added-by kim --brand Summit~Roofing";
+    cli.run(&format!("{opt_out} --requested-at {}", days_ago(5)))?;
+    assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), json!({ "01": "technology", "02": "brand" }));
+    cli.dev.stop().await
+}

@@ -2,6 +2,7 @@
 //! at a time.
 
 mod adapters;
+mod alerts;
 mod api;
 mod audit;
 mod authenticated_cli;

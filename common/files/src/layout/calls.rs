@@ -8,7 +8,7 @@ use super::vocabulary::{Phrase, VOCABULARY, is_stop_disposition};
 use super::{Proposal, phones};
 use crate::cells::{AddressPart, TimeParser, count_digits, is_clock_time};
 use crate::name::some_of;
-use crate::{FileKind, Options};
+use crate::{CallKind, FileKind, Options};
 
 /// A column with more values in its sample names customers, not brands.
 const MAX_BRANDS: usize = 100;
@@ -61,6 +61,15 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
             && (is_named || (sample.name.key.is_empty() && sample.all(is_plain)))
     });
     proposal.set_all(&candidates(proposal, |sample| sample.name.stop_answer().is_some()), Objection);
+    let is_mostly = |sample: &ColumnSample, test: fn(CallKind) -> bool| {
+        sample.cells.iter().filter(|cell| test(CallKind::of(cell))).count() * 2 >= sample.cells.len().max(1)
+    };
+    assign(proposal, Purpose, |sample| {
+        sample.name.key == "purpose" && is_mostly(sample, |kind| kind.purpose.is_some())
+    });
+    assign(proposal, Channel, |sample| {
+        sample.name.key == "channel" && is_mostly(sample, |kind| kind.channel.is_some())
+    });
     assign_possible_facts(proposal);
     let may_ask_to_stop = |sample: &ColumnSample| {
         sample.is_named(&names.remark)

@@ -49,13 +49,14 @@ term_lists! { Names:
     action status identifier never_called state_or_zip approves asks_approval keeps negation generic own_flag
     callable_sheet harmless company restricting consent withdrawal revocation own_do_not_call scrub_output address_state address
     voice_channel not_an_answer modified message remark reason request customer_data person call_outcome
-    blocked_sheet order_status direction duration payment called_address own_place street zone zip maybe_brand dialed
+    blocked_sheet order_status direction duration payment called_address own_place street zone zip maybe_brand dialed dial_mode
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
     outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword complaint restriction contact disclosure
     unwilling calling removal_reason renewed_objection stop_disposition not_a_stop_request incidental automated
     other_opt_out routine_note settled_order recording lead_progress dialer wrong_number not_inbound
+    possibly_recording possibly_dialer marketing informational text voice
 }
 
 #[derive(Default, Deserialize)]
@@ -261,7 +262,8 @@ impl Phrase {
         let is_own = self.may_be_answer() && !self.has(&names.about_flag) && self.without_incidental().key == self.key;
         let blocks = (self.has(&names.dnc) || self.has(&names.do_not_call)) && self.is_withdrawal();
         // A person who has not opted in has not asked for anything.
-        (is_own && (blocks || (self.has(&names.may_call) && !self.has(&names.opt_in)))).then_some(blocks)
+        let allows = self.has(&names.may_call) || self.key.ends_with("contactable");
+        (is_own && (blocks || (allows && !self.has(&names.opt_in)))).then_some(blocks)
     }
 
     /// Whether a note casts doubt on a consent, even if it does not clearly withdraw it.

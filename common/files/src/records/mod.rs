@@ -1,6 +1,7 @@
 //! Stage 5: applies a layout to each row. `table` reads the rows, `selection` decides which of their numbers count, and
 //! `filler` recognizes totals, footers and further headers. [`records`] and [`leads`] pass the result to their callers.
 
+mod call_kind;
 mod call_remarks;
 mod filler;
 mod leads;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::reason;
 
+pub use self::call_kind::CallKind;
 pub use self::call_remarks::{Automation, CallRemarks};
 pub use self::leads::{LeadPhone, LeadRow, LeadSink, LeadTable, leads};
 pub use self::read_as::ReadAs;

@@ -6,7 +6,7 @@ use dnc_core::number_input::normalize_to_ascii;
 
 use crate::Field::*;
 use crate::cells::{MAX_REMARK_BYTES, PhoneParser, count_digits};
-use crate::layout::vocabulary::{Phrase, VOCABULARY};
+use crate::layout::vocabulary::{Phrase, Terms, VOCABULARY};
 use crate::rows::split::{self, Splitter};
 use crate::{Field, FileKind, Layout, LeadPhone, LineError, is_placeholder_date, plain_name, text_of};
 
@@ -36,6 +36,8 @@ pub(super) struct RowRules {
     pub stop_answers: Vec<Option<bool>>,
     /// In a call log, the ignored columns.
     pub ignored: Vec<usize>,
+    /// In a call log, the columns such as `alt_dial` that can name the column of the number that was dialed.
+    selectors: Vec<usize>,
     /// In an exemption file, the status columns that no choice of the user covers.
     order_statuses: Vec<usize>,
 }
@@ -118,7 +120,14 @@ impl RowRules {
         texts.extend(layout.select(|field| field == PhoneNumber && reads_text && layout.kind == FileKind::Leads));
         let mut order_statuses = layout.select(|field| field == Unused && layout.kind == FileKind::Exemptions);
         order_statuses.retain(|&index| VOCABULARY.names.order_status.matches(&layout.columns[index].name));
+        let is_named = |index: usize, terms: &Terms| terms.matches(&layout.columns[index].name);
+        let mut selectors = layout.select(|field| field == Unused && layout.kind == FileKind::Calls);
+        selectors.retain(|&index| {
+            is_named(index, &VOCABULARY.names.dialed)
+                && layout.position(PhoneNumber).is_some_and(|phone| !is_named(phone, &VOCABULARY.names.called_party))
+        });
         Self {
+            selectors,
             order_statuses,
             ignored: layout.select(|field| field == Ignore && layout.kind == FileKind::Calls),
             remarks,
@@ -153,7 +162,7 @@ impl RowRules {
         let parser =
             self.parser.for_row(self.countries.iter().map(|&index| cells.cell(index)).filter(|cell| !is_blank(cell)));
         for &column in self.phones.iter().filter(|&&index| !is_blank(cells.cell(index))) {
-            let cell = cells.cell(column);
+            let cell = cells.cell(self.dialed_column(cells).unwrap_or(column));
             let area_code =
                 self.area_codes.iter().find(|&&index| self.layout.columns[index].phone_column == Some(column));
             let result = parser.and_then(|parser| {
@@ -175,6 +184,18 @@ impl RowRules {
                 scratch.drain(..).map(Ok).chain(result.err().map(Err)).map(|number| LeadPhone { column, number }),
             );
         }
+    }
+
+    /// The other phone column that a cell such as `ALT` or `Mobile` names.
+    fn dialed_column(&self, cells: &Splitter) -> Option<usize> {
+        let keys = self.selectors.iter().map(|&index| cells.phrase(index).key.replace("addr3", "address3"));
+        keys.filter(|key| key.len() > 2 && key != "phone").find_map(|key| {
+            (0..self.names.len()).find(|&index| {
+                self.layout.columns[index].field == Unused
+                    && self.names[index].starts_with(&key)
+                    && self.parser.is_phone(cells.cell(index))
+            })
+        })
     }
 
     /// Removes the entries of `phones` that do not count; in a lead file, it marks them instead. An error makes the row

@@ -140,3 +140,14 @@ fn an_inbound_call_that_another_column_calls_outbound_is_invalid() {
         assert_eq!(errors, Vec::from_iter(is_invalid.then_some(dnc_files::LineError::DirectionConflict)), "{cell}");
     }
 }
+
+#[test]
+fn a_column_that_names_another_phone_column_selects_the_called_number() {
+    for (columns, selector, line) in
+        [("alt_phone,alt_dial", "ALT", 2), ("alt_phone,alt_dial", "MAIN", 1), ("Mobile,Number Called", "Mobile", 2)]
+    {
+        let text = expand(&format!("Phone,Time,{columns}/~1,2026-12-01 10:00:05,~2,{selector}"));
+        let number = all_records(text, &options(Calls, "")).unwrap()[0].numbers[0].to_string();
+        assert!(number.ends_with(&expand(&format!("~{line}")).trim().to_owned()), "{selector}");
+    }
+}

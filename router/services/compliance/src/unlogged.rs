@@ -63,6 +63,7 @@ fn stored_events(history: &NumberHistory, options: &TenantOptions, reopened_ms: 
         let requested_ms = opt_out.requested_ms.map_or([from_ms; 2], |ms| [ms, latest_request_ms(ms)]);
         events.push(EventKind::OptOut(Box::new(OptOutEvent {
             id,
+            brand: if let Scope::Brand(name) = &opt_out.scope { name.as_str().into() } else { Box::default() },
             names: match &opt_out.scope {
                 Scope::Tenant => ScopeHash::default(),
                 Scope::Brand(name) => ScopeHash::new(name, ""),
@@ -88,6 +89,7 @@ fn stored_events(history: &NumberHistory, options: &TenantOptions, reopened_ms: 
             events.push(EventKind::Refusal(Box::new(OptOutEvent {
                 id: TextHash::new(&refusal.id.to_string()),
                 names: ScopeHash::new(&refusal.brand(), ""),
+                brand: refusal.brand().into(),
                 is_undeclared: false,
                 is_by_consumer: true,
                 is_review: false,

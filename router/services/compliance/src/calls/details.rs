@@ -32,6 +32,8 @@ pub const IMPORT_ID: &str = "import_id";
 pub const FILE: &str = "file";
 /// Set if the file is a corrected reject file, whose lines are those of the original log.
 pub const FROM_REJECTS: &str = "from_reject_file";
+/// Set if the user chose to ignore a column of the file.
+pub const COLUMNS_IGNORED: &str = "columns_ignored";
 pub const LINE: &str = "line";
 pub const TIME_PRECISION: &str = "time_precision";
 pub const MINUTE: &str = "minute";
@@ -48,6 +50,10 @@ pub const POSSIBLE_BRANDS: &str = "possible_brands";
 pub const BRAND_SEPARATOR: &str = " | ";
 /// Set if the call has no brand, and has text that may name one that no entry of its number had yet.
 pub const UNMATCHED_TEXT: &str = "text_unmatched";
+/// The text of a column such as `Client`, in a call that has a brand too.
+pub const BRAND_COLUMN: &str = "brand_column";
+/// The technology, purpose and channel that a call's other fields suggest.
+pub const POSSIBLE_KINDS: &str = "possible_kinds";
 pub const CASES: &str = "cases";
 
 // Details of a call, and of each of its cases.

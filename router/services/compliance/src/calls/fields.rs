@@ -1,12 +1,11 @@
 //! Converts the values of a call log's row to the fields of a call.
 
 use dnc_core::failure::MAX_ID_BYTES;
-use dnc_core::policy::{Address, CallProfile, Technology};
+use dnc_core::policy::{Address, CallProfile, Channel, Purpose, Technology};
 use dnc_diagnostic::{Diagnostic, reason};
-use dnc_files::{Automation, Field, FileKind, Record};
+use dnc_files::{Automation, CallKind, Field, FileKind};
 use dnc_proto::v1::MadeCall;
 
-use super::MAX_OTHER_TEXT_BYTES;
 use super::details::OTHER;
 
 /// Parses `FIELD=VALUE`, and sets it as a default for every row.
@@ -76,6 +75,12 @@ pub fn set_field(call: &mut MadeCall, field: Field, cell: &str) -> bool {
 
 /// Sets a field for calling hours or consent, if the cell is valid.
 fn set_option(call: &mut MadeCall, field: Field, cell: &str) -> bool {
+    let synonym = match field {
+        Field::Channel => CallKind::of(cell).channel.map(Channel::as_str),
+        Field::Purpose => CallKind::of(cell).purpose.map(Purpose::as_str),
+        _ => None,
+    };
+    let cell = synonym.unwrap_or(cell);
     let (target, is_valid) = match field {
         Field::Channel => (&mut call.channel, CallProfile::parse(cell, "", "").is_ok()),
         Field::Purpose => (&mut call.purpose, CallProfile::parse("", cell, "").is_ok()),
@@ -86,19 +91,6 @@ fn set_option(call: &mut MadeCall, field: Field, cell: &str) -> bool {
     };
     if is_valid { cell } else { OTHER }.clone_into(target);
     is_valid
-}
-
-/// The text of a row that no field takes, one cell on each line. Notes come last, because the result has a limit.
-pub fn other_text(record: &Record) -> String {
-    let mut text = String::new();
-    for field in [Field::Unused, Field::NotPhone, Field::FreeText] {
-        let cells = record.layout.columns.iter().zip(&record.cells).filter(|(column, _)| column.field == field);
-        for (_, cell) in cells.filter(|(_, cell)| cell.contains(char::is_alphabetic)) {
-            text.extend([&cell[..cell.floor_char_boundary(MAX_ID_BYTES)], "\n"]);
-        }
-    }
-    text.truncate(text.floor_char_boundary(MAX_OTHER_TEXT_BYTES));
-    text
 }
 
 /// Puts a call's technology in doubt if its type, result or note suggests a more restricted one.

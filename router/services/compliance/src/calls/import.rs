@@ -6,7 +6,7 @@ use std::io::{Read, Seek};
 use dnc_api::upload::UploadedFile;
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::RequestId;
-use dnc_diagnostic::{Diagnostic, reason};
+use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{ReadAs, RejectTable};
 use dnc_optouts::file::upload::describe;
 use dnc_proto::v1::{self, ReportCallLogRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
@@ -128,7 +128,9 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             );
         }
         if let Some((note, request)) = replacement {
-            result.diagnostics.push(note.map_err(Error::File)?);
+            result.diagnostics.push(note.map_err(|error| {
+                Error::File(error.reason().message(format!("{error} (this import is {})", result.import_id)))
+            })?);
             let reason = format!("{} (replaced by import {})", request.reason, result.import_id);
             cluster.undo(v1::UndoImportRequest { reason, ..request }).await?;
         }

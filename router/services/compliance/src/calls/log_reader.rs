@@ -13,7 +13,7 @@ use dnc_proto::v1::{CallLogProgress, DatedRequest, MadeCall, UnreadCallRow};
 use jiff::Timestamp;
 
 use super::replacement::CallSample;
-use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, ReportedCall, RowKind, address, fields};
+use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, MAX_OTHER_TEXT_BYTES, ReportedCall, RowKind, address, fields};
 use crate::Error;
 use crate::findings::DAY_MS;
 
@@ -172,7 +172,7 @@ impl RowReader {
         let called_at = if lacks_seconds { time.strftime("%FT%RZ").to_string() } else { time.to_string() };
         let mut call = MadeCall { phone_number: number.to_string(), called_at, ..self.defaults.clone() };
         self.unclear_addresses += u64::from(!address::set_address(&mut call, record, *number, time));
-        call.other_text = fields::other_text(record);
+        call.other_text = record.other_text(MAX_OTHER_TEXT_BYTES);
         for (column, cell) in record.values().filter(|(column, _)| !column.field.is_address()) {
             if !fields::set_field(&mut call, column.field, cell) {
                 *self.truncated.entry(column.field).or_default() += 1;
@@ -312,12 +312,14 @@ impl RowReader {
             ),
         ];
         let truncated = self.truncated.iter().map(|(field, count)| {
+            let problem = match field {
+                Field::Technology => "not manual, autodialer, prerecorded or ai_voice, so that it counts as unknown",
+                Field::Purpose => "neither marketing nor informational, so that it counts as unknown",
+                Field::Channel => "neither voice nor text, so that it counts as unknown",
+                _ => "too long or not understood, so shortened or omitted",
+            };
             let field = field.name();
-            (
-                *count,
-                reason!("values_shortened", count, field)
-                    .message(format!("{field} values that are too long or not understood, so shortened or omitted")),
-            )
+            (*count, reason!("values_shortened", count, field).message(format!("{field} values that are {problem}")))
         });
         let span = self.span.map(|(first, last)| {
             reason!("call_period", first = first.to_string(), last = last.to_string())

@@ -2,11 +2,11 @@
 //! dialer's call log.
 
 mod address;
-mod brands;
 mod corrections;
 pub mod details;
 pub mod direct;
 mod fields;
+pub mod hints;
 pub mod history;
 pub mod import;
 pub mod known;
@@ -27,7 +27,7 @@ use dnc_proto::v1;
 use dnc_read::response::invalid_number;
 use serde::{Deserialize, Serialize};
 
-use self::brands::BrandHints;
+use self::hints::Hints;
 pub use self::replacement::may_be_same_time;
 
 /// The maximum age of a reported call.
@@ -59,7 +59,7 @@ pub struct ReportedCall {
     brand: String,
     possible_brand: String,
     other_text: String,
-    hints: BrandHints,
+    hints: Hints,
     campaign: String,
     options: CallOptions,
     /// The remaining non-empty fields, by name.
@@ -176,7 +176,7 @@ impl ReportedCall {
             brand: call.brand,
             possible_brand: call.possible_brand,
             other_text: call.other_text,
-            hints: BrandHints::default(),
+            hints: Hints::default(),
             campaign: call.campaign,
             options,
             details,

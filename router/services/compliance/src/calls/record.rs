@@ -21,8 +21,8 @@ use dnc_proto::v1;
 use tokio::time::Instant;
 
 use super::details::{
-    FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, LINE, LOG_FINISHED, LOG_STARTED, REPORTED_AT, STOP_DISPOSITION,
-    UNREAD_NOTES, WRONG_NUMBER, flag,
+    COLUMNS_IGNORED, FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, LINE, LOG_FINISHED, LOG_STARTED, REPORTED_AT,
+    STOP_DISPOSITION, UNREAD_NOTES, WRONG_NUMBER, flag,
 };
 use super::history::CallHistory;
 use super::known::Fingerprint;
@@ -174,6 +174,7 @@ impl RecordBatch {
                 .with(IMPORT_ID, job.id)
                 .with(FILE, &job.details.file_name)
                 .with(FROM_REJECTS, flag(job.details.layout.contains(dnc_files::REASON_COLUMN)))
+                .with(COLUMNS_IGNORED, flag(job.details.layout.contains(r#""field":"ignore""#)))
         });
         outcome.with(REPORTED_AT, format_rfc3339(self.actor.at_ms)).encode()
     }
@@ -213,7 +214,7 @@ impl RecordBatch {
         history: &CallHistory,
         response: &mut v1::ReportCallsResponse,
     ) -> Vec<Fingerprint> {
-        history.resolve_brands(&mut calls);
+        history.add_hints(&mut calls);
         // Earlier releases do not know these records.
         if history.snapshot.catalog.level >= LEVEL_6 {
             self.add_dispositions(&calls);

@@ -26,8 +26,8 @@ use jiff::civil::Date;
 use smallvec::SmallVec;
 
 use super::ReportedCall;
-use super::brands::BrandHints;
 use super::details::*;
+use super::hints::Hints;
 use super::history::CallHistory;
 use super::policy::{CallPolicyEvaluator, CallPolicyResults};
 use crate::findings::UndeterminedCause;
@@ -72,7 +72,7 @@ struct MomentVerdict {
     is_undeclared: [bool; 2],
     opt_outs_across_campaigns: bool,
     has_address: bool,
-    hints: BrandHints,
+    hints: Hints,
     lacks_seconds: bool,
 }
 
@@ -178,6 +178,8 @@ impl CallVerdict {
             .with(UNDECLARED_NAMES[1], flag(first.is_undeclared[1]))
             .with(OTHER_SELLER, flag(first.hints.has_other_seller))
             .with(POSSIBLE_BRANDS, Vec::from_iter(first.hints.possible.iter().cloned()).join(BRAND_SEPARATOR))
+            .with(BRAND_COLUMN, &first.hints.brand_column)
+            .with(POSSIBLE_KINDS, policy::format_profile(first.hints.kinds))
             .with(UNMATCHED_TEXT, flag(first.hints.has_unmatched_text))
             .with(ACROSS_CAMPAIGNS, flag(first.opt_outs_across_campaigns))
     }
@@ -201,7 +203,8 @@ impl CallHistory {
             let tenant = past.view.tenant(self.tenant);
             let is_view_at_call_time = epoch.is_some() && tenant.is_some();
             let policies = tenant.map(|tenant| CallPolicyEvaluator::new(&past.view, tenant, is_view_at_call_time));
-            let options = tenant.map_or(&no_options, |tenant| &tenant.options);
+            // Later settings must not widen an opt-out for an earlier call.
+            let options = tenant.filter(|_| is_view_at_call_time).map_or(&no_options, |tenant| &tenant.options);
             let mut evaluator = EpochEvaluator { history: self, past: &past, options, policies, is_view_at_call_time };
             for (position, at_ms, is_beyond_limit) in times {
                 let (call, moments) = (&calls[position], &mut verdicts[position].0);

@@ -181,6 +181,7 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
             (result.is_assumed && !is_certain && !matches!(result.conclusion(), Conclusion::Undetermined(_)))
                 .then_some(", by assumption"),
         )
+        .chain((result.assumes_area_code && !is_certain).then_some(" (location assumed from the area code)"))
         .collect();
     let time = if detail(record, TIME_PRECISION) == MINUTE {
         writer.minute(finding.at_ms)

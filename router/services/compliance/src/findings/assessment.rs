@@ -53,6 +53,8 @@ pub struct Assessment {
     pub is_after_refusal: bool,
     /// Whether a policy's result depends on a default.
     pub is_assumed: bool,
+    /// Whether the calling hours are those of the number's area code, because no record has an address.
+    pub assumes_area_code: bool,
     pub facts: CallFacts,
     /// The check that counts as the call's scrub, and those that supplied its facts and only its address.
     pub check: Option<RecordId>,
@@ -117,6 +119,7 @@ impl Assessment {
             }),
             is_after_refusal: self.is_after_refusal || other.is_after_refusal,
             is_assumed: self.is_assumed || other.is_assumed,
+            assumes_area_code: self.assumes_area_code || other.assumes_area_code,
             facts: self.facts.common(other.facts),
             check: self.check.or(other.check),
             facts_check: self.facts_check.or(other.facts_check),

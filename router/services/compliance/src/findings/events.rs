@@ -101,6 +101,8 @@ pub enum StoredCallRef {
 pub struct OptOutEvent {
     pub id: TextHash,
     pub names: ScopeHash,
+    /// The name behind `names`, if it is for a brand.
+    pub brand: Box<str>,
     /// Whether its name was not declared when it was entered.
     pub is_undeclared: bool,
     pub is_by_consumer: bool,
@@ -374,11 +376,12 @@ impl EventReader {
 
 impl EventKind {
     fn from_change(id: TextHash, entered_ms: u64, outcome: &RecordOutcome) -> Option<Self> {
-        let request = |names, requested_ms: Option<u64>, until_ms| {
+        let request = |[brand, campaign]: [&str; 2], requested_ms: Option<u64>, until_ms| {
             let from_ms = detail_ms(outcome, "added_at").unwrap_or(entered_ms).min(entered_ms);
             Box::new(OptOutEvent {
                 id,
-                names,
+                names: ScopeHash::new(brand, campaign),
+                brand: brand.into(),
                 is_undeclared: !outcome.detail(convert::UNDECLARED_SCOPE).is_empty(),
                 is_by_consumer: outcome.detail("origin") != "company",
                 is_review: is_review(outcome.detail("origin"), outcome.detail("added_by")),
@@ -395,9 +398,9 @@ impl EventKind {
         Some(match outcome.event.as_str() {
             convert::OPT_OUT_ADDED => {
                 let names = match outcome.detail("scope").split_once(' ') {
-                    Some(("brand", name)) => ScopeHash::new(name, ""),
-                    Some(("campaign", name)) => ScopeHash::new("", name),
-                    _ => ScopeHash::default(),
+                    Some(("brand", name)) => [name, ""],
+                    Some(("campaign", name)) => ["", name],
+                    _ => ["", ""],
                 };
                 Self::OptOut(request(
                     names,
@@ -406,7 +409,7 @@ impl EventKind {
                 ))
             }
             convert::CONSENT_REFUSED => Self::Refusal(request(
-                ScopeHash::new(outcome.detail("limited_to_brand"), ""),
+                [outcome.detail("limited_to_brand"), ""],
                 Some(outcome.detail("since").parse().map_or(0, convert::midnight_ms)),
                 detail_ms(outcome, "renewed_at").unwrap_or(entered_ms),
             )),

@@ -137,7 +137,20 @@ impl CallFacts {
         }
     }
 
-    /// Call this last. A default does not settle a conflict.
+    /// Call this after [`Self::with_defaults`]. Adds each value of `hints` that the other facts rule out, as a conflict.
+    pub fn with_hints(mut self, hints: ProfileSet) -> Self {
+        for (field, origin) in PROFILE_FIELDS.into_iter().zip(&mut self.sources).filter(|_| hints != ProfileSet::ANY) {
+            // A recording is more restricted than any dialer.
+            let is_recording = field.fact == UndeterminedCause::Technology && !self.profile.overlaps(ProfileSet::LIVE);
+            if !self.profile.overlaps(hints.field(field)) && !is_recording {
+                (self.profile, *origin) = (self.profile.merge(hints.field(field)), FactSource::Conflict);
+                self.stated.profile = self.stated.profile.union(self.profile);
+            }
+        }
+        self
+    }
+
+    /// Call this after all stated facts. A default does not settle a conflict.
     pub fn with_defaults(mut self, defaults: ProfileSet) -> Self {
         for (field, origin) in PROFILE_FIELDS.into_iter().zip(&mut self.sources).filter(|_| defaults != ProfileSet::ANY)
         {

@@ -6,14 +6,15 @@ use std::collections::VecDeque;
 use dnc_audit::archive::name::RecordId;
 use smallvec::SmallVec;
 
-use super::assessment::Assessment;
+use super::assessment::{Assessment, Conclusion};
 use super::checks::Check;
 use super::corrections::{Corrections, UnreadRow};
-use super::events::{CallEvent, Dictionary, EventKind, ReportEvent, StopRequest, StoredCallRef, UNLOGGED};
+use super::events::{CallEvent, Dictionary, EventKind, OptOutEvent, ReportEvent, StopRequest, StoredCallRef, UNLOGGED};
 use super::facts::{FACTS, FactSource, TextHash};
 use super::readings::{CallReport, CheckGap, NumberRecords, call_id};
 use super::stored::{CheckResult, StoredCall};
 use super::{CallFinding, Finding, MAX_SPREAD_MS, OpenRequest, UndeterminedCause};
+use crate::calls::hints::mentions;
 use crate::calls::may_be_same_time;
 
 /// Two reports of a call differ by less than this if only one of them has milliseconds.
@@ -185,18 +186,35 @@ impl<'a> Matcher<'a> {
             (is_same && results.has_verdict()).then(|| StoredCall {
                 import: stored.import,
                 missing: stored.missing,
-                possible_brands: stored.possible_brands.clone(),
-                has_unmatched_text: stored.has_unmatched_text,
+                hints: stored.hints.clone(),
+                ignores_columns: stored.ignores_columns,
                 results_from: results.results_from.or(Some(*record)),
                 ..results.clone()
             })
         })
     }
 
+    /// Adds the brands that a call's campaign or brand column names, if their entries came after the call was reported.
+    fn with_late_brands(&self, call: &CallEvent) -> Option<StoredCall> {
+        let requests = self.records.opt_outs.iter().chain(&self.records.refusals).map(|(_, request)| request);
+        let stored = self.dictionary.stored(call);
+        let is_named = |request: &&OptOutEvent| {
+            let texts = [self.dictionary.campaigns.get(call.facts.names.campaign()), &stored.hints.brand_column];
+            request.entered_ms >= call.reported_ms && texts.into_iter().any(|text| mentions(text, &request.brand))
+        };
+        let mut late = requests.filter(is_named).map(|request| request.names.0[0]).peekable();
+        let mut stored = late.peek().map(|_| stored.clone())?;
+        stored.hints.brands.extend(late);
+        Some(stored)
+    }
+
     fn add_report(&mut self, at_ms: u64, record: RecordId, mut new: CallEvent) {
         self.keep_withdrawn_requests();
         self.last_call_ms = at_ms;
         if let Some(results) = self.withdrawn_results(at_ms, &new) {
+            new.stored = StoredCallRef::Own(results.into());
+        }
+        if let Some(results) = self.with_late_brands(&new) {
             new.stored = StoredCallRef::Own(results.into());
         }
         let (dictionary, stored) = (self.dictionary, self.dictionary.stored(&new));
@@ -252,7 +270,8 @@ impl<'a> Matcher<'a> {
         })
     }
 
-    /// A replacement clears a violation by correcting a fact. If it only omits the fact, the call is undetermined.
+    /// A replacement clears a violation by correcting a fact. If it only omits the fact, the call is undetermined. It clears
+    /// a doubt in the same way, or by ignoring a column on purpose.
     fn assess(&self, call: &OpenCall, reports: &[CallReport<'_>]) -> Assessment {
         let result = self.records.assess(reports);
         if result.is_violation() || call.withdrawal.is_some() || self.corrections.by_import.is_empty() {
@@ -265,11 +284,22 @@ impl<'a> Matcher<'a> {
                 Vec::from_iter(self.reports(old).filter(|report| {
                     report.stored.skipped.is_none() && report.at_ms.abs_diff(reports[0].at_ms) < 60_000
                 }));
-            let earlier = (!old.is_empty()).then(|| self.records.assess(&old)).filter(Assessment::is_violation)?;
+            let earlier = (!old.is_empty()).then(|| self.records.assess(&old)).filter(|earlier| {
+                earlier.is_violation()
+                    || (earlier.conclusion() != Conclusion::Compliant && !reports[0].stored.ignores_columns)
+            })?;
+            let has_brands = |reports: &[CallReport<'_>]| {
+                reports
+                    .iter()
+                    .any(|report| !report.stored.hints.brands.is_empty() || !report.event.facts.names.0[0].is_empty())
+            };
             let is_omitted = |index: usize| {
                 let [before, after] = [earlier, result].map(|result| result.facts.sources[index] >= FactSource::Call);
-                (before && !after)
-                    || (FACTS[index] == UndeterminedCause::Address && has_address(&old) && !has_address(reports))
+                let is_relevant = earlier.is_violation() || earlier.doubts.iter().any(|cause| cause == FACTS[index]);
+                is_relevant
+                    && ((before && !after)
+                        || (FACTS[index] == UndeterminedCause::Brand && has_brands(&old) && !has_brands(reports))
+                        || (FACTS[index] == UndeterminedCause::Address && has_address(&old) && !has_address(reports)))
             };
             let fact = FACTS[(0..FACTS.len()).find(|index| is_omitted(*index))?];
             Some(Assessment { verdict: result.verdict, facts: result.facts, ..result.or(earlier, fact) })
@@ -286,7 +316,7 @@ impl<'a> Matcher<'a> {
                 event.asks_to_stop,
                 event.call_id.len(),
                 stored.location,
-                (stored.missing, stored.possible_brands.clone()),
+                (stored.missing, stored.hints.brands.clone(), stored.hints.kinds),
                 stored.lacks_seconds,
                 stored.is_legacy,
                 stored.has_verdict(),

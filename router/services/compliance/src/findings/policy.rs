@@ -48,6 +48,8 @@ impl PolicyInputs<'_> {
                 (None, None) if self.may_lack_address => own.without_violations(),
                 (None, None) => own,
             };
+            result.assumes_area_code =
+                !self.call.has_address && elsewhere.is_none() && result.facts.stated.states.is_empty();
             let is_refused = checks().any(|check| check.stored.hours == Some(Compliance::Violated));
             self.decide(result, (0, ViolationKind::OutsideHours), table, is_refused, UndeterminedCause::Address);
         }

@@ -243,7 +243,9 @@ impl Reading<'_> {
         let was_refused = self.window.has_refusal(facts.stated);
         let start = Assessment {
             address_check: address.map(|check| check.record),
-            facts: facts.with_defaults(self.defaults(source)),
+            facts: self.reports.iter().fold(facts.with_defaults(self.defaults(source)), |facts, report| {
+                facts.with_hints(report.stored.hints.kinds)
+            }),
             check: scrub.map(|check| check.record),
             facts_check: source.map(|check| check.record),
             ..Assessment::default()
@@ -318,8 +320,8 @@ impl Reading<'_> {
         if names.is_empty() || (part == 0 && stored.clone().all(|call| call.has_other_seller)) {
             names.extend(evaluated.chain(requested).chain([TextHash::OTHER]));
         } else if part == 0 {
-            names.extend(stored.clone().flat_map(|call| call.possible_brands.iter().copied()));
-            if stored.all(|call| call.has_unmatched_text) {
+            names.extend(stored.clone().flat_map(|call| call.hints.brands.iter().copied()));
+            if stored.all(|call| call.hints.has_unmatched_text) {
                 names.extend(requested.filter(|name| evaluated.clone().all(|known| known != *name)));
             }
         }

@@ -64,8 +64,9 @@ pub struct StoredCall {
     pub is_undeclared: [bool; 2],
     pub opt_outs_across_campaigns: bool,
     pub has_other_seller: bool,
-    pub possible_brands: Vec<TextHash>,
-    pub has_unmatched_text: bool,
+    pub hints: StoredHints,
+    /// Whether the user chose to ignore a column of the call's log.
+    pub ignores_columns: bool,
     pub lacks_seconds: bool,
     /// A bit for each of the [`REQUIRED_FIELDS`] that the call lacks.
     pub missing: u16,
@@ -74,6 +75,15 @@ pub struct StoredCall {
     pub results_from: Option<RecordId>,
     /// Set for a skipped row of a call log.
     pub skipped: Option<RowKind>,
+}
+
+/// What a call's report suggests outside the fields for it. See [`crate::calls::hints`].
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct StoredHints {
+    pub brands: Vec<TextHash>,
+    pub brand_column: Box<str>,
+    pub has_unmatched_text: bool,
+    pub kinds: ProfileSet,
 }
 
 /// The results for one brand, campaign and moment. An empty name stands for every name that has no case of its own.
@@ -238,12 +248,17 @@ impl StoredCall {
             rules: TextHash::new(outcome.detail(RULES_VERSION)),
             is_undeclared: UNDECLARED_NAMES.map(has),
             has_other_seller: has(OTHER_SELLER),
-            possible_brands: outcome
-                .detail(POSSIBLE_BRANDS)
-                .split_terminator(BRAND_SEPARATOR)
-                .map(|name| ScopeHash::new(name, "").0[0])
-                .collect(),
-            has_unmatched_text: has(UNMATCHED_TEXT),
+            hints: StoredHints {
+                brands: outcome
+                    .detail(POSSIBLE_BRANDS)
+                    .split_terminator(BRAND_SEPARATOR)
+                    .map(|name| ScopeHash::new(name, "").0[0])
+                    .collect(),
+                brand_column: outcome.detail(BRAND_COLUMN).into(),
+                has_unmatched_text: has(UNMATCHED_TEXT),
+                kinds: profile(outcome, POSSIBLE_KINDS),
+            },
+            ignores_columns: has(COLUMNS_IGNORED),
             opt_outs_across_campaigns: has(ACROSS_CAMPAIGNS),
             lacks_seconds: outcome.detail(TIME_PRECISION) == MINUTE,
             missing: bitmask(REQUIRED_FIELDS.into_iter(), |field| {

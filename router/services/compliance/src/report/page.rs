@@ -52,6 +52,10 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
         ("Calls that broke a policy that was not enforced, and are not counted as violations", audit.policy_breaches),
         ("Calls that a rollout allowed although they were not CLEAR", audit.rollout_passes),
         ("Calls whose result assumes a default technology, purpose or channel", audit.calls_with_assumptions),
+        (
+            "Calls without an address, whose calling hours assume the location of the area code",
+            audit.calls_without_address,
+        ),
         ("Calls whose records disagree about a fact", audit.calls_with_conflicts),
         ("Calls amended by an opt-out or refusal that was entered after the call was reported", audit.amendments),
         (

@@ -254,6 +254,7 @@ impl Tally {
         report.amendments += u64::from(result.amendment.is_some());
         report.policy_breaches += u64::from(result.is_policy_breach());
         report.calls_with_assumptions += u64::from(result.is_assumed);
+        report.calls_without_address += u64::from(result.assumes_area_code);
         report.calls_with_conflicts += u64::from(result.facts.has_conflict());
         facts.checked_calls += u64::from(result.check.is_some());
         match result.opt_out {

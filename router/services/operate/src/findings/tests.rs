@@ -181,6 +181,18 @@ fn backup_that_cannot_be_restored_is_critical() {
 }
 
 #[test]
+fn a_servers_disconnected_disk_is_one_critical_finding() {
+    let (catalog, backup) = (catalog_with_list(), backup_with_lag(600_000));
+    for (disconnected, expected) in [(false, "critical backup_lag"), (true, "critical backup_disk_disconnected")] {
+        let storage = Some(v1::ServerStorage { disconnected, recovery_file_saved: true, ..Default::default() });
+        let inputs = FindingInputs { setup: Setup { storage, ..Default::default() }, ..inputs(&catalog, &backup) };
+        let mut found = codes(&inputs, None, Role::Admin);
+        found.retain(|code| code.contains("backup"));
+        assert_eq!(found, [expected]);
+    }
+}
+
+#[test]
 fn fix_includes_tenant_flag_only_for_cluster_wide_key() {
     let (catalog, backup) = (catalog_with_list(), backup_with_lag(0));
     let paused = v1::Webhook { name: "crm".into(), state: "paused".into(), ..Default::default() };
