@@ -55,6 +55,7 @@ test('a server does not start without its backup disk, and its last opt-out reac
   symlinkSync(away, disk);
   await until('the last opt-out is applied', async () => (await verdict(replacement)) === 'LISTED');
   assert.equal((await returned.fetch('/readyz')).status, 503);
+  assert.equal((await replacement.api('GET', '/dnc/check/2015550123')).verdict, 'CLEAR');
 
   const { location } = await replacement.api('GET', '/cluster/server');
   await Promise.all([returned.kill(), replacement.kill()]);
@@ -120,24 +121,23 @@ test('a server that was restored from a stale copy stops calls when the old one 
   cpSync(disk, copy, { recursive: true });
   old.child.kill('SIGCONT');
   await optOut(old);
+  await old.api('POST', '/dnc/suppression/rules', { type: 'prefix', pattern: '201777', description: 'a', author: 'b' });
   await old.kill();
   await restore(replacement, content, copy);
   assert.equal(await verdict(replacement), 'CLEAR');
 
   const returned = await Server.launch(t, { folder: old.folder, http: old.http, awaited: /^/ });
-  const command = await until('the missing change is reported', async () =>
-    /dnc (backup restore DIRECTORY\S+ --latest --cluster \w+)/.exec(
-      (await replacement.api('GET', '/cluster/server')).problem,
-    ),
-  );
+  const storage = () => replacement.api('GET', '/cluster/server');
+  const command = await until('the opt-out is reported', async () => (await storage()).missing_changes_command);
+  assert.match((await storage()).missing_changes, /opt-outs or exemptions \(1\).*lists, rules or settings/);
   assert.equal(await verdict(replacement), 'UNKNOWN');
   await returned.kill();
   cpSync(new URL(location), moved, { recursive: true });
-  await replacement.command(...command[1].replace('DIRECTORY', `file://${moved}`).split(' '));
+  await replacement.command(...command.replace('/DIRECTORY', moved).split(' ').slice(1));
   await replacement.api('POST', '/cluster/backups/take-over');
   assert.equal(await verdict(replacement), 'LISTED');
   assert.equal((await replacement.api('GET', '/dnc/check/2015550123')).verdict, 'CLEAR');
-  await until('the notice is gone', async () => !(await replacement.api('GET', '/cluster/server')).problem);
+  await until('the notice is gone', async () => !(await storage()).missing_changes);
 });
 
 test('a restore is refused while the old server runs, although its URL leads to the new one', async (t) => {

@@ -62,11 +62,12 @@ impl Certificates {
         }
     }
 
-    /// Loads a role's certificate, and reloads it when it changes. `public` is another certificate and key for clients.
-    pub fn load(&self, role: Role, public: Option<(PathBuf, PathBuf)>) -> Result<Tls> {
+    /// Loads a role's certificate, and reloads it when it changes. `public` is another certificate and key for clients,
+    /// and the host that it must be for.
+    pub fn load(&self, role: Role, public: Option<(PathBuf, PathBuf, Option<String>)>) -> Result<Tls> {
         let files = PemFiles { cert: self.path(role), key: self.path(role), ca: self.ca_file.clone() };
         let source = match public {
-            Some((cert, key)) => CertificateSource::with_public(files, cert, key),
+            Some((cert, key, host)) => CertificateSource::with_public(files, cert, key, host),
             None => files.into(),
         };
         let tls = Tls::open(source, TlsMode::Required, &Role::ALL)?;

@@ -112,7 +112,9 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         meta_tls: certificates.load(Role::Meta, None)?,
         node_tls: certificates.load(Role::Node, None)?,
     };
-    let tls = certificates.load(Role::Router, flags.tls_cert.zip(flags.tls_key))?;
+    let public = flags.tls_cert.zip(flags.tls_key);
+    let tls = certificates
+        .load(Role::Router, public.map(|(cert, key)| (cert, key, (!flags.behind_proxy).then(|| host.clone()))))?;
     tokio::spawn(certificates.keep_renewed());
     let banner = format!(
         "ready: data in {}\n\n  Console  {url}\n  gRPC  https://{host}:{}{}",

@@ -54,6 +54,8 @@ pub enum LoadError {
     /// The files do not match, for example because the key belongs to another certificate.
     #[error("tls.cert, tls.key and tls.ca do not match")]
     Mismatch(#[source] rustls::Error),
+    #[error("the certificate in {} {}", .0.display(), .1)]
+    Unusable(PathBuf, String),
     /// The CA file contains no usable trust anchor.
     #[error("tls.ca contains no usable CA certificate")]
     InvalidCa(#[source] rustls::server::VerifierBuilderError),

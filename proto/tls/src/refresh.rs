@@ -22,6 +22,11 @@ pub(crate) struct ReloadFailure {
 // === impl Tls ===
 
 impl Tls {
+    /// Why clients reject the certificate that they get, if it is a separate one.
+    pub fn public_error(&self) -> Option<String> {
+        self.0.as_ref()?.check_public().err().map(|error| error.to_string())
+    }
+
     /// Why the certificate files, as they are now, could not be loaded.
     pub fn reload_error(&self) -> Option<String> {
         self.0.as_ref()?.reload_error.load().as_deref().cloned()
@@ -53,6 +58,10 @@ impl Shared {
         self.poll_count.fetch_add(1, Ordering::Relaxed);
     }
 
+    fn check_public(&self) -> Result<(), LoadError> {
+        self.source.check_public(&self.current.load().contents)
+    }
+
     async fn reload_if_changed(&self, last_failure: &mut ReloadFailure) {
         let source = self.source.clone();
         let Ok(result) = tokio::task::spawn_blocking(move || source.read()).await else { return };
@@ -61,7 +70,14 @@ impl Shared {
             return;
         }
         let observed = result.as_ref().map(Clone::clone).map_err(ToString::to_string);
-        match result.and_then(|contents| TlsMaterial::from_pem(contents, self.roles)) {
+        let load = |contents| {
+            self.source.check_public(&contents).or_else(|error| match self.check_public() {
+                Ok(()) => Err(error),
+                Err(_) => Ok(()),
+            })?;
+            TlsMaterial::from_pem(contents, self.roles)
+        };
+        match result.and_then(load) {
             Ok(material) => {
                 tracing::info!(certificate = %material.certificate, "reloaded the TLS files; new connections will use them");
                 material.log_validity_errors();

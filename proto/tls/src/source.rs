@@ -2,9 +2,14 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
+use rustls::client::verify_server_name;
+use rustls::pki_types::ServerName;
+use rustls::server::ParsedCertificate;
 
+use crate::certificate::Certificate;
 use crate::files::{LoadError, PemContents, PemFiles, read};
 
 /// Provides the certificate, key and CAs of a process. Clones share an issued certificate.
@@ -14,7 +19,8 @@ pub struct CertificateSource(SourceKind);
 #[derive(Clone)]
 enum SourceKind {
     Files(PemFiles),
-    WithPublic(PemFiles, [PathBuf; 2]),
+    /// Also the certificate and key for clients, and the host that clients expect.
+    WithPublic(PemFiles, [PathBuf; 2], Option<String>),
     /// The concatenated PEM certificate and key, and the path of the CA file.
     Issued(Arc<ArcSwap<String>>, PathBuf),
 }
@@ -27,9 +33,29 @@ impl CertificateSource {
         CertificateSource(SourceKind::Issued(Arc::new(ArcSwap::from_pointee(pem)), ca))
     }
 
-    /// Like `files`, but clients get a certificate from any CA, which needs no process identity.
-    pub fn with_public(files: PemFiles, cert: PathBuf, key: PathBuf) -> CertificateSource {
-        CertificateSource(SourceKind::WithPublic(files, [cert, key]))
+    /// Like `files`, but clients get a certificate from any CA, which needs no process identity. One that has expired or is not
+    /// for `host` never replaces a working one.
+    pub fn with_public(files: PemFiles, cert: PathBuf, key: PathBuf, host: Option<String>) -> CertificateSource {
+        CertificateSource(SourceKind::WithPublic(files, [cert, key], host))
+    }
+
+    /// Fails if clients would reject the separate certificate that they get.
+    pub(crate) fn check_public(&self, contents: &PemContents) -> Result<(), LoadError> {
+        let (SourceKind::WithPublic(_, [path, _], host), Some([pem, _])) = (&self.0, &contents.public) else {
+            return Ok(());
+        };
+        let chain = Certificate::parse_pem(pem).map_err(|error| LoadError::Certificate("cert", error))?;
+        let is_for = |host: &str| {
+            let parsed = ParsedCertificate::try_from(chain[0].der()).ok().zip(ServerName::try_from(host).ok());
+            parsed.is_some_and(|(certificate, name)| verify_server_name(&certificate, &name).is_ok())
+        };
+        let problem = match host {
+            _ if chain[0].not_after < SystemTime::now() => "has expired".into(),
+            _ if chain[0].not_before > SystemTime::now() => "is not valid yet".into(),
+            Some(host) if !is_for(host) => format!("is not for {host}"),
+            _ => return Ok(()),
+        };
+        Err(LoadError::Unusable(path.clone(), problem))
     }
 
     /// Replaces an issued certificate and key, which take effect within seconds. Does nothing for a file source.
@@ -42,7 +68,7 @@ impl CertificateSource {
     /// Whether no certificate is configured. Fails if the configuration is incomplete.
     pub(crate) fn is_unset(&self) -> Result<bool, LoadError> {
         match &self.0 {
-            SourceKind::Files(files) | SourceKind::WithPublic(files, _) => files.is_unset(),
+            SourceKind::Files(files) | SourceKind::WithPublic(files, ..) => files.is_unset(),
             SourceKind::Issued(..) => Ok(false),
         }
     }
@@ -51,7 +77,7 @@ impl CertificateSource {
     pub(crate) fn read(&self) -> Result<PemContents, LoadError> {
         match &self.0 {
             SourceKind::Files(files) => files.read(),
-            SourceKind::WithPublic(files, [cert, key]) => {
+            SourceKind::WithPublic(files, [cert, key], _) => {
                 Ok(PemContents { public: Some([read(cert)?, read(key)?]), ..files.read()? })
             }
             SourceKind::Issued(issued, ca) => {

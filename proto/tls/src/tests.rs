@@ -204,6 +204,24 @@ async fn reload_applies_valid_files_and_ignores_invalid_ones() {
 }
 
 #[tokio::test]
+async fn a_public_certificate_for_another_host_is_reported_and_replaces_no_working_one() {
+    let (dir, ca) = (TempDir::new().expect("temp dir"), new_ca_for_cluster("one"));
+    let write = |name, host| write_files(&dir, name, &issue(&ca, Role::Router, name, host), &[&ca]);
+    let (own, public) = (write("own", "127.0.0.1"), write("public", "other.example"));
+    let source = crate::CertificateSource::with_public(own, public.cert, public.key, Some("dnc.example".into()));
+    let tls = Tls::open(source, crate::TlsMode::Required, &Role::ALL).expect("valid TLS files");
+    assert!(tls.public_error().is_some());
+    let mut last_failure = ReloadFailure::default();
+    for (host, is_rejected) in [("dnc.example", false), ("other.example", true)] {
+        write("public", host);
+        for _ in 0..2 {
+            tls.0.as_ref().expect("TLS is enabled").poll_files(&mut last_failure).await;
+        }
+        assert_eq!((tls.public_error(), tls.reload_error().is_some()), (None, is_rejected), "{host}");
+    }
+}
+
+#[tokio::test]
 async fn external_client_needs_only_the_ca() {
     let (dir, ca) = (TempDir::new().expect("temp dir"), new_ca_for_cluster("one"));
     let files = write_files(&dir, "router", &issue(&ca, Role::Router, "r", "127.0.0.1"), &[&ca]);

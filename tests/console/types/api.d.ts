@@ -197,6 +197,8 @@ declare namespace Api {
   interface ServerStorage {
     disconnected: boolean;
     location: string;
+    missing_changes: string;
+    missing_changes_command: string;
     moving: boolean;
     on_same_disk: boolean;
     previous_location: string;
@@ -1012,6 +1014,7 @@ declare namespace Api {
     calls: number;
     calls_with_assumptions?: number;
     calls_with_conflicts?: number;
+    calls_without_address: number;
     checkpoint: string;
     checks: number;
     clear: number;

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use dnc_remote::StorageAccess;
 use serde::{Deserialize, Serialize};
@@ -35,10 +36,11 @@ pub struct ServerState {
     pub(crate) saved_recovery_file: String,
     /// Why the last move or restore failed.
     pub(crate) problem: String,
-    /// Says that a replaced server has changes that are missing here, until the restore is confirmed again.
-    pub(crate) late_changes: String,
-    /// By the ID of a replaced server, how many changes it had when that was last said.
-    pub(crate) reported_changes: std::collections::BTreeMap<String, u64>,
+    /// The fields of `ServerStorage` with these names.
+    pub(crate) missing_changes: String,
+    pub(crate) missing_changes_command: String,
+    /// By the ID of a replaced server, its logged changes and its settings revision when they were last dealt with.
+    pub(crate) handled_changes: std::collections::BTreeMap<String, (u64, u64)>,
     /// This server's URL, followed by its earlier ones and those of the servers that it replaces.
     pub(crate) urls: Vec<String>,
 }
@@ -54,6 +56,7 @@ struct Shared {
     setup: Mutex<()>,
     restart: Notify,
     peers: Peers,
+    was_on_same_disk: AtomicBool,
 }
 
 impl ServerDir {
@@ -72,6 +75,7 @@ impl ServerDir {
             setup,
             restart,
             peers: Peers::default(),
+            was_on_same_disk: AtomicBool::new(false),
         }));
         if is_first_start {
             crate::storage::create_subdirectories(&dir.0.path).await?;
@@ -99,6 +103,11 @@ impl ServerDir {
 
     pub(crate) fn peers(&self) -> &Peers {
         &self.0.peers
+    }
+
+    /// Where the backup directory was when it was last seen.
+    pub(crate) fn was_on_same_disk(&self) -> &AtomicBool {
+        &self.0.was_on_same_disk
     }
 
     pub fn path(&self) -> &Path {

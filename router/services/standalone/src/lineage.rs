@@ -42,6 +42,8 @@ pub struct Lineage {
     /// The backup location, and the number of changes that the server has written there.
     pub location: String,
     pub logged_changes: u64,
+    /// The catalog revision of its last change of a list, a rule or a setting.
+    pub settings_revision: u64,
 }
 
 /// A server's ID and those of the servers that it replaces.
@@ -59,6 +61,7 @@ impl Lineage {
             cluster: catalog.bootstrap.as_ref()?.cluster,
             replaced: catalog.replaced_clusters().chain(catalog.watched_predecessors()).collect(),
             is_fenced: catalog.fence().is_some(),
+            settings_revision: catalog.history.steps.values().last().map_or(0, |step| step.revision),
             ..Self::default()
         })
     }
@@ -176,8 +179,7 @@ impl Peers {
         if peer.replaced.contains(&own.cluster) {
             *self.successor.lock() = Some(peer.cluster);
         }
-        // A server that has just started does not know its number of changes yet.
-        if own.replaced.contains(&peer.cluster) && peer.logged_changes > 0 {
+        if own.replaced.contains(&peer.cluster) {
             self.predecessors.lock().insert(peer.cluster, peer.clone());
         }
     }

@@ -3,6 +3,7 @@
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dnc_audit::archive::storage::ArchiveStorage;
@@ -37,10 +38,11 @@ impl ServerDir {
         let (on_same_disk, disconnected) = match to_path(&location) {
             Some(path) => match device(&path.join("audit")).await {
                 Some(other) => (device(self.path()).await.is_none_or(|own| own == other), false),
-                None => (false, true),
+                None => (self.was_on_same_disk().load(Ordering::Relaxed), true),
             },
             None => (false, false),
         };
+        self.was_on_same_disk().store(on_same_disk, Ordering::Relaxed);
         v1::ServerStorage {
             location,
             on_same_disk,
@@ -49,7 +51,9 @@ impl ServerDir {
                 .await
                 .is_ok_and(|file| file.fingerprint() == state.saved_recovery_file),
             moving: state.next_storage.is_some() || state.needs_new_log,
-            problem: if state.late_changes.is_empty() { state.problem } else { state.late_changes },
+            problem: state.problem,
+            missing_changes: state.missing_changes,
+            missing_changes_command: state.missing_changes_command,
             previous_location: state.previous_location,
         }
     }

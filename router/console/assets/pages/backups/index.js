@@ -72,8 +72,14 @@ const restoreSteps = () =>
 function restored(page) {
   /** `dnc server` always takes over, because it has no other audit archive. */
   let isServer = false;
+  let [missing, command] = ['', ''];
   const state = page.poll(10, async (signal) => {
-    isServer = !!(await call('GET /api/v1/cluster/server', { signal })).location;
+    const server = await call('GET /api/v1/cluster/server', { signal });
+    [isServer, missing, command] = [
+      !!server.location,
+      server.missing_changes ?? '',
+      server.missing_changes_command ?? '',
+    ];
     return call('GET /api/v1/cluster/status', { signal });
   });
   const change = changes(page, () => state.refresh());
@@ -82,6 +88,7 @@ function restored(page) {
     title: 'Confirm the restore?',
     text: 'Numbers can then show as safe to call again, including those of people whose opt-outs are still missing.',
     fields: [
+      missing && note('bad', sentence(missing)),
       field('All changes since the backup have been re-entered', 'sure', { type: 'checkbox', required: true }),
       isReplacement
         ? field('Continue the lost system’s audit log and resume its webhooks', 'takeOver', {
@@ -109,6 +116,8 @@ function restored(page) {
       sentence(
         `re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since ${params?.since || 'the backup'}`,
       ),
+      missing && html`<p>${sentence(missing)}</p>`,
+      command && html`<p>Or copy its backups to this server, and restore the opt-outs with <code>${command}</code></p>`,
       row(button('Confirm the restore', () => confirm(params?.kind === 'replacement'))),
     );
   return () => [change.view(), state.value?.problems.filter((it) => is(it, 'restore_unconfirmed')).map(waiting)];

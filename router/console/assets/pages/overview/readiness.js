@@ -54,6 +54,8 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
   // The verdicts assume that the nodes respond.
   if (findings.some((it) => it.code === 'cluster_down'))
     return no(paragraph('Part of the service is down, so numbers cannot be verified.'));
+  if (findings.some((it) => ['certificate_rejected', 'certificate_expired'].includes(it.code)))
+    return status('warn', 'alert', 'Your dialers may be unable to connect', paragraph('A certificate is not valid.'));
   if (!groups.length) return no(paragraph('Your National DNC list is not loaded, so no number can be verified.'));
 
   const [blocked, verified] = [groups.filter((it) => it.reasons.length), groups.filter((it) => !it.reasons.length)];

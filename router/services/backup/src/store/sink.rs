@@ -27,6 +27,12 @@ impl BackupStore {
     /// Opens a new file for writing. It is not visible until [`FileSink::finish`].
     pub async fn create(&self, directory: &str, file: &str) -> Result<FileSink, Error> {
         let path = format!("{directory}/{file}");
+        // OpenDAL creates missing directories. If the volume is not mounted, they would be on the underlying disk.
+        if let Some(dir) = &self.dir
+            && !matches!(tokio::time::timeout(super::IO_TIMEOUT, tokio::fs::try_exists(dir)).await, Ok(Ok(true)))
+        {
+            return Err(Error::Store { action: "write", file: path, reason: "the directory is missing".into() });
+        }
         let options = WriteOptions { chunk: Some(UPLOAD_PART_BYTES), ..WriteOptions::default() };
         let writer =
             self.operator.writer_options(&path, options).await.map_err(|error| store_error("write", &path, &error))?;

@@ -271,3 +271,13 @@ async fn encrypted_backup_needs_its_key_and_plaintext_needs_none() {
     assert!(read(&old, &manifest_for(&new), &encrypted).await.is_err(), "the old store lacks the new key");
     assert_eq!(new.encryption_key_name().len(), 8);
 }
+
+#[tokio::test]
+async fn an_open_directory_that_vanishes_is_not_created_again() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (path, url) = (dir.path().to_owned(), format!("file://{}", dir.path().display()));
+    let store = BackupStore::open_writable(&url, &SyncOptions::default()).await.expect("opened");
+    drop(dir);
+    assert!(store.put(BACKUP, "file", b"text").await.is_err());
+    assert!(!path.exists());
+}

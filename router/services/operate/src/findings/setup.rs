@@ -14,14 +14,23 @@ const REPLACED: &str = "use the new server, and keep this one running until the 
     them as missing; then shut this one down. To use this one instead, shut the new one down, run dnc backup reinstate \
     here, and import the new one's opt-outs before you call";
 /// The terms of a cluster, and what the manager of one server calls them.
-const TERMS: [(&str, &str); 6] = [
+const TERMS: [(&str, &str); 10] = [
     ("this router", "the server"),
     ("the routers", "the server"),
-    ("losing the cluster", "losing the server"),
+    ("the router at", "the server at"),
+    ("the cluster", "the server"),
+    ("this cluster", "this server"),
+    ("by cluster", "by server"),
+    ("tls.cert, tls.key and tls.ca", "the certificate and its key"),
     ("backup.place", "the backup location"),
     ("audit.place", "the backup location"),
     ("backup.key_file", "backup.key"),
 ];
+const INSTALL: &str = "install a valid certificate with its key";
+
+fn in_server_terms(text: &str) -> String {
+    TERMS.iter().fold(text.into(), |text: String, (old, new)| text.replace(old, new))
+}
 
 #[derive(Default)]
 pub struct Setup {
@@ -29,7 +38,9 @@ pub struct Setup {
     pub storage: Option<v1::ServerStorage>,
     pub are_alerts_off: bool,
     pub alert_problems: Vec<String>,
-    pub tls_problem: Option<String>,
+    pub reload_problem: Option<String>,
+    /// Why clients reject the certificate in use.
+    pub certificate_problem: Option<String>,
 }
 
 impl Setup {
@@ -37,9 +48,7 @@ impl Setup {
     /// Returns `false` if the finding is only an effect of a disconnected disk.
     pub(super) fn adapt(&self, finding: &mut Finding, catalog: &Catalog) -> bool {
         let Some(storage) = &self.storage else { return true };
-        for text in [&mut finding.message, &mut finding.fix] {
-            *text = TERMS.iter().fold(text.clone(), |text, (old, new)| text.replace(old, new));
-        }
+        finding.message = in_server_terms(&finding.message);
         finding.fix = finding.fix.replace("LOCATION", &format!("{}/backups", storage.location));
         let cause = finding.reason.params.get("cause").map(ToString::to_string);
         let fix = match finding.reason.code.as_str() {
@@ -49,6 +58,12 @@ impl Setup {
                 finding.message = "the audit log continues once the restore is confirmed".into();
                 BACKUPS
             }
+            "archive_failing" if cause.as_deref() != Some("archive_behind") => {
+                finding.message = "the audit log cannot be written to the backup location".into();
+                RECONNECT
+            }
+            "replaced_cluster_unreadable" if storage.disconnected => RECONNECT,
+            "certificate_expired" if self.certificate_problem.is_some() => return false,
             "archive_failing"
             | "archive_unreachable"
             | "backup_location_unreachable"
@@ -78,9 +93,15 @@ impl Setup {
             )
         };
         let mut findings = Vec::from_iter(self.alert_problems.iter().map(failing));
-        findings.extend(self.tls_problem.iter().map(|problem| {
-            let message = format!("the changed certificate files cannot be loaded, so a restart would fail: {problem}");
-            Finding::new(Warning, reason!("certificate_not_loaded"), message, "install a matching certificate and key")
+        findings.extend(self.reload_problem.iter().map(|problem| {
+            let problem = if self.storage.is_some() { in_server_terms(problem) } else { problem.clone() };
+            let message =
+                format!("the new certificate is not in use, and must be corrected before a restart: {problem}");
+            Finding::new(Warning, reason!("certificate_not_loaded"), message, INSTALL)
+        }));
+        findings.extend(self.certificate_problem.iter().map(|problem| {
+            let message = format!("browsers and dialers reject the server's certificate: {problem}");
+            Finding::new(Critical, reason!("certificate_rejected"), message, INSTALL)
         }));
         let Some(storage) = &self.storage else { return findings };
         findings.extend(storage.disconnected.then(|| {
@@ -88,6 +109,10 @@ impl Setup {
                 start again without it";
             Finding::new(Critical, reason!("backup_disk_disconnected"), message, RECONNECT)
         }));
+        findings.extend(
+            (!storage.missing_changes.is_empty())
+                .then(|| Finding::new(Critical, reason!("backup_lacked_changes"), &storage.missing_changes, BACKUPS)),
+        );
         let candidates = [
             (!storage.problem.is_empty(), reason!("backup_setup_failed"), storage.problem.as_str(), BACKUPS),
             (
