@@ -79,11 +79,19 @@ test('a restore from a copy of the backups', async (t) => {
     assert.equal((await old.send('', 'POST /setup/lineage', { sealed: 'A'.repeat(80) })).status, 401);
     assert.equal(await verdict(old), 'CLEAR');
   });
-  await old.kill();
+  const { key, secret } = await old.api('POST', '/dnc/keys', { name: 'dialer', role: 'telephony' });
+  const createdAt = Date.now();
+  await until('the key is backed up', async () => Date.parse(await old.backedUp()) > createdAt);
+  old.child.kill('SIGSTOP');
   cpSync(disk, copy, { recursive: true });
+  old.child.kill('SIGCONT');
+  await old.command('key', 'revoke', key.id);
+  await old.kill();
   cpSync(old.folder, clone, { recursive: true });
   await restore(replacement, content, copy);
   await optOut(replacement);
+  const keyStatus = async () => (await replacement.send(secret, 'GET /dnc/check/2015550123')).status;
+  assert.equal(await keyStatus(), 200);
 
   for (const [name, options] of [
     ['at its old address', { folder: old.folder, http: old.http }],
@@ -96,6 +104,7 @@ test('a restore from a copy of the backups', async (t) => {
         assert.notEqual(result.verdict, 'CLEAR');
         return result.verdict && returned.child.said.includes('this cluster was replaced');
       });
+      await until('its revocation of a key is applied', async () => (await keyStatus()) === 401);
     });
   }
 

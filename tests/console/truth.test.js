@@ -13,6 +13,8 @@ const { test } = suite(async (cluster) => {
 
 test('an expired litigator list means that no number can be called', '#/rules', async (tab, cluster) => {
   await cluster.api('POST', '/dnc/registries', { name: 'suits', type: 'litigation', max_age_days: 31 });
+  await tab.reload();
+  await sees(tab, 'Numbers on it are not blocked until you upload it.');
   await cluster.api(
     'POST',
     `/dnc/import?registry=suits&file_name=a.txt&force=true&list_date=${day(40)}`,
@@ -46,6 +48,10 @@ test(
     await answer(tab, 'Add list');
     await tab.getByRole('link', { name: 'Upload its file' }).click();
     await sees(tab, 'Upload the Texas DNC list');
+    await fill(tab, { 'List date': day() });
+    await drop(tab, 'moved.txt', '2145550110\n2015550110\n');
+    await sees(tab, 'numbers from other states (201)');
+    await tab.reload();
     await fill(tab, { 'List date': day() });
     await drop(tab, 'texas.txt', '2145550110\n2145550111\n5125550110\n');
     await rowOf(tab, 'Area codes in the file', '214', '2 numbers').waitFor();

@@ -115,6 +115,9 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let public = flags.tls_cert.zip(flags.tls_key);
     let tls = certificates
         .load(Role::Router, public.map(|(cert, key)| (cert, key, (!flags.behind_proxy).then(|| host.clone()))))?;
+    tls.public_error()
+        .into_iter()
+        .for_each(|error| tracing::error!("clients will reject this server, because {error}"));
     tokio::spawn(certificates.keep_renewed());
     let banner = format!(
         "ready: data in {}\n\n  Console  {url}\n  gRPC  https://{host}:{}{}",

@@ -112,6 +112,8 @@ pub enum LineError {
     NonexistentTime,
     #[error("one column says that the call is inbound, and another that it is outbound")]
     DirectionConflict,
+    #[error("this seems to be an email, a planned task or a transfer, and not a call to a consumer")]
+    NotCall,
 }
 
 /// Why a list file is rejected. Only the errors that cross the boundary of [`crate::isolation`] can be serialized.

@@ -46,6 +46,7 @@ impl Diagnose for LineError {
             Self::DayOrMonth => reason!("ambiguous_date"),
             Self::TimeForm => reason!("mixed_date_formats"),
             Self::DirectionConflict => reason!("direction_conflict"),
+            Self::NotCall => reason!("row_not_a_call"),
             Self::NotAscii => reason!("not_ascii"),
             Self::OtherCountry => reason!("country_mismatch"),
             Self::UnreadNumber => reason!("number_in_unread_column"),

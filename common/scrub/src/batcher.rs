@@ -40,6 +40,7 @@ pub struct RowBatcher<'a> {
 struct Batch {
     text: Vec<u8>,
     phones: Vec<LeadPhone>,
+    marked: Vec<u64>,
     rows: Vec<BatchRow>,
 }
 
@@ -75,9 +76,13 @@ impl<'a> RowBatcher<'a> {
 
     /// Starts checking the current batch, and writes the oldest batches until at most `max_in_flight` remain.
     fn submit(&mut self, max_in_flight: usize) -> Result<(), Error> {
-        let (batch, checker) = (std::mem::take(&mut self.batch), Arc::clone(&self.checker));
+        let (mut batch, checker) = (std::mem::take(&mut self.batch), Arc::clone(&self.checker));
         let numbers = batch.phones.iter().filter_map(|phone| Some(phone.number.ok()?.to_u64())).collect();
-        let task = tokio::spawn(async move { checker.check(numbers).await });
+        let marked = std::mem::take(&mut batch.marked);
+        let task = tokio::spawn(async move {
+            checker.record_marked(marked).await?;
+            checker.check(numbers).await
+        });
         self.in_flight.push_back((batch, AbortOnDropHandle::new(task)));
         while self.in_flight.len() > max_in_flight
             && let Some((batch, task)) = self.in_flight.pop_front()
@@ -125,12 +130,13 @@ impl LeadSink for RowBatcher<'_> {
     }
 
     fn row(&mut self, row: LeadRow<'_>) -> Result<(), SinkError> {
-        let Batch { text, phones, rows } = &mut self.batch;
+        let Batch { text, phones, marked, rows } = &mut self.batch;
         let (text_start, phones_start) = (text.len(), phones.len());
         text.extend_from_slice(row.text);
         let error = row.bad.or((row.phones.len() > MAX_BATCH_NUMBERS).then_some(LineError::TooManyDigits));
         if error.is_none() {
             phones.extend(row.phones.iter().filter(|phone| is_dialable(&row, phone, self.delimiter)));
+            marked.extend(row.marked.iter().map(|number| number.to_u64()));
         }
         rows.push(BatchRow { line: row.line, text: text_start..text.len(), phones: phones_start..phones.len(), error });
         if phones.len() >= MAX_BATCH_NUMBERS || rows.len() >= MAX_BATCH_ROWS || text.len() >= MAX_BATCH_BYTES {

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use dnc_core::failure::FailureKind;
+use dnc_files::MARKED_ID_SUFFIX;
 use dnc_proto::v1::{self, PackedVerdict};
 use dnc_retry::RetryPolicy;
 use futures::future::BoxFuture;
@@ -19,8 +20,12 @@ const SHARD_OUTAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client of the check pipeline. It records every number in the audit log under the scrub's ID.
 pub trait Checker: Send + Sync {
-    /// One attempt to check these E.164 numbers.
-    fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>>;
+    /// One attempt to check these E.164 numbers, with `id_suffix` appended to the scrub's ID.
+    fn check(
+        &self,
+        numbers: Vec<u64>,
+        id_suffix: &'static str,
+    ) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>>;
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -76,7 +81,7 @@ impl RetryingChecker {
         };
         let (mut pending, mut backoff) = (Vec::from_iter(0..numbers.len()), RETRY.backoff());
         while !pending.is_empty() {
-            outcomes.add(&pending, self.request(pending.iter().map(|i| numbers[*i]).collect()).await?)?;
+            outcomes.add(&pending, self.request(pending.iter().map(|i| numbers[*i]).collect(), "").await?)?;
             pending.retain(|i| outcomes.distinct[outcomes.index[*i]].is_unavailable());
             let retry_state = self.update(|state| {
                 state.outage_since = (!pending.is_empty()).then(|| state.outage_since.unwrap_or_else(Instant::now));
@@ -89,10 +94,15 @@ impl RetryingChecker {
         Ok(outcomes)
     }
 
-    async fn request(&self, numbers: Vec<u64>) -> Result<v1::PackedCheckResponse, CheckError> {
+    /// Leaves a record of the numbers that the file marks as do-not-call, so that a report can question calls to them.
+    pub async fn record_marked(&self, numbers: Vec<u64>) -> Result<(), CheckError> {
+        if numbers.is_empty() { Ok(()) } else { self.request(numbers, MARKED_ID_SUFFIX).await.map(drop) }
+    }
+
+    async fn request(&self, numbers: Vec<u64>, id_suffix: &'static str) -> Result<v1::PackedCheckResponse, CheckError> {
         let (started, mut backoff) = (Instant::now(), RETRY.backoff());
         loop {
-            let error = match self.checker.check(numbers.clone()).await {
+            let error = match self.checker.check(numbers.clone(), id_suffix).await {
                 Ok(response) => {
                     self.update(|state| state.last_success = Instant::now());
                     return Ok(response);
@@ -161,7 +171,7 @@ mod tests {
     struct ScriptedChecker<F>(AtomicUsize, F);
 
     impl<F: Fn(usize) -> Result<PackedVerdict, FailureKind> + Send + Sync> Checker for ScriptedChecker<F> {
-        fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
+        fn check(&self, numbers: Vec<u64>, _: &str) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
             let response = self.1(self.0.fetch_add(1, Ordering::Relaxed)).map(|verdict| v1::PackedCheckResponse {
                 verdicts: vec![verdict as u8; numbers.len().min(3)],
                 answers: vec![v1::PackedAnswer { verdict: verdict.into(), ..Default::default() }],

@@ -12,9 +12,12 @@ import { dnc, freeAddress, PATIENCE_MS, Router, until } from './cluster.js';
 
 export const PASSWORD = 'planning tulip gravel';
 
+const folders = [];
+process.on('exit', () => folders.forEach((folder) => rmSync(folder, { recursive: true, force: true, maxRetries: 5 })));
+
 export function temporaryFolder(parent = tmpdir()) {
   const folder = mkdtempSync(join(parent, 'dnc-server-'));
-  process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+  folders.push(folder);
   return folder;
 }
 

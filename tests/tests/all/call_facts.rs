@@ -598,3 +598,22 @@ async fn neither_a_shorter_export_nor_the_order_of_entries_clears_a_doubt() -> R
     assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), json!({ "01": "technology", "02": "brand" }));
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_lead_files_own_mark_puts_a_later_call_in_doubt_whether_or_not_it_was_applied() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --hours off")?;
+    for (line, options) in [(1, ""), (2, " --apply-do-not-call")] {
+        cli.write("leads.csv", &format!("Phone,Do Not Call\n312555900{line},true\n3125559003,false\n"))?;
+        cli.run(&format!("scrub leads.csv --out o{line}{options}"))?;
+    }
+    let rows = [1, 2, 3].map(|line| format!("312555900{line},{:.3}\n", Timestamp::now())).concat();
+    cli.write("cdr.csv", &format!("phone,time\n{rows}"))?;
+    cli.run("calls import cdr.csv")?;
+    let report = report(&cli)?;
+    assert_eq!(calls(&report, "first_undetermined", "reasons"), json!({ "01": "request_not_entered" }));
+    assert_eq!(calls(&report, "first_violations", "kinds"), json!({ "02": "unchecked" }));
+    assert_eq!(states(&report)[2], "no_evidence");
+    evidence(&cli, "3125559002", &["marked do-not-call in a lead file"])?;
+    cli.dev.stop().await
+}

@@ -35,8 +35,9 @@ impl RouterChecker {
 }
 
 impl Checker for RouterChecker {
-    fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
-        let request = v1::PackedCheckRequest { numbers, ..self.request.clone() };
+    fn check(&self, numbers: Vec<u64>, id_suffix: &str) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
+        let call_id = [&self.request.call_id, id_suffix].concat();
+        let request = v1::PackedCheckRequest { numbers, call_id, ..self.request.clone() };
         self.client.packed_check(request).map(|response| response.map_err(check_error)).boxed()
     }
 }

@@ -26,7 +26,7 @@ pub struct SuppressArgs {
 enum SuppressCommand {
     /// Add a number to the internal DNC list. The opt-out applies to every check as soon as the command succeeds.
     Add(entry::AddArgs),
-    /// Remove a number's active opt-outs. `search --removed` still finds them.
+    /// Remove a number's active opt-outs. `search --removed` still finds them. For one that was entered by mistake, use `undo`.
     Remove(entry::RemoveArgs),
     /// Undo an opt-out that was entered by mistake, and restore the exemptions that it alone ended.
     Undo(crate::undo::UndoOptOutArgs),

@@ -25,6 +25,11 @@ pub enum AddressPart<'a> {
 }
 
 impl<'a> AddressPart<'a> {
+    /// Whether a cell only says that a person is in the US or Canada.
+    pub fn is_country(cell: &str) -> bool {
+        COUNTRIES.iter().any(|name| name.eq_ignore_ascii_case(cell.trim()))
+    }
+
     /// In a column of time zones, `CT` and `MT` are not states.
     pub fn parse(cell: &'a str, expects_zone: bool) -> Option<Self> {
         let cell = Some(cell.trim()).filter(|cell| !cell.is_empty())?;

@@ -107,6 +107,13 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         layout.formats.time_zone = "UTC".into();
         proposal.notes.push("times are in UTC, as their column's name says".into());
     }
+    let is_created = |field, sample: &ColumnSample| field == CalledAt && sample.name.key.contains("creat");
+    proposal.warn(&proposal.guessed(is_created), |columns| {
+        reason!("call_time_unclear").message(format!(
+            "{:?} is read as the start of each call; if it is the end, a call in which the person opted out counts as a violation",
+            columns[0]
+        ))
+    });
     check_called_column(proposal)?;
     check_dial_prefix(proposal, options)
 }

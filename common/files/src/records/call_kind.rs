@@ -37,6 +37,9 @@ impl Record {
     /// and are the first to be cut at `max_bytes`.
     pub fn other_text(&self, max_bytes: usize) -> String {
         let mut text = String::new();
+        if self.remarks.is_text {
+            text.push_str("SMS\n");
+        }
         for field in [Field::Unused, Field::NotPhone, Field::FreeText] {
             let cells = self.layout.columns.iter().zip(&self.cells);
             for (column, cell) in cells.filter(|(column, cell)| column.field == field && !cell.is_empty()) {

@@ -12,6 +12,8 @@ pub struct CallRemarks {
     /// Whether the row has text that only a person can interpret, or a request in an ignored column.
     pub has_unread_note: bool,
     pub automation: Option<Automation>,
+    /// Whether the row has a column that only a text message has.
+    pub is_text: bool,
     /// A column that says that the number is not the customer's.
     pub wrong_number_column: Option<usize>,
 }
@@ -70,6 +72,7 @@ impl RowRules {
             self.layout.has(Field::CallingNumber) && self.layout.position(Field::Direction).is_some_and(is_unknown)
         };
         let has_unread_note = has_note && (columns.is_empty() || is_party_unclear());
-        CallRemarks { has_unread_note, stop_columns: columns, automation, wrong_number_column }
+        let is_text = self.text_columns.iter().any(|&index| !matches!(cells.cell(index), b"" | b"0"));
+        CallRemarks { is_text, has_unread_note, stop_columns: columns, automation, wrong_number_column }
     }
 }

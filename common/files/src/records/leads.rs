@@ -15,6 +15,9 @@ use crate::rows::split::{is_blank, without_end};
 use crate::{Encoding, Field, FileKind, Format, Layout, LineError, ListFileError, Options, ReadAs, SinkError, format};
 use dnc_diagnostic::{Diagnostic, reason};
 
+/// Ends the call ID under which a scrub checks the numbers of [`LeadRow::marked`].
+pub const MARKED_ID_SUFFIX: &str = "-marked";
+
 /// A table of a lead file.
 #[derive(Clone, Debug, Default)]
 pub struct LeadTable {
@@ -57,6 +60,8 @@ pub struct LeadRow<'a> {
     pub bad: Option<LineError>,
     /// One entry for each number, and one for each phone cell that is neither blank nor valid, in column order.
     pub phones: &'a [LeadPhone],
+    /// The numbers that the company's own do-not-call column marks, whether or not that column is applied.
+    pub marked: &'a [PhoneNumber],
 }
 
 /// A number of a row.
@@ -153,9 +158,11 @@ fn read_table(
         ))
     }));
     sink.table(about).map_err(ListFileError::Sink)?;
+    let own_flags = table.own_flags();
     while let Some(row) = table.next(input)? {
         table.mark_do_not_call(objected);
-        sink.row(LeadRow { line: row.line, text: table.original(), bad: row.error, phones: table.phones() })
+        let marked = &if row.error.is_none() { table.numbers_marked_by(&own_flags) } else { Vec::new() };
+        sink.row(LeadRow { line: row.line, text: table.original(), bad: row.error, phones: table.phones(), marked })
             .map_err(ListFileError::Sink)?;
     }
     Ok(table.finish())

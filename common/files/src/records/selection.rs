@@ -38,6 +38,9 @@ pub(super) struct RowRules {
     pub ignored: Vec<usize>,
     /// In a call log, the columns such as `alt_dial` that can name the column of the number that was dialed.
     selectors: Vec<usize>,
+    /// In a call log, the columns that only text messages fill, and those with the type of an activity.
+    pub text_columns: Vec<usize>,
+    types: Vec<usize>,
     /// In an exemption file, the status columns that no choice of the user covers.
     order_statuses: Vec<usize>,
 }
@@ -126,7 +129,13 @@ impl RowRules {
             is_named(index, &VOCABULARY.names.dialed)
                 && layout.position(PhoneNumber).is_some_and(|phone| !is_named(phone, &VOCABULARY.names.called_party))
         });
+        let of_calls = |test: &dyn Fn(Phrase) -> bool| {
+            let columns = layout.select(|field| field != Ignore && layout.kind == FileKind::Calls).into_iter();
+            Vec::from_iter(columns.filter(|&index| test(Phrase::new(&layout.columns[index].name))))
+        };
         Self {
+            text_columns: of_calls(&|name| name.has(&VOCABULARY.names.text_log)),
+            types: of_calls(&|name| name.names_direction() || name.key == "tasksubtype"),
             selectors,
             order_statuses,
             ignored: layout.select(|field| field == Ignore && layout.kind == FileKind::Calls),
@@ -236,6 +245,7 @@ impl RowRules {
                 Selection::Inbound
             }
             FileKind::Calls if phones.is_empty() => return Err(LineError::Missing),
+            FileKind::Calls if self.is_other_activity(cells) => return Err(LineError::NotCall),
             FileKind::Calls => Selection::Counts,
             FileKind::Leads => self.mark_leads(cells, phones),
             _ if phones.is_empty() && self.has_misplaced_number(cells) => return Err(LineError::Columns),
@@ -483,6 +493,13 @@ impl RowRules {
         } else {
             super::SkipReason::Filtered
         }
+    }
+
+    /// Whether a row of an activity export is an email, a planned task or a transfer.
+    fn is_other_activity(&self, cells: &Splitter) -> bool {
+        let is_planned = |index| cells.cell(index).eq_ignore_ascii_case(b"not started");
+        self.types.iter().any(|&index| cells.phrase(index).has(&VOCABULARY.values.not_a_call))
+            || self.layout.columns.iter().enumerate().any(|(index, column)| column.field != Ignore && is_planned(index))
     }
 
     /// Whether a column other than the direction says that a call is outbound.

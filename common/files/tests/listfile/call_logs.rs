@@ -151,3 +151,25 @@ fn a_column_that_names_another_phone_column_selects_the_called_number() {
         assert!(number.ends_with(&expand(&format!("~{line}")).trim().to_owned()), "{selector}");
     }
 }
+
+#[test]
+fn an_email_a_planned_task_or_a_transfer_is_not_a_call() {
+    for (column, cell, is_call) in [
+        ("Type", "Email", false),
+        ("Lead Type", "Email", true),
+        ("Status", "Not Started", false),
+        ("Result", "Meeting", true),
+        ("Call Type", "3rd party transfer", false),
+    ] {
+        let calls =
+            all_records(expand(&format!("Phone,Time,{column}/~1,2026-12-01 10:00:05,{cell}")), &options(Calls, ""));
+        assert_eq!(calls.unwrap()[0].error.is_none(), is_call, "{column}");
+    }
+}
+
+#[test]
+fn a_texts_footer_is_no_request() {
+    let text = expand("To,Time,Body/~1,2026-12-01 10:00:05,Save on solar today. Reply STOP to opt out");
+    let remarks = &all_records(text, &options(Calls, "")).unwrap()[0].remarks;
+    assert!(remarks.is_text && remarks.stop_columns.is_empty());
+}

@@ -100,6 +100,11 @@ impl Ticket {
 // === impl RequestContext ===
 
 impl RequestContext {
+    pub fn with_call_id_suffix(mut self, suffix: &str) -> Self {
+        self.call_id.push_str(suffix);
+        self
+    }
+
     /// The client's id of the call; may be empty.
     pub fn call_id(&self) -> &str {
         &self.call_id

@@ -15,6 +15,8 @@ pub struct BackupStatus {
     pub recovery_point_ms: Option<u64>,
     /// The number of changes of opt-outs and exemptions in the change log.
     pub logged_changes: u64,
+    /// The revision of the catalog in the change log.
+    pub logged_revision: u64,
     /// Why this router last failed to read or write the change log.
     pub log_problem: Option<String>,
     /// The result of this router's last integrity check.
@@ -97,6 +99,7 @@ impl BackupStatus {
     pub(crate) fn observe(&mut self, head: &crate::change_log::Head) {
         (self.recovery_point_ms, self.logged_changes) =
             (Some(head.recovery_point_ms()), head.checkpoint.change_count());
+        self.logged_revision = head.checkpoint.catalog_revision;
     }
 
     /// The age of the oldest change that the location may lack, in milliseconds.

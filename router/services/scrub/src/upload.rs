@@ -156,9 +156,13 @@ fn parse_header(
 }
 
 impl Checker for PipelineChecker {
-    fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, std::result::Result<v1::PackedCheckResponse, CheckError>> {
+    fn check(
+        &self,
+        numbers: Vec<u64>,
+        id_suffix: &'static str,
+    ) -> BoxFuture<'_, std::result::Result<v1::PackedCheckResponse, CheckError>> {
         async move {
-            match self.0.check_scrub_batch(&numbers).await {
+            match self.0.clone().with_call_id_suffix(id_suffix).check_scrub_batch(&numbers).await {
                 Ok(result) => Ok(dnc_pipeline::packed_response(&self.0, numbers.len(), &result)),
                 Err(error) => {
                     Err(CheckError { kind: error.kind(), message: error.to_string(), retry_after: error.retry_after() })

@@ -44,6 +44,8 @@ pub struct Lineage {
     pub logged_changes: u64,
     /// The catalog revision of its last change of a list, a rule or a setting.
     pub settings_revision: u64,
+    /// That of its last change of a user or an API key, once that is in its backup location.
+    pub keys_revision: u64,
 }
 
 /// A server's ID and those of the servers that it replaces.
@@ -213,8 +215,13 @@ impl ServerDir {
 
 impl StandaloneApi {
     fn lineage(&self, dir: &ServerDir, cluster: &SharedCluster) -> Option<Lineage> {
-        let logged_changes = self.backups.status().logged_changes;
-        Some(Lineage { location: dir.access().url, logged_changes, ..Lineage::of(cluster)? })
+        let (status, revision) = (self.backups.status(), cluster.snapshot().catalog.keys.revision);
+        Some(Lineage {
+            location: dir.access().url,
+            logged_changes: status.logged_changes,
+            keys_revision: if revision <= status.logged_revision { revision } else { 0 },
+            ..Lineage::of(cluster)?
+        })
     }
 
     /// Never returns.

@@ -114,7 +114,7 @@ function restored(page) {
       'bad',
       html`<b>This system was restored from a backup, and numbers are blocked until you confirm it.</b> `,
       sentence(
-        `re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since ${params?.since || 'the backup'}`,
+        `re-enter the opt-outs, revocations, list changes, rules, settings, legal holds and disabled people or keys since ${params?.since || 'the backup'}`,
       ),
       missing && html`<p>${sentence(missing)}</p>`,
       command && html`<p>Or copy its backups to this server, and restore the opt-outs with <code>${command}</code></p>`,

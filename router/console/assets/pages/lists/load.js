@@ -229,7 +229,8 @@ export default function load(page, list, changed) {
   function confirmAreas() {
     const input = (/** @type {string} */ name) => /** @type {HTMLInputElement} */ (element.elements.namedItem(name));
     // Only a list for the whole state can have the numbers of people who moved there.
-    if (proposal?.absent.length) input('covers').value = proposal.counts.map((it) => it.area).join(', ');
+    if (proposal?.absent.length && !proposal.elsewhere.length)
+      input('covers').value = proposal.counts.map((it) => it.area).join(', ');
     else input('everywhere').checked = true;
     showPreview();
   }

@@ -25,10 +25,10 @@ export function sellerOf(state) {
   return site ? html`<a href="https://${site}" target="_blank" rel="noreferrer">${agency}</a>` : '';
 }
 
-/** @typedef {{ counts: Api.Import['areas'], absent: string[] }} AreaProposal */
+/** @typedef {{ counts: Api.Import['areas'], absent: string[], elsewhere: string[] }} AreaProposal */
 
 /**
- * The state's area codes that a file has numbers in, and those that it lacks.
+ * The state's area codes that a file has numbers in, those that it lacks, and its area codes from elsewhere.
  * @param {Api.Import} found a preview for all area codes @param {string} registry @param {AbortSignal} signal
  * @returns {Promise<AreaProposal>}
  */
@@ -37,11 +37,12 @@ export async function proposeAreas(found, registry, signal) {
   const regions = lists.find((it) => it.registry === registry)?.regions ?? [];
   const own = regions.flatMap((it) => [...it.current, ...it.expired, ...it.missing]).sort();
   const counts = found.areas.filter((it) => it.after && own.includes(it.area ?? ''));
-  return { counts, absent: own.filter((area) => !counts.some((it) => it.area === area)) };
+  const elsewhere = found.areas.flatMap(({ after, area = '' }) => (after && !own.includes(area) ? area : []));
+  return { counts, elsewhere, absent: own.filter((area) => !counts.some((it) => it.area === area)) };
 }
 
 /** @param {AreaProposal} proposal @param {() => void} confirm */
-export const areaQuestion = ({ counts, absent }, confirm) => [
+export const areaQuestion = ({ counts, absent, elsewhere }, confirm) => [
   note(
     'warn',
     html`<b>Is this the state's complete list for ${some(counts.length, 'area code')}?</b>`,
@@ -51,6 +52,17 @@ export const areaQuestion = ({ counts, absent }, confirm) => [
     'Area code': (it) => it.area,
     'In the file': (it) => some(it.after, 'number'),
   }),
-  absent.length ? hint(`The file has no numbers in ${listed(absent, 30)}, so it will not cover them.`) : '',
-  row(primary('Confirm these area codes', confirm)),
+  absent.length && elsewhere.length
+    ? [
+        hint(
+          `The file also has numbers from other states (${listed(elsewhere, 10)}), so it can only be loaded as the list for the whole state. ` +
+            `It has none in ${listed(absent, 30)}, so it will be put on hold: activate it only if the state's list really has none there. ` +
+            'Otherwise, get the complete file, or move the numbers from other states to your internal DNC list.',
+        ),
+        row(primary('It is the list for the whole state', confirm)),
+      ]
+    : [
+        absent.length ? hint(`The file has no numbers in ${listed(absent, 30)}, so it will not cover them.`) : '',
+        row(primary('Confirm these area codes', confirm)),
+      ],
 ];

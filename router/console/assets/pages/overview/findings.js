@@ -49,7 +49,7 @@ function describe(finding, list) {
     const part = expiredPart(list);
     return [
       `${name} has expired${part && ` for ${part}`}`,
-      `${areas.length ? `Numbers in ${listed(areas)}` : 'Its numbers'} are blocked until you upload a newer file.`,
+      `${areas.length ? `Numbers in ${listed(areas)}` : 'All numbers that it covers'} are blocked until you upload a newer file.`,
     ];
   }
   if (list && code === 'list_expiring' && list.state === 'expired')
@@ -64,6 +64,8 @@ function describe(finding, list) {
     ];
   if (name && code === 'list_missing')
     return [`${name} is not loaded`, 'The numbers that it must cover are blocked until you upload it.'];
+  if (name && code === 'list_never_loaded')
+    return [`${name} is not loaded`, 'Numbers on it are not blocked until you upload it.'];
   if (list && code === 'list_incomplete')
     return [
       `${name} is incomplete`,

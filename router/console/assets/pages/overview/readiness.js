@@ -31,11 +31,17 @@ function closedText(closed) {
 function causes(blocked, lists) {
   const name = (/** @type {string} */ registry) =>
     listName(lists.find((it) => it.registry === registry) ?? { registry });
+  // A list that blocks all of these area codes is the cause to name.
+  const common = blocked[0].missing_lists.filter((it) => blocked.every((group) => group.missing_lists.includes(it)));
   const all = blocked.flatMap(({ reasons, verdict, missing_lists: missing }) => {
     if (verdict === 'LISTED') return 'one of your rules matches them';
     if (reasons.includes('restored')) return 'a restore is not confirmed';
-    const fault = reasons.includes('stale') ? 'is not current' : 'has no current numbers for them';
-    return missing.length ? missing.map((it) => `the ${name(it)} ${fault}`) : 'no list covers them';
+    const fault = (/** @type {string} */ registry) =>
+      lists.find((it) => it.registry === registry)?.state === 'expired'
+        ? 'is not current'
+        : 'has no current numbers for them';
+    const relevant = missing.filter((it) => !common.length || common.includes(it));
+    return missing.length ? relevant.map((it) => `the ${name(it)} ${fault(it)}`) : 'no list covers them';
   });
   return listed([...new Set(all)]);
 }
@@ -48,7 +54,11 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
   const no = (/** @type {unknown} */ why) => status('bad', 'ban', "You can't call right now", why);
   if (settings.suspended) return no(paragraph(`Your account is suspended: ${settings.suspended}.`));
   if (findings.some((it) => is(it, 'cluster_replaced')))
-    return no(paragraph('This system was replaced by a restore on another one. Use that one, and shut this one down.'));
+    return no(
+      paragraph(
+        'This system was replaced by a restore on another one. Use that one. If its overview reports no missing changes, shut this one down.',
+      ),
+    );
   if (findings.some((it) => is(it, 'restore_unconfirmed')))
     return no(paragraph('All numbers are blocked, because a restore is not confirmed.'));
   // The verdicts assume that the nodes respond.
@@ -102,8 +112,11 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
   }
   if (areasOf(needConsent).length >= NEARLY_ALL * areasOf(verified).length)
     return warning('Nearly every call needs consent');
+  if (!open.length && verified.some((it) => it.verdict === 'CLEAR' && it.hours.allowed))
+    return warning('Calls to new leads are not blocked, but may break the law');
   if (!open.length) return warning("You can't call new leads right now");
   if (blocked.length || needList.length || needConsent.length) return warning('You can call, but not everywhere');
+  if (findings.some((it) => it.code === 'list_never_loaded')) return warning('Load the litigator list before you call');
   const where = closed.length ? `in ${areasOf(open).length} of ${areasOf(groups).length} area codes` : 'right now';
   return status('good', 'check', `You can call ${where}`, details);
 }

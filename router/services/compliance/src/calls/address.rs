@@ -29,7 +29,8 @@ pub fn set_address(call: &mut MadeCall, record: &Record, number: PhoneNumber, ti
             Some((index, text)) => stated[index] = Some(text),
             None if part.is_some() => others.extend(part),
             // A column named State can have the state of the call instead.
-            None => unreadable.extend((!dnc_files::is_routine_disposition(cell)).then_some(column.field)),
+            None if dnc_files::is_routine_disposition(cell) || AddressPart::is_country(cell) => {}
+            None => unreadable.push(column.field),
         }
     }
     for (target, text) in [&mut call.state, &mut call.zip, &mut call.time_zone].into_iter().zip(stated) {

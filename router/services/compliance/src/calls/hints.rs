@@ -13,8 +13,8 @@ use super::ReportedCall;
 use super::history::CallHistory;
 use super::verdict::relevant_names;
 
-/// The stored fields in which dialers also write a brand.
-const FIELDS: [&str; 5] = ["caller_id_name", "seller", "telemarketer", "subject", "script"];
+/// The stored fields in which dialers also write a brand or a kind of call.
+const FIELDS: [&str; 6] = ["caller_id_name", "seller", "telemarketer", "subject", "script", "disposition"];
 /// A shorter name would also be found inside other words.
 const MIN_PARTIAL_LETTERS: usize = 5;
 

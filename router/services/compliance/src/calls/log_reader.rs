@@ -160,7 +160,8 @@ impl RowReader {
                     | LineError::OpenQuote
                     | LineError::CutOff
                     | LineError::CarriageReturn
-                    | LineError::DirectionConflict),
+                    | LineError::DirectionConflict
+                    | LineError::NotCall),
                 ),
             ) => return Err(error.diagnostic()),
             _ => return Err(reason!("invalid_number").message("the called number is missing or invalid")),

@@ -150,6 +150,7 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
         ("The check that counts for this call", scrub),
         ("The check that supplied its facts", source.filter(|_| source != scrub)),
         ("The check that supplied the address", address.filter(|_| address != scrub)),
+        ("The scrub of a file that said not to call", result.lead_mark.and_then(|id| dossier.records.get(&id))),
     ] {
         let Some(check) = check else { continue };
         lines.push(format!(

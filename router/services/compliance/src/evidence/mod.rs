@@ -287,6 +287,7 @@ impl Dossier {
                     .chain(call.result.check)
                     .chain(call.result.facts_check)
                     .chain(call.result.address_check)
+                    .chain(call.result.lead_mark)
             })
             .chain(self.rows.iter().map(|row| row.record))
             .chain(imports.filter_map(|import| Some(self.period.corrections.by_import.get(import)?.record)))

@@ -143,7 +143,7 @@ fn unlogged_rows(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<Vec<Stri
     for (_, opt_out, removal) in &dossier.stored.opt_outs {
         if !is_logged(convert::OPT_OUT_ADDED, opt_out.id) {
             let requested =
-                opt_out.requested_ms.map(|ms| format!(" The consumer had asked on {}.", writer.request_time(ms)));
+                opt_out.requested_ms.map(|ms| format!(" It had been requested on {}.", writer.request_time(ms)));
             rows.push((
                 opt_out.added_ms,
                 format!("The number was added to the internal DNC list.{}", requested.unwrap_or_default()),

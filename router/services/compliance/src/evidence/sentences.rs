@@ -9,7 +9,7 @@ use jiff::tz::TimeZone;
 use crate::calls::details::{
     CAUSE, FILE, LINE, REPORTED_AT, REQUEST_DISMISSED, ROLLOUT_PASS, STOP_DISPOSITION, VERDICT, WRONG_NUMBER,
 };
-use crate::findings::events::{SCRUB_ID_PREFIX, is_review, is_undated, original_added_ms};
+use crate::findings::events::{SCRUB_ID_PREFIX, is_lead_mark, is_review, is_undated, original_added_ms};
 use crate::findings::stored::StoredVerdict;
 use crate::html::describe_reason;
 
@@ -207,6 +207,9 @@ impl SentenceWriter<'_> {
         match record.event.as_str() {
             "check" => {
                 let action = match record.call_id.strip_prefix(SCRUB_ID_PREFIX) {
+                    _ if is_lead_mark(&record.call_id) => {
+                        format!("marked do-not-call in a lead file ({}), and checked", record.call_id)
+                    }
                     Some(_) => format!("scrubbed in a lead file ({})", record.call_id),
                     None if record.call_id.is_empty() => "checked".into(),
                     None => format!("checked (call ID {})", self.redact(&record.call_id)),
@@ -239,8 +242,9 @@ impl SentenceWriter<'_> {
                     scope => format!("the {}", self.redact(scope)),
                 };
                 let time = |name| detail(record, name).parse().ok().map(convert::millis);
-                let requested =
-                    time("requested_at").map(|ms| format!(" The consumer had asked on {}.", self.request_time(ms)));
+                let is_own = detail(record, "origin") == "company" && !is_review("company", detail(record, "added_by"));
+                let who = if is_own { "The company had decided" } else { "The consumer had asked" };
+                let requested = time("requested_at").map(|ms| format!(" {who} on {}.", self.request_time(ms)));
                 let requested = requested.or_else(|| {
                     is_undated(detail(record, convert::MISSING_FIELDS))
                         .then(|| " Its import gave no date for the request.".into())

@@ -60,6 +60,8 @@ pub struct Assessment {
     pub check: Option<RecordId>,
     pub facts_check: Option<RecordId>,
     pub address_check: Option<RecordId>,
+    /// The record of a lead file's do-not-call mark.
+    pub lead_mark: Option<RecordId>,
     /// The time and record of an opt-out or refusal from before the call that was entered after the call was reported.
     pub amendment: Option<(u64, RecordId)>,
 }
@@ -124,6 +126,7 @@ impl Assessment {
             check: self.check.or(other.check),
             facts_check: self.facts_check.or(other.facts_check),
             address_check: self.address_check.or(other.address_check),
+            lead_mark: self.lead_mark.or(other.lead_mark),
             amendment: self.amendment.or(other.amendment),
         }
     }

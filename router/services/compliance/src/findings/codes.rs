@@ -55,7 +55,7 @@ codes! {
     /// Why a call is a violation. The worst comes first.
     ViolationKind, ViolationKinds {
         OptedOut = "opted_out", "Called after an opt-out", "the number was on the internal DNC list at the time of the call";
-        AfterRequest = "after_request", "Called after a request that was not entered yet", "the consumer had asked not to be called, and the request had not been entered yet";
+        AfterRequest = "after_request", "Called after a request that was not entered yet", "an opt-out of the number had been requested, and had not been entered yet";
         Listed = "listed", "On a DNC list", "the number was LISTED when it was checked, or at the time of the call";
         NoConsent = "no_consent", "No consent", "the company enforces consent, and the consent on record was not enough for this kind of call";
         OutsideHours = "outside_hours", "Outside calling hours", "the calling hours, which the company enforces, did not allow the call";
@@ -79,7 +79,7 @@ codes! {
         RequestTime = "request_time", "Opted out that day, at an unknown time", "the consumer asked not to be called on the day or in the minute of the call, and the exact time of that request is not known";
         RequestDate = "request_date", "Its opt-out was imported without a clear date", "an opt-out of the number was imported later, from a file that gave no date for the request, or conflicting ones";
         ReplyInReview = "reply_in_review", "An earlier text reply needs review", "a reply that the consumer sent before the call arrived later, and has not been reviewed";
-        RequestNotEntered = "request_not_entered", "Marked do-not-call earlier, with no opt-out dated by then", "an earlier call's disposition or a customer file says not to call, but no opt-out was entered for that request";
+        RequestNotEntered = "request_not_entered", "Marked do-not-call earlier, with no opt-out dated by then", "an earlier call's disposition, a customer file or a lead file says not to call, but no opt-out was entered for that request";
         ConsentWithdrawn = "consent_withdrawn", "Consent may have been withdrawn", "the call relied on a consent whose withdrawal was entered only later, and may predate the call";
         ExemptionUndone = "exemption_undone", "The import of its exemption was undone", "the call relied on a consent or business relationship whose import was later undone as a mistake";
         WrongNumber = "wrong_number", "Marked as a wrong number earlier", "the call relied on a consent or business relationship, although an earlier call was marked as a wrong number";

@@ -51,6 +51,8 @@ pub enum EventKind {
     StopDisposition(Box<StopRequest>),
     /// The time of a call that reached someone other than the customer.
     WrongNumber(u64),
+    /// A lead file that was scrubbed had the number marked as do-not-call.
+    LeadMark,
 }
 
 /// A request not to be called that a call log or a customer file has, and that may never have become an opt-out.
@@ -325,7 +327,9 @@ impl EventReader {
                 }
                 let (mut facts, agent, line, asks_to_stop) = *contexts[head.context]
                     .get_or_insert_with(|| self.dictionary.add_context(&records.contexts()[head.context]));
-                let kind = if name.partition.kind == RecordKind::Checks {
+                let kind = if name.partition.kind == RecordKind::Checks && is_lead_mark(head.id) {
+                    EventKind::LeadMark
+                } else if name.partition.kind == RecordKind::Checks {
                     let stored = *checks[index].get_or_insert_with(|| {
                         let stored = StoredCheck::from_outcome(outcome, self.federal_list(outcome));
                         self.dictionary.addresses.insert(stored.location, outcome);
@@ -431,6 +435,11 @@ impl EventKind {
             _ => return None,
         })
     }
+}
+
+/// Whether a check only records that a lead file marked its number as do-not-call. It does not count as a scrub.
+pub fn is_lead_mark(call_id: &str) -> bool {
+    call_id.ends_with(dnc_files::MARKED_ID_SUFFIX) && call_id.starts_with(SCRUB_ID_PREFIX)
 }
 
 /// Whether an entry blocks a number until the consumer's reply is reviewed. A webhook adds no other in the company's name.

@@ -92,6 +92,11 @@ impl<'a> Matcher<'a> {
             EventKind::WrongNumber(at_ms) => {
                 records.wrong_number_ms = records.wrong_number_ms.into_iter().chain([at_ms]).min()
             }
+            EventKind::LeadMark if self.corrections.is_misread(number, at_ms) => {}
+            EventKind::LeadMark => {
+                records.lead_marks.drain(..records.lead_marks.len().saturating_sub(MAX_RECENT - 1));
+                records.lead_marks.push_back((at_ms, record));
+            }
             EventKind::Removal(removal) if records.removals.contains(&removal) => {}
             EventKind::Removal(removal) => records.removals.push(removal),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
@@ -125,6 +130,7 @@ impl<'a> Matcher<'a> {
         self.records.removals.clear();
         self.records.stop_requests.clear();
         self.records.checks.clear();
+        self.records.lead_marks.clear();
     }
 
     fn add_request(&mut self, request: StopRequest) {

@@ -39,6 +39,8 @@ pub struct NumberRecords {
     /// The time of the first call that reached someone other than the customer.
     pub wrong_number_ms: Option<u64>,
     pub checks: VecDeque<Check>,
+    /// When a lead file had the number marked as do-not-call, oldest first.
+    pub lead_marks: VecDeque<(u64, RecordId)>,
     /// This and the following are the same for every number.
     pub gaps: Vec<CheckGap>,
     pub addresses: CheckAddresses,
@@ -170,6 +172,14 @@ impl NumberRecords {
             };
             may_precede(request) && request.names.matches(names) && !self.removals.iter().any(ends)
         })
+    }
+
+    /// The last mark in the 31 days before a call, unless an opt-out has been removed since.
+    fn lead_mark(&self, at_ms: u64) -> Option<RecordId> {
+        let (mark_ms, record) = *self.lead_marks.iter().rfind(|(mark_ms, _)| *mark_ms <= at_ms)?;
+        let is_settled =
+            self.removals.iter().any(|removal| !removal.is_undo && (mark_ms..=at_ms).contains(&removal.at_ms));
+        (at_ms <= mark_ms + CHECK_VALIDITY_MS && !is_settled).then_some(record)
     }
 
     /// Whether a later opt-out came from a file without a date, and no other record says when the person asked.
@@ -474,7 +484,10 @@ impl Reading<'_> {
             _ => {}
         }
         let asks_to_stop = self.reports.iter().any(|report| report.event.asks_to_stop);
-        if result.opt_out < OptOutStatus::Requested && self.records.has_stop_request(self.base, asks_to_stop, names) {
+        result.lead_mark = self.records.lead_mark(self.at_ms);
+        if result.opt_out < OptOutStatus::Requested
+            && (result.lead_mark.is_some() || self.records.has_stop_request(self.base, asks_to_stop, names))
+        {
             result.opt_out = OptOutStatus::Unknown;
             result.doubts.insert(UndeterminedCause::RequestNotEntered);
         }

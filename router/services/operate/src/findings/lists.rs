@@ -44,6 +44,7 @@ pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding>
             future_list(inputs, registry, is_subscribed),
             coverage_gap(inputs, registry, is_subscribed),
             super::policies::expired_line_types(inputs, registry),
+            unloaded_litigation_list(registry),
             held_version(registry),
             failed_sync(registry),
             active_waiver(registry),
@@ -185,6 +186,17 @@ fn coverage_gap(
         "the numbers that it covered".into()
     };
     Some(Finding::new(severity, reason, format!("registry {name} {state}: {numbers} are UNKNOWN"), fix))
+}
+
+/// Such a registry must cover only what it has covered before, so it blocks nothing until its first list.
+fn unloaded_litigation_list(registry: &Registry) -> Option<Finding> {
+    let is_unloaded = RegistryCoverage::from_registry(registry).availability == ListAvailability::NeverLoaded;
+    (registry.kind == RegistryKind::Litigation && is_unloaded).then(|| {
+        let name = &registry.name;
+        let message = format!("the litigator list {name} was never loaded: its numbers are not blocked");
+        let fix = format!("load it: {}; or retire the registry", load_command(registry));
+        Finding::new(Warning, reason!("list_never_loaded", registry = name), message, fix)
+    })
 }
 
 fn held_version(registry: &Registry) -> Option<Finding> {
