@@ -13,8 +13,9 @@ const { test } = suite(async (cluster) => {
 
 test('an expired litigator list means that no number can be called', '#/rules', async (tab, cluster) => {
   await cluster.api('POST', '/dnc/registries', { name: 'suits', type: 'litigation', max_age_days: 31 });
-  await tab.reload();
+  await go(tab, 'Overview');
   await sees(tab, 'Numbers on it are not blocked until you upload it.');
+  await go(tab, 'Rules');
   await cluster.api(
     'POST',
     `/dnc/import?registry=suits&file_name=a.txt&force=true&list_date=${day(40)}`,

@@ -37,7 +37,7 @@ export async function proposeAreas(found, registry, signal) {
   const regions = lists.find((it) => it.registry === registry)?.regions ?? [];
   const own = regions.flatMap((it) => [...it.current, ...it.expired, ...it.missing]).sort();
   const counts = found.areas.filter((it) => it.after && own.includes(it.area ?? ''));
-  const elsewhere = found.areas.flatMap(({ after, area = '' }) => (after && !own.includes(area) ? area : []));
+  const elsewhere = found.areas.flatMap(({ after, area }) => (after && area && !own.includes(area) ? area : []));
   return { counts, elsewhere, absent: own.filter((area) => !counts.some((it) => it.area === area)) };
 }
 
