@@ -50,10 +50,8 @@ test(
     await tab.getByRole('link', { name: 'Upload its file' }).click();
     await sees(tab, 'Upload the Texas DNC list');
     await fill(tab, { 'List date': day() });
-    await drop(tab, 'moved.txt', '2145550110\n2015550110\n');
+    await drop(tab, 'texas.txt', '2145550110\n2015550110\n');
     await sees(tab, 'numbers from other states (201)');
-    await tab.reload();
-    await fill(tab, { 'List date': day() });
     await drop(tab, 'texas.txt', '2145550110\n2145550111\n5125550110\n');
     await rowOf(tab, 'Area codes in the file', '214', '2 numbers').waitFor();
     await press(tab, 'Confirm these area codes');
