@@ -12,7 +12,8 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::checker::{BatchOutcomes, CheckError, Checker, RetryingChecker};
+use crate::addresses::LeadAddresses;
+use crate::checker::{BatchOutcomes, CheckError, CheckReason, Checker, RetryingChecker};
 use crate::decision::{PhoneFinding, ScrubOutcome};
 use crate::format::cells;
 use crate::receipt::Tally;
@@ -21,7 +22,7 @@ use crate::{Error, Scrub};
 
 /// A batch is submitted when it reaches the limit on numbers, rows or bytes. Its last row may exceed them, but a row
 /// always has fewer numbers than a request allows.
-const MAX_BATCH_NUMBERS: usize = 5_000;
+pub const MAX_BATCH_NUMBERS: usize = 5_000;
 const MAX_BATCH_ROWS: usize = 10_000;
 const MAX_BATCH_BYTES: usize = 1 << 20;
 const MAX_BATCHES_IN_FLIGHT: usize = 4;
@@ -32,6 +33,7 @@ pub struct RowBatcher<'a> {
     checker: Arc<RetryingChecker>,
     cancel: &'a CancellationToken,
     delimiter: Option<u8>,
+    addresses: LeadAddresses,
     batch: Batch,
     in_flight: VecDeque<(Batch, AbortOnDropHandle<Result<BatchOutcomes, CheckError>>)>,
 }
@@ -63,6 +65,7 @@ impl<'a> RowBatcher<'a> {
             checker: Arc::new(RetryingChecker::new(checker)),
             cancel,
             delimiter: None,
+            addresses: LeadAddresses::default(),
             batch: Batch::default(),
             in_flight: VecDeque::new(),
         }
@@ -79,8 +82,12 @@ impl<'a> RowBatcher<'a> {
         let (mut batch, checker) = (std::mem::take(&mut self.batch), Arc::clone(&self.checker));
         let numbers = batch.phones.iter().filter_map(|phone| Some(phone.number.ok()?.to_u64())).collect();
         let marked = std::mem::take(&mut batch.marked);
+        let addresses = self.addresses.take(if max_in_flight == 0 { 0 } else { MAX_BATCH_NUMBERS });
         let task = tokio::spawn(async move {
-            checker.record_marked(marked).await?;
+            checker.record(marked, CheckReason::Marked).await?;
+            for (state, numbers) in addresses {
+                checker.record(numbers, CheckReason::Address(state)).await?;
+            }
             checker.check(numbers).await
         });
         self.in_flight.push_back((batch, AbortOnDropHandle::new(task)));
@@ -126,6 +133,7 @@ impl LeadSink for RowBatcher<'_> {
     fn table(&mut self, table: LeadTable) -> Result<(), SinkError> {
         self.submit(0)?;
         self.delimiter = table.delimiter;
+        self.addresses.start_table(&table);
         Ok(self.sorter.start_table(&table)?)
     }
 
@@ -136,6 +144,7 @@ impl LeadSink for RowBatcher<'_> {
         let error = row.bad.or((row.phones.len() > MAX_BATCH_NUMBERS).then_some(LineError::TooManyDigits));
         if error.is_none() {
             phones.extend(row.phones.iter().filter(|phone| is_dialable(&row, phone, self.delimiter)));
+            self.addresses.add(&row);
             marked.extend(row.marked.iter().map(|number| number.to_u64()));
         }
         rows.push(BatchRow { line: row.line, text: text_start..text.len(), phones: phones_start..phones.len(), error });

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use dnc_core::failure::FailureKind;
+use dnc_core::jurisdiction::Jurisdiction;
 use dnc_files::MARKED_ID_SUFFIX;
 use dnc_proto::v1::{self, PackedVerdict};
 use dnc_retry::RetryPolicy;
@@ -20,12 +21,39 @@ const SHARD_OUTAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client of the check pipeline. It records every number in the audit log under the scrub's ID.
 pub trait Checker: Send + Sync {
-    /// One attempt to check these E.164 numbers, with `id_suffix` appended to the scrub's ID.
+    /// One attempt to check these E.164 numbers.
     fn check(
         &self,
         numbers: Vec<u64>,
-        id_suffix: &'static str,
+        reason: CheckReason,
     ) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>>;
+}
+
+/// Only the first decides about rows. The others leave a record of the file's own facts, for compliance reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CheckReason {
+    Verdict,
+    /// The file marks the numbers as do-not-call.
+    Marked,
+    /// The file has an address in this state for them.
+    Address(Jurisdiction),
+}
+
+impl CheckReason {
+    /// Follows the scrub's ID in the call ID.
+    pub fn id_suffix(self) -> &'static str {
+        match self {
+            Self::Verdict => "",
+            Self::Marked => MARKED_ID_SUFFIX,
+            Self::Address(_) => "-address",
+        }
+    }
+
+    /// The options of the check, given those of the scrub.
+    pub fn options(self, scrub: v1::CallOptions) -> v1::CallOptions {
+        let Self::Address(state) = self else { return scrub };
+        v1::CallOptions { state: state.to_string(), zip: String::new(), time_zone: String::new(), ..scrub }
+    }
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -81,7 +109,10 @@ impl RetryingChecker {
         };
         let (mut pending, mut backoff) = (Vec::from_iter(0..numbers.len()), RETRY.backoff());
         while !pending.is_empty() {
-            outcomes.add(&pending, self.request(pending.iter().map(|i| numbers[*i]).collect(), "").await?)?;
+            outcomes.add(
+                &pending,
+                self.request(pending.iter().map(|i| numbers[*i]).collect(), CheckReason::Verdict).await?,
+            )?;
             pending.retain(|i| outcomes.distinct[outcomes.index[*i]].is_unavailable());
             let retry_state = self.update(|state| {
                 state.outage_since = (!pending.is_empty()).then(|| state.outage_since.unwrap_or_else(Instant::now));
@@ -94,15 +125,18 @@ impl RetryingChecker {
         Ok(outcomes)
     }
 
-    /// Leaves a record of the numbers that the file marks as do-not-call, so that a report can question calls to them.
-    pub async fn record_marked(&self, numbers: Vec<u64>) -> Result<(), CheckError> {
-        if numbers.is_empty() { Ok(()) } else { self.request(numbers, MARKED_ID_SUFFIX).await.map(drop) }
+    /// Checks numbers only for the record.
+    pub async fn record(&self, numbers: Vec<u64>, reason: CheckReason) -> Result<(), CheckError> {
+        for numbers in numbers.chunks(crate::batcher::MAX_BATCH_NUMBERS) {
+            self.request(numbers.to_vec(), reason).await?;
+        }
+        Ok(())
     }
 
-    async fn request(&self, numbers: Vec<u64>, id_suffix: &'static str) -> Result<v1::PackedCheckResponse, CheckError> {
+    async fn request(&self, numbers: Vec<u64>, reason: CheckReason) -> Result<v1::PackedCheckResponse, CheckError> {
         let (started, mut backoff) = (Instant::now(), RETRY.backoff());
         loop {
-            let error = match self.checker.check(numbers.clone(), id_suffix).await {
+            let error = match self.checker.check(numbers.clone(), reason).await {
                 Ok(response) => {
                     self.update(|state| state.last_success = Instant::now());
                     return Ok(response);
@@ -171,7 +205,11 @@ mod tests {
     struct ScriptedChecker<F>(AtomicUsize, F);
 
     impl<F: Fn(usize) -> Result<PackedVerdict, FailureKind> + Send + Sync> Checker for ScriptedChecker<F> {
-        fn check(&self, numbers: Vec<u64>, _: &str) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
+        fn check(
+            &self,
+            numbers: Vec<u64>,
+            _: CheckReason,
+        ) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
             let response = self.1(self.0.fetch_add(1, Ordering::Relaxed)).map(|verdict| v1::PackedCheckResponse {
                 verdicts: vec![verdict as u8; numbers.len().min(3)],
                 answers: vec![v1::PackedAnswer { verdict: verdict.into(), ..Default::default() }],

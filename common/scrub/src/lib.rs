@@ -10,6 +10,7 @@
 //!
 //! Memory use does not depend on the file's size: only a few batches are in flight.
 
+mod addresses;
 mod batcher;
 mod checker;
 mod decision;
@@ -37,7 +38,7 @@ use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
 use self::batcher::RowBatcher;
-pub use self::checker::{CheckError, Checker};
+pub use self::checker::{CheckError, CheckReason, Checker};
 pub use self::preview::{Preview, TablePreview, preview};
 pub use self::receipt::{FileDigest, ListUsed, Receipt, RowCounts, TableSummary};
 pub use self::results::ScrubResults;

@@ -23,7 +23,11 @@ const EXEMPTION_EXPIRES: i64 = 1_799_000_000;
 struct LastDigitChecker;
 
 impl Checker for LastDigitChecker {
-    fn check(&self, numbers: Vec<u64>, _: &str) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
+    fn check(
+        &self,
+        numbers: Vec<u64>,
+        _: dnc_scrub::CheckReason,
+    ) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
         let answer = |verdict: PackedVerdict, seconds: Option<i64>| v1::PackedAnswer {
             verdict: verdict.into(),
             evidence: vec![v1::Evidence {

@@ -617,3 +617,17 @@ async fn a_lead_files_own_mark_puts_a_later_call_in_doubt_whether_or_not_it_was_
     evidence(&cli, "3125559002", &["marked do-not-call in a lead file"])?;
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_call_takes_the_state_that_its_lead_file_had() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.write("leads.csv", "Phone,State,Zip\n3125559001,CA,\n3125559002,,98101\n3125559003,IL,60601\n")?;
+    cli.run("scrub leads.csv --out o --technology manual")?;
+    let rows = [1, 2, 3].map(|line| format!("312555900{line},{:.3}\n", Timestamp::now())).concat();
+    cli.write("cdr.csv", &format!("phone,time\n{rows}"))?;
+    cli.run("calls import cdr.csv")?;
+    evidence(&cli, "3125559001", &["address: US-CA (from its check)"])?;
+    evidence(&cli, "3125559002", &["address: US-WA (from its check)"])?;
+    assert_eq!(report(&cli)?["calls_without_address"], 1);
+    cli.dev.stop().await
+}

@@ -35,9 +35,14 @@ impl RouterChecker {
 }
 
 impl Checker for RouterChecker {
-    fn check(&self, numbers: Vec<u64>, id_suffix: &str) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
-        let call_id = [&self.request.call_id, id_suffix].concat();
-        let request = v1::PackedCheckRequest { numbers, call_id, ..self.request.clone() };
+    fn check(
+        &self,
+        numbers: Vec<u64>,
+        reason: dnc_scrub::CheckReason,
+    ) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
+        let call_id = [&self.request.call_id, reason.id_suffix()].concat();
+        let options = self.request.options.clone().map(|options| reason.options(options));
+        let request = v1::PackedCheckRequest { numbers, call_id, options, ..self.request.clone() };
         self.client.packed_check(request).map(|response| response.map_err(check_error)).boxed()
     }
 }

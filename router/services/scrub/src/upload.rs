@@ -12,7 +12,7 @@ use dnc_api::upload::{self, SpooledFile};
 use dnc_api::{Call, Result};
 use dnc_cluster::shares::Permit;
 use dnc_core::failure::{Failure, InvalidField};
-use dnc_pipeline::{CallDetails, RequestContext};
+use dnc_pipeline::CallDetails;
 use dnc_proto::v1;
 use dnc_scrub::{CheckError, Checker, Preview, Scrub, ScrubMode, ScrubResults};
 use futures::future::BoxFuture;
@@ -31,7 +31,7 @@ const MAX_TABLES: usize = 200;
 pub struct Upload {
     router: Arc<dnc_api::Context>,
     scrub: Scrub,
-    context: RequestContext,
+    checker: PipelineChecker,
     file: SpooledFile,
     recorder: ScrubRecorder,
 }
@@ -42,7 +42,10 @@ pub struct ScrubOutput<T> {
     pub slot: Permit,
 }
 
-struct PipelineChecker(RequestContext);
+struct PipelineChecker {
+    ticket: dnc_pipeline::Ticket,
+    details: CallDetails,
+}
 
 impl Upload {
     /// Validates the header, acquires a concurrency slot, and spools the file to disk.
@@ -64,7 +67,7 @@ impl Upload {
             call_later: true,
             with_hours,
         };
-        let context = call.ticket.context(details)?;
+        let context = call.ticket.context(details.clone())?;
         scrub.checked_by = match (scrub.checked_by.as_str(), context.audit_ids().key) {
             (name, "") | ("", name) => name.into(),
             (name, key) => format!("{name} ({key})"),
@@ -72,13 +75,14 @@ impl Upload {
         let key_name = Arc::from(context.audit_ids().key);
         let recorder = ScrubRecorder::start(call, key_name, store).await?;
         let file = upload::spool(call, chunks).await?;
-        Ok(Self { router: Arc::clone(&call.context), scrub, context, file, recorder })
+        let checker = PipelineChecker { ticket: call.ticket.clone(), details };
+        Ok(Self { router: Arc::clone(&call.context), scrub, checker, file, recorder })
     }
 
     /// Reports how the file would be parsed, without checking any number.
     pub async fn preview(self) -> Result<Preview> {
-        // The context keeps the request's ticket until this future ends.
-        let Self { scrub, file, context: _context, .. } = self;
+        // The checker keeps the request's ticket until this future ends.
+        let Self { scrub, file, checker: _checker, .. } = self;
         run_blocking(move || dnc_scrub::preview(&scrub, file)).await
     }
 
@@ -89,13 +93,13 @@ impl Upload {
         mut progress: impl FnMut(u64) + Send + 'static,
         pack: fn(ScrubResults, Option<File>, &std::path::Path) -> io::Result<T>,
     ) -> Result<ScrubOutput<T>> {
-        let Self { router, mut scrub, context, file: SpooledFile { file, slot, .. }, recorder } = self;
+        let Self { router, mut scrub, checker, file: SpooledFile { file, slot, .. }, recorder } = self;
         let upload_bytes = file.metadata().map_err(upload::UploadError::Spool)?.len();
         scrub.max_output_bytes = max_output_bytes(upload_bytes, router.settings.max_upload_bytes);
         let (cancel, directory) = (router.stop.child_token(), router.settings.spool_dir.clone());
         let _cancel_on_drop = cancel.clone().drop_guard();
         let (results, directory, slot) = run_blocking(move || {
-            let results = scrub.run(file, &directory, Arc::new(PipelineChecker(context)), &cancel, &mut progress)?;
+            let results = scrub.run(file, &directory, Arc::new(checker), &cancel, &mut progress)?;
             let rows = results.receipt.rows;
             tracing::info!(scrub_id = scrub.id, rows = rows.total, blocked = rows.blocked, "scrub finished");
             Ok((results, directory, slot))
@@ -159,16 +163,20 @@ impl Checker for PipelineChecker {
     fn check(
         &self,
         numbers: Vec<u64>,
-        id_suffix: &'static str,
+        reason: dnc_scrub::CheckReason,
     ) -> BoxFuture<'_, std::result::Result<v1::PackedCheckResponse, CheckError>> {
-        async move {
-            match self.0.clone().with_call_id_suffix(id_suffix).check_scrub_batch(&numbers).await {
-                Ok(result) => Ok(dnc_pipeline::packed_response(&self.0, numbers.len(), &result)),
-                Err(error) => {
-                    Err(CheckError { kind: error.kind(), message: error.to_string(), retry_after: error.retry_after() })
-                }
-            }
-        }
-        .boxed()
+        let options = self.details.options.clone().map(|options| reason.options(options));
+        let check = async move {
+            let context = self.ticket.context(CallDetails { options, ..self.details.clone() })?;
+            let context = context.with_call_id_suffix(reason.id_suffix());
+            let result = context.check_scrub_batch(&numbers).await?;
+            Ok(dnc_pipeline::packed_response(&context, numbers.len(), &result))
+        };
+        let convert = |error: dnc_pipeline::Rejection| CheckError {
+            kind: error.kind(),
+            message: error.to_string(),
+            retry_after: error.retry_after(),
+        };
+        check.map(move |result| result.map_err(convert)).boxed()
     }
 }
