@@ -3,18 +3,16 @@
 //! A scrub's verdicts follow the area code. These numbers get a second check with their state, so that a compliance report
 //! evaluates calls to them where the person lives.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::policy::Address;
-use dnc_files::{AddressPart, Field, LeadRow, LeadTable, plain_name, text_of};
+use dnc_files::{AddressPart, LeadRow, LeadTable, text_of};
 
 use crate::format::cells;
 
 /// More than there are ZIP codes.
 const MAX_KNOWN_CELLS: usize = 100_000;
-/// A column with one of these in its name is about the company.
-const OWN_PLACES: [&str; 5] = ["agent", "office", "store", "branch", "dealer"];
 
 #[derive(Default)]
 pub struct LeadAddresses {
@@ -27,33 +25,32 @@ pub struct LeadAddresses {
 
 impl LeadAddresses {
     pub fn start_table(&mut self, table: &LeadTable) {
-        let has_address = |index: &usize| {
-            let (column, name) = (&table.layout.columns[*index], plain_name(&table.layout.columns[*index].name));
-            let is_named = name == "st"
-                || ["state", "province", "zip", "postal", "address"].iter().any(|part| name.contains(part));
-            is_named && column.field != Field::Ignore && !OWN_PLACES.iter().any(|part| name.contains(part))
-        };
+        let has_address = |index: &usize| table.layout.columns[*index].may_have_address();
         self.columns = (0..table.layout.columns.len()).filter(has_address).collect();
         self.delimiter = table.delimiter;
     }
 
-    /// Uses the first column that has a readable address.
+    /// If the row has addresses in several states, its numbers are checked with each.
     pub fn add(&mut self, row: &LeadRow<'_>) {
         if self.columns.is_empty() {
             return;
         }
         let (cells, known) = (cells(row.text, self.delimiter), &mut self.known_cells);
-        let state = self.columns.iter().filter_map(|index| cells.get(*index)).find_map(|cell| {
+        let states = self.columns.iter().filter_map(|index| cells.get(*index)).filter_map(|cell| {
             known.get(*cell).copied().unwrap_or_else(|| {
                 let state = parse_state(cell);
                 known.extend((known.len() < MAX_KNOWN_CELLS).then(|| (cell.to_vec(), state)));
                 state
             })
         });
-        let Some(state) = state else { return };
+        let states = BTreeSet::from_iter(states);
         let numbers = row.phones.iter().filter_map(|phone| phone.number.ok());
-        for number in numbers.filter(|number| !Jurisdiction::for_area(number.area()).contains(&state)) {
-            self.pending.entry(state).or_default().push(number.to_u64());
+        for number in numbers {
+            let is_needed =
+                |state: &&Jurisdiction| states.len() > 1 || !Jurisdiction::for_area(number.area()).contains(state);
+            for state in states.iter().filter(is_needed) {
+                self.pending.entry(*state).or_default().push(number.to_u64());
+            }
         }
     }
 

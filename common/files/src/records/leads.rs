@@ -5,6 +5,7 @@ use std::io::{Read, Seek};
 
 use dnc_core::number::PhoneNumber;
 
+use super::lead_marks::LeadMarks;
 use super::table::Table;
 use crate::container::input::Input;
 use crate::container::{Part, skipped_note, walk};
@@ -60,7 +61,7 @@ pub struct LeadRow<'a> {
     pub bad: Option<LineError>,
     /// One entry for each number, and one for each phone cell that is neither blank nor valid, in column order.
     pub phones: &'a [LeadPhone],
-    /// The numbers that the company's own do-not-call column marks, whether or not that column is applied.
+    /// The numbers that the company's own flag, status or note marks as do-not-call, whether or not that column is applied.
     pub marked: &'a [PhoneNumber],
 }
 
@@ -158,10 +159,10 @@ fn read_table(
         ))
     }));
     sink.table(about).map_err(ListFileError::Sink)?;
-    let own_flags = table.own_flags();
+    let mut marks = LeadMarks::new(table.layout());
     while let Some(row) = table.next(input)? {
         table.mark_do_not_call(objected);
-        let marked = &if row.error.is_none() { table.numbers_marked_by(&own_flags) } else { Vec::new() };
+        let marked = &if row.error.is_none() { table.marked_numbers(&mut marks) } else { Vec::new() };
         sink.row(LeadRow { line: row.line, text: table.original(), bad: row.error, phones: table.phones(), marked })
             .map_err(ListFileError::Sink)?;
     }

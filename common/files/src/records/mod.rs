@@ -3,7 +3,9 @@
 
 mod call_kind;
 mod call_remarks;
+mod call_selection;
 mod filler;
+mod lead_marks;
 mod leads;
 mod read_as;
 mod refusal;

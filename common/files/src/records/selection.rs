@@ -37,10 +37,10 @@ pub(super) struct RowRules {
     /// In a call log, the ignored columns.
     pub ignored: Vec<usize>,
     /// In a call log, the columns such as `alt_dial` that can name the column of the number that was dialed.
-    selectors: Vec<usize>,
+    pub selectors: Vec<usize>,
     /// In a call log, the columns that only text messages fill, and those with the type of an activity.
     pub text_columns: Vec<usize>,
-    types: Vec<usize>,
+    pub types: Vec<usize>,
     /// In an exemption file, the status columns that no choice of the user covers.
     order_statuses: Vec<usize>,
 }
@@ -195,18 +195,6 @@ impl RowRules {
         }
     }
 
-    /// The other phone column that a cell such as `ALT` or `Mobile` names.
-    fn dialed_column(&self, cells: &Splitter) -> Option<usize> {
-        let keys = self.selectors.iter().map(|&index| cells.phrase(index).key.replace("addr3", "address3"));
-        keys.filter(|key| key.len() > 2 && key != "phone").find_map(|key| {
-            (0..self.names.len()).find(|&index| {
-                self.layout.columns[index].field == Unused
-                    && self.names[index].starts_with(&key)
-                    && self.parser.is_phone(cells.cell(index))
-            })
-        })
-    }
-
     /// Removes the entries of `phones` that do not count; in a lead file, it marks them instead. An error makes the row
     /// invalid, but the remaining numbers still count.
     pub fn select(&self, cells: &Splitter, phones: &mut Vec<LeadPhone>) -> Result<Selection, LineError> {
@@ -238,15 +226,7 @@ impl RowRules {
         }
         let count = phones.len();
         let selection = match kind {
-            FileKind::Calls if self.is_inbound(cells) => {
-                if phones.iter().any(|phone| phone.number.is_ok()) && self.has_outbound_mark(cells) {
-                    return Err(LineError::DirectionConflict);
-                }
-                Selection::Inbound
-            }
-            FileKind::Calls if phones.is_empty() => return Err(LineError::Missing),
-            FileKind::Calls if self.is_other_activity(cells) => return Err(LineError::NotCall),
-            FileKind::Calls => Selection::Counts,
+            FileKind::Calls => self.select_call(cells, phones)?,
             FileKind::Leads => self.mark_leads(cells, phones),
             _ if phones.is_empty() && self.has_misplaced_number(cells) => return Err(LineError::Columns),
             _ if phones.is_empty() => Selection::NoNumber,
@@ -481,54 +461,5 @@ impl RowRules {
             |index: &usize| *index > last || (*index == last && text.is_empty() && self.layout.kind == FileKind::Leads);
         self.flags.iter().chain(&self.filtered).any(is_missing)
             || self.layout.filters.iter().zip(&self.filtered).any(is_cut_value)
-    }
-
-    pub fn skip_reason(&self, cells: &Splitter) -> super::SkipReason {
-        let says_inbound = |&index: &usize| {
-            ["in", "inbound", "incoming", "internal"].contains(&&*cells.phrase(index).key)
-                && !self.layout.columns[index].field.is_stored()
-        };
-        if self.is_inbound(cells) || self.filtered.iter().any(says_inbound) {
-            super::SkipReason::Inbound
-        } else {
-            super::SkipReason::Filtered
-        }
-    }
-
-    /// Whether a row of an activity export is an email, a planned task or a transfer.
-    fn is_other_activity(&self, cells: &Splitter) -> bool {
-        let is_planned = |index| cells.cell(index).eq_ignore_ascii_case(b"not started");
-        self.types.iter().any(|&index| cells.phrase(index).has(&VOCABULARY.values.not_a_call))
-            || self.layout.columns.iter().enumerate().any(|(index, column)| column.field != Ignore && is_planned(index))
-    }
-
-    /// Whether a column other than the direction says that a call is outbound.
-    fn has_outbound_mark(&self, cells: &Splitter) -> bool {
-        let is_unread = |(_, column): &(usize, &crate::Column)| matches!(column.field, Unused | FreeText | Technology);
-        self.layout.columns.iter().enumerate().filter(is_unread).any(|(index, column)| {
-            let phrase = cells.phrase(index);
-            ["outbound", "outgoing", "outboundcall", "outgoingcall"].contains(&&*phrase.key)
-                || (phrase.is_outbound() == Some(true) && Phrase::new(&column.name).names_direction())
-        })
-    }
-
-    /// Whether a call is inbound or internal. An unknown direction counts as outbound.
-    fn is_inbound(&self, cells: &Splitter) -> bool {
-        let (values, called) = (&VOCABULARY.values, cells.cell(self.phones[0]));
-        let phrase = |field| self.layout.position(field).map(|index| cells.phrase(index));
-        // An extension, a feature code, or the start of an Asterisk context. A number that a spreadsheet rounded, a masked one
-        // and a truncated one also have few digits.
-        let digits =
-            called.iter().rev().skip_while(|byte| **byte == b'#').take_while(|byte| byte.is_ascii_digit()).count();
-        let is_whole = cells.count() > self.phones[0] + 1 || cells.count() == self.names.len();
-        let is_extension = called == b"s"
-            || ((2..=5).contains(&digits)
-                && digits == count_digits(called)
-                && called.len() < 10
-                && called[0] != b'+'
-                && is_whole);
-        phrase(Direction).is_some_and(|direction| direction.is_outbound() == Some(false))
-            || phrase(Context).is_some_and(|context| context.has(&values.inbound_context))
-            || is_extension
     }
 }

@@ -364,18 +364,10 @@ impl Table {
         }
     }
 
-    /// The columns with a name such as `Do Not Call` that the user has not ignored.
-    pub fn own_flags(&self) -> Vec<usize> {
-        let (layout, terms) = (self.layout(), &crate::layout::vocabulary::VOCABULARY.names.own_do_not_call);
-        let mut columns = layout.select(|field| !matches!(field, crate::Field::Ignore | crate::Field::MayCall));
-        columns.retain(|&index| terms.matches(&layout.columns[index].name));
-        columns
-    }
-
-    /// The numbers of the current row, if one of these columns forbids calls.
-    pub fn numbers_marked_by(&self, flags: &[usize]) -> Vec<PhoneNumber> {
+    /// The numbers of the current row, if it is marked.
+    pub fn marked_numbers(&self, marks: &mut super::lead_marks::LeadMarks) -> Vec<PhoneNumber> {
         let (cells, mut phones) = (&self.rows.splitter, Vec::new());
-        if flags.iter().any(|&index| cells.phrase(index).flag_blocks(/* yes_blocks */ true) == Some(true)) {
+        if marks.is_marked(cells) {
             self.rules.parse_phones(cells, &mut phones, &mut Vec::new());
         }
         phones.into_iter().filter_map(|phone| phone.number.ok()).collect()

@@ -20,6 +20,7 @@ pub struct Leads {
     texts: Vec<String>,
     pub bad: Vec<Option<LineError>>,
     pub phones: Vec<Phones>,
+    marked: Vec<u64>,
     notes: Vec<String>,
 }
 
@@ -32,6 +33,7 @@ impl LeadSink for Leads {
     fn row(&mut self, row: LeadRow<'_>) -> Result<(), SinkError> {
         self.lines.push(row.line);
         self.texts.push(String::from_utf8_lossy(row.text).into_owned());
+        self.marked.extend(row.marked.iter().map(|number| number.to_u64()));
         self.bad.push(row.bad);
         self.phones.push(row.phones.iter().map(|phone| (phone.column, phone.number.map(|n| n.to_u64()))).collect());
         Ok(())
@@ -179,4 +181,22 @@ fn columns_that_mark_people_not_to_call_are_named() {
     let found = read("Phone,Litigator,Status,Stage\n2015550100,yes,NEW,a\n2015550101,no,DNC,b\n");
     let notes = dnc_diagnostic::messages(&found.tables[0].notes).join("; ");
     assert!(notes.ends_with("were not applied: Litigator, Status"), "{notes}");
+}
+
+#[test]
+fn the_companys_own_flag_status_or_note_marks_a_lead_and_a_public_list_does_not() {
+    for (name, mark, other, expected) in [
+        ("Opt Out", "Y", "N", &[A][..]),
+        ("DoNotCall", "true", "", &[A]),
+        ("Opt-Out Date", "2026-11-02", "", &[A]),
+        ("OK to Call", "No", "Yes", &[A]),
+        ("Lead Status", "DNC", "Federal DNC", &[A]),
+        ("Notes", "asked us to stop calling", "DNC scrubbed", &[A]),
+        ("Email Opt Out", "Y", "N", &[]),
+        ("National DNC", "Y", "N", &[]),
+        ("dnc_verdict", "LISTED", "CLEAR", &[]),
+    ] {
+        let leads = read_with(format!("Phone,{name}\n{A},{mark}\n{B},{other}\n"), None).unwrap();
+        assert_eq!(leads.marked, expected, "{name}");
+    }
 }

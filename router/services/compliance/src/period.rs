@@ -19,7 +19,7 @@ use jiff::civil::Date;
 
 use crate::ComplianceService;
 use crate::findings::corrections::Corrections;
-use crate::findings::readings::CheckGap;
+use crate::findings::number_records::CheckGap;
 use crate::findings::{CHECK_VALIDITY_MS, DAY_MS, MAX_SPREAD_MS, UndeterminedCause, events};
 
 /// The log's first entry is dated up to this long after recording starts.

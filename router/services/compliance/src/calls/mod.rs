@@ -28,13 +28,13 @@ use dnc_read::response::invalid_number;
 use serde::{Deserialize, Serialize};
 
 use self::hints::Hints;
-pub use self::replacement::may_be_same_time;
+pub use self::replacement::{MAX_ZONE_SHIFT, may_be_same_time};
 
 /// The maximum age of a reported call.
 const MAX_AGE_MS: u64 = 400 * 86_400_000;
 /// How far the client's clock may be ahead.
 const MAX_CLOCK_SKEW_MS: u64 = 300_000;
-const MAX_OTHER_TEXT_BYTES: usize = 2_048;
+const MAX_OTHER_TEXT_BYTES: usize = 32_768;
 /// The fields that 16 CFR 310.5(a)(2) requires of every call.
 pub const REQUIRED_FIELDS: [&str; 11] = [
     "calling_number",

@@ -12,6 +12,7 @@ use dnc_core::ids::TenantId;
 use dnc_core::job::{Job, JobKind};
 use dnc_core::number::PhoneNumber;
 use dnc_core::release::LEVEL_6;
+use dnc_files::{Field, Layout};
 use dnc_optouts::history::History;
 use dnc_optouts::suppress;
 use dnc_proof::entry::RecordKind;
@@ -19,10 +20,11 @@ use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use dnc_proof::records::{Record, RecordsBuilder};
 use dnc_proto::v1;
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::details::{
-    COLUMNS_IGNORED, FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, LINE, LOG_FINISHED, LOG_STARTED, REPORTED_AT,
-    STOP_DISPOSITION, UNREAD_NOTES, WRONG_NUMBER, flag,
+    COLUMNS, COLUMNS_IGNORED, FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, LINE, LOG_FINISHED, LOG_STARTED,
+    REPORTED_AT, STOP_DISPOSITION, UNREAD_NOTES, WRONG_NUMBER, flag,
 };
 use super::history::CallHistory;
 use super::known::Fingerprint;
@@ -40,6 +42,9 @@ const MAX_PART_BYTES: usize = 256 << 10;
 pub(super) struct RecordBatch {
     actor: Actor,
     import: Option<Job>,
+    /// See [`COLUMNS`].
+    columns: String,
+    ignores_columns: bool,
     parts: BTreeMap<RecordKind, Vec<RecordsBuilder>>,
 }
 
@@ -145,7 +150,11 @@ impl ComplianceService {
 
     pub(super) fn start_records(&self, actor: Actor, import: Option<Job>) -> Result<RecordBatch, dnc_audit::Error> {
         self.cluster.snapshot().catalog.audit.log.as_ref().ok_or(dnc_audit::Error::Closed)?;
-        Ok(RecordBatch { actor, import, parts: BTreeMap::new() })
+        let layout = import.as_ref().and_then(|job| serde_json::from_str::<Layout>(&job.details.layout).ok());
+        let ignores_columns = layout.as_ref().is_some_and(|layout| layout.has(Field::Ignore));
+        let names = layout.map(|layout| Vec::from_iter(layout.columns.into_iter().map(|column| column.name)).join(","));
+        let columns = names.map(|names| format!("{:08x}", xxh3_64(names.as_bytes()) as u32)).unwrap_or_default();
+        Ok(RecordBatch { actor, import, columns, ignores_columns, parts: BTreeMap::new() })
     }
 
     pub(super) async fn write_records(
@@ -174,7 +183,8 @@ impl RecordBatch {
                 .with(IMPORT_ID, job.id)
                 .with(FILE, &job.details.file_name)
                 .with(FROM_REJECTS, flag(job.details.layout.contains(dnc_files::REASON_COLUMN)))
-                .with(COLUMNS_IGNORED, flag(job.details.layout.contains(r#""field":"ignore""#)))
+                .with(COLUMNS_IGNORED, flag(self.ignores_columns))
+                .with(COLUMNS, &self.columns)
         });
         outcome.with(REPORTED_AT, format_rfc3339(self.actor.at_ms)).encode()
     }

@@ -10,7 +10,7 @@ use super::log_reader::RowReader;
 use crate::Error;
 
 /// How far a wrong time zone can have moved the calls of a replaced import.
-const MAX_ZONE_SHIFT: SignedDuration = SignedDuration::from_hours(16);
+pub const MAX_ZONE_SHIFT: SignedDuration = SignedDuration::from_hours(16);
 /// Time zones differ by multiples of this.
 const ZONE_STEP_S: i64 = 900;
 

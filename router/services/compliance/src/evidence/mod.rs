@@ -176,9 +176,9 @@ impl ComplianceService {
         let (number, last, mut events, mut records) =
             (number.to_u64(), last.saturating_add(Span::new().days(1)), Vec::new(), BTreeMap::new());
         for (kind, days) in [
-            (RecordKind::Calls, first..=last),
-            (RecordKind::Checks, first.saturating_sub(Span::new().days(CHECK_VALIDITY_DAYS))..=last),
             (RecordKind::Changes, Date::MIN..=Date::MAX),
+            (RecordKind::Calls, first.saturating_sub(Span::new().days(1))..=last),
+            (RecordKind::Checks, first.saturating_sub(Span::new().days(CHECK_VALIDITY_DAYS))..=last),
         ] {
             // Corrections and changes of the audit policy have no phone number, so the index cannot find them.
             let scope = ScanScope {
@@ -199,6 +199,10 @@ impl ComplianceService {
                 };
                 let Ok(()) = reader.read((&name, &block), &outcomes, wanted, keep);
                 if has_number {
+                    events.extend(
+                        reader
+                            .withdrawn_calls((&name, &block), &outcomes, &period.corrections, |other| other == number),
+                    );
                     records.extend(
                         matching_records(&name, &block, &by_number(number), 0)
                             .filter(|(_, record)| record.event != "call_stopped"),

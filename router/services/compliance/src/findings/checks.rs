@@ -99,9 +99,16 @@ impl<'a> CheckWindow<'a> {
         })
     }
 
-    /// The latest check that has the person's address, whichever call it was for.
-    pub fn with_address(self) -> Option<&'a Check> {
-        self.newest_first().find(|check| !check.event.facts.states.is_empty())
+    /// The latest check with each of the person's addresses, whichever call it was for.
+    pub fn with_addresses(self) -> Vec<&'a Check> {
+        let mut found = Vec::<&Check>::new();
+        for check in self.newest_first().filter(|check| !check.event.facts.states.is_empty()) {
+            if found.len() < MAX_LINKS && found.iter().all(|later| later.event.facts.states != check.event.facts.states)
+            {
+                found.push(check);
+            }
+        }
+        found
     }
 
     /// Whether consent was missing for a kind of call or a campaign that a check named, and that this call may have had.

@@ -17,10 +17,11 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::addresses::CheckAddresses;
+use super::corrections::Corrections;
 use super::facts::{ScopeHash, StatedFacts, TextHash};
 use super::profiles::ProfileSet;
 use super::stored::{ListDay, StoredCall, StoredCheck};
-use crate::calls::details::{FILE, IMPORT_ID, OTHER, REPORTED_AT, STOP_DISPOSITION, WRONG_NUMBER};
+use crate::calls::details::{CALL, FILE, IMPORT_ID, OTHER, REPORTED_AT, STOP_DISPOSITION, WRONG_NUMBER};
 use crate::calls::latest_start_ms;
 
 /// The call ID prefix of the checks from a lead file scrub.
@@ -44,6 +45,8 @@ pub struct ReportEvent {
 pub enum EventKind {
     Check(CheckEvent),
     Call(CallEvent),
+    /// A copy of a withdrawn report, and its time. It sorts before its replacement, whose time may be earlier.
+    WithdrawnCall(u64, Box<CallEvent>),
     OptOut(Box<OptOutEvent>),
     /// A refusal of consent, for the period in which it had not been entered yet.
     Refusal(Box<OptOutEvent>),
@@ -368,6 +371,38 @@ impl EventReader {
             }
         }
         Ok(())
+    }
+
+    /// Returns an [`EventKind::WithdrawnCall`] for each withdrawn call of a block whose number `wanted` accepts.
+    pub fn withdrawn_calls(
+        &mut self,
+        block: (&BlockName, &Block),
+        outcomes: &[RecordOutcome],
+        corrections: &Corrections,
+        wanted: impl Fn(u64) -> bool,
+    ) -> Vec<ReportEvent> {
+        let is_withdrawn = |outcome: &RecordOutcome| {
+            let reported_ms = || detail_ms(outcome, REPORTED_AT).unwrap_or(0);
+            outcome.event == CALL
+                && corrections.withdrawal(outcome.detail(IMPORT_ID).parse().ok(), reported_ms()).is_some()
+        };
+        let mut events = Vec::new();
+        if !corrections.by_import.is_empty() && outcomes.iter().any(is_withdrawn) {
+            let select = |outcome| if is_withdrawn(outcome) { outcome.clone() } else { RecordOutcome::default() };
+            let keep = |event: ReportEvent| {
+                if let EventKind::Call(call) = event.kind {
+                    events.push(ReportEvent {
+                        at_ms: 0,
+                        kind: EventKind::WithdrawnCall(event.at_ms, call.into()),
+                        ..event
+                    });
+                }
+                Ok::<_, std::convert::Infallible>(())
+            };
+            let Ok(()) =
+                self.read(block, &Vec::from_iter(outcomes.iter().map(select)), |number, _| wanted(number), keep);
+        }
+        events
     }
 
     fn federal_list(&self, outcome: &RecordOutcome) -> Option<ListDay> {

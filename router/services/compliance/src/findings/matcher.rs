@@ -6,14 +6,15 @@ use std::collections::VecDeque;
 use dnc_audit::archive::name::RecordId;
 use smallvec::SmallVec;
 
-use super::assessment::{Assessment, Conclusion};
 use super::checks::Check;
 use super::corrections::{Corrections, UnreadRow};
 use super::events::{CallEvent, Dictionary, EventKind, OptOutEvent, ReportEvent, StopRequest, StoredCallRef, UNLOGGED};
-use super::facts::{FACTS, FactSource, TextHash};
-use super::readings::{CallReport, CheckGap, NumberRecords, call_id};
+use super::facts::TextHash;
+use super::number_records::{CheckGap, NumberRecords};
+use super::readings::{CallReport, call_id};
 use super::stored::{CheckResult, StoredCall};
-use super::{CallFinding, Finding, MAX_SPREAD_MS, OpenRequest, UndeterminedCause};
+use super::withdrawn::WithdrawnReports;
+use super::{CallFinding, Finding, MAX_SPREAD_MS, OpenRequest};
 use crate::calls::hints::mentions;
 use crate::calls::may_be_same_time;
 
@@ -23,8 +24,6 @@ const SAME_CALL_MS: u64 = 1_000;
 const MAX_RECENT: usize = 10_000;
 /// Limits the reports of one call, such as from a growing log that is imported hourly. Further ones count as another call.
 const MAX_REPORTS: usize = 10_000;
-/// Limits the withdrawn calls that one call is compared with.
-const MAX_REPLACED: usize = 16;
 
 /// A call that a later report or check can still affect.
 struct OpenCall {
@@ -40,8 +39,7 @@ pub struct Matcher<'a> {
     dismissed_requests: Vec<StopRequest>,
     last_call_ms: u64,
     open: VecDeque<OpenCall>,
-    /// The number's latest withdrawn call that is no longer open.
-    last_withdrawn: Option<OpenCall>,
+    withdrawn: WithdrawnReports,
     finished: Vec<Finding>,
 }
 
@@ -61,7 +59,7 @@ impl<'a> Matcher<'a> {
             dismissed_requests: Vec::new(),
             last_call_ms: 0,
             open: VecDeque::new(),
-            last_withdrawn: None,
+            withdrawn: WithdrawnReports::default(),
             finished: Vec::new(),
         }
     }
@@ -99,6 +97,7 @@ impl<'a> Matcher<'a> {
             }
             EventKind::Removal(removal) if records.removals.contains(&removal) => {}
             EventKind::Removal(removal) => records.removals.push(removal),
+            EventKind::WithdrawnCall(at_ms, call) => self.withdrawn.insert(at_ms, record, *call),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
             EventKind::Check(event) => {
                 records.checks.drain(..records.checks.len().saturating_sub(MAX_RECENT - 1));
@@ -122,7 +121,7 @@ impl<'a> Matcher<'a> {
             self.close_requests();
         }
         self.dismissed_requests.clear();
-        self.last_withdrawn = None;
+        self.withdrawn = WithdrawnReports::default();
         self.last_call_ms = 0;
         self.records.wrong_number_ms = None;
         self.records.opt_outs.clear();
@@ -193,6 +192,7 @@ impl<'a> Matcher<'a> {
                 import: stored.import,
                 missing: stored.missing,
                 hints: stored.hints.clone(),
+                columns: stored.columns,
                 ignores_columns: stored.ignores_columns,
                 results_from: results.results_from.or(Some(*record)),
                 ..results.clone()
@@ -261,9 +261,6 @@ impl<'a> Matcher<'a> {
         {
             call.reports.sort_unstable_by_key(|(_, record, event)| (event.reported_ms, *record));
             self.finished.extend(self.evaluate(&call));
-            if call.withdrawal.is_some() {
-                self.last_withdrawn = Some(call);
-            }
         }
     }
 
@@ -274,43 +271,6 @@ impl<'a> Matcher<'a> {
             event,
             stored: self.dictionary.stored(event),
         })
-    }
-
-    /// A replacement clears a violation by correcting a fact. If it only omits the fact, the call is undetermined. It clears
-    /// a doubt in the same way, or by ignoring a column on purpose.
-    fn assess(&self, call: &OpenCall, reports: &[CallReport<'_>]) -> Assessment {
-        let result = self.records.assess(reports);
-        if result.is_violation() || call.withdrawal.is_some() || self.corrections.by_import.is_empty() {
-            return result;
-        }
-        let withdrawn = self.last_withdrawn.iter().chain(&self.open).filter(|old| old.withdrawal.is_some());
-        let has_address = |reports: &[CallReport<'_>]| reports.iter().any(|report| report.stored.has_address);
-        let doubt = |old: &OpenCall| {
-            let old =
-                Vec::from_iter(self.reports(old).filter(|report| {
-                    report.stored.skipped.is_none() && report.at_ms.abs_diff(reports[0].at_ms) < 60_000
-                }));
-            let earlier = (!old.is_empty()).then(|| self.records.assess(&old)).filter(|earlier| {
-                earlier.is_violation()
-                    || (earlier.conclusion() != Conclusion::Compliant && !reports[0].stored.ignores_columns)
-            })?;
-            let has_brands = |reports: &[CallReport<'_>]| {
-                reports
-                    .iter()
-                    .any(|report| !report.stored.hints.brands.is_empty() || !report.event.facts.names.0[0].is_empty())
-            };
-            let is_omitted = |index: usize| {
-                let [before, after] = [earlier, result].map(|result| result.facts.sources[index] >= FactSource::Call);
-                let is_relevant = earlier.is_violation() || earlier.doubts.iter().any(|cause| cause == FACTS[index]);
-                is_relevant
-                    && ((before && !after)
-                        || (FACTS[index] == UndeterminedCause::Brand && has_brands(&old) && !has_brands(reports))
-                        || (FACTS[index] == UndeterminedCause::Address && has_address(&old) && !has_address(reports)))
-            };
-            let fact = FACTS[(0..FACTS.len()).find(|index| is_omitted(*index))?];
-            Some(Assessment { verdict: result.verdict, facts: result.facts, ..result.or(earlier, fact) })
-        };
-        withdrawn.take(MAX_REPLACED).find_map(doubt).unwrap_or(result)
     }
 
     fn evaluate(&self, call: &OpenCall) -> Option<Finding> {
@@ -358,7 +318,10 @@ impl<'a> Matcher<'a> {
             record: main.record,
             number: self.records.number,
             call_id: call_id(&reports).into(),
-            result: self.assess(call, &reports),
+            result: match call.withdrawal {
+                Some(_) => self.records.assess(&reports),
+                None => self.withdrawn.assess(&self.records, self.dictionary, &reports),
+            },
             agent: reports.iter().map(|report| report.event.agent).find(|agent| !agent.is_empty()).unwrap_or_default(),
             other_reports: reports.iter().map(|report| report.record).filter(|record| *record != main.record).collect(),
             results_from: main.stored.results_from,

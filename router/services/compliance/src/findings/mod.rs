@@ -12,12 +12,14 @@ pub mod corrections;
 pub mod events;
 pub mod facts;
 pub mod matcher;
+pub mod number_records;
 mod policy;
 pub mod profiles;
 pub mod readings;
 pub mod stored;
 #[cfg(test)]
 mod tests;
+mod withdrawn;
 
 use std::ops::RangeInclusive;
 

@@ -67,6 +67,8 @@ pub struct StoredCall {
     pub hints: StoredHints,
     /// Whether the user chose to ignore a column of the call's log.
     pub ignores_columns: bool,
+    /// See [`COLUMNS`].
+    pub columns: TextHash,
     pub lacks_seconds: bool,
     /// A bit for each of the [`REQUIRED_FIELDS`] that the call lacks.
     pub missing: u16,
@@ -258,6 +260,7 @@ impl StoredCall {
                 has_unmatched_text: has(UNMATCHED_TEXT),
                 kinds: profile(outcome, POSSIBLE_KINDS),
             },
+            columns: TextHash::new(outcome.detail(COLUMNS)),
             ignores_columns: has(COLUMNS_IGNORED),
             opt_outs_across_campaigns: has(ACROSS_CAMPAIGNS),
             lacks_seconds: outcome.detail(TIME_PRECISION) == MINUTE,

@@ -110,10 +110,10 @@ impl ComplianceService {
         let scopes = match calls {
             0 => vec![(RecordKind::Changes, Date::MIN..=Date::MAX), (RecordKind::Checks, days)],
             // A duplicate report of a call can fall on the other side of midnight. An opt-out of any age can be in
-            // force, and any later one can be backdated.
+            // force, and any later one can be backdated. The changes say which calls are withdrawn.
             _ => vec![
-                (RecordKind::Calls, padded(1)),
                 (RecordKind::Changes, Date::MIN..=Date::MAX),
+                (RecordKind::Calls, padded(1)),
                 (RecordKind::Checks, padded(CHECK_VALIDITY_DAYS)),
             ],
         };
@@ -145,6 +145,8 @@ impl PeriodEvaluation {
             period.add_changes((name, block), &outcomes);
             tally.delays.add_changes(block, &outcomes, &period.times);
         }
+        let withdrawn = reader.withdrawn_calls((name, block), &outcomes, &period.corrections, |_| true);
+        withdrawn.into_iter().try_for_each(|event| events.push(event))?;
         let times = &period.times;
         let wanted = |number: u64, at_ms: u64| match name.partition.kind {
             RecordKind::Calls if at_ms + MAX_SPREAD_MS < *times.start() || at_ms > times.end() + MAX_SPREAD_MS => false,

@@ -1,0 +1,151 @@
+//! Rejected rows, and replacements of call logs.
+
+use super::*;
+
+#[tokio::test]
+async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replaced() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("check 3125559001 3125559002")?;
+    let now = Timestamp::now().strftime("%F %T%.3f");
+    let rows = ["3125559001,out", "913125559002,out", "3.13E+09,out", "3125559003,inbound"]
+        .map(|row| format!("{row},{now}\n"));
+    cli.write("cdr.csv", &format!("to,direction,time\n{}", rows.concat()))?;
+    let wrong = import_id(&cli.expect_error("calls import cdr.csv --time-zone Asia/Tokyo -o json", "")?)?;
+    cli.expect_error("calls import cdr.csv --time-zone UTC", &format!("--replace {wrong}"))?;
+    let replace =
+        format!("calls import cdr.csv --time-zone UTC --replace {wrong} --reason wrong~zone --rejects bad.csv -o json");
+    let right = import_id(&cli.expect_error(&replace, "call_log_replaced")?)?;
+    cli.expect_error(
+        &replace.replace("UTC", "Europe/Paris").replace("bad.csv", "other.csv"),
+        "already withdrawn or replaced",
+    )?;
+    let open = report(&cli)?;
+    assert_eq!((&open["calls"], states(&open)[1]), (&json!(1), "no_evidence"), "{open}");
+    cli.expect_error("report --strict", "not evaluated: 2")?;
+    evidence(&cli, "3125559001", &["Calls reported: 1", "WITHDRAWN", "wrong zone"])?;
+    evidence(&cli, "3125559002", &["cdr.csv (line 3) was rejected"])?;
+    evidence(&cli, "3125559003", &["skipped as an inbound"])?;
+
+    let rejects = std::fs::read_to_string(cli.directory.path().join("bad.csv"))?;
+    cli.write("bad.csv", &rejects.replace("91312", "312"))?;
+    cli.expect_error("calls import bad.csv --time-zone UTC", "calls recorded: 1")?;
+    cli.expect_error("report --strict", "not evaluated: 1")?;
+    cli.run(&format!("imports dismiss {right} --reason test~call"))?;
+    cli.run("report --strict")?;
+    assert_eq!(states(&report(&cli)?), ["met"; 4]);
+    cli.expect_error(&format!("report --strict --start-date {}", days_ago(2)), "0 met")?;
+    cli.expect_error(&format!("audit evidence {LISTED} --strict --from {}", days_ago(2)), "the audit log starts at")?;
+
+    // One call fixes only one of two rejected redials.
+    cli.write("redials.csv", "to,time,call_id\n3125559001,bad,lead\n3125559001,bad,lead\n")?;
+    cli.expect_error("calls import redials.csv --column called_at=time", "rows rejected: 2")?;
+    cli.write("redials.csv", &format!("to,time,call_id\n3125559001,{:.3},lead\n", Timestamp::now()))?;
+    let fix = import_id(&cli.run("calls import redials.csv -o json")?)?;
+    cli.expect_error("report --strict", "not evaluated: 1")?;
+    cli.run(&format!("imports undo {fix} --reason test~data"))?;
+
+    // Without seconds, two rows are two calls, however often the log is imported.
+    let row = format!("3125559004,{}\n", Timestamp::now().strftime("%F %R"));
+    cli.write("excel.csv", &format!("to,time\n{row}{row}"))?;
+    let id = import_id(&cli.run("calls import excel.csv --time-zone UTC -o json")?)?;
+    cli.expect_output("calls import excel.csv --time-zone UTC", "already imported")?;
+    assert_eq!(report(&cli)?["calls"], 4);
+    cli.write("short.csv", &format!("to,time\n{row}"))?;
+    cli.expect_error(&format!("calls import short.csv --time-zone UTC --replace {id} --reason cut"), "has only 1,")?;
+    cli.run(&format!("imports undo {id} --reason test~data"))?;
+    assert_eq!(report(&cli)?["calls"], 2);
+    // That import has one call and three other rows.
+    for (rows, error) in [(1, "has 4 rows"), (4, "NOT withdrawn")] {
+        cli.write("old.csv", &format!("to,time\n{}", format!("3125559005,{} 12:00:01\n", days_ago(3)).repeat(rows)))?;
+        cli.expect_error(&format!("calls import old.csv --time-zone UTC --replace {right} --reason typo"), error)?;
+    }
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn a_rejected_row_is_not_closed_by_a_row_that_only_resembles_it() -> Result<()> {
+    let cli = DevCli::start().await?;
+    let minute = Timestamp::now().strftime("%F %R").to_string();
+    let import = |rows: &str| {
+        cli.write("cdr.csv", &format!("to,time,call_id\n{}\n", rows.replace('T', &minute).replace('/', "\n")))?;
+        import_id(&cli.expect_error("calls import cdr.csv --column called_at=time --time-zone UTC -o json", "")?)
+    };
+    let expect_open = |count: u32| cli.expect_error("report --strict", &format!("not evaluated: {count}"));
+    // A redial, in a log that grows.
+    import("3125559001,T,lead/3125559001,bad,lead")?;
+    import("3125559001,T,lead/3125559001,bad,lead/3125559002,T,next")?;
+    expect_open(1)?;
+    // Three dialers have a row on the same line in the same minute.
+    let first = import("3125559003,T,/anonymous,T,")?;
+    cli.run(&format!("imports dismiss {first} --reason inbound"))?;
+    import("3125559004,T,/312555010,T,")?;
+    expect_open(2)?;
+    import("3125559005,T,/3125559006,T,/3125550100,1970-01-01 00:00,")?;
+    expect_open(3)?;
+    // The next row of the same second moves up when a rejected row is deleted.
+    import("3125559007,T:01,/3.13E+09,T:01,/3125559008,T:01,")?;
+    cli.write("cdr.csv", &format!("to,time,call_id\n3125559007,{minute}:01,\n3125559008,{minute}:01,\n"))?;
+    cli.run("calls import cdr.csv --time-zone UTC")?;
+    expect_open(4)?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn a_replacement_clears_a_violation_by_correcting_a_fact_but_not_by_omitting_it() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("policy defaults --technology manual --purpose marketing --channel voice")?;
+    cli.run("check 3125559001")?;
+    cli.write("cdr.csv", &format!("phone,technology,time\n3125559001,prerecorded,{:.3}\n", Timestamp::now()))?;
+    let mut id = import_id(&cli.run("calls import cdr.csv -o json")?)?;
+    assert_eq!(report(&cli)?["violations"], 1);
+    for (options, doubts) in [("", json!({"01": "technology"})), ("--set technology=manual", json!({}))] {
+        let replace = format!("calls import cdr.csv --ignore-column technology --replace {id} --reason fix -o json");
+        id = import_id(&cli.run(format!("{replace} {options}").trim())?)?;
+        let report = report(&cli)?;
+        assert_eq!((calls(&report, "first_undetermined", "reasons"), &report["violations"]), (doubts, &json!(0)));
+    }
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn neither_a_shorter_export_nor_the_order_of_entries_clears_a_doubt() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("check 3125559001 3125559002 --brand Harbor --technology manual --purpose marketing --channel voice")?;
+    let now = format!("{:.3}", Timestamp::now());
+    cli.write(
+        "cdr.csv",
+        &format!("phone,Campaign,Mode,time\n3125559001,,Robocall,{now}\n3125559002,SUMMIT_JAN,,{now}\n"),
+    )?;
+    let id = import_id(&cli.run("calls import cdr.csv -o json")?)?;
+    cli.write("short.csv", &format!("phone,Campaign,time\n3125559001,,{now}\n3125559002,SUMMIT_JAN,{now}\n"))?;
+    cli.run(&format!("calls import short.csv --replace {id} --reason tidy"))?;
+    let opt_out = "suppress add 3125559002 --reason late --added-by kim --brand Summit~Roofing";
+    cli.run(&format!("{opt_out} --requested-at {}", days_ago(5)))?;
+    assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), json!({ "01": "technology", "02": "brand" }));
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn a_replacement_in_another_time_zone_clears_nothing_by_dropping_a_column() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("policy defaults --technology manual --purpose marketing --channel voice")?;
+    cli.run("check 3125559001 3125559002 3125559003")?;
+    let now = Timestamp::now().strftime("%F %T%.3f");
+    let rows = ["1,prerecorded,", "2,manual,Soundboard", "3,manual,"].map(|row| format!("312555900{row},a,{now}\n"));
+    cli.write("cdr.csv", &format!("phone,technology,Group,Team,time\n{}", rows.concat()))?;
+    let rows = [1, 2, 3].map(|line| format!("312555900{line},a,{now}\n"));
+    cli.write("short.csv", &format!("phone,Team,time\n{}", rows.concat()))?;
+    let mut id = import_id(&cli.run("calls import cdr.csv --time-zone Asia/Tokyo -o json")?)?;
+    for (file, doubts) in [
+        ("short.csv --ignore-column Team", json!({ "01": "technology", "02": "technology" })),
+        ("cdr.csv --ignore-column Group --ignore-column technology", json!({ "01": "technology" })),
+    ] {
+        id = import_id(&cli.run(&format!("calls import {file} --time-zone UTC --replace {id} --reason fix -o json"))?)?;
+        assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), doubts);
+        evidence(&cli, "3125559001", &["Cannot be determined: 1"])?;
+    }
+    cli.dev.stop().await
+}
