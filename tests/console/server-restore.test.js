@@ -138,7 +138,7 @@ test('a server that was restored from a stale copy stops calls when the old one 
   const returned = await Server.launch(t, { folder: old.folder, http: old.http, awaited: /^/ });
   const storage = () => replacement.api('GET', '/cluster/server');
   const command = await until('the opt-out is reported', async () => (await storage()).missing_changes_command);
-  assert.match((await storage()).missing_changes, /opt-outs or exemptions \(1\).*lists, rules or settings/);
+  assert.match((await storage()).missing_changes, /opt-outs or exemptions \(1\).*lists, rules or settings.*the new rule/);
   assert.equal(await verdict(replacement), 'UNKNOWN');
   await returned.kill();
   cpSync(new URL(location), moved, { recursive: true });
@@ -159,4 +159,33 @@ test('a restore is refused while the old server runs, although its URL leads to 
   await failsWith('server_still_running');
   await old.kill();
   await failsWith('location_unusable');
+});
+
+test("a stale copy at the old location's path does not hide a key that was revoked later", async (t) => {
+  const [disk, copy] = [temporaryFolder(), temporaryFolder()];
+  // As on two machines, the same path leads each server to its own disk.
+  const path = '/proc/self/cwd/disk';
+  const [folder, otherFolder] = [disk, copy].map((target) => {
+    const folder = temporaryFolder();
+    symlinkSync(target, `${folder}/disk`);
+    return folder;
+  });
+  const [[old, content], replacement] = await Promise.all([
+    backedUpServer(t, path, { folder }),
+    Server.launch(t, { folder: otherFolder }),
+  ]);
+  const { key } = await old.api('POST', '/dnc/keys', { name: 'ops', role: 'operator', whole_cluster: true });
+  const created = Date.now();
+  await until('the key is backed up', async () => Date.parse(await old.backedUp()) > created);
+  old.child.kill('SIGSTOP');
+  cpSync(disk, copy, { recursive: true });
+  old.child.kill('SIGCONT');
+  await old.api('DELETE', `/dnc/keys/${key.id}`);
+  await old.kill();
+  await restore(replacement, content);
+
+  await Server.launch(t, { folder, http: old.http, awaited: /^/ });
+  const notice = async () => (await replacement.api('GET', '/cluster/server')).missing_changes;
+  assert.match(await until('the revocation is reported', notice), /API keys/);
+  assert.equal(await verdict(replacement), 'UNKNOWN');
 });

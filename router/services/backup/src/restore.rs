@@ -130,6 +130,9 @@ impl Backups {
         // Another cluster may have given the same ID to a different tenant, or lack a revocation.
         let restored_keys = if request.with_keys && is_source { restore_keys(cluster, &plan).await? } else { 0 };
         restore_users(cluster, &plan, request.with_keys && is_source).await?;
+        if has_all_keys(&cluster.snapshot().catalog, &plan) {
+            self.status.lock().restored_key_revisions.insert(plan.source, plan.revision);
+        }
         if let Some(settings) = plan.catalog.alerts.clone().filter(|_| cluster.snapshot().catalog.alerts.is_none()) {
             commit::propose(cluster, &Change::SetAlerts { settings }, commit::deadline()).await?;
         }
@@ -355,6 +358,19 @@ async fn restore_users(cluster: &SharedCluster, plan: &RestorePlan, adds_users: 
         commit::propose(cluster, &Change::PutUser { user: user.into(), event }, commit::deadline()).await?;
     }
     Ok(())
+}
+
+/// Whether the catalog has the source's active keys and users, with the same roles and passwords. A merge only revokes.
+fn has_all_keys(catalog: &Catalog, plan: &RestorePlan) -> bool {
+    let has_user = |saved: &User| {
+        catalog.keys.users.get(&saved.name).is_some_and(|own| {
+            own.is_disabled() || (own.role, own.tenant, &own.password) == (saved.role, saved.tenant, &saved.password)
+        })
+    };
+    plan.catalog.keys.iter().all(|saved| {
+        saved.users.iter().all(|user| user.is_disabled() || has_user(user))
+            && saved.records.iter().all(|key| !key.is_active(now_ms()) || catalog.keys.all.get(&key.id).is_some())
+    })
 }
 
 /// Restores the active API keys and returns their count.

@@ -17,6 +17,8 @@ pub struct BackupStatus {
     pub logged_changes: u64,
     /// The revision of the catalog in the change log.
     pub logged_revision: u64,
+    /// For each cluster that this process has restored or merged, the catalog revision whose users and keys it then had.
+    pub restored_key_revisions: BTreeMap<u128, u64>,
     /// Why this router last failed to read or write the change log.
     pub log_problem: Option<String>,
     /// The result of this router's last integrity check.

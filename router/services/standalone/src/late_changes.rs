@@ -4,17 +4,20 @@
 //! A replaced server that comes back writes its last changes to its backup location. That is another location than this
 //! server's if the restore used a copy.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use dnc_api::{Error, Result};
 use dnc_cluster::{SharedCluster, actor, commit};
-use dnc_core::catalog::Change;
+use dnc_core::catalog::history::PreviousValue;
+use dnc_core::catalog::{Catalog, Change};
 use dnc_proto::v1;
 
 use crate::lineage::Lineage;
 use crate::{ServerDir, ServerState, StandaloneApi, disk_error};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const MAX_NAMED_CHANGES: usize = 20;
 
 impl Lineage {
     /// How far a server's entries, settings and keys have changed. The first and the last are 0 just after it starts.
@@ -29,6 +32,26 @@ impl Lineage {
         let revision = source.map_or(u64::MAX, |restored| restored.revision);
         [catalog.predecessors.merged_changes.get(&self.cluster).copied().unwrap_or(0), revision, revision]
     }
+}
+
+/// Names the lists, rules and settings that changed last, each with the revision of its latest change.
+pub fn changed_settings(catalog: &Catalog) -> Vec<(u64, String)> {
+    use PreviousValue::*;
+    let name = |value: &PreviousValue| match value {
+        NoRegistry(id) | Settings(id, _) | Active(id, _) | EverCovered(id, _) | NotRetired(id) => {
+            Some(format!("the list {}", catalog.registries.get(id)?.name))
+        }
+        NoTenant(id) | Tenant(id, _) => Some(format!("the policies or settings of {}", catalog.tenants.get(id)?.name)),
+        NoRule(id) => Some(format!("the new rule {id}")),
+        Rule(rule) => Some(format!("the rule {}", rule.id)),
+        RestoreUnconfirmed(_) | UnconfirmedShards(_) => None,
+    };
+    let steps = catalog.history.steps.values();
+    let latest = BTreeMap::from_iter(
+        steps.flat_map(|step| step.before.iter().filter_map(name).map(|name| (name, step.revision))),
+    );
+    let by_revision = BTreeSet::from_iter(latest.into_iter().map(|(name, revision)| (revision, name)));
+    by_revision.into_iter().rev().take(MAX_NAMED_CHANGES).collect()
 }
 
 impl StandaloneApi {
@@ -79,22 +102,29 @@ impl StandaloneApi {
         dir: &ServerDir,
         cluster: &SharedCluster,
         old: Lineage,
-        [_, lacks_settings, mut lacks_keys]: [bool; 3],
+        [_, lacks_settings, has_later_keys]: [bool; 3],
     ) -> Result<()> {
         let missing_changes = || old.logged_changes.saturating_sub(old.restored_positions(cluster)[0]);
+        // The same path can be a stale copy on this machine, so only the revision shows what a merge has read.
+        let lacks_keys = || {
+            has_later_keys
+                && self.backups.status().restored_key_revisions.remove(&old.cluster) < Some(old.keys_revision)
+        };
         for location in dnc_diagnostic::distinct([dir.access().url, old.location.clone()]) {
-            if missing_changes() > 0 || lacks_keys {
-                match self.merge(&location, old.cluster).await {
-                    Ok(()) => lacks_keys &= location != old.location,
-                    Err(Error(error)) => tracing::warn!(%error, location, "cannot read the old server's changes here"),
-                }
+            if (missing_changes() > 0 || lacks_keys())
+                && let Err(Error(error)) = self.merge(&location, old.cluster).await
+            {
+                tracing::warn!(%error, location, "cannot read the old server's changes here");
             }
         }
-        let (id, count) = (format!("{:032x}", old.cluster), missing_changes());
+        let (id, count, lacks_keys) = (format!("{:032x}", old.cluster), missing_changes(), lacks_keys());
+        let settings =
+            old.changed_settings.iter().filter(|(revision, _)| *revision > old.restored_positions(cluster)[1]);
+        let settings = Vec::from_iter(settings.map(|(_, name)| name.as_str())).join("; ");
         let missing = [
             (count > 0)
                 .then(|| format!("changes of opt-outs or exemptions ({count}), whose backups are in {}", old.location)),
-            lacks_settings.then(|| "changes of lists, rules or settings".into()),
+            lacks_settings.then(|| format!("changes of lists, rules or settings (most recently: {settings})")),
             lacks_keys.then(|| "sign-ins, or changes of people or API keys".into()),
         ];
         let missing = Vec::from_iter(missing.into_iter().flatten()).join(", and ");

@@ -44,7 +44,9 @@ pub struct Lineage {
     pub logged_changes: u64,
     /// The catalog revision of its last change of a list, a rule or a setting.
     pub settings_revision: u64,
-    /// That of its last change of a user or an API key, once that is in its backup location.
+    #[serde(default)]
+    pub changed_settings: Vec<(u64, String)>,
+    /// The revision of its last change of a user or an API key, once that is in its backup location.
     pub keys_revision: u64,
 }
 
@@ -118,11 +120,12 @@ async fn exchange_lineage(
     Body(sender): Body<SealedLineage>,
 ) -> std::result::Result<Json<SealedLineage>, Problem> {
     let respond = |dir: &ServerDir| {
-        let (keys, own) = (dir.peers().keys.get()?, api.lineage(dir, &call.cluster)?);
+        let keys = dir.peers().keys.get()?;
         let Some(peer) = sender.open(keys) else {
             dir.peers().keep(sender);
             return None;
         };
+        let own = api.lineage(dir, &call.cluster)?;
         dir.peers().observe(&own, &peer);
         own.seal(keys)
     };
@@ -218,6 +221,7 @@ impl StandaloneApi {
         let (status, revision) = (self.backups.status(), cluster.snapshot().catalog.keys.revision);
         Some(Lineage {
             location: dir.access().url,
+            changed_settings: crate::late_changes::changed_settings(&cluster.snapshot().catalog),
             logged_changes: status.logged_changes,
             keys_revision: if revision <= status.logged_revision { revision } else { 0 },
             ..Lineage::of(cluster)?
