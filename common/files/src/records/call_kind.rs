@@ -1,7 +1,5 @@
 //! Reads what the text of a call log's row says about the call's technology, purpose and channel.
 
-use std::collections::BTreeSet;
-
 use dnc_core::policy::{Channel, Purpose};
 
 use super::{Automation, Record};
@@ -30,22 +28,11 @@ impl CallKind {
                 .map(|is_text| if is_text { Channel::Text } else { Channel::Voice }),
         }
     }
-
-    /// The names of its technology, purpose and channel. Each is empty unless it is a more restricted one.
-    pub fn restrictions(self) -> [&'static str; 3] {
-        [
-            self.automation.map(|kind| if kind == Automation::Recording { "prerecorded" } else { "autodialer" }),
-            (self.purpose == Some(Purpose::Marketing)).then_some("marketing"),
-            (self.channel == Some(Channel::Text)).then_some("text"),
-        ]
-        .map(Option::unwrap_or_default)
-    }
 }
 
 impl Record {
-    /// The text of a call that no field takes, one value on each line. A yes stands for its column's name. Longer text
-    /// is truncated to exactly `max_bytes`, and keeps the kinds of call that it suggests.
-    pub fn other_text(&self, max_bytes: usize) -> String {
+    /// The text of a call that no field takes, one value on each line. A yes stands for its column's name.
+    pub fn other_text(&self) -> String {
         let mut text = String::new();
         if self.remarks.is_text {
             text.push_str("SMS\n");
@@ -65,12 +52,6 @@ impl Record {
                 text.extend([value, "\n"]);
                 text.extend([value, suffix, "\n"].into_iter().filter(|_| !suffix.is_empty()));
             }
-        }
-        if text.len() > max_bytes {
-            let kinds = BTreeSet::from_iter(text.lines().flat_map(|line| CallKind::of(line).restrictions()));
-            text.insert_str(0, &String::from_iter(kinds.into_iter().flat_map(|kind| [kind, "\n"])));
-            text.truncate(text.floor_char_boundary(max_bytes));
-            text.push_str(&"\n".repeat(max_bytes - text.len()));
         }
         text
     }

@@ -149,3 +149,27 @@ async fn a_replacement_in_another_time_zone_clears_nothing_by_dropping_a_column(
     }
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_request_moves_with_its_call_if_the_replacement_lacks_the_disposition() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --hours off")?;
+    cli.run("check 3125559001 3125559002")?;
+    // No call can be hours in the future, so the later times stand for a log of the calls' ends.
+    for (number, error_s) in [("3125559001", -5 * 3_600), ("3125559002", 200)] {
+        let now = Timestamp::now();
+        let row =
+            |id: i64, error_s| format!("{number},{id},{:.3}", now + jiff::SignedDuration::from_secs(id * 20 + error_s));
+        let [before, request, after] = [0, 1, 2].map(|id| row(id, error_s));
+        cli.write("cdr.csv", &format!("phone,call_id,time,result\n{before},Busy\n{request},DNC\n{after},Busy\n"))?;
+        let id = import_id(&cli.run("calls import cdr.csv -o json")?)?;
+        cli.run(&format!("imports undo {id} --reason wrong~times"))?;
+        cli.write("short.csv", &format!("phone,call_id,time\n{}\n", [0, 1, 2].map(|id| row(id, 0)).join("\n")))?;
+        cli.run("calls import short.csv --set technology=manual")?;
+        evidence(&cli, number, &["Cannot be determined: 1", "manual (SET BY THE IMPORTER"])?;
+    }
+    let report = report(&cli)?;
+    let ids = report["first_undetermined"].as_array().into_iter().flatten().map(|call| &call["call_id"]);
+    assert_eq!(Vec::from_iter(ids), ["2", "2"]);
+    cli.dev.stop().await
+}

@@ -243,6 +243,8 @@ async fn a_more_restricted_kind_of_call_in_any_column_conflicts_with_the_check()
 #[tokio::test]
 async fn a_call_takes_the_state_that_its_lead_file_had() -> Result<()> {
     let cli = DevCli::start().await?;
+    cli.run("policy set --hours enforce")?;
+    cli.run("policy defaults --purpose marketing --channel voice")?;
     cli.write("leads.csv", "Phone,State,Zip\n3125559001,CA,\n3125559002,,98101\n3125559003,IL,60601\n")?;
     cli.run("scrub leads.csv --out o --technology manual")?;
     let rows = [1, 2, 3].map(|line| format!("312555900{line},{:.3}\n", Timestamp::now())).concat();
@@ -250,7 +252,8 @@ async fn a_call_takes_the_state_that_its_lead_file_had() -> Result<()> {
     cli.run("calls import cdr.csv")?;
     evidence(&cli, "3125559001", &["address: US-CA (from its check)"])?;
     evidence(&cli, "3125559002", &["address: US-WA (from its check)"])?;
-    assert_eq!(report(&cli)?["calls_without_address"], 1);
+    let report = report(&cli)?;
+    assert_eq!((&report["calls_without_address"], &report["undetermined"]), (&json!(1), &json!(0)), "{report}");
 
     cli.write("two.csv", "Phone,Property State,Mailing State\n3125559004,IL,FL\n")?;
     cli.run("scrub two.csv --out two")?;
@@ -265,7 +268,7 @@ async fn a_hint_counts_however_much_text_precedes_it() -> Result<()> {
     cli.run("suppress add 3125559003 --reason stop --added-by kim --brand Summit")?;
     let kind = "--brand Harbor --technology manual --purpose marketing --channel voice";
     cli.run(&format!("check 3125559001 3125559002 3125559003 3125559004 {kind}"))?;
-    let rows = [(1, 30, "soundboard"), (2, 5_000, "soundboard"), (3, 5_000, "Summit"), (4, 5_000, "bye")].map(
+    let rows = [(1, 30, "soundboard"), (2, 1_900, "soundboard"), (3, 1_900, "Summit"), (4, 1_900, "bye")].map(
         |(line, words, end)| format!("312555900{line},{:.3},{}{end}\n", Timestamp::now(), "talking ".repeat(words)),
     );
     cli.write("cdr.csv", &format!("phone,time,Transcript\n{}", rows.concat()))?;

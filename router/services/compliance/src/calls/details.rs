@@ -36,6 +36,8 @@ pub const FROM_REJECTS: &str = "from_reject_file";
 pub const COLUMNS_IGNORED: &str = "columns_ignored";
 /// A hash of the names of the file's columns.
 pub const COLUMNS: &str = "columns";
+/// The fields that the importer set for rows without a value.
+pub const DEFAULT_FIELDS: &str = "default_fields";
 pub const LINE: &str = "line";
 pub const TIME_PRECISION: &str = "time_precision";
 pub const MINUTE: &str = "minute";
@@ -45,8 +47,7 @@ pub const DEFAULT_PROFILE: &str = "call_kind_default";
 pub const STATES: &str = "states";
 pub const UNDECLARED_NAMES: [&str; 2] = ["brand_undeclared", "campaign_undeclared"];
 pub const ACROSS_CAMPAIGNS: &str = "opt_outs_across_campaigns";
-/// Set if the call has no brand, and its seller is neither the company nor a known brand. Also set if its text
-/// was truncated.
+/// Set if the call has no brand, and its seller is neither the company nor a known brand.
 pub const OTHER_SELLER: &str = "seller_unknown";
 /// The brands that a call's other fields name.
 pub const POSSIBLE_BRANDS: &str = "possible_brands";

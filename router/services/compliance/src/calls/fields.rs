@@ -9,7 +9,7 @@ use dnc_proto::v1::MadeCall;
 use super::details::OTHER;
 
 /// Parses `FIELD=VALUE`, and sets it as a default for every row.
-pub fn set_default(call: &mut MadeCall, setting: &str) -> Result<(), Diagnostic> {
+pub fn set_default(call: &mut MadeCall, setting: &str) -> Result<Field, Diagnostic> {
     let (field, value) = setting.split_once('=').ok_or(
         reason!("invalid_default_value").message("a default value must be FIELD=VALUE, such as telemarketer=Acme"),
     )?;
@@ -24,7 +24,7 @@ pub fn set_default(call: &mut MadeCall, setting: &str) -> Result<(), Diagnostic>
         let field = field.name();
         Err(reason!("invalid_default_value", field).message(format!("{field} cannot have this value")))
     } else {
-        Ok(())
+        Ok(field)
     }
 }
 

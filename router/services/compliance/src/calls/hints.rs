@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dnc_core::policy::{Channel, Purpose};
 use dnc_core::scope_name;
 use dnc_core::tenant::TenantOptions;
-use dnc_files::CallKind;
+use dnc_files::{Automation, CallKind};
 use foldhash::HashMap;
 
 use super::ReportedCall;
@@ -43,7 +43,6 @@ impl CallHistory {
             let [named, _] = history.and_then(|number| relevant_names(number, call)).unwrap_or_default();
             let named = by_key(named.iter());
             apply_seller(call, &tenant.options, &named, company.as_ref());
-            call.hints.has_other_seller |= call.other_text.len() == super::MAX_OTHER_TEXT_BYTES;
             // A brand changes no stored result unless the number has an entry for one.
             let known = Vec::from_iter(named.iter().chain(declared.iter().filter(|_| !named.is_empty())));
             find_brands(call, &known, company.as_ref());
@@ -59,14 +58,15 @@ fn texts(call: &ReportedCall) -> impl Iterator<Item = &str> {
 
 /// `known` caches the result for each text.
 fn find_kinds(call: &ReportedCall, known: &mut HashMap<String, CallKind>) -> [&'static str; 3] {
-    let mut all = CallKind::default();
+    let (mut automation, mut is_marketing, mut is_text) = (None, false, false);
     for text in texts(call) {
         let kind = known.get(text).copied().unwrap_or_else(|| *known.entry(text.into()).or_insert(CallKind::of(text)));
-        all.automation = all.automation.max(kind.automation);
-        all.purpose = all.purpose.filter(|purpose| *purpose == Purpose::Marketing).or(kind.purpose);
-        all.channel = all.channel.filter(|channel| *channel == Channel::Text).or(kind.channel);
+        automation = automation.max(kind.automation);
+        is_marketing |= kind.purpose == Some(Purpose::Marketing);
+        is_text |= kind.channel == Some(Channel::Text);
     }
-    all.restrictions()
+    let technology = automation.map(|kind| if kind == Automation::Recording { "prerecorded" } else { "autodialer" });
+    [technology, is_marketing.then_some("marketing"), is_text.then_some("text")].map(Option::unwrap_or_default)
 }
 
 fn by_key<'a>(names: impl Iterator<Item = &'a String>) -> BTreeMap<String, &'a str> {

@@ -86,13 +86,15 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             .into());
         }
         send_progress(cluster, &import_id, Default::default()).await?;
+        let default_fields = reader.default_fields.clone();
         let (sender, mut batches) = mpsc::channel(1);
         let reader = spawn_blocking(move || log.read(reader, &table, &sender));
         let (mut total, mut unread, mut inbound) = (ReportCallsResponse::default(), 0, 0);
         while let Some(batch) = batches.recv().await {
             unread += batch.unread_rows.len() as u64;
             inbound += batch.unread_rows.iter().filter(|row| row.kind == RowKind::Inbound.as_str()).count() as u64;
-            add(&mut total, cluster.send(ReportCallLogRequest { import_id: import_id.clone(), ..batch }).await?);
+            let (import_id, default_fields) = (import_id.clone(), default_fields.clone());
+            add(&mut total, cluster.send(ReportCallLogRequest { import_id, default_fields, ..batch }).await?);
         }
         let (result, reader) = reader.await.map_err(Error::from)??;
         send_progress(cluster, &import_id, reader.progress()).await?;
@@ -276,7 +278,7 @@ fn notes(total: &ReportCallsResponse, unread: u64, inbound: u64) -> Vec<Diagnost
         (
             changed,
             reason!("calls_changed", count = changed),
-            "calls that were already reported with other facts or in another time zone (both reports are kept, and count until an import is withdrawn)",
+            "calls that were already reported with other facts or in another time zone (both reports are kept, and each counts unless its import is withdrawn)",
         ),
         (
             not_compared,

@@ -13,7 +13,7 @@ use dnc_proto::v1::{CallLogProgress, DatedRequest, MadeCall, UnreadCallRow};
 use jiff::Timestamp;
 
 use super::replacement::CallSample;
-use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, MAX_OTHER_TEXT_BYTES, ReportedCall, RowKind, address, fields};
+use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, ReportedCall, RowKind, address, fields};
 use crate::Error;
 use crate::findings::DAY_MS;
 
@@ -26,6 +26,8 @@ const SPAN_MARGIN_MS: u64 = 3_600_000;
 pub struct RowReader {
     times: TimeParser,
     defaults: MadeCall,
+    /// See [`super::details::DEFAULT_FIELDS`].
+    pub default_fields: String,
     now_ms: u64,
     is_sheet: bool,
     /// Whether all times have 0 seconds, as after a spreadsheet has dropped them.
@@ -87,7 +89,8 @@ impl RowReader {
     /// The first pass: infers the format of the times. A corrupt file fails here, before anything is recorded.
     pub fn scan(file: &mut UploadedFile<impl Read + Seek>, settings: &[String]) -> Result<(RowReader, ReadAs), Error> {
         let (mut defaults, mut times, mut samples) = (MadeCall::default(), None, BTreeMap::new());
-        settings.iter().try_for_each(|setting| fields::set_default(&mut defaults, setting)).map_err(Error::File)?;
+        let set = settings.iter().map(|setting| fields::set_default(&mut defaults, setting).map(|field| field.name()));
+        let default_fields = Vec::from_iter(set.collect::<Result<BTreeSet<_>, _>>().map_err(Error::File)?).join(", ");
         let (mut has_seconds, mut minutes, mut rows, mut requests) = (false, BTreeSet::new(), 0, 0);
         let mut table = for_each_record(file, &mut |record| {
             let time = record.call_time();
@@ -119,6 +122,7 @@ impl RowReader {
             now_ms: dnc_clock::now_ms(),
             times,
             defaults,
+            default_fields,
             rows,
             requests,
             ..RowReader::default()
@@ -173,7 +177,7 @@ impl RowReader {
         let called_at = if lacks_seconds { time.strftime("%FT%RZ").to_string() } else { time.to_string() };
         let mut call = MadeCall { phone_number: number.to_string(), called_at, ..self.defaults.clone() };
         self.unclear_addresses += u64::from(!address::set_address(&mut call, record, *number, time));
-        call.other_text = record.other_text(MAX_OTHER_TEXT_BYTES);
+        call.other_text = record.other_text();
         for (column, cell) in record.values().filter(|(column, _)| !column.field.is_address()) {
             if !fields::set_field(&mut call, column.field, cell) {
                 *self.truncated.entry(column.field).or_default() += 1;

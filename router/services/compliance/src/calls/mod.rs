@@ -34,6 +34,7 @@ pub use self::replacement::{MAX_ZONE_SHIFT, may_be_same_time};
 const MAX_AGE_MS: u64 = 400 * 86_400_000;
 /// How far the client's clock may be ahead.
 const MAX_CLOCK_SKEW_MS: u64 = 300_000;
+/// Twice the longest line of a file. A row with more text is rejected, because the rest could contradict its facts.
 const MAX_OTHER_TEXT_BYTES: usize = 32_768;
 /// The fields that 16 CFR 310.5(a)(2) requires of every call.
 pub const REQUIRED_FIELDS: [&str; 11] = [

@@ -23,8 +23,8 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::details::{
-    COLUMNS, COLUMNS_IGNORED, FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, LINE, LOG_FINISHED, LOG_STARTED,
-    REPORTED_AT, STOP_DISPOSITION, UNREAD_NOTES, WRONG_NUMBER, flag,
+    COLUMNS, COLUMNS_IGNORED, DEFAULT_FIELDS, FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, LINE, LOG_FINISHED,
+    LOG_STARTED, REPORTED_AT, STOP_DISPOSITION, UNREAD_NOTES, WRONG_NUMBER, flag,
 };
 use super::history::CallHistory;
 use super::known::Fingerprint;
@@ -37,6 +37,7 @@ const MAX_CALLS: usize = 10_000;
 /// Records are queued in parts of at most this many calls, or about this many bytes of text.
 const MAX_PART_CALLS: usize = 1_000;
 const MAX_PART_BYTES: usize = 256 << 10;
+const MAX_DEFAULT_FIELDS_BYTES: usize = 512;
 
 /// The records of one request.
 pub(super) struct RecordBatch {
@@ -45,6 +46,7 @@ pub(super) struct RecordBatch {
     /// See [`COLUMNS`].
     columns: String,
     ignores_columns: bool,
+    default_fields: String,
     parts: BTreeMap<RecordKind, Vec<RecordsBuilder>>,
 }
 
@@ -86,9 +88,18 @@ impl ComplianceService {
         timeout: Duration,
     ) -> Result<v1::ReportCallsResponse, Error> {
         let (
-            v1::ReportCallLogRequest { import_id, calls, lines, mut unread_rows, mut dated_requests, progress },
+            v1::ReportCallLogRequest {
+                import_id,
+                calls,
+                lines,
+                mut unread_rows,
+                mut dated_requests,
+                progress,
+                default_fields,
+            },
             deadline,
         ) = (request, Instant::now() + timeout);
+        InvalidField::check_len("default_fields", &default_fields, MAX_DEFAULT_FIELDS_BYTES)?;
         let counts = [
             ("calls", calls.len()),
             ("lines", lines.len()),
@@ -125,7 +136,7 @@ impl ComplianceService {
             unread_rows.clear();
             dated_requests.clear();
         }
-        let mut batch = self.start_records(actor, import)?;
+        let mut batch = RecordBatch { default_fields, ..self.start_records(actor, import)? };
         progress.iter().try_for_each(|progress| batch.add_progress(progress))?;
         let history = CallHistory::fetch(&self.cluster, tenant, &calls, deadline - timeout / 2).await;
         let markers = self.markers.clone();
@@ -154,7 +165,14 @@ impl ComplianceService {
         let ignores_columns = layout.as_ref().is_some_and(|layout| layout.has(Field::Ignore));
         let names = layout.map(|layout| Vec::from_iter(layout.columns.into_iter().map(|column| column.name)).join(","));
         let columns = names.map(|names| format!("{:08x}", xxh3_64(names.as_bytes()) as u32)).unwrap_or_default();
-        Ok(RecordBatch { actor, import, columns, ignores_columns, parts: BTreeMap::new() })
+        Ok(RecordBatch {
+            actor,
+            import,
+            columns,
+            ignores_columns,
+            default_fields: String::new(),
+            parts: BTreeMap::new(),
+        })
     }
 
     pub(super) async fn write_records(
@@ -186,7 +204,7 @@ impl RecordBatch {
                 .with(COLUMNS_IGNORED, flag(self.ignores_columns))
                 .with(COLUMNS, &self.columns)
         });
-        outcome.with(REPORTED_AT, format_rfc3339(self.actor.at_ms)).encode()
+        outcome.with(DEFAULT_FIELDS, &self.default_fields).with(REPORTED_AT, format_rfc3339(self.actor.at_ms)).encode()
     }
 
     fn push(&mut self, kind: RecordKind, record: &Record<'_>) {

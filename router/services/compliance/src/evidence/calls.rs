@@ -6,7 +6,7 @@ use dnc_proto::v1::{AuditRecord, EvidenceCall};
 use super::sentences::{SentenceWriter, detail};
 use super::{Dossier, record_time_ms};
 use crate::calls::RowKind;
-use crate::calls::details::{MINUTE, OTHER, POSSIBLE_BRANDS, TIME_PRECISION, UNMATCHED_TEXT};
+use crate::calls::details::{DEFAULT_FIELDS, MINUTE, OTHER, POSSIBLE_BRANDS, TIME_PRECISION, UNMATCHED_TEXT};
 use crate::findings::events::UNLOGGED;
 use crate::findings::facts::{CallFacts, FACTS, FactSource};
 use crate::findings::profiles::PROFILE_FIELDS;
@@ -29,7 +29,7 @@ pub fn call_boxes(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<CallBox
         original.lines.insert(
             0,
             format!(
-                "{} This report no longer counts. The rest of this box is what it would show.",
+                "{} This report no longer counts. The rest of this box is what it shows on its own.",
                 correction(dossier, Some(*import), writer)
             ),
         );
@@ -212,6 +212,12 @@ fn describe_facts(facts: CallFacts, records: &[&AuditRecord], writer: &SentenceW
         let stated = || dnc_diagnostic::distinct(stated.filter(|text| !text.is_empty()).take(limit));
         let values = PROFILE_FIELDS.get(index).map_or_else(stated, |field| facts.profile.names(*field));
         let (name, value) = (fact.as_str(), writer.redact(&values.join(" or ")));
+        let mut defaults = records.iter().flat_map(|record| detail(record, DEFAULT_FIELDS).split(", "));
+        let is_default = defaults.any(|field| match field {
+            "state" | "zip" | "time_zone" => fact == UndeterminedCause::Address,
+            "prerecorded" => fact == UndeterminedCause::Technology,
+            _ => field == name,
+        });
         match facts.sources[index] {
             FactSource::Call if fact == UndeterminedCause::Address && value == OTHER => {
                 "address: the reported one is NOT UNDERSTOOD, or its columns DISAGREE".into()
@@ -220,6 +226,7 @@ fn describe_facts(facts: CallFacts, records: &[&AuditRecord], writer: &SentenceW
             FactSource::Missing => format!("{name}: not known"),
             FactSource::Default => format!("{name}: {value} (ASSUMED from a default)"),
             FactSource::Check => format!("{name}: {value} (from its check)"),
+            FactSource::Call if is_default => format!("{name}: {value} (SET BY THE IMPORTER, unless the row had it)"),
             FactSource::Call => format!("{name}: {value} (as reported)"),
             FactSource::Conflict if records.iter().any(|record| detail(record, name) == OTHER) => {
                 format!("{name}: the reported value is NOT UNDERSTOOD, or another field of the call contradicts it")

@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::calls::details::{
-    CAUSE, FILE, LINE, REPORTED_AT, REQUEST_DISMISSED, ROLLOUT_PASS, STOP_DISPOSITION, VERDICT, WRONG_NUMBER,
+    CAUSE, DEFAULT_FIELDS, FILE, LINE, REPORTED_AT, REQUEST_DISMISSED, ROLLOUT_PASS, STOP_DISPOSITION, VERDICT,
+    WRONG_NUMBER,
 };
 use crate::findings::events::{SCRUB_ID_PREFIX, is_lead_mark, is_review, is_undated, original_added_ms};
 use crate::findings::stored::StoredVerdict;
@@ -187,7 +188,13 @@ impl SentenceWriter<'_> {
         let fields: Vec<String> = fields.filter(|(_, text)| !text.is_empty()).map(format_field).collect();
         let field_list = if fields.is_empty() { String::new() } else { format!(", with {}", fields.join("; ")) };
         let (time, origin) = (self.detail_time(call, REPORTED_AT).unwrap_or_default(), self.describe_origin(call));
-        format!("The call was reported on {time}{origin}{field_list} (record {}).", call.id)
+        let defaults = match detail(call, DEFAULT_FIELDS) {
+            "" => String::new(),
+            names => {
+                format!(" The importer supplied these fields for every row without a value: {}.", self.redact(names))
+            }
+        };
+        format!("The call was reported on {time}{origin}{field_list} (record {}).{defaults}", call.id)
     }
 
     /// Describes a check or a change, without its time.

@@ -12,6 +12,7 @@ use dnc_core::view::View;
 use dnc_proof::facts::RecordOutcome;
 use foldhash::HashMap;
 
+use super::events::CheckEvent;
 use super::facts::TextHash;
 use super::profiles::ProfileTable;
 
@@ -20,7 +21,8 @@ const MAX_LOCATIONS: usize = 20_000;
 static EMPTY_VIEW: LazyLock<View> = LazyLock::new(View::default);
 static BUILT_IN_VERSION: LazyLock<TextHash> = LazyLock::new(|| TextHash::new(&built_in_rules().version()));
 
-/// By the hash of a check's location, the addresses that may have produced it.
+/// By the hash of a check's location, the addresses that may have produced it. A scrub evaluates no hours and so has no
+/// location; its address is under the hash of its state.
 #[derive(Clone, Default)]
 pub struct CheckAddresses(HashMap<TextHash, Vec<Address>>);
 
@@ -38,12 +40,20 @@ impl CheckAddresses {
         }
     }
 
-    pub fn hours(&self, location: TextHash, rules: TextHash, number: u64, at_ms: u64) -> Option<ProfileTable> {
-        let addresses = self.0.get(&location).filter(|_| rules == *BUILT_IN_VERSION)?;
+    pub fn insert_state(&mut self, state: &str) {
+        if !state.is_empty() && self.0.len() < MAX_LOCATIONS {
+            self.0.entry(TextHash::new(state)).or_insert_with(|| Vec::from_iter(Address::parse(state, "", "")));
+        }
+    }
+
+    pub fn hours(&self, check: &CheckEvent, rules: TextHash, number: u64, at_ms: u64) -> Option<ProfileTable> {
+        let location = check.stored.location;
+        let key = if location.is_empty() { check.facts.states } else { location };
+        let addresses = self.0.get(&key).filter(|_| !key.is_empty() && rules == *BUILT_IN_VERSION)?;
         let by_number = LocationId::for_number(PhoneNumber::from_u64_strict(number).ok()?);
         let found = addresses.iter().map(|address| address.locate(by_number)).find(|found| {
             let zones = comma_list(found.zones().iter().map(|zone| zone.name()));
-            TextHash::new(&(comma_list(found.jurisdictions()) + &zones)) == location
+            TextHash::new(&(comma_list(found.jurisdictions()) + &zones)).matches(location)
         })?;
         Some(ProfileTable::of_hours(built_in_rules(), &found, timestamp(at_ms)))
     }

@@ -52,10 +52,16 @@ pub enum EventKind {
     Refusal(Box<OptOutEvent>),
     Removal(RemovalEvent),
     StopDisposition(Box<StopRequest>),
-    /// The time of a call that reached someone other than the customer.
-    WrongNumber(u64),
+    WrongNumber(Box<WrongNumberEvent>),
     /// A lead file that was scrubbed had the number marked as do-not-call.
     LeadMark,
+}
+
+/// A call that reached someone other than the customer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct WrongNumberEvent {
+    pub at_ms: u64,
+    pub import: Option<RequestId>,
 }
 
 /// A request not to be called that a call log or a customer file has, and that may never have become an opt-out.
@@ -278,6 +284,7 @@ impl Dictionary {
         let (names, agent, line) = (ScopeHash::new(&brand, &campaign), TextHash::new(&call.agent), call.line());
         let live = if call.prerecorded == "false" { ProfileSet::LIVE } else { ProfileSet::ANY };
         let profile = ProfileSet::with_values([&*call.channel, &call.purpose, &call.technology]).narrow(live);
+        self.addresses.insert_state(&call.state);
         self.agents.insert(agent, call.agent);
         self.campaigns.insert(names.campaign(), campaign);
         let is_other = [&call.technology, &call.purpose, &call.channel].map(|value| value == OTHER);
@@ -465,7 +472,13 @@ impl EventKind {
                 call_names: ScopeHash::new(outcome.detail("brand"), outcome.detail("campaign")),
                 ..StopRequest::default()
             })),
-            WRONG_NUMBER => Self::WrongNumber(detail_ms(outcome, "called_at")?),
+            WRONG_NUMBER => Self::WrongNumber(
+                WrongNumberEvent {
+                    at_ms: detail_ms(outcome, "called_at")?,
+                    import: outcome.detail(IMPORT_ID).parse().ok(),
+                }
+                .into(),
+            ),
             convert::REFUSAL_UNDONE => Self::Removal(RemovalEvent { id, at_ms: 0, is_undo: true }),
             _ => return None,
         })

@@ -8,7 +8,9 @@ use smallvec::SmallVec;
 
 use super::checks::Check;
 use super::corrections::{Corrections, UnreadRow};
-use super::events::{CallEvent, Dictionary, EventKind, OptOutEvent, ReportEvent, StopRequest, StoredCallRef, UNLOGGED};
+use super::events::{
+    CallEvent, Dictionary, EventKind, OptOutEvent, ReportEvent, StopRequest, StoredCallRef, UNLOGGED, WrongNumberEvent,
+};
 use super::facts::TextHash;
 use super::number_records::{CheckGap, NumberRecords};
 use super::readings::{CallReport, call_id};
@@ -40,6 +42,8 @@ pub struct Matcher<'a> {
     last_call_ms: u64,
     open: VecDeque<OpenCall>,
     withdrawn: WithdrawnReports,
+    /// Checks and calls that wait for [`Self::move_requests`].
+    deferred: Vec<ReportEvent>,
     finished: Vec<Finding>,
 }
 
@@ -60,15 +64,52 @@ impl<'a> Matcher<'a> {
             last_call_ms: 0,
             open: VecDeque::new(),
             withdrawn: WithdrawnReports::default(),
+            deferred: Vec::new(),
             finished: Vec::new(),
         }
     }
 
-    pub fn push(&mut self, ReportEvent { number, at_ms, record, kind }: ReportEvent) {
-        if number != self.records.number {
+    pub fn push(&mut self, event: ReportEvent) {
+        if event.number != self.records.number {
             self.finish();
-            self.records.number = number;
+            self.records.number = event.number;
         }
+        let has_requests = !self.withdrawn_requests.is_empty() || !self.records.wrong_numbers.is_empty();
+        if event.at_ms == 0 || !has_requests || self.withdrawn.is_empty() {
+            return self.apply(event);
+        }
+        self.deferred.push(event);
+        if self.deferred.len() == MAX_RECENT {
+            self.move_requests();
+        }
+    }
+
+    /// Moves what a person said in a withdrawn call to that call's corrected time, because the replacement may lack its
+    /// disposition. Then applies the deferred events.
+    fn move_requests(&mut self) {
+        let (events, dictionary) = (std::mem::take(&mut self.deferred), self.dictionary);
+        let current = Vec::from_iter(events.iter().filter_map(|ReportEvent { at_ms, record, kind, .. }| {
+            let EventKind::Call(event) = kind else { return None };
+            let report = CallReport { at_ms: *at_ms, record: *record, event, stored: dictionary.stored(event) };
+            self.corrections.withdrawal(report.stored.import, event.reported_ms).is_none().then_some(report)
+        }));
+        for request in std::mem::take(&mut self.withdrawn_requests) {
+            let shift_ms = self.withdrawn.shift_ms(dictionary, &current, request.import, request.at_ms);
+            let shift = |ms: u64| ms.saturating_add_signed(shift_ms);
+            self.add_request(StopRequest {
+                at_ms: shift(request.at_ms),
+                earliest_ms: request.earliest_ms.map(shift),
+                ..request
+            });
+        }
+        self.records.wrong_numbers.retain_mut(|WrongNumberEvent { at_ms, import }| {
+            *at_ms = at_ms.saturating_add_signed(self.withdrawn.shift_ms(dictionary, &current, import.take(), *at_ms));
+            !self.corrections.is_misread(self.records.number, *at_ms)
+        });
+        events.into_iter().for_each(|event| self.apply(event));
+    }
+
+    fn apply(&mut self, ReportEvent { number, at_ms, record, kind }: ReportEvent) {
         self.close_calls(at_ms.saturating_sub(MAX_SPREAD_MS));
         let records = &mut self.records;
         match kind {
@@ -86,10 +127,8 @@ impl<'a> Matcher<'a> {
                 }
             }
             EventKind::StopDisposition(request) => self.add_request(*request),
-            EventKind::WrongNumber(at_ms) if self.corrections.is_misread(number, at_ms) => {}
-            EventKind::WrongNumber(at_ms) => {
-                records.wrong_number_ms = records.wrong_number_ms.into_iter().chain([at_ms]).min()
-            }
+            EventKind::WrongNumber(call) if self.corrections.is_misread(number, call.at_ms) => {}
+            EventKind::WrongNumber(call) => records.wrong_numbers.push(*call),
             EventKind::LeadMark if self.corrections.is_misread(number, at_ms) => {}
             EventKind::LeadMark => {
                 records.lead_marks.drain(..records.lead_marks.len().saturating_sub(MAX_RECENT - 1));
@@ -115,6 +154,9 @@ impl<'a> Matcher<'a> {
 
     /// Finalizes the findings of the current number.
     pub fn finish(&mut self) {
+        if !self.deferred.is_empty() {
+            self.move_requests();
+        }
         self.keep_withdrawn_requests();
         self.close_calls(u64::MAX);
         if self.records.stop_requests.len() + self.dismissed_requests.len() > 0 {
@@ -123,7 +165,7 @@ impl<'a> Matcher<'a> {
         self.dismissed_requests.clear();
         self.withdrawn = WithdrawnReports::default();
         self.last_call_ms = 0;
-        self.records.wrong_number_ms = None;
+        self.records.wrong_numbers.clear();
         self.records.opt_outs.clear();
         self.records.refusals.clear();
         self.records.removals.clear();

@@ -6,7 +6,7 @@ use dnc_audit::archive::name::RecordId;
 
 use super::addresses::CheckAddresses;
 use super::checks::Check;
-use super::events::{OptOutEvent, RemovalEvent, StopRequest};
+use super::events::{OptOutEvent, RemovalEvent, StopRequest, WrongNumberEvent};
 use super::facts::{ScopeHash, TextHash};
 use super::readings::CallReport;
 use super::{CHECK_VALIDITY_MS, MAX_DELAY_MS, MAX_REDO_MS, OpenRequest, UndeterminedCause};
@@ -28,8 +28,7 @@ pub struct NumberRecords {
     pub refusals: Vec<(RecordId, OptOutEvent)>,
     pub removals: Vec<RemovalEvent>,
     pub stop_requests: Vec<StopRequest>,
-    /// The time of the first call that reached someone other than the customer.
-    pub wrong_number_ms: Option<u64>,
+    pub wrong_numbers: Vec<WrongNumberEvent>,
     pub checks: VecDeque<Check>,
     /// When a lead file had the number marked as do-not-call, oldest first.
     pub lead_marks: VecDeque<(u64, RecordId)>,

@@ -60,7 +60,8 @@ impl PolicyInputs<'_> {
         if is_override_undone {
             result.doubts.insert(UndeterminedCause::ExemptionUndone);
         }
-        let is_wrong_number = self.records.wrong_number_ms.is_some_and(|ms| ms + StopRequest::MARGIN_MS < self.at_ms);
+        let is_wrong_number =
+            self.records.wrong_numbers.iter().any(|call| call.at_ms + StopRequest::MARGIN_MS < self.at_ms);
         if is_wrong_number && self.case.is_exempt {
             result.doubts.insert(UndeterminedCause::WrongNumber);
         }
@@ -123,9 +124,7 @@ impl PolicyInputs<'_> {
 
     /// The hours at a check's address.
     fn hours_by(&self, check: &CheckEvent, own: ProfileTable) -> ProfileTable {
-        if let Some(exact) =
-            self.records.addresses.hours(check.stored.location, self.call.rules, self.records.number, self.at_ms)
-        {
+        if let Some(exact) = self.records.addresses.hours(check, self.call.rules, self.records.number, self.at_ms) {
             return exact;
         }
         let (stored, unknown) = (check.stored, ProfileTable::default());

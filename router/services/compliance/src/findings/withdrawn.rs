@@ -1,9 +1,11 @@
 //! Compares a call with its withdrawn reports. A replacement clears a violation by correcting a fact. If it only omits the
 //! fact, the call is undetermined. It clears a doubt in the same way, or by ignoring a column on purpose.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use dnc_audit::archive::name::RecordId;
+use dnc_core::ids::RequestId;
 use dnc_core::policy::Compliance;
 
 use super::UndeterminedCause;
@@ -15,7 +17,7 @@ use super::profiles::PROFILE_FIELDS;
 use super::readings::CallReport;
 use super::stored::StoredCall;
 use crate::calls::details::OTHER;
-use crate::calls::{MAX_ZONE_SHIFT, may_be_same_time};
+use crate::calls::{MAX_ZONE_SHIFT, latest_start_ms, may_be_same_time};
 
 /// Limits the withdrawn reports of one number that are kept in memory. Beyond it, no call to the number is lawful.
 const MAX_REPORTS: usize = 100_000;
@@ -38,6 +40,29 @@ impl WithdrawnReports {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// How far the `current` reports have moved an import's withdrawn call that is nearest to a time, in milliseconds. A single
+    /// similarity may be a coincidence, so it moves nothing to a later time.
+    pub fn shift_ms<'a>(
+        &'a self,
+        dictionary: &'a Dictionary,
+        current: &[CallReport<'a>],
+        import: Option<RequestId>,
+        at_ms: u64,
+    ) -> i64 {
+        let end_ms = |call: CallReport<'_>| latest_start_ms(call.at_ms, call.stored.lacks_seconds);
+        let pairs =
+            current.iter().flat_map(|&new| self.matching(dictionary, new).map(move |(score, old)| (score, old, new)));
+        let corrections =
+            pairs.filter(|(score, old, new)| old.stored.import == import && (*score > 1 || new.at_ms <= old.at_ms));
+        let nearest =
+            corrections.min_by_key(|(score, old, new)| (end_ms(*old).abs_diff(at_ms), Reverse(*score), new.at_ms));
+        nearest.map_or(0, |(_, old, new)| end_ms(new) as i64 - end_ms(old) as i64)
+    }
+
     /// Evaluates a current call with and without the facts that its withdrawn reports had.
     pub fn assess(&self, records: &NumberRecords, dictionary: &Dictionary, reports: &[CallReport<'_>]) -> Assessment {
         let mut result = records.assess(reports);
@@ -47,20 +72,27 @@ impl WithdrawnReports {
         if self.0.len() == MAX_REPORTS {
             result.doubts.insert(UndeterminedCause::CallId);
         }
-        let readings = self.matching(dictionary, reports[0]).filter_map(|old| restore(records, reports, old, &result));
+        let readings =
+            self.matching(dictionary, reports[0]).filter_map(|(_, old)| restore(records, reports, old, &result));
         let merged = readings.fold(result, |all, (reading, fact)| all.or(reading, fact));
         Assessment { verdict: result.verdict, facts: result.facts, ..merged }
     }
 
-    /// The reports of each withdrawn import that are most like `new`. A correction can have changed the time.
-    fn matching<'a>(&'a self, dictionary: &'a Dictionary, new: CallReport<'a>) -> impl Iterator<Item = CallReport<'a>> {
+    /// The reports of each withdrawn import that are most like `new`, and in how many ways. A correction can have changed the time.
+    fn matching<'a>(
+        &'a self,
+        dictionary: &'a Dictionary,
+        new: CallReport<'a>,
+    ) -> impl Iterator<Item = (usize, CallReport<'a>)> {
         let shift_ms = MAX_ZONE_SHIFT.as_millis() as u64;
         let [start, end] =
             [new.at_ms.saturating_sub(shift_ms), new.at_ms + shift_ms + 1].map(|ms| (ms, RecordId(0, 0)));
         let nearby = self.0.range(start..end).map(move |(&(at_ms, record), event)| {
+            let is_same_time = may_be_same_time((at_ms / 1_000) as i64, (new.at_ms / 1_000) as i64);
             let similarities = [
                 at_ms.abs_diff(new.at_ms) < 60_000,
-                may_be_same_time((at_ms / 1_000) as i64, (new.at_ms / 1_000) as i64),
+                is_same_time,
+                is_same_time && [at_ms, new.at_ms].iter().all(|ms| !ms.is_multiple_of(60_000)),
                 !event.call_id.is_empty() && event.call_id == new.event.call_id,
                 event.line > 0 && event.line == new.event.line,
             ];
@@ -71,7 +103,7 @@ impl WithdrawnReports {
         for (score, old) in nearby.clone() {
             best.entry(old.stored.import).and_modify(|best| *best = score.max(*best)).or_insert(score.max(1));
         }
-        nearby.filter(move |(score, old)| *score == best[&old.stored.import]).map(|(_, old)| old)
+        nearby.filter(move |(score, old)| *score == best[&old.stored.import])
     }
 }
 

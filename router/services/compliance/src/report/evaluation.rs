@@ -148,8 +148,14 @@ impl PeriodEvaluation {
         let withdrawn = reader.withdrawn_calls((name, block), &outcomes, &period.corrections, |_| true);
         withdrawn.into_iter().try_for_each(|event| events.push(event))?;
         let times = &period.times;
+        // A replaced call from outside the period can move a request into it.
+        let margin_ms = if period.corrections.by_import.values().any(|correction| correction.is_withdrawal) {
+            DAY_MS
+        } else {
+            MAX_SPREAD_MS
+        };
         let wanted = |number: u64, at_ms: u64| match name.partition.kind {
-            RecordKind::Calls if at_ms + MAX_SPREAD_MS < *times.start() || at_ms > times.end() + MAX_SPREAD_MS => false,
+            RecordKind::Calls if at_ms + margin_ms < *times.start() || at_ms > times.end() + margin_ms => false,
             RecordKind::Checks => at_ms <= times.end() + MAX_SPREAD_MS && called_numbers.contains_hash(mix(number)),
             // An earlier request that never became an opt-out counts even if its number was not called.
             RecordKind::Changes if !times.contains(&at_ms) => true,

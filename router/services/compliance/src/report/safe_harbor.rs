@@ -141,7 +141,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
             "Records of the scrubbing process maintained (iv)",
             gaps > 0 || (recorded < counted_checks && uncovered.is_none()),
             &[Some(format!(
-                "Checks in the audit log: {}. Checks counted by the system: {counted_checks}. Known gaps in the log: {gaps}.",
+                "Checks of this period in the audit log: {}. Checks counted by the system: {counted_checks}. Known gaps in the log: {gaps}.",
                 report.checks
             ))],
             &[&[
