@@ -40,6 +40,7 @@ test('a server does not start without its backup disk, and its last opt-out reac
   const [disk, away, behindProxy] = [temporaryFolder(), temporaryFolder(), true];
   const [old, content] = await backedUpServer(t, disk, { behindProxy });
   renameSync(disk, away);
+  await old.command(...`exempt grant 2015550100 --basis purchase --since ${day()} --granted-by crm`.split(' '));
   await optOut(old);
   assert.equal((await old.send(old.adminKey, 'PUT /cluster/server/location', { location: old.folder })).status, 409);
   await old.kill();
@@ -56,6 +57,10 @@ test('a server does not start without its backup disk, and its last opt-out reac
   await until('the last opt-out is applied', async () => (await verdict(replacement)) === 'LISTED');
   assert.equal((await returned.fetch('/readyz')).status, 503);
   assert.equal((await replacement.api('GET', '/dnc/check/2015550123')).verdict, 'CLEAR');
+
+  await until('the exemption is reported', async () =>
+    /exemptions/.test((await replacement.api('GET', '/cluster/server')).problem),
+  );
 
   const { location } = await replacement.api('GET', '/cluster/server');
   await Promise.all([returned.kill(), replacement.kill()]);
@@ -138,7 +143,10 @@ test('a server that was restored from a stale copy stops calls when the old one 
   const returned = await Server.launch(t, { folder: old.folder, http: old.http, awaited: /^/ });
   const storage = () => replacement.api('GET', '/cluster/server');
   const command = await until('the opt-out is reported', async () => (await storage()).missing_changes_command);
-  assert.match((await storage()).missing_changes, /opt-outs or exemptions \(1\).*lists, rules or settings.*the new rule/);
+  assert.match(
+    (await storage()).missing_changes,
+    /opt-outs or exemptions \(1\).*lists, rules or settings.*the new rule/,
+  );
   assert.equal(await verdict(replacement), 'UNKNOWN');
   await returned.kill();
   cpSync(new URL(location), moved, { recursive: true });
@@ -188,4 +196,23 @@ test("a stale copy at the old location's path does not hide a key that was revok
   const notice = async () => (await replacement.api('GET', '/cluster/server')).missing_changes;
   assert.match(await until('the revocation is reported', notice), /API keys/);
   assert.equal(await verdict(replacement), 'UNKNOWN');
+});
+
+test('a key that a merge does not restore is named', async (t) => {
+  const [disk, copy] = [temporaryFolder(), temporaryFolder()];
+  const [[old, content], replacement] = await Promise.all([backedUpServer(t, disk), Server.launch(t)]);
+  old.child.kill('SIGSTOP');
+  cpSync(disk, copy, { recursive: true });
+  old.child.kill('SIGCONT');
+  await old.api('POST', '/dnc/keys', { name: 'night-shift', role: 'operator', whole_cluster: true });
+  await old.kill();
+  await restore(replacement, content, copy);
+
+  await Server.launch(t, { folder: old.folder, http: old.http, awaited: /^/ });
+  const storage = () => replacement.api('GET', '/cluster/server');
+  assert.match(
+    await until('the key is reported', async () => (await storage()).missing_changes),
+    /new API key night-shift/,
+  );
+  assert.ok(!(await storage()).missing_changes_command);
 });

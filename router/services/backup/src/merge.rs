@@ -29,7 +29,11 @@ pub async fn run(
     let (is_source, homeless) = (plan.source == earlier.cluster, AtomicU64::new(0));
     // A restore that was reopened has allowed calls before.
     let is_unused = earlier.unconfirmed && !catalog.predecessors.takes_over;
+    let (restored_ms, skipped) =
+        (earlier.details.as_ref().map_or(0, |details| details.complete_through_ms), AtomicU64::new(0));
     let select = |record: Record| {
+        let is_skipped = !(is_source && is_unused) && allowed_at_ms(&record) > Some(restored_ms);
+        skipped.fetch_add(is_skipped.into(), Ordering::Relaxed);
         let is_restrictive = is_restrictive(&record);
         // Both clusters may have given the same ID to different tenants or registries since the restore.
         let translated = names.translate(record, own_names);
@@ -67,11 +71,11 @@ pub async fn run(
     let has_later_settings = is_source && plan.revision > earlier.revision;
     if has_later_settings {
         warnings.push(reason!("settings_not_restored").message(
-            "the old cluster's later changes of lists, rules, tenants and settings were NOT restored, because this \
+            "if the old cluster has later changes of lists, rules, tenants or settings, they were NOT restored, because this \
              cluster has its own; re-enter them",
         ));
     }
-    let erased = replay.erasures.count_after(earlier.details.as_ref().map_or(0, |details| details.complete_through_ms));
+    let erased = replay.erasures.count_after(restored_ms);
     if erased > 0 {
         warnings.push(reason!("erasures_not_restored", count = erased).message(format!(
             "the old cluster has since erased the personal details of {erased} entries, which this one may still have; \
@@ -81,6 +85,7 @@ pub async fn run(
     let is_whole = is_source && homeless == 0 && !has_later_settings;
     Ok(Applied {
         changes,
+        skipped_entries: skipped.load(Ordering::Relaxed),
         complete_through_ms: is_whole.then_some(plan.complete_through_ms),
         has_all_opt_outs: homeless == 0,
         warnings,
@@ -90,6 +95,15 @@ pub async fn run(
 /// Whether restoring the entry can only block calls: it is an active opt-out or an ended exemption.
 fn is_restrictive(record: &Record) -> bool {
     matches!(record, Record::Suppression { removal: None, .. } | Record::Exemption { removal: Some(_), .. })
+}
+
+/// When an active exemption was granted, or an opt-out removed.
+fn allowed_at_ms(record: &Record) -> Option<u64> {
+    match record {
+        Record::Suppression { removal: Some(removal), .. } => Some(removal.removed_ms),
+        Record::Exemption { exemption, removal: None, .. } => Some(exemption.granted_ms),
+        _ => None,
+    }
 }
 
 /// The names of the tenants, and of the registries that can have opt-outs.

@@ -41,6 +41,7 @@ use super::error::Error;
 use super::plan::RestorePlan;
 use super::progress::Progress;
 use super::shard_loader::ShardLoader;
+use super::status::RestoreGaps;
 use super::store::BackupStore;
 use super::{Backups, SHARD_TIMEOUT, merge};
 
@@ -62,6 +63,8 @@ enum Method {
 #[derive(Default)]
 pub struct Applied {
     pub changes: u64,
+    /// See [`RestoreGaps::skipped_entries`].
+    pub skipped_entries: u64,
     /// The new start of the window of missing changes; `None` if it has not moved.
     pub complete_through_ms: Option<u64>,
     /// Whether the cluster now has every opt-out that the restore was meant to bring.
@@ -130,9 +133,9 @@ impl Backups {
         // Another cluster may have given the same ID to a different tenant, or lack a revocation.
         let restored_keys = if request.with_keys && is_source { restore_keys(cluster, &plan).await? } else { 0 };
         restore_users(cluster, &plan, request.with_keys && is_source).await?;
-        if has_all_keys(&cluster.snapshot().catalog, &plan) {
-            self.status.lock().restored_key_revisions.insert(plan.source, plan.revision);
-        }
+        let (revision, access) = (plan.revision, missing_access(&cluster.snapshot().catalog, &plan));
+        let gaps = RestoreGaps { revision, access, skipped_entries: applied.skipped_entries };
+        self.status.lock().restore_gaps.insert(plan.source, gaps);
         if let Some(settings) = plan.catalog.alerts.clone().filter(|_| cluster.snapshot().catalog.alerts.is_none()) {
             commit::propose(cluster, &Change::SetAlerts { settings }, commit::deadline()).await?;
         }
@@ -360,17 +363,25 @@ async fn restore_users(cluster: &SharedCluster, plan: &RestorePlan, adds_users: 
     Ok(())
 }
 
-/// Whether the catalog has the source's active keys and users, with the same roles and passwords. A merge only revokes.
-fn has_all_keys(catalog: &Catalog, plan: &RestorePlan) -> bool {
-    let has_user = |saved: &User| {
-        catalog.keys.users.get(&saved.name).is_some_and(|own| {
-            own.is_disabled() || (own.role, own.tenant, &own.password) == (saved.role, saved.tenant, &saved.password)
-        })
-    };
-    plan.catalog.keys.iter().all(|saved| {
-        saved.users.iter().all(|user| user.is_disabled() || has_user(user))
-            && saved.records.iter().all(|key| !key.is_active(now_ms()) || catalog.keys.all.get(&key.id).is_some())
-    })
+/// Names the source's active keys and users that are missing or differ. A merge only revokes.
+fn missing_access(catalog: &Catalog, plan: &RestorePlan) -> Vec<String> {
+    let (Some(saved), mut missing) = (&plan.catalog.keys, Vec::new()) else { return Vec::new() };
+    for User { name, role, tenant, password, .. } in saved.users.iter().filter(|user| !user.is_disabled()) {
+        match catalog.keys.users.get(name) {
+            None => missing.push(format!("the new user {name}")),
+            Some(own) if own.is_disabled() => {}
+            Some(own) if (own.role, own.tenant) != (*role, *tenant) => {
+                missing.push(format!("another role or tenant for {name}"))
+            }
+            Some(own) if own.password != *password => {
+                missing.push(format!("another password for {name}, who needs a reset link"))
+            }
+            Some(_) => {}
+        }
+    }
+    let keys = saved.records.iter().filter(|key| key.is_active(now_ms()) && catalog.keys.all.get(&key.id).is_none());
+    missing.extend(keys.map(|key| format!("the new API key {}", key.name)));
+    missing
 }
 
 /// Restores the active API keys and returns their count.

@@ -17,8 +17,8 @@ pub struct BackupStatus {
     pub logged_changes: u64,
     /// The revision of the catalog in the change log.
     pub logged_revision: u64,
-    /// For each cluster that this process has restored or merged, the catalog revision whose users and keys it then had.
-    pub restored_key_revisions: BTreeMap<u128, u64>,
+    /// By source cluster, what this process's last restore or merge left out.
+    pub restore_gaps: BTreeMap<u128, RestoreGaps>,
     /// Why this router last failed to read or write the change log.
     pub log_problem: Option<String>,
     /// The result of this router's last integrity check.
@@ -37,6 +37,16 @@ pub struct BackupStatus {
     pub other_clusters: BTreeSet<String>,
     /// The clusters that this one replaces, and whose change logs are in the location.
     pub replaced: BTreeMap<u128, ReplacedCluster>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct RestoreGaps {
+    /// The source's catalog revision that was read.
+    pub revision: u64,
+    /// Names each of the source's users and keys that is missing or differs.
+    pub access: Vec<String>,
+    /// The count of later exemptions and opt-out removals, which a merge does not apply.
+    pub skipped_entries: u64,
 }
 
 /// Whether a restore from the location would be whole.

@@ -39,6 +39,8 @@ pub struct ServerState {
     /// The fields of `ServerStorage` with these names.
     pub(crate) missing_changes: String,
     pub(crate) missing_changes_command: String,
+    /// When a merge last left out exemptions or opt-out removals.
+    pub(crate) skipped_entries_ms: u64,
     /// By the ID of a replaced server, its `Lineage::positions` when they were last dealt with.
     pub(crate) handled_changes: std::collections::BTreeMap<String, [u64; 3]>,
     /// This server's URL, followed by its earlier ones and those of the servers that it replaces.

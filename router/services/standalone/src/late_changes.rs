@@ -11,6 +11,7 @@ use dnc_api::{Error, Result};
 use dnc_cluster::{SharedCluster, actor, commit};
 use dnc_core::catalog::history::PreviousValue;
 use dnc_core::catalog::{Catalog, Change};
+use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_proto::v1;
 
 use crate::lineage::Lineage;
@@ -18,6 +19,16 @@ use crate::{ServerDir, ServerState, StandaloneApi, disk_error};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_NAMED_CHANGES: usize = 20;
+
+impl ServerState {
+    /// A warning that is shown for a week. It blocks no call, because the numbers in question stay blocked.
+    pub(crate) fn skipped_entries_warning(&self, now_ms: u64) -> Option<&'static str> {
+        (now_ms < self.skipped_entries_ms + 7 * 86_400_000).then_some(
+            "the old server came back with exemptions or removed opt-outs from after the backup. They were not applied \
+             here, so those numbers stay blocked; look them up in its audit log, and re-enter them",
+        )
+    }
+}
 
 impl Lineage {
     /// How far a server's entries, settings and keys have changed. The first and the last are 0 just after it starts.
@@ -41,6 +52,7 @@ pub fn changed_settings(catalog: &Catalog) -> Vec<(u64, String)> {
         NoRegistry(id) | Settings(id, _) | Active(id, _) | EverCovered(id, _) | NotRetired(id) => {
             Some(format!("the list {}", catalog.registries.get(id)?.name))
         }
+        Tenant(DEFAULT_TENANT_ID, _) => Some("the calling policies or company settings".into()),
         NoTenant(id) | Tenant(id, _) => Some(format!("the policies or settings of {}", catalog.tenants.get(id)?.name)),
         NoRule(id) => Some(format!("the new rule {id}")),
         Rule(rule) => Some(format!("the rule {}", rule.id)),
@@ -85,14 +97,18 @@ impl StandaloneApi {
         }
         let replaced = self.backups.status().replaced;
         match replaced.iter().find(|(_, old)| old.missing_changes > 0) {
-            Some((id, _)) => self.merge(&dir.access().url, *id).await,
+            Some((id, _)) => self.merge(dir, &dir.access().url, *id).await,
             None => Ok(()),
         }
     }
 
-    async fn merge(&self, location: &str, cluster: u128) -> Result<()> {
+    async fn merge(&self, dir: &ServerDir, location: &str, cluster: u128) -> Result<()> {
         let request = v1::RestoreBackupRequest { cluster_id: format!("{cluster:032x}"), ..Default::default() };
-        self.restore_latest(location, request).await
+        self.restore_latest(location, request).await?;
+        if self.backups.status().restore_gaps.get(&cluster).is_some_and(|gaps| gaps.skipped_entries > 0) {
+            dir.update(|state| state.skipped_entries_ms = dnc_clock::now_ms()).await.map_err(disk_error)?;
+        }
+        Ok(())
     }
 
     /// Merges an old server's opt-outs and revocations from this server's location, and from its own. Lists, rules and
@@ -106,13 +122,11 @@ impl StandaloneApi {
     ) -> Result<()> {
         let missing_changes = || old.logged_changes.saturating_sub(old.restored_positions(cluster)[0]);
         // The same path can be a stale copy on this machine, so only the revision shows what a merge has read.
-        let lacks_keys = || {
-            has_later_keys
-                && self.backups.status().restored_key_revisions.remove(&old.cluster) < Some(old.keys_revision)
-        };
+        let gaps = || self.backups.status().restore_gaps.remove(&old.cluster).unwrap_or_default();
+        let lacks_keys = || has_later_keys && gaps().revision < old.keys_revision;
         for location in dnc_diagnostic::distinct([dir.access().url, old.location.clone()]) {
             if (missing_changes() > 0 || lacks_keys())
-                && let Err(Error(error)) = self.merge(&location, old.cluster).await
+                && let Err(Error(error)) = self.merge(dir, &location, old.cluster).await
             {
                 tracing::warn!(%error, location, "cannot read the old server's changes here");
             }
@@ -121,17 +135,27 @@ impl StandaloneApi {
         let settings =
             old.changed_settings.iter().filter(|(revision, _)| *revision > old.restored_positions(cluster)[1]);
         let settings = Vec::from_iter(settings.map(|(_, name)| name.as_str())).join("; ");
+        let access = if has_later_keys && !lacks_keys { gaps().access } else { Vec::new() };
         let missing = [
             (count > 0)
                 .then(|| format!("changes of opt-outs or exemptions ({count}), whose backups are in {}", old.location)),
             lacks_settings.then(|| format!("changes of lists, rules or settings (most recently: {settings})")),
-            lacks_keys.then(|| "sign-ins, or changes of people or API keys".into()),
+            lacks_keys.then(|| {
+                "activity of people or API keys that cannot be read from here, which may include revocations".into()
+            }),
+            (!access.is_empty()).then(|| {
+                format!(
+                    "changes of people or API keys ({}: {})",
+                    access.len(),
+                    access[..access.len().min(MAX_NAMED_CHANGES)].join("; ")
+                )
+            }),
         ];
         let missing = Vec::from_iter(missing.into_iter().flatten()).join(", and ");
         let notice = (!missing.is_empty()).then(|| {
             format!(
-                "the old server is back with changes that are missing here: it has {missing}. Look them up on that \
-                 machine, re-enter them here, and then confirm the restore again"
+                "the old server is back with changes that are missing here: it has {missing}. Look them up in its \
+                 console, re-enter them here, and then confirm the restore again"
             )
         });
         if let Some(notice) = &notice {

@@ -51,7 +51,10 @@ impl ServerDir {
                 .await
                 .is_ok_and(|file| file.fingerprint() == state.saved_recovery_file),
             moving: state.next_storage.is_some() || state.needs_new_log,
-            problem: state.problem,
+            problem: state
+                .skipped_entries_warning(dnc_clock::now_ms())
+                .filter(|_| state.problem.is_empty())
+                .map_or(state.problem, String::from),
             missing_changes: state.missing_changes,
             missing_changes_command: state.missing_changes_command,
             previous_location: state.previous_location,

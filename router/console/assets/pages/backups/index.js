@@ -114,10 +114,11 @@ function restored(page) {
       'bad',
       html`<b>This system was restored from a backup, and numbers are blocked until you confirm it.</b> `,
       sentence(
-        `re-enter the opt-outs, revocations, list changes, rules, settings, legal holds and disabled people or keys since ${params?.since || 'the backup'}`,
+        `re-enter the opt-outs, exemptions, revocations, list changes, rules, settings, legal holds and disabled people or keys since ${params?.since || 'the backup'}`,
       ),
       missing && html`<p>${sentence(missing)}</p>`,
-      command && html`<p>Or copy its backups to this server, and restore the opt-outs with <code>${command}</code></p>`,
+      command &&
+        html`<p>For its opt-outs and revocations only, you can instead copy its backups to this server and run <code>${command}</code></p>`,
       row(button('Confirm the restore', () => confirm(params?.kind === 'replacement'))),
     );
   return () => [change.view(), state.value?.problems.filter((it) => is(it, 'restore_unconfirmed')).map(waiting)];
