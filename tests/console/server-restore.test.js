@@ -29,11 +29,11 @@ async function backedUpServer(t, disk, options) {
   return [server, (await server.api('POST', '/cluster/server/recovery-file')).content];
 }
 
-async function restore(server, content, location) {
+async function restore(server, content, location, { confirms = true } = {}) {
   const token = tokenOf(server);
   await server.restarts(() => server.api('POST', '/setup', { token, recovery_file: content, location }));
   await until('it is restored', async () => (await server.api('POST', '/setup', { token })).state === 'open');
-  await server.api('POST', '/cluster/backups/take-over');
+  if (confirms) await server.api('POST', '/cluster/backups/take-over');
 }
 
 test('a server does not start without its backup disk, and its last opt-out reaches its replacement', async (t) => {
@@ -198,21 +198,28 @@ test("a stale copy at the old location's path does not hide a key that was revok
   assert.equal(await verdict(replacement), 'UNKNOWN');
 });
 
-test('a key that a merge does not restore is named', async (t) => {
+test('an old server that returns before the confirmation undoes no revocation, and its rotated key ends', async (t) => {
   const [disk, copy] = [temporaryFolder(), temporaryFolder()];
   const [[old, content], replacement] = await Promise.all([backedUpServer(t, disk), Server.launch(t)]);
+  const { key, secret } = await old.api('POST', '/dnc/keys', { name: 'ops', role: 'operator', whole_cluster: true });
+  const created = Date.now();
+  await until('the key is backed up', async () => Date.parse(await old.backedUp()) > created);
   old.child.kill('SIGSTOP');
   cpSync(disk, copy, { recursive: true });
   old.child.kill('SIGCONT');
-  await old.api('POST', '/dnc/keys', { name: 'night-shift', role: 'operator', whole_cluster: true });
+  for (const number of ['2015550100', NUMBER]) {
+    await old.command(...`exempt grant ${number} --basis purchase --since ${day()} --granted-by crm`.split(' '));
+  }
+  await old.command('key', 'rotate', key.id, '--overlap', '1s');
   await old.kill();
-  await restore(replacement, content, copy);
+  await restore(replacement, content, copy, { confirms: false });
+  await replacement.command('exempt', 'revoke', '2015550100', '--reason', 'asked');
 
   await Server.launch(t, { folder: old.folder, http: old.http, awaited: /^/ });
   const storage = () => replacement.api('GET', '/cluster/server');
-  assert.match(
-    await until('the key is reported', async () => (await storage()).missing_changes),
-    /new API key night-shift/,
-  );
-  assert.ok(!(await storage()).missing_changes_command);
+  assert.match(await until('the key is reported', async () => (await storage()).missing_changes), /new API key ops/);
+  await replacement.api('POST', '/cluster/backups/take-over');
+  assert.equal((await replacement.api('GET', '/dnc/check/2015550100')).verdict, 'LISTED');
+  assert.match(await replacement.command('exempt', 'revoke', NUMBER, '--reason', 'asked'), /1 exemption/);
+  assert.equal((await replacement.send(secret, 'GET /cluster/status')).status, 401);
 });

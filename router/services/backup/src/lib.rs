@@ -27,6 +27,7 @@ mod error;
 mod inspect;
 mod integrity;
 mod keys;
+mod late_exemptions;
 mod lines;
 mod manifest;
 mod merge;

@@ -41,8 +41,17 @@ pub async fn run(
         // Once numbers can be CLEAR, people may have opted out or withdrawn consent here, after the source's change.
         translated.filter(|record| is_restrictive || matches!(record, Record::Job(_)) || (is_source && is_unused))
     };
-    let loader =
-        ShardLoader { cluster, store, manifest, replay, names, select: &select, progress, new_entries: 0.into() };
+    let loader = ShardLoader {
+        cluster,
+        store,
+        manifest,
+        replay,
+        names,
+        select: &select,
+        is_in_use: true,
+        progress,
+        new_entries: 0.into(),
+    };
     progress.start_phase(manifest.total_bytes());
     let has_tables = manifest.id() == Some(earlier.backup_id());
     loader.load_entries(if has_tables { &[] } else { &ENTRY_TABLES }).await?;
@@ -54,8 +63,7 @@ pub async fn run(
              were new; re-enter any removals, exemptions, lists, rules, settings and API keys"
         ),
         true => format!(
-            "this cluster was already restored, and lacked {changes} opt-outs and exemptions of the change log; \
-             repeat any revocation of an exemption that you have entered here since"
+            "this cluster was already restored, and lacked {changes} opt-outs and exemptions of the change log"
         ),
         false => format!(
             "this restore was already confirmed, so only opt-outs and revocations were applied, of which {changes} were \

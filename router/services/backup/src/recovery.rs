@@ -56,8 +56,17 @@ impl Backups {
             recovery.shards.contains(&shard).then_some(record)
         };
         let names = &NameMap::from_catalog(catalog);
-        let loader =
-            ShardLoader { cluster, store, manifest, replay, names, select: &select, progress, new_entries: 0.into() };
+        let loader = ShardLoader {
+            cluster,
+            store,
+            manifest,
+            replay,
+            names,
+            select: &select,
+            is_in_use: true,
+            progress,
+            new_entries: 0.into(),
+        };
         loader.load_entries(&ENTRY_TABLES).await?;
         for registry in catalog.registries.values() {
             if import::is_list_lost(cluster, registry).await {

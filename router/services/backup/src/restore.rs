@@ -303,8 +303,18 @@ async fn load_data(
     // Tenants and registries are never deleted or renamed, so a later catalog resolves every name in the backup.
     let (manifest, replay, names) = (&plan.manifest, &plan.replay, &plan.catalog.names());
     progress.start_phase(manifest.total_bytes());
-    let loader =
-        ShardLoader { cluster, store, manifest, replay, names, select: &Some, progress, new_entries: 0.into() };
+    let is_in_use = cluster.snapshot().catalog.restored.is_some();
+    let loader = ShardLoader {
+        cluster,
+        store,
+        manifest,
+        replay,
+        names,
+        select: &Some,
+        is_in_use,
+        progress,
+        new_entries: 0.into(),
+    };
     let replayed = loader.load_entries(&Table::ALL).await?;
     for registry in &plan.catalog.registries {
         let Some((version, content)) = registry.active_version() else { continue };
@@ -370,17 +380,23 @@ fn missing_access(catalog: &Catalog, plan: &RestorePlan) -> Vec<String> {
         match catalog.keys.users.get(name) {
             None => missing.push(format!("the new user {name}")),
             Some(own) if own.is_disabled() => {}
-            Some(own) if (own.role, own.tenant) != (*role, *tenant) => {
-                missing.push(format!("another role or tenant for {name}"))
+            Some(own) => {
+                missing.extend((own.role != *role).then(|| format!("the role {} for {name}", role.as_str())));
+                missing.extend((own.tenant != *tenant).then(|| format!("another tenant for {name}")));
+                missing.extend(
+                    (own.password != *password).then(|| format!("another password for {name}, who needs a reset link")),
+                );
             }
-            Some(own) if own.password != *password => {
-                missing.push(format!("another password for {name}, who needs a reset link"))
-            }
-            Some(_) => {}
         }
     }
-    let keys = saved.records.iter().filter(|key| key.is_active(now_ms()) && catalog.keys.all.get(&key.id).is_none());
-    missing.extend(keys.map(|key| format!("the new API key {}", key.name)));
+    missing.extend(saved.records.iter().filter(|key| key.is_active(now_ms())).filter_map(|key| {
+        match catalog.keys.all.get(&key.id) {
+            None => Some(format!("the new API key {}", key.name)),
+            Some(own) => (own.is_active(now_ms())
+                && own.expires_ms.unwrap_or(u64::MAX) > key.expires_ms.unwrap_or(u64::MAX))
+            .then(|| format!("a rotation of the API key {}, whose old secret still works here", key.name)),
+        }
+    }));
     missing
 }
 

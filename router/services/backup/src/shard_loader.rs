@@ -23,6 +23,7 @@ use super::SHARD_TIMEOUT;
 use super::blocks::BlockDecoder;
 use super::change_log::{Replay, entry_key};
 use super::error::Error;
+use super::late_exemptions::LateExemptions;
 use super::lines::NameMap;
 use super::manifest::{BackupFile, BackupFileKind, Manifest};
 use super::progress::Progress;
@@ -49,6 +50,8 @@ pub struct ShardLoader<'a> {
     pub names: &'a NameMap,
     /// Adapts each entry to the cluster, or leaves it out.
     pub select: &'a (dyn Fn(Record) -> Option<Record> + Sync),
+    /// Whether the cluster may have accepted revocations that the backup lacks.
+    pub is_in_use: bool,
     pub progress: &'a Progress,
     /// The number of entries written so far that the cluster did not have.
     pub new_entries: AtomicU64,
@@ -205,7 +208,23 @@ impl ShardLoader<'_> {
             self.replay.erasures.apply(&mut record);
             Some(((self.select)(record)?, bytes))
         };
-        let (records, shards): (Vec<_>, _) = (records.into_iter().filter_map(select).collect(), self.shards());
+        let records = Vec::from_iter(records.into_iter().filter_map(select));
+        if !self.is_in_use {
+            return self.write_selected(records).await;
+        }
+        // Ending them first survives a crash. The second pass finds the revocations that arrived in between. It precedes
+        // the backup's own removals, which say nothing about its other exemptions.
+        let late = LateExemptions::find(self.cluster, &records).await?;
+        let (ended, others) =
+            records.into_iter().partition(|(record, _)| matches!(record, Record::Exemption { removal: Some(_), .. }));
+        self.write_selected(late.revoked(self.cluster).await?).await?;
+        self.write_selected(others).await?;
+        self.write_selected(late.revoked(self.cluster).await?).await?;
+        self.write_selected(ended).await
+    }
+
+    async fn write_selected(&self, records: Vec<(Record, usize)>) -> Result<(), Error> {
+        let shards = self.shards();
         let shard_of = |record: &Record| match record {
             Record::Suppression { number, .. } | Record::Exemption { number, .. } => {
                 ShardId(number.block().shard(shards))

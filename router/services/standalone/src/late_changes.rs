@@ -25,7 +25,7 @@ impl ServerState {
     pub(crate) fn skipped_entries_warning(&self, now_ms: u64) -> Option<&'static str> {
         (now_ms < self.skipped_entries_ms + 7 * 86_400_000).then_some(
             "the old server came back with exemptions or removed opt-outs from after the backup. They were not applied \
-             here, so those numbers stay blocked; look them up in its audit log, and re-enter them",
+             here, so those numbers stay blocked; import your customer files again, and re-enter the rest from its audit log",
         )
     }
 }

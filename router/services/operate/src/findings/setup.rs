@@ -55,8 +55,8 @@ impl Setup {
             "cluster_down" if cause.as_deref() == Some("cluster_replaced") => REPLACED,
             "cluster_down" if cause.as_deref() == Some("restore_unconfirmed") => BACKUPS,
             "archive_failing" if catalog.audit.awaited_archive.is_some() => {
-                finding.message = "the audit log continues once the restore is confirmed".into();
-                BACKUPS
+                finding.message = "the audit log continues once the restore is finished".into();
+                if catalog.is_restore_unconfirmed() { BACKUPS } else { "run dnc backup take-over" }
             }
             "archive_failing" if cause.as_deref() != Some("archive_behind") => {
                 finding.message = "the audit log cannot be written to the backup location".into();
