@@ -173,3 +173,16 @@ async fn a_request_moves_with_its_call_if_the_replacement_lacks_the_disposition(
     assert_eq!(Vec::from_iter(ids), ["2", "2"]);
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_corrected_call_does_not_violate_the_opt_out_that_has_its_old_time() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --hours off")?;
+    cli.run("check 3125559001")?;
+    cli.write("cdr.csv", &format!("phone,result,time\n3125559001,DNC,{}\n", Timestamp::now().strftime("%F %T%.3f")))?;
+    let id = import_id(&cli.run("calls import cdr.csv --time-zone Asia/Tokyo -o json")?)?;
+    cli.run("suppress bulk-add cdr.csv --where result=DNC --column requested_at=time --time-zone Asia/Tokyo --reason asked --added-by kim")?;
+    cli.run(&format!("calls import cdr.csv --time-zone UTC --replace {id} --reason zone"))?;
+    assert_eq!(report(&cli)?["violations"], 0);
+    cli.dev.stop().await
+}

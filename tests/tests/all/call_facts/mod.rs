@@ -255,6 +255,10 @@ async fn a_call_takes_the_state_that_its_lead_file_had() -> Result<()> {
     let report = report(&cli)?;
     assert_eq!((&report["calls_without_address"], &report["undetermined"]), (&json!(1), &json!(0)), "{report}");
 
+    cli.run("calls import cdr.csv --set state=WA")?;
+    evidence(&cli, "3125559001", &["address: US-WA or US-CA (the records DISAGREE)"])?;
+    evidence(&cli, "3125559002", &["address: US-WA (SET BY THE IMPORTER"])?;
+
     cli.write("two.csv", "Phone,Property State,Mailing State\n3125559004,IL,FL\n")?;
     cli.run("scrub two.csv --out two")?;
     evidence(&cli, "3125559004", &["US-FL", "US-IL"])?;

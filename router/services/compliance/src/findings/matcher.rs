@@ -96,6 +96,12 @@ impl<'a> Matcher<'a> {
         for request in std::mem::take(&mut self.withdrawn_requests) {
             let shift_ms = self.withdrawn.shift_ms(dictionary, &current, request.import, request.at_ms);
             let shift = |ms: u64| ms.saturating_add_signed(shift_ms);
+            // An opt-out that took its time from the withdrawn log may have been requested at either time.
+            for (_, OptOutEvent { requested_ms: [earliest, latest], from_ms, .. }) in &mut self.records.opt_outs {
+                if shift_ms >= 60_000 && (*earliest / 1_000) as i64 == request.start_s() {
+                    *latest = shift(request.at_ms).clamp(*latest, *from_ms);
+                }
+            }
             self.add_request(StopRequest {
                 at_ms: shift(request.at_ms),
                 earliest_ms: request.earliest_ms.map(shift),

@@ -128,8 +128,12 @@ impl Reading<'_> {
     }
 
     fn assess_link(&self, facts: CallFacts, link: Option<&Link<'_>>) -> Assessment {
-        let lacks_address = facts.stated.states.is_empty() && !self.base.stored.has_address;
-        let addresses = if lacks_address { self.window.with_addresses() } else { Vec::new() };
+        let is_linked = link.is_some_and(|link| !link.check.event.facts.states.is_empty());
+        let mut addresses = if is_linked { Vec::new() } else { self.window.with_addresses() };
+        // The call's own address conflicts with those of the checks, unless it is one of them.
+        if addresses.iter().any(|check| check.event.facts.states == facts.stated.states) {
+            addresses.clear();
+        }
         if addresses.is_empty() {
             return self.assess_address(facts, link, None);
         }

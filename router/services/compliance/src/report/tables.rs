@@ -247,5 +247,5 @@ fn format_delay(ms: u64) -> String {
     units
         .into_iter()
         .find(|(unit, _)| ms >= 2 * unit)
-        .map_or(format!("{ms} ms"), |(unit, name)| format!("{} {name}", ms / unit))
+        .map_or(format!("{ms} ms"), |(unit, name)| format!("{:.1} {name}", (ms * 10).div_ceil(unit) as f64 / 10.0))
 }
