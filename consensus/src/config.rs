@@ -209,6 +209,15 @@ impl HostOptions {
         .map_err(|error| HostError::Options(error.to_string()))
     }
 
+    pub(crate) fn heartbeat_interval(&self) -> Duration {
+        Duration::from_millis(self.heartbeat_ms)
+    }
+
+    /// How long a batch of heartbeats, or of their responses, waits for a slow group.
+    pub(crate) fn heartbeat_linger(&self) -> Duration {
+        self.heartbeat_interval() / 20
+    }
+
     /// The minimum lease that a leader can assume every follower grants.
     pub(crate) fn min_follower_lease(&self) -> Duration {
         Duration::from_millis(self.min_follower_lease_ms)

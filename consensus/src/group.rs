@@ -42,6 +42,8 @@ struct Inner {
     lease: Arc<Lease>,
     /// Until this time, a lease that the replica granted before it restarted may still be valid.
     elections_start_at: Instant,
+    /// When this replica last accepted a leader's heartbeat.
+    last_heartbeat: Mutex<Option<Instant>>,
     runtime: Handle,
     /// Resolves when the apply task has exited.
     apply_done: tokio::sync::Mutex<oneshot::Receiver<()>>,
@@ -114,7 +116,18 @@ impl Group {
         apply_done: oneshot::Receiver<()>,
     ) -> Self {
         let (metrics, apply_done) = (raft.metrics(), tokio::sync::Mutex::new(apply_done));
-        Self { inner: Arc::new(Inner { raft, metrics, replica, lease, elections_start_at, runtime, apply_done }) }
+        Self {
+            inner: Arc::new(Inner {
+                raft,
+                metrics,
+                replica,
+                lease,
+                elections_start_at,
+                last_heartbeat: Mutex::default(),
+                runtime,
+                apply_done,
+            }),
+        }
     }
 
     pub(crate) fn raft(&self) -> &Raft {
@@ -151,6 +164,21 @@ impl Group {
     pub(crate) fn update_campaigning(&self) {
         let can_campaign = self.startup_delay_has_passed() && self.inner.replica.store.read_only().is_none();
         self.inner.raft.runtime_config().elect(can_campaign);
+    }
+
+    pub(crate) fn record_heartbeat(&self) {
+        *self.inner.last_heartbeat.lock() = Some(Instant::now());
+    }
+
+    pub(crate) fn has_heartbeat_within(&self, period: Duration) -> bool {
+        self.inner.last_heartbeat.lock().is_some_and(|at| at.elapsed() < period)
+    }
+
+    /// The number of other replicas, if this one is running as their leader.
+    pub(crate) fn follower_count(&self) -> Option<usize> {
+        let metrics = self.inner.metrics.borrow_watched();
+        let replicas = metrics.replication.as_ref().filter(|_| metrics.running_state.is_ok())?;
+        Some(replicas.keys().filter(|node| **node != metrics.id).count())
     }
 
     pub(crate) fn has_applied(&self, at: Option<LogPosition>) -> bool {

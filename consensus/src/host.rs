@@ -72,9 +72,11 @@ impl Host {
             .map_err(HostError::Runtime)?;
         let groups = Arc::new(Groups::default());
         runtime.spawn(housekeeping::run(groups.clone(), options.clone()));
+        let pool = Arc::new(Pool::new(cluster, node, options, peers));
+        runtime.spawn(crate::ticker::run(groups.clone(), pool.clone()));
         let inner = Inner {
             store,
-            pool: Arc::new(Pool::new(cluster, node, options, peers)),
+            pool,
             groups,
             stopping: watch::Sender::new(false),
             handle: runtime.handle().clone(),

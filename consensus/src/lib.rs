@@ -75,6 +75,7 @@ mod store;
 mod tail;
 #[cfg(test)]
 mod testing;
+mod ticker;
 mod types;
 mod wal_file;
 mod wal_mark;

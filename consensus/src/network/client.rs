@@ -30,6 +30,7 @@ use crate::replica::Replica;
 use crate::snapshot::SnapshotData;
 use crate::types::NodeId;
 use crate::wire;
+use crate::wire::heartbeat_batch_response::Result as HeartbeatResult;
 use crate::wire::raft_client::RaftClient;
 
 /// Creates the RPC clients of one group.
@@ -49,7 +50,7 @@ pub(crate) struct Client {
     group_generation: GroupGeneration,
     replica: Arc<Replica>,
     lease: Arc<Lease>,
-    /// Whether this client sends heartbeats, which use unary RPCs instead of the append stream.
+    /// Whether this client sends heartbeats, which do not use the append stream.
     for_heartbeats: bool,
 }
 
@@ -126,11 +127,20 @@ impl RaftNetworkV2<TypeConfig> for Client {
         let term = rpc.vote.leader_id.term;
         // Taken before sending, so the follower's lease cannot have started earlier.
         let sent_at = Instant::now();
-        let response = self
-            .call(wire::HeartbeatRequest::from(rpc), option.hard_ttl(), |mut client, request| async move {
-                client.heartbeat(request).await
-            })
-            .await?;
+        let request = wire::HeartbeatRequest::from(rpc);
+        let response =
+            match self.pool.heartbeats.send(self.to, self.group_generation, request).await {
+                Some(HeartbeatResult::Response(response)) => {
+                    AppendEntriesResponse::try_from(response).map_err(unreachable)?
+                }
+                Some(HeartbeatResult::Error(error)) => return Err(unreachable(error).into()),
+                None => {
+                    self.call(request, option.hard_ttl(), |mut client, request| async move {
+                        client.heartbeat(request).await
+                    })
+                    .await?
+                }
+            };
         // A follower that knows of a higher vote grants no lease.
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.lease.record_ack(self.to, term, sent_at);

@@ -4,11 +4,13 @@
 //! - [`pool`]: 3 lazily opened connections per peer, for control messages, log entries and snapshots. Addresses are
 //!   resolved again after a failure.
 //! - [`client`]: outgoing RPCs, with the streaming ones in [`append`] and [`send_snapshot`].
+//! - [`heartbeats`]: one RPC for the periodic heartbeats of all groups.
 //! - [`throttle`]: the rate limit for outgoing snapshots and for replication to learners.
 //! - [`service`]: incoming RPCs, with snapshot transfers in [`receive_snapshot`].
 
 pub(crate) mod append;
 pub(crate) mod client;
+pub(crate) mod heartbeats;
 pub(crate) mod identity;
 pub(crate) mod pool;
 pub(crate) mod receive_snapshot;

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::config::{HostOptions, MESSAGE_BYTES_MAX};
+use crate::network::heartbeats::HeartbeatQueue;
 use crate::network::identity::{Envelope, is_application_error};
 use crate::network::throttle::Throttle;
 use crate::types::{GroupId, NodeId};
@@ -56,6 +57,7 @@ pub(crate) struct Pool {
     pub(crate) options: HostOptions,
     pub(crate) throttle: Arc<Throttle>,
     pub(crate) peers: Arc<dyn Peers>,
+    pub(crate) heartbeats: HeartbeatQueue,
     slots: Mutex<HashMap<(NodeId, TrafficClass), Slot>>,
 }
 
@@ -78,7 +80,15 @@ pub(crate) struct PooledConnection {
 impl Pool {
     pub(crate) fn new(cluster: ClusterId, local_id: NodeId, options: HostOptions, peers: Arc<dyn Peers>) -> Self {
         let throttle = Arc::new(Throttle::new());
-        Self { cluster, local_id, options, throttle, peers, slots: Mutex::new(HashMap::new()) }
+        Self {
+            cluster,
+            local_id,
+            options,
+            throttle,
+            peers,
+            heartbeats: HeartbeatQueue::default(),
+            slots: Mutex::new(HashMap::new()),
+        }
     }
 
     pub(crate) fn envelope(&self, to: NodeId, (group, generation): GroupGeneration) -> Envelope {

@@ -4,20 +4,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use futures::stream::BoxStream;
-use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
+use futures::stream::{BoxStream, FuturesUnordered};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::config::HostOptions;
 use crate::group::{Group, Groups};
 use crate::messages::MissingField;
+use crate::network::client::format_status;
+use crate::network::heartbeats::HEARTBEATS_MAX;
 use crate::network::identity::{Envelope, RpcSender};
 use crate::network::pool::Peers;
 use crate::network::receive_snapshot::receive_snapshot;
 use crate::raft_types::TypeConfig;
-use crate::types::NodeId;
+use crate::types::{GroupId, NodeId};
 use crate::wire;
+use crate::wire::heartbeat_batch_response::Result as HeartbeatResult;
 use crate::wire::raft_server::Raft;
 use dnc_proto::ClusterId;
 
@@ -29,6 +32,7 @@ pub(crate) struct Service {
     peers: Arc<dyn Peers>,
     snapshot_permits: Arc<Semaphore>,
     snapshot_idle_timeout: Duration,
+    heartbeat_linger: Duration,
 }
 
 // === impl Service ===
@@ -46,6 +50,7 @@ impl Service {
             local_id,
             groups,
             peers,
+            heartbeat_linger: options.heartbeat_linger(),
             snapshot_permits: Arc::new(Semaphore::new(options.snapshots_inflight_max)),
             snapshot_idle_timeout: Duration::from_millis(options.snapshot_progress_ms),
         }
@@ -53,8 +58,16 @@ impl Service {
 
     /// Validates a request's metadata, and returns the target group and the sender.
     fn resolve_group<T>(&self, request: &Request<T>) -> Result<(Group, RpcSender), Status> {
+        let (envelope, sender) = self.authenticate(request)?;
+        Ok((self.find_group(envelope)?, sender))
+    }
+
+    fn authenticate<T>(&self, request: &Request<T>) -> Result<(Envelope, RpcSender), Status> {
         let envelope = Envelope::from_metadata(request.metadata(), self.cluster, self.local_id)?;
-        let sender = RpcSender::authenticate(&envelope, dnc_tls::peer(request.extensions()), &*self.peers)?;
+        Ok((envelope, RpcSender::authenticate(&envelope, dnc_tls::peer(request.extensions()), &*self.peers)?))
+    }
+
+    fn find_group(&self, envelope: Envelope) -> Result<Group, Status> {
         let (local_id, group) = (self.local_id, envelope.group);
         let running = self
             .groups
@@ -70,7 +83,7 @@ impl Service {
                  generation {theirs}"
             )));
         }
-        Ok((running, sender))
+        Ok(running)
     }
 
     /// Like [`Self::resolve_group`], for RPCs that can end a leader's lease. A replica that has just started may have
@@ -114,9 +127,24 @@ fn reply<T, M: From<T>>(response: Result<T, impl std::fmt::Display>) -> Result<R
     response.map(|response| Response::new(response.into())).map_err(stopped_status)
 }
 
+async fn accept_heartbeat(
+    group: Group,
+    sender: RpcSender,
+    request: wire::HeartbeatRequest,
+) -> Result<wire::HeartbeatResponse, Status> {
+    let rpc: AppendEntriesRequest<TypeConfig> = decode_request(Request::new(request))?;
+    sender.verify_vote(&rpc.vote)?;
+    let response = group.raft().append_entries(rpc).await.map_err(stopped_status)?;
+    if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        group.record_heartbeat();
+    }
+    Ok(response.into())
+}
+
 #[tonic::async_trait]
 impl Raft for Service {
     type AppendStream = BoxStream<'static, Result<wire::AppendResponse, Status>>;
+    type HeartbeatBatchStream = BoxStream<'static, Result<wire::HeartbeatBatchResponse, Status>>;
 
     async fn append(
         &self,
@@ -153,9 +181,35 @@ impl Raft for Service {
         request: Request<wire::HeartbeatRequest>,
     ) -> Result<Response<wire::HeartbeatResponse>, Status> {
         let (group, sender) = self.resolve_group(&request)?;
-        let rpc: AppendEntriesRequest<TypeConfig> = decode_request(request)?;
-        sender.verify_vote(&rpc.vote)?;
-        reply(group.raft().append_entries(rpc).await)
+        accept_heartbeat(group, sender, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn heartbeat_batch(
+        &self,
+        request: Request<wire::HeartbeatBatchRequest>,
+    ) -> Result<Response<Self::HeartbeatBatchStream>, Status> {
+        let (envelope, sender) = self.authenticate(&request)?;
+        let respond = |(index, heartbeat): (u32, wire::GroupHeartbeat)| {
+            let group = self.find_group(Envelope {
+                group: GroupId(heartbeat.group),
+                generation: heartbeat.generation,
+                ..envelope
+            });
+            async move {
+                let result =
+                    match async { accept_heartbeat(group?, sender, heartbeat.request.unwrap_or_default()).await }.await
+                    {
+                        Ok(response) => HeartbeatResult::Response(response),
+                        Err(status) => HeartbeatResult::Error(format_status(envelope.to, &status)),
+                    };
+                wire::HeartbeatBatchResponse { index, result: Some(result) }
+            }
+        };
+        let mut pending =
+            FuturesUnordered::from_iter((0..).zip(request.into_inner().heartbeats).take(HEARTBEATS_MAX).map(respond));
+        // The prompt responses go out in one write.
+        let ready: Vec<_> = pending.by_ref().take_until(tokio::time::sleep(self.heartbeat_linger)).collect().await;
+        Ok(Response::new(futures::stream::iter(ready).chain(pending).map(Ok).boxed()))
     }
 
     async fn vote(&self, request: Request<wire::VoteRequest>) -> Result<Response<wire::VoteResponse>, Status> {

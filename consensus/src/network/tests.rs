@@ -18,16 +18,17 @@ use crate::config::HostOptions;
 use crate::group::Group;
 use crate::host::Host;
 use crate::keyspace::delete_other_epochs;
+use crate::network::heartbeats::HeartbeatRound;
 use crate::network::identity::Envelope;
-use crate::network::pool::Peers;
+use crate::network::pool::{Peers, Pool};
 use crate::raft_types::{SnapshotMeta, StoredMembership, Vote, log_id};
 use crate::testing::{RecordingMachine, contents, store};
 use crate::types::{GroupId, LogPosition, NodeId};
 use crate::wire::install_snapshot_request::Part;
 use crate::wire::raft_client::RaftClient;
 use crate::wire::{
-    AppendRequest, InstallSnapshotRequest, InstallSnapshotResponse, SnapshotChunk, SnapshotEnd, SnapshotHeader,
-    TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendRequest, HeartbeatRequest, InstallSnapshotRequest, InstallSnapshotResponse, SnapshotChunk, SnapshotEnd,
+    SnapshotHeader, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use dnc_proto::ClusterId;
 
@@ -49,6 +50,7 @@ struct TestReplica {
     group: Group,
     machine: Arc<RecordingMachine>,
     client: RaftClient<Channel>,
+    address: std::net::SocketAddr,
     started: Instant,
     options: HostOptions,
 }
@@ -71,7 +73,7 @@ async fn start_replica(dir: &TempDir) -> TestReplica {
     let serving = host.clone();
     tokio::spawn(async move { serving.serve(listener).await.expect("serve") });
     let channel = Endpoint::from_shared(format!("http://{address}")).expect("address").connect_lazy();
-    TestReplica { host, group, machine, client: RaftClient::new(channel), started, options }
+    TestReplica { host, group, machine, client: RaftClient::new(channel), address, started, options }
 }
 
 fn envelope() -> Envelope {
@@ -266,6 +268,46 @@ async fn replica_acknowledges_nothing_after_a_failed_sync() {
             replica.group = replica.host.start_group(GROUP, replica.machine.clone()).await.expect("start");
             tokio::time::sleep(Duration::from_millis(replica.options.lease_ms)).await;
         }
+    }
+    replica.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_heartbeat_of_a_batch_gets_the_response_of_its_own_group() {
+    use crate::wire::heartbeat_batch_response::Result as HeartbeatResult;
+    use crate::wire::heartbeat_response::Answer;
+
+    struct OnePeer(String);
+    impl Peers for OnePeer {
+        fn address(&self, _: NodeId) -> Option<String> {
+            Some(self.0.clone())
+        }
+    }
+    let dir = tempfile::tempdir().expect("temp dir");
+    let replica = start_replica(&dir).await;
+    let other = replica.host.start_group(GroupId(6), Arc::new(RecordingMachine::default())).await.expect("start").id();
+    let options = HostOptions { heartbeat_ms: 20_000, ..HostOptions::default() };
+    let pool = Arc::new(Pool::new(CLUSTER, 1, options, Arc::new(OnePeer(replica.address.to_string()))));
+    let send = async |&(group, generation, term): &(GroupId, u64, u64)| {
+        let request = HeartbeatRequest { vote: Some(Vote::new_committed(term, 1).into()), ..Default::default() };
+        match pool.heartbeats.send(LOCAL_ID, (group, generation), request).await {
+            None => "not batched",
+            Some(HeartbeatResult::Error(_)) => "rejected",
+            Some(HeartbeatResult::Response(response)) => match response.answer {
+                Some(Answer::Agreed(_)) => "agreed",
+                Some(Answer::HigherVote(_)) => "deposed",
+                other => panic!("{other:?}"),
+            },
+        }
+    };
+    for (batch, expected) in [
+        ([(GroupId(9), 0, 3), (GROUP, 0, 3), (other, 1, 3)], ["rejected", "agreed", "rejected"]),
+        ([(GROUP, 0, 2), (GROUP, 1, 4), (other, 0, 2)], ["deposed", "rejected", "agreed"]),
+    ] {
+        let round = HeartbeatRound::start(&pool);
+        let (results, ()) = tokio::join!(futures::future::join_all(batch.iter().map(&send)), round.send(batch.len()));
+        assert_eq!(results, expected);
+        assert_eq!(send(&batch[0]).await, "not batched");
     }
     replica.stop().await;
 }
