@@ -10,10 +10,12 @@ pub struct AdviceTable(pub &'static str);
 impl AdviceTable {
     /// The message, followed by the advice for each of its [codes](Diagnostic::codes).
     pub fn render(&self, diagnostic: &Diagnostic) -> String {
-        let advice = distinct(diagnostic.codes().into_iter().filter_map(|code| {
-            let (_, template) = self.rows().find(|(row_code, _)| *row_code == code)?;
-            fill(template, diagnostic)
-        }));
+        // The search is far cheaper than parsing the rows, and the gate renders an error for each call that it denies.
+        let advice =
+            distinct(diagnostic.codes().into_iter().filter(|code| self.0.contains(*code)).filter_map(|code| {
+                let (_, template) = self.rows().find(|(row_code, _)| *row_code == code)?;
+                fill(template, diagnostic)
+            }));
         if advice.is_empty() { diagnostic.to_string() } else { format!("{diagnostic} ({})", advice.join("; ")) }
     }
 

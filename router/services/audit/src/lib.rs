@@ -48,7 +48,7 @@ use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::release::LEVEL_6;
 use dnc_pipeline::{AuditSink, CheckRecord, Receipt};
-use dnc_proof::entry::{CLUSTER, RecordKind};
+use dnc_proof::entry::CLUSTER;
 use dnc_proof::facts::Fact;
 pub use dnc_proof::facts::RecordOutcome;
 use dnc_proof::records::Record;
@@ -247,7 +247,7 @@ impl AuditSink for Audit {
             let (context, outcome) = (&convert::actor_context(actor).encode(), &outcome.encode());
             let number = number.map_or(0, PhoneNumber::to_u64);
             let record = Record { at_ms: actor.at_ms, number, context, outcome, ..Record::default() };
-            self.recorder.record(tenant, RecordKind::Changes, [record].into_iter().collect());
+            self.recorder.record_action(tenant, &record);
         }
     }
 

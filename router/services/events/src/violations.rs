@@ -21,9 +21,11 @@ use tokio::time::{Instant, sleep};
 /// The queue's capacity, which [`FairSemaphore`] divides fairly: one of several tenants gets less than half. Violations
 /// beyond a tenant's share are dropped, and their count is published as a gap event.
 const MAX_QUEUED: usize = 20_000;
-/// The time limit for a write. Violations that arrive during it or the following `BATCH_DELAY` form the next batch.
+/// The time limit for a write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 const BATCH_DELAY: Duration = Duration::from_millis(10);
+/// The pause after a batch. A replicated write costs as much as hundreds of checks.
+const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A bounded queue of violations to publish. Clones share the queue.
 #[derive(Clone)]
@@ -72,13 +74,14 @@ impl ViolationQueue {
     pub async fn run(self) {
         loop {
             if self.flush(Instant::now() + WRITE_TIMEOUT).await {
+                sleep(WRITE_INTERVAL).await;
                 self.wake.notified().await;
             }
             sleep(BATCH_DELAY).await;
         }
     }
 
-    /// Writes all queued violations. Returns false on an error or at the deadline. Must not be called concurrently.
+    /// Writes the violations that are queued now. Returns false on an error or at the deadline. Must not be called concurrently.
     pub async fn flush(&self, deadline: Instant) -> bool {
         loop {
             let items: Vec<FeedItem> = {
@@ -104,6 +107,10 @@ impl ViolationQueue {
                 return false;
             }
             self.queue.lock().items.drain(..count);
+            // Later violations wait for the next call. Otherwise a steady trickle would be written a few at a time.
+            if count < MAX_BATCH {
+                return true;
+            }
         }
     }
 }

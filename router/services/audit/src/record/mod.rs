@@ -15,7 +15,7 @@ use dnc_core::ids::TenantId;
 use dnc_pipeline::{AuditIds, CheckRecord, Receipt};
 use dnc_planted::Bug;
 use dnc_proof::entry::RecordKind;
-use dnc_proof::records::Records;
+use dnc_proof::records::{Record, Records};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
@@ -58,6 +58,11 @@ impl Recorder {
     /// kilobytes.
     pub fn record(&self, tenant: Option<TenantId>, kind: RecordKind, records: Records) -> Receipt {
         self.enqueue(|queue| queue.push_records(tenant, kind, records))
+    }
+
+    /// Queues the record of one action, such as a call that the gate denied.
+    pub(crate) fn record_action(&self, tenant: Option<TenantId>, record: &Record<'_>) {
+        self.enqueue(|queue| queue.push_action(tenant, record));
     }
 
     /// Returns a receipt for everything recorded so far.

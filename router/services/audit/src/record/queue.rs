@@ -11,7 +11,7 @@ use dnc_core::policy::{Address, CallOptions};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, RecordContext};
-use dnc_proof::records::Records;
+use dnc_proof::records::{Record, Records, RecordsBuilder};
 use dnc_read::evaluation::SharedEvaluation;
 use dnc_read::policy::{PolicyResults, SharedConsent, SharedHours};
 use foldhash::HashMap;
@@ -46,6 +46,8 @@ pub struct BatchBuilder {
     through_ms: u64,
     dropped: Option<DroppedRecords>,
     checks: HashMap<TenantId, TenantChecks>,
+    /// Each tenant's actions share one part, because every part is compressed separately.
+    actions: HashMap<Option<TenantId>, RecordsBuilder>,
     others: Vec<(Option<TenantId>, RecordKind, Records)>,
 }
 
@@ -84,6 +86,20 @@ impl Queue {
             next = self.open.push_checks(record, next);
             self.close_if_full();
         }
+        true
+    }
+
+    /// Adds the record of an action. Returns `false` if it was dropped because the queue is full.
+    pub fn push_action(&mut self, tenant: Option<TenantId>, record: &Record<'_>) -> bool {
+        if !self.admit_or_drop(1) {
+            return false;
+        }
+        let actions = self.open.actions.entry(tenant).or_default();
+        let (before, part_bytes) = (actions.text_bytes(), if actions.is_empty() { TEXT_BYTES } else { 0 });
+        actions.push(record);
+        self.open.bytes += part_bytes + ROW_BYTES + HEAD_BYTES + record.id.len() + actions.text_bytes() - before;
+        self.open.records += 1;
+        self.close_if_full();
         true
     }
 
@@ -174,7 +190,8 @@ impl BatchBuilder {
             }
             (Some(tenant), RecordKind::Checks, records)
         });
-        let parts = checks.chain(self.others).filter(|(_, _, records)| !records.is_empty());
+        let actions = self.actions.into_iter().map(|(tenant, records)| (tenant, RecordKind::Changes, records.finish()));
+        let parts = checks.chain(actions).chain(self.others).filter(|(_, _, records)| !records.is_empty());
         Batch {
             run,
             router: actor::router_name().into(),
@@ -250,5 +267,29 @@ impl TenantChecks {
         let index = self.records.add_context(context.encode());
         self.contexts.entry(self.key_buffer.clone()).or_default().insert(options, index);
         index
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn actions_share_one_part_for_each_tenant_and_keep_their_order() {
+        let (mut queue, tenants) = (Queue::default(), [None, Some(TenantId(1))]);
+        for number in 0..100_000 {
+            assert!(
+                queue.push_action(tenants[number as usize % 2], &Record { number, outcome: "{}", ..Record::default() })
+            );
+        }
+        let mut numbers = [Vec::new(), Vec::new()];
+        while let Some(batch) = queue.pop_batch(false).map(|builder| builder.into_batch(1, false)) {
+            assert_eq!((batch.parts.len(), batch.first), (2, numbers.concat().len() as u64));
+            for part in batch.parts {
+                let records = Records::decode(&part.records).unwrap();
+                numbers[usize::from(part.tenant.is_some())].extend(records.iter().map(|record| record.number));
+            }
+        }
+        assert!(numbers == [0, 1].map(|first| Vec::from_iter((first..100_000).step_by(2))));
     }
 }
