@@ -12,6 +12,7 @@ mod columns;
 pub mod entry;
 pub mod facts;
 pub mod index;
+mod lanes;
 pub mod merkle;
 pub mod note;
 mod padded;

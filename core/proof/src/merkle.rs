@@ -9,6 +9,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::lanes::BatchHasher;
 use crate::padded;
 
 /// A SHA-256 digest.
@@ -34,12 +35,16 @@ pub fn leaf(bytes: &[u8]) -> Hash {
 
 /// The hash of an inner node.
 pub fn node(left: &Hash, right: &Hash) -> Hash {
+    padded::sha256(&node_message(left, right))
+}
+
+fn node_message(left: &Hash, right: &Hash) -> [u8; padded::size(65)] {
     let mut bytes = [0; padded::size(65)];
     bytes[0] = 1;
     bytes[1..33].copy_from_slice(left);
     bytes[33..65].copy_from_slice(right);
     padded::pad(&mut bytes, 65);
-    padded::sha256(&bytes)
+    bytes
 }
 
 /// Computes the root hash from leaf hashes.
@@ -48,8 +53,13 @@ pub fn root(hashes: &[Hash]) -> Hash {
         [] => sha256(&[]),
         [only] => *only,
         _ => {
-            let (left, right) = hashes.split_at(left_size(hashes.len() as u64) as usize);
-            node(&root(left), &root(right))
+            // Level by level, with an odd node moved up unchanged, gives the same tree as splitting at powers of two.
+            let (pairs, odd) = hashes.as_chunks();
+            let mut hasher = BatchHasher::with_capacity(pairs.len() + 1);
+            pairs.iter().for_each(|[left, right]| hasher.push(&node_message(left, right)));
+            let mut parents = hasher.finish();
+            parents.extend_from_slice(odd);
+            root(&parents)
         }
     }
 }

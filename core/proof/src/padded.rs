@@ -6,7 +6,7 @@ use sha2::block_api::compress256;
 use crate::merkle::Hash;
 
 /// The state before the first block: FIPS 180-4, section 5.3.3.
-const INITIAL_STATE: [u32; 8] =
+pub const INITIAL_STATE: [u32; 8] =
     [0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19];
 
 /// Returns the length of a message after padding.

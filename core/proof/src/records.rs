@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 pub use crate::columns::DecodeRecordsError;
+use crate::lanes::BatchHasher;
 use crate::merkle::{self, Hash};
 use crate::padded;
 
@@ -81,7 +82,7 @@ impl Record<'_> {
     pub fn leaf(&self, salt: &Salt) -> Hash {
         let [context, outcome] = [self.context, self.outcome].map(|text| merkle::sha256(text.as_bytes()));
         let head = Head { at_ms: self.at_ms, micros: self.micros, context: 0, id: self.id, rows: 0..1 };
-        LeafBuffer::default().set_head(&head, &context).hash(salt, self.number, &outcome)
+        padded::sha256(LeafBuffer::default().set_head(&head, &context).message(salt, self.number, &outcome))
     }
 }
 
@@ -102,11 +103,11 @@ impl LeafBuffer {
         self
     }
 
-    fn hash(&mut self, salt: &Salt, number: u64, outcome: &Hash) -> Hash {
+    fn message(&mut self, salt: &Salt, number: u64, outcome: &Hash) -> &[u8] {
         self.0[1..17].copy_from_slice(salt);
         self.0[17..25].copy_from_slice(&number.to_be_bytes());
         self.0[25..57].copy_from_slice(outcome);
-        padded::sha256(&self.0)
+        &self.0
     }
 }
 
@@ -166,15 +167,15 @@ impl Records {
     pub fn leaves(&self, salts: &[Salt]) -> Vec<Hash> {
         let hashes = |texts: &[String]| texts.iter().map(|text| merkle::sha256(text.as_bytes())).collect::<Vec<_>>();
         let (contexts, outcomes) = (hashes(&self.contexts), hashes(&self.outcomes));
-        let (mut leaves, mut leaf) = (Vec::with_capacity(self.len()), LeafBuffer::default());
+        let (mut leaves, mut leaf) = (BatchHasher::with_capacity(self.len()), LeafBuffer::default());
         for head in self.heads() {
             leaf.set_head(&head, &contexts[head.context]);
             for row in head.rows {
                 let (number, outcome) = self.row(row);
-                leaves.push(leaf.hash(&salts[row], number, &outcomes[outcome]));
+                leaves.push(leaf.message(&salts[row], number, &outcomes[outcome]));
             }
         }
-        leaves
+        leaves.finish()
     }
 
     /// Adds a context and returns its index.

@@ -1,0 +1,165 @@
+//! SHA-256 of many short messages at a time, one in each SIMD lane. The `sha2` crate hashes only one message, and every
+//! audit record needs two hashes. The compiler vectorizes the loops over lanes.
+
+use multiversion::multiversion;
+
+use crate::merkle::Hash;
+use crate::padded::{self, INITIAL_STATE};
+
+const LANES: usize = 16;
+/// With fewer messages, hashing them one by one is faster.
+const MIN_MESSAGES: usize = 4;
+
+/// FIPS 180-4, section 4.2.2.
+#[rustfmt::skip]
+const ROUND_CONSTANTS: [u32; 64] = [
+    0x428a_2f98, 0x7137_4491, 0xb5c0_fbcf, 0xe9b5_dba5, 0x3956_c25b, 0x59f1_11f1, 0x923f_82a4, 0xab1c_5ed5,
+    0xd807_aa98, 0x1283_5b01, 0x2431_85be, 0x550c_7dc3, 0x72be_5d74, 0x80de_b1fe, 0x9bdc_06a7, 0xc19b_f174,
+    0xe49b_69c1, 0xefbe_4786, 0x0fc1_9dc6, 0x240c_a1cc, 0x2de9_2c6f, 0x4a74_84aa, 0x5cb0_a9dc, 0x76f9_88da,
+    0x983e_5152, 0xa831_c66d, 0xb003_27c8, 0xbf59_7fc7, 0xc6e0_0bf3, 0xd5a7_9147, 0x06ca_6351, 0x1429_2967,
+    0x27b7_0a85, 0x2e1b_2138, 0x4d2c_6dfc, 0x5338_0d13, 0x650a_7354, 0x766a_0abb, 0x81c2_c92e, 0x9272_2c85,
+    0xa2bf_e8a1, 0xa81a_664b, 0xc24b_8b70, 0xc76c_51a3, 0xd192_e819, 0xd699_0624, 0xf40e_3585, 0x106a_a070,
+    0x19a4_c116, 0x1e37_6c08, 0x2748_774c, 0x34b0_bcb5, 0x391c_0cb3, 0x4ed8_aa4a, 0x5b9c_ca4f, 0x682e_6ff3,
+    0x748f_82ee, 0x78a5_636f, 0x84c8_7814, 0x8cc7_0208, 0x90be_fffa, 0xa450_6ceb, 0xbef9_a3f7, 0xc671_78f2,
+];
+
+/// One word of each message.
+type Words = [u32; LANES];
+
+/// Hashes padded messages in order. Consecutive ones of the same length are hashed together.
+pub struct BatchHasher {
+    uses_lanes: bool,
+    pending: Vec<u8>,
+    message_len: usize,
+    hashes: Vec<Hash>,
+}
+
+impl BatchHasher {
+    pub fn with_capacity(messages: usize) -> Self {
+        Self {
+            uses_lanes: are_lanes_faster(),
+            pending: Vec::new(),
+            message_len: 64,
+            hashes: Vec::with_capacity(messages),
+        }
+    }
+
+    #[inline]
+    pub fn push(&mut self, padded: &[u8]) {
+        if !self.uses_lanes {
+            return self.hashes.push(padded::sha256(padded));
+        }
+        if padded.len() != self.message_len || self.pending.len() == LANES * self.message_len {
+            self.flush();
+            self.message_len = padded.len();
+        }
+        self.pending.extend_from_slice(padded);
+    }
+
+    pub fn finish(mut self) -> Vec<Hash> {
+        self.flush();
+        self.hashes
+    }
+
+    fn flush(&mut self) {
+        let messages = self.pending.chunks_exact(self.message_len);
+        match messages.len() {
+            ..MIN_MESSAGES => self.hashes.extend(messages.map(padded::sha256)),
+            count => self.hashes.extend_from_slice(&hash_lanes(&self.pending, self.message_len)[..count]),
+        }
+        self.pending.clear();
+    }
+}
+
+/// On a CPU with SHA instructions, `sha2` uses those.
+fn are_lanes_faster() -> bool {
+    #[cfg(target_arch = "x86_64")]
+    return is_x86_feature_detected!("avx2") && !is_x86_feature_detected!("sha");
+    #[cfg(not(target_arch = "x86_64"))]
+    false
+}
+
+/// Hashes up to [`LANES`] concatenated messages, by FIPS 180-4, section 6.2.2.
+#[multiversion(targets("x86_64+avx2"))]
+fn hash_lanes(messages: &[u8], message_len: usize) -> [Hash; LANES] {
+    let (mut state, mut schedule) = (INITIAL_STATE.map(|word| [word; LANES]), [[0; LANES]; 64]);
+    for offset in (0..message_len).step_by(64) {
+        for (lane, message) in (0..LANES).zip(messages.chunks_exact(message_len)) {
+            for (words, bytes) in schedule.iter_mut().zip(message[offset..offset + 64].as_chunks().0) {
+                words[lane] = u32::from_be_bytes(*bytes);
+            }
+        }
+        compress(&mut state, &mut schedule);
+    }
+    let mut hashes = [Hash::default(); LANES];
+    for (lane, hash) in hashes.iter_mut().enumerate() {
+        for (bytes, words) in hash.as_chunks_mut().0.iter_mut().zip(&state) {
+            *bytes = words[lane].to_be_bytes();
+        }
+    }
+    hashes
+}
+
+/// `schedule` starts with the 16 words of a block.
+#[inline(always)]
+fn compress(state: &mut [Words; 8], schedule: &mut [Words; 64]) {
+    for t in 16..64 {
+        schedule[t] = each_lane(|i| {
+            let (x, y) = (schedule[t - 15][i], schedule[t - 2][i]);
+            let sigma0 = x.rotate_right(7) ^ x.rotate_right(18) ^ (x >> 3);
+            let sigma1 = y.rotate_right(17) ^ y.rotate_right(19) ^ (y >> 10);
+            sigma0.wrapping_add(sigma1).wrapping_add(schedule[t - 16][i]).wrapping_add(schedule[t - 7][i])
+        });
+    }
+    let [mut a, mut b, mut c, mut d, mut e, mut f, mut g, mut h] = *state;
+    for (words, constant) in schedule.iter().zip(&ROUND_CONSTANTS) {
+        let t1 = each_lane(|i| {
+            let sum1 = e[i].rotate_right(6) ^ e[i].rotate_right(11) ^ e[i].rotate_right(25);
+            let choice = (e[i] & f[i]) ^ (!e[i] & g[i]);
+            h[i].wrapping_add(sum1).wrapping_add(choice).wrapping_add(*constant).wrapping_add(words[i])
+        });
+        let t2 = each_lane(|i| {
+            let sum0 = a[i].rotate_right(2) ^ a[i].rotate_right(13) ^ a[i].rotate_right(22);
+            sum0.wrapping_add((a[i] & b[i]) ^ (a[i] & c[i]) ^ (b[i] & c[i]))
+        });
+        (a, b, c, d, e, f, g, h) = (add(t1, t2), a, b, c, add(d, t1), e, f, g);
+    }
+    for (words, new) in state.iter_mut().zip([a, b, c, d, e, f, g, h]) {
+        *words = add(*words, new);
+    }
+}
+
+#[inline(always)]
+fn add(left: Words, right: Words) -> Words {
+    each_lane(|i| left[i].wrapping_add(right[i]))
+}
+
+#[inline(always)]
+fn each_lane(word: impl Fn(usize) -> u32) -> Words {
+    let mut words = [0; LANES];
+    for (lane, target) in words.iter_mut().enumerate() {
+        *target = word(lane);
+    }
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::merkle::sha256;
+
+    #[test]
+    fn hashes_equal_those_of_the_sha2_crate_for_any_count_and_mix_of_lengths() {
+        for (count, uses_lanes) in (0..40).flat_map(|count| [(count, true), (count, false)]) {
+            let (mut hasher, mut expected) = (BatchHasher { uses_lanes, ..BatchHasher::with_capacity(0) }, Vec::new());
+            for length in [0, 55, 56, 229, 65, 119, 120].into_iter().flat_map(|length| vec![length; count]) {
+                let mut message = sha256(&expected.len().to_le_bytes()).repeat(8)[..length].to_vec();
+                expected.push(sha256(&message));
+                message.resize(padded::size(length), 0);
+                padded::pad(&mut message, length);
+                hasher.push(&message);
+            }
+            assert_eq!(hasher.finish(), expected, "{count} messages of each length");
+        }
+    }
+}
