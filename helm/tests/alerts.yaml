@@ -36,6 +36,29 @@ DncChecksUnavailable:
       dnc_checks_total{verdict="unknown_unavailable",api="grpc"}: "0x60"
       dnc_checks_total{verdict="unknown_stale",api="grpc"}: 0+10x60
 
+DncErrorBudgetFastBurn:
+  fires:
+    at: 30m
+    series:
+      dnc_checks_total{verdict="clear",api="grpc"}: 0+10000x120
+      dnc_checks_total{verdict="unknown_unavailable",api="grpc"}: 0+4x120
+      dnc_router_refused_total{what="request"}: 0+4x120
+  quiet:
+    at: 90m
+    series: &slow_burn
+      dnc_checks_total{verdict="clear",api="grpc"}: 0+10000x120
+      dnc_checks_total{verdict="unknown_unavailable",api="grpc"}: 0+4x120
+
+DncErrorBudgetSlowBurn:
+  fires: {at: 90m, series: *slow_burn}
+  quiet:
+    at: 90m
+    series:
+      dnc_checks_total{verdict="clear",api="grpc"}: 0+100000x120
+      dnc_checks_total{verdict="unknown_unavailable",api="grpc"}: 0+4x120
+      dnc_checks_total{verdict="unknown_stale",api="grpc"}: 0+1000x120
+      dnc_router_refused_total{what="share"}: 0+1000x120
+
 DncChecksUnknown:
   fires:
     at: 30m

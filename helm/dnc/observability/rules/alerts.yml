@@ -26,6 +26,25 @@ groups:
           summary: checks return UNKNOWN because shards are unavailable
           description: "{{ $value | humanizePercentage }} of checked numbers could not be looked up."
           runbook_url: docs/runbooks/DncChecksUnavailable.md
+      - alert: DncErrorBudgetFastBurn
+        expr: |
+          (dnc:checks_failed:ratio1h > 14.4 * 0.0001 and dnc:checks_failed:ratio5m > 14.4 * 0.0001)
+            or
+          (dnc:checks_failed:ratio6h > 6 * 0.0001 and dnc:checks_failed:ratio30m > 6 * 0.0001)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: failed checks will use up a month's error budget within 5 days
+          description: "{{ $value | humanizePercentage }} of checks failed. The objective allows 0.01%."
+          runbook_url: docs/runbooks/DncErrorBudgetFastBurn.md
+      - alert: DncErrorBudgetSlowBurn
+        expr: dnc:checks_failed:ratio3d > 0.0001 and dnc:checks_failed:ratio6h > 0.0001
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: check availability is below 99.99%
+          description: "{{ $value | humanizePercentage }} of checks failed in the last 3 days. The objective allows 0.01%."
+          runbook_url: docs/runbooks/DncErrorBudgetSlowBurn.md
       - alert: DncChecksUnknown
         expr: sum by (namespace) (dnc:unknown:ratio5m{verdict!="unknown_unavailable"}) > 0.2
         for: 15m

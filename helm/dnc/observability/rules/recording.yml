@@ -15,6 +15,29 @@ groups:
           sum by (namespace, verdict) (rate(dnc_checks_total{verdict=~"unknown_.*"}[5m]))
             / on (namespace) group_left
           sum by (namespace) (rate(dnc_checks_total{verdict!="invalid"}[5m]))
+      # The availability objective is 99.99%. A check fails if its shard is unavailable, or an overloaded router rejects it.
+      - record: dnc:checks_failed:rate5m
+        expr: |
+          sum by (namespace) (
+            rate(dnc_checks_total{verdict="unknown_unavailable"}[5m]) or rate(dnc_router_refused_total{what=~"request|memory"}[5m])
+          )
+      - record: dnc:checks_attempted:rate5m
+        expr: |
+          sum by (namespace) (
+            rate(dnc_checks_total{verdict!="invalid"}[5m]) or rate(dnc_router_refused_total{what=~"request|memory"}[5m])
+          )
+      - record: dnc:checks_failed:ratio5m
+        expr: dnc:checks_failed:rate5m / dnc:checks_attempted:rate5m
+      - record: dnc:checks_failed:ratio30m
+        expr: sum_over_time(dnc:checks_failed:rate5m[30m]) / sum_over_time(dnc:checks_attempted:rate5m[30m])
+      - record: dnc:checks_failed:ratio1h
+        expr: sum_over_time(dnc:checks_failed:rate5m[1h]) / sum_over_time(dnc:checks_attempted:rate5m[1h])
+      - record: dnc:checks_failed:ratio6h
+        expr: sum_over_time(dnc:checks_failed:rate5m[6h]) / sum_over_time(dnc:checks_attempted:rate5m[6h])
+      - record: dnc:checks_failed:ratio3d
+        expr: sum_over_time(dnc:checks_failed:rate5m[3d]) / sum_over_time(dnc:checks_attempted:rate5m[3d])
+      - record: dnc:availability:ratio30d
+        expr: 1 - sum_over_time(dnc:checks_failed:rate5m[30d]) / sum_over_time(dnc:checks_attempted:rate5m[30d])
       # The false positive rate of the Bloom filter. The target is 0.01%.
       - record: dnc:filter_errors:ratio
         expr: |
