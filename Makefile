@@ -30,7 +30,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas debug build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas debug build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-disruptions bench-scaling bench-national instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -220,8 +220,10 @@ bench-audit: tools ## measure the audit log's overhead; then record checks for 1
 bench-events: tools ## measure cost and latency with 5,000 subscribers, and verify that none misses an event when its router is killed
 	ulimit -n "$$(ulimit -Hn)"; DNC_TESTS_BINARY=$(DNC) $(BENCH) events
 
-bench-scaling: tools ## measure the gain from a second core, node and router, into docs/capacity.md; needs root
-	@tools/setup.sh --chaos
+bench-disruptions: tools ## measure latency and availability during imports, shard moves, restarts and kills
+	DNC_TESTS_BINARY=$(DNC) $(BENCH) disruptions
+
+bench-scaling: tools ## measure throughput, cost per check and idle cost up to 24 nodes, into docs/capacity.md; needs root
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) scaling --markdown docs/capacity.md
 
 bench-national: tools ## measure a list the size of the National DNC Registry on 3 replicas, into docs/performance.md; needs 20 GB of disk

@@ -99,6 +99,11 @@ impl Client {
         tally
     }
 
+    /// Makes one call, for a caller with its own schedule. The client's method must be [`CheckMethod::Unary`].
+    pub async fn check(mut self, query: Query) -> Result<Verdict, Status> {
+        Ok(self.timed_call::<SlimCheckResponse>(&query.request()).await?.1.verdict())
+    }
+
     /// Checks `queries` in one call, and records the result.
     async fn call(&mut self, queries: Vec<Query>, tally: &mut Tally) -> Result<(), Status> {
         match self.method {

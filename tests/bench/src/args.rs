@@ -8,6 +8,8 @@ use crate::cluster::EntryKind;
 /// The benchmarks other than the default comparison.
 #[derive(clap::Subcommand)]
 pub enum BenchCommand {
+    /// Measure latency and availability at a fixed rate, during imports, shard moves, restarts and kills
+    Disruptions(DisruptionsArgs),
     /// Measure the cost and latency of thousands of event subscribers, and verify that killing their router loses no
     /// event
     Events(EventsArgs),
@@ -19,7 +21,7 @@ pub enum BenchCommand {
     National(NationalArgs),
     /// Measure adding, searching, checking and storing a growing number of opt-outs or exemptions
     OptOuts(OptOutsArgs),
-    /// Measure the gain from a second core, node or router, with each process in a network namespace (requires root)
+    /// Measure throughput under CPU quotas, cost per check and idle cost, as routers, nodes and shards grow (requires root)
     Scaling(ScalingArgs),
     /// Run a mixed load with imports, backups and restarts, and fail on a wrong verdict or on unbounded growth
     Soak(SoakArgs),
@@ -76,9 +78,26 @@ pub struct ListenersArgs {
     pub markdown: Option<PathBuf>,
 }
 
+/// Arguments of `dnc-bench disruptions`.
+#[derive(clap::Args)]
+pub struct DisruptionsArgs {
+    /// How many numbers are listed
+    #[arg(long, value_name = "N", default_value_t = 10_000_000)]
+    pub numbers: u64,
+    /// Markdown file with a section for the table, between the lines `<!-- disruptions -->` and `<!-- /disruptions -->`
+    #[arg(long, value_name = "FILE")]
+    pub markdown: Option<PathBuf>,
+}
+
 /// Arguments of `dnc-bench scaling`.
 #[derive(clap::Args)]
 pub struct ScalingArgs {
+    /// CPU quota of each router and node, as a percentage of one core
+    #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=100))]
+    pub quota: u64,
+    /// Skip the clusters with more nodes
+    #[arg(long, value_name = "N", default_value_t = 24)]
+    pub max_nodes: usize,
     /// How many numbers are listed
     #[arg(long, value_name = "N", default_value_t = 10_000_000)]
     pub numbers: u64,

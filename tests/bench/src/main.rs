@@ -6,12 +6,13 @@
 //!
 //! Start at [`rounds::run`]. `workloads` are the rows of the table, `setup` its columns, and `plan` combines them.
 //! `cluster`, `redis`, `postgres` and `nginx` each start a server and load it; `report` writes the results.
-//! [`events`], [`growth`], [`national`], [`opt_outs`] and [`scaling`] measure a cluster alone.
+//! [`disruptions`], [`events`], [`growth`], [`national`], [`opt_outs`] and [`scaling`] measure a cluster alone.
 //! [`listeners`] compares the integrations' listeners with Valkey and Kamailio. [`soak`] looks for leaks.
 
 mod args;
 mod buffered;
 mod cluster;
+mod disruptions;
 mod events;
 mod growth;
 mod listeners;
@@ -19,12 +20,14 @@ mod lists;
 mod measure;
 mod national;
 mod nginx;
+mod open_loop;
 mod opt_outs;
 mod pin;
 mod plan;
 mod plot;
 mod postgres;
 mod queries;
+mod quota;
 mod redis;
 mod report;
 mod rounds;
@@ -49,6 +52,7 @@ fn main() -> ExitCode {
         runtime.block_on(async {
             match &args.command {
                 None => rounds::run(&args).await,
+                Some(BenchCommand::Disruptions(args)) => disruptions::run(args).await,
                 Some(BenchCommand::Events(args)) => events::run(args).await,
                 Some(BenchCommand::Growth(args)) => growth::run(args).await,
                 Some(BenchCommand::Listeners(args)) => listeners::run(args).await,

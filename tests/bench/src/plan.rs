@@ -46,7 +46,10 @@ pub fn cells(args: &Args) -> Result<Vec<TableCell>> {
         let uses_wrk = matches!(workload.mode, CheckMode::Wrk(_));
         let by_default = args.only.is_empty() && !(uses_wrk && args.alone);
         if by_default || args.only.iter().any(|name| name == workload.name) {
-            let applicable = setups.iter().filter(|setup| uses_wrk || !setup.is_dev);
+            let applicable = setups
+                .iter()
+                .filter(|setup| uses_wrk || !setup.is_dev)
+                .filter(|setup| setup.opt_outs > 0 || !matches!(workload.mode, CheckMode::Entries(..)));
             cells.extend(applicable.map(|setup| cell(args, workload, *setup, setups[0])));
         }
     }
@@ -82,7 +85,7 @@ fn cell(args: &Args, workload: &'static Workload, setup: Setup, baseline: Setup)
     if args.against.is_some() {
         references.push(("the other build".into(), Load::Cluster(setup, Build::Other, workload.mode)));
     }
-    if setup != baseline {
+    if setup != baseline && !matches!(workload.mode, CheckMode::Entries(..)) {
         references.push((baseline.name.into(), Load::Cluster(baseline, Build::Tested, workload.mode)));
     }
     TableCell { workload, setup, load: Load::Cluster(setup, Build::Tested, workload.mode), references }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use dnc_core::generate::NationalList;
+use dnc_load::Query;
 
 use crate::args::Args;
 use crate::cluster::{BenchCluster, BulkAdd, CheckMode, EntryKind};
@@ -26,6 +27,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(1);
 #[derive(Default)]
 struct Servers {
     clusters: HashMap<(Setup, Build), BenchCluster>,
+    entry_pools: HashMap<(Setup, EntryKind), QueryPool>,
     redis: HashMap<Flavor, Redis>,
     postgres: Option<Postgres>,
     nginx: Option<Nginx>,
@@ -100,8 +102,8 @@ impl Servers {
     ) -> Result<()> {
         let binary = args.against.as_deref().filter(|_| build == Build::Other);
         let starting = async {
-            // The first cluster is the baseline. It takes the lock that keeps test clusters off this machine.
-            if self.clusters.is_empty() {
+            // The baseline takes the lock that keeps test clusters off this machine.
+            if (setup, build) == (Setup::selected(args)[0], Build::Tested) {
                 BenchCluster::start(setup.nodes).await
             } else {
                 BenchCluster::start_additional(setup, binary).await
@@ -109,7 +111,15 @@ impl Servers {
         };
         let mut cluster = pin::on_core(args.server_core, args.load_core, starting).await?;
         cluster.import_full_list(list).await?;
-        cluster.add_bulk(BulkAdd::new(EntryKind::OptOuts, pool.unqueried_numbers(setup.opt_outs, args.seed)?)).await?;
+        let mut opt_outs = pool.unqueried_numbers(setup.opt_outs + setup.exemptions(), args.seed)?;
+        for (kind, numbers) in
+            [(EntryKind::Exemptions, opt_outs.split_off(setup.opt_outs)), (EntryKind::OptOuts, opt_outs)]
+        {
+            let queries =
+                numbers.iter().map(|number| Query { digits: number.to_u64(), listed: kind == EntryKind::OptOuts });
+            self.entry_pools.insert((setup, kind), QueryPool::from_queries(queries.collect()));
+            cluster.add_bulk(BulkAdd::new(kind, numbers)).await?;
+        }
         if setup.has_audit_log {
             cluster.archive().await?;
         }
@@ -157,6 +167,10 @@ impl Servers {
         const STARTED: &str = "the servers of all loads were started";
         match load {
             Load::Cluster(setup, build, mode) => {
+                let pool = match mode {
+                    CheckMode::Entries(kind, _) => self.entry_pools.get_mut(&(setup, kind)).expect(STARTED),
+                    _ => pool,
+                };
                 measure_cluster(self.clusters.get_mut(&(setup, build)).expect(STARTED), setup, mode, pool, window).await
             }
             Load::Redis(flavor, mode, transport) => {

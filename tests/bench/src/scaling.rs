@@ -1,169 +1,133 @@
-//! Measures how much each workload gains from a second core, node or router.
-//!
-//! Each process has its own network namespace and is pinned to its cores. The servers have one dedicated core and share
-//! a second with the load generator, so 2 cores are enough. Their throughput on dedicated cores is modeled from their
-//! CPU time.
+//! Measures what predicts the throughput of a large cluster: the rate at which it grows if every process has the same small
+//! CPU quota, the CPU time and messages for each check, and the cost of being idle.
 
-use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use dnc_core::generate::NationalList;
-use dnc_tests::cluster::{ClusterEnv, ClusterSize, Network, Placement, ProcessRef};
-use dnc_tests::process::Role;
+use dnc_tests::cluster::ClusterSize;
 
 use crate::args::ScalingArgs;
-use crate::cluster::{BenchCluster, CheckMode};
+use crate::cluster::{BenchCluster, CheckMode, Rpc};
+use crate::lists;
 use crate::measure::median;
 use crate::queries::QueryPool;
+use crate::quota::CpuQuota;
 use crate::report::{describe_run, log, print, replace_section, thousands};
-use crate::workloads::WORKLOADS;
-use crate::{lists, pin};
 
 const SEED: u64 = 1;
-const WORKLOAD_NAMES: [&str; 5] = ["packed_bulk", "stream", "unary", "unary_frames", "json_bulk"];
-/// Runs only servers.
-const DEDICATED_CORE: usize = 1;
-/// Runs the load generator, and servers in some layouts.
-const SHARED_CORE: usize = 0;
+/// Routers, nodes and shards. The first is the baseline.
+const SIZES: [(usize, usize, u32); 5] = [(1, 3, 16), (2, 6, 32), (4, 12, 64), (1, 3, 128), (8, 24, 128)];
+/// 64 single checks in flight on each router. Under quotas there are 256, so that a process has work when its pause ends.
+const LOAD: CheckMode = CheckMode::RawHttp2(Rpc::Check, 16);
+const LOAD_UNDER_QUOTAS: CheckMode = CheckMode::RawHttp2(Rpc::Check, 64);
+/// The share of the machine that the quotas may add up to. The load generator needs the rest.
+const MAX_QUOTA_PERCENT: u64 = 80;
 
-/// The cores of each process of a role.
-type Cores = &'static [&'static [usize]];
-
-/// An assignment of processes to cores.
-struct Layout {
-    name: &'static str,
-    routers: Cores,
-    nodes: Cores,
-}
-
-/// The first layout is the baseline for the others.
-static LAYOUTS: [Layout; 4] = [
-    Layout { name: "a router and a node on one core", routers: &[&[DEDICATED_CORE]], nodes: &[&[DEDICATED_CORE]] },
-    Layout {
-        name: "a second core for both",
-        routers: &[&[DEDICATED_CORE, SHARED_CORE]],
-        nodes: &[&[DEDICATED_CORE, SHARED_CORE]],
-    },
-    Layout {
-        name: "a second node, on the second core",
-        routers: &[&[DEDICATED_CORE]],
-        nodes: &[&[DEDICATED_CORE], &[SHARED_CORE]],
-    },
-    Layout {
-        name: "a second router, on the second core",
-        routers: &[&[DEDICATED_CORE], &[SHARED_CORE]],
-        nodes: &[&[DEDICATED_CORE]],
-    },
-];
-
-/// Runs each process in a network namespace, pinned according to a layout.
-struct PinnedEnv {
-    layout: &'static Layout,
-    network: Network,
-}
-
-/// One round of one workload in one layout.
-#[derive(Clone, Copy)]
+/// One round on one cluster.
+#[derive(Clone, Copy, Default)]
 struct Sample {
-    per_second: f64,
-    /// CPU microseconds per checked number, summed over all routers and over all nodes.
+    /// `None` if the machine is too small for the quotas.
+    limited_rate: Option<f64>,
+    /// Without quotas, for each check.
     routers_us: f64,
     nodes_us: f64,
+    segments: f64,
+    /// Of one core, for all routers and nodes.
+    idle_percent: f64,
 }
 
-/// Measures all layouts in interleaved rounds and writes the report.
+/// Measures each size in turn. Rounds cannot be interleaved: a paused cluster elects other leaders, which unbalances it.
 pub async fn run(args: &ScalingArgs) -> Result<()> {
-    pin::to_core(SHARED_CORE)?;
-    let window = Duration::from_secs_f64(args.seconds.clamp(0.5, 600.0));
     let list = NationalList::new(SEED, args.numbers).context("read --numbers")?;
     let dir = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
     let file = dir.path().join("list.txt");
     lists::write_full(&list, &file)?;
-    let mut clusters = Vec::new();
-    for layout in &LAYOUTS {
-        let mut env = PinnedEnv { layout, network: Network::new()? };
-        let size = ClusterSize { meta: 1, nodes: layout.nodes.len(), routers: layout.routers.len() };
-        let mut cluster = BenchCluster::start_additional_in(size, &mut env, None)
-            .await
-            .with_context(|| format!("start {}", layout.name))?;
-        cluster.import_full_list(&file).await?;
-        cluster.pause()?;
-        clusters.push((cluster, env));
-    }
-    let mut pool = QueryPool::new(&list, SEED);
+    let (mut pool, mut baseline) = (QueryPool::new(&list, SEED), None);
     let mut table = format!(
-        "{} numbers; medians of {} rounds of {} s. {}\n\n\
-         | workload | layout | numbers/s | relative to one core | CPU time: routers, nodes | modeled without shared cores |\n{}|\n",
+        "{} numbers; a quota of {}% of a core; medians of {} rounds of {} s. {}\n\n\
+         | routers, nodes, shards | checks/s under quotas | of linear | CPU per check: routers, nodes | TCP segments per check | idle, of a core |\n{}|\n",
         thousands(args.numbers as f64),
+        args.quota,
         args.rounds,
         args.seconds,
         describe_run(),
         "| --- ".repeat(6),
     );
-    for workload in WORKLOADS.iter().filter(|workload| WORKLOAD_NAMES.contains(&workload.name)) {
-        let mut samples = vec![Vec::new(); LAYOUTS.len()];
+    for size @ (routers, nodes, shards) in SIZES.into_iter().filter(|size| size.1 <= args.max_nodes) {
+        let mut cluster = BenchCluster::start_secured(ClusterSize { meta: 1, nodes, routers }, shards).await?;
+        cluster.import_full_list(&file).await?;
+        let (idle_percent, mut samples) = (idle_percent(&cluster).await?, Vec::new());
         for _ in 0..args.rounds {
-            for ((cluster, _), samples) in clusters.iter_mut().zip(&mut samples) {
-                let sample = sample(cluster, workload.mode, &mut pool, window).await;
-                samples.push(sample.with_context(|| format!("measure {}", workload.name))?);
-            }
+            let sample = sample(&cluster, &mut pool, args).await.with_context(|| format!("measure {size:?}"))?;
+            samples.push(Sample { idle_percent, ..sample });
         }
-        log(format_args!("{} is measured", workload.name));
-        table.extend(
-            LAYOUTS
-                .iter()
-                .zip(&samples)
-                .map(|(layout, layout_samples)| row(workload.title, layout, layout_samples, &samples[0])),
-        );
-    }
-    for (mut cluster, _network) in clusters {
-        cluster.resume().await?;
+        let row = row(size, &samples, baseline.get_or_insert_with(|| samples.clone()));
+        log(format_args!("{}", row.trim()));
+        table.push_str(&row);
+        cluster.cluster.kill_all()?;
         cluster.finish()?;
     }
     print(&table);
     args.markdown.as_ref().map_or(Ok(()), |path| replace_section(path, "scaling", &table))
 }
 
-/// Resumes a cluster, measures it and pauses it again.
-async fn sample(cluster: &mut BenchCluster, mode: CheckMode, pool: &mut QueryPool, window: Duration) -> Result<Sample> {
-    cluster.resume().await?;
-    let before = cluster.cpu_time()?;
-    let rate = cluster.measure(mode, pool, window).await?;
-    let cpu = cluster.cpu_time()? - before;
-    cluster.pause()?;
-    let us_per_number = |cpu: Duration| cpu.as_secs_f64() * 1e6 / rate.total_numbers as f64;
-    Ok(Sample {
-        per_second: rate.per_second,
-        routers_us: us_per_number(cpu.routers),
-        nodes_us: us_per_number(cpu.nodes),
-    })
-}
-
-fn row(workload: &str, layout: &Layout, samples: &[Sample], baseline: &[Sample]) -> String {
-    let median_of = |field: fn(&Sample) -> f64| median(samples.iter().map(field));
-    let ratio = median(samples.iter().zip(baseline).map(|(sample, baseline)| sample.per_second / baseline.per_second));
-    let (routers_us, nodes_us) = (median_of(|sample| sample.routers_us), median_of(|sample| sample.nodes_us));
-    // The role that runs out of cores first sets the rate.
-    let max_rate = |cores: Cores, micros: f64| cores.concat().len() as f64 * 1e6 / micros;
-    let modeled = max_rate(layout.routers, routers_us).min(max_rate(layout.nodes, nodes_us));
-    let [rate, modeled] =
-        [median_of(|sample| sample.per_second), modeled].map(|rate| thousands((rate / 1e3).round() * 1e3));
-    format!("| {workload} | {} | {rate} | {ratio:.2} | {routers_us:.2}, {nodes_us:.2} µs | {modeled} |\n", layout.name)
-}
-
-// === impl ClusterEnv for PinnedEnv ===
-
-impl ClusterEnv for PinnedEnv {
-    fn place(&mut self, process: ProcessRef, data_dir: &Path) -> Result<Placement> {
-        let mut placement = self.network.place(process, data_dir)?;
-        placement.options.cores = match process.role {
-            Role::Meta => vec![DEDICATED_CORE],
-            Role::Node => self.layout.nodes[process.index].to_vec(),
-            Role::Router => self.layout.routers[process.index].to_vec(),
-        };
-        Ok(placement)
+/// The median of 3 periods, because the first can include the end of the import.
+async fn idle_percent(cluster: &BenchCluster) -> Result<f64> {
+    let mut shares = Vec::new();
+    for _ in 0..3 {
+        let (before, started) = (cluster.cpu_time()?, Instant::now());
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let cpu = cluster.cpu_time()? - before;
+        shares.push((cpu.routers + cpu.nodes).div_duration_f64(started.elapsed()) * 100.0);
     }
+    Ok(median(shares))
+}
+
+async fn sample(cluster: &BenchCluster, pool: &mut QueryPool, args: &ScalingArgs) -> Result<Sample> {
+    let window = Duration::from_secs_f64(args.seconds.clamp(0.5, 600.0));
+    let before = (cluster.cpu_time()?, sent_segments()?);
+    let checks = cluster.measure(LOAD, pool, window).await?.total_numbers as f64;
+    cluster.archive().await?;
+    let (cpu, segments) = (cluster.cpu_time()? - before.0, (sent_segments()? - before.1) / checks);
+    let pids = Vec::from_iter(
+        cluster.cluster.routers.iter().chain(&cluster.cluster.nodes).filter_map(|process| process.pid()),
+    );
+    let mut limited_rate = None;
+    if pids.len() as u64 * args.quota <= std::thread::available_parallelism()?.get() as u64 * MAX_QUOTA_PERCENT {
+        let _quotas = pids.into_iter().map(|pid| CpuQuota::new(pid, args.quota)).collect::<Result<Vec<_>>>()?;
+        limited_rate = Some(cluster.measure(LOAD_UNDER_QUOTAS, pool, window).await?.per_second);
+    }
+    let [routers_us, nodes_us] = [cpu.routers, cpu.nodes].map(|time| time.as_secs_f64() * 1e6 / checks);
+    Ok(Sample { limited_rate, routers_us, nodes_us, segments, ..Sample::default() })
+}
+
+/// The TCP segments that this machine has sent.
+fn sent_segments() -> Result<f64> {
+    let text = std::fs::read_to_string("/proc/net/snmp")?;
+    let mut lines = text.lines().filter(|line| line.starts_with("Tcp:")).map(str::split_whitespace);
+    let count = lines
+        .next()
+        .zip(lines.next())
+        .and_then(|(names, values)| names.zip(values).find(|(name, _)| *name == "OutSegs"));
+    Ok(count.context("/proc/net/snmp has no TCP counters")?.1.parse()?)
+}
+
+fn row((routers, nodes, shards): (usize, usize, u32), samples: &[Sample], baseline: &[Sample]) -> String {
+    let of = |field: fn(&Sample) -> f64| median(samples.iter().map(field));
+    let [rate, base] = [samples, baseline].map(|all| median(all.iter().filter_map(|sample| sample.limited_rate)));
+    let limited = if rate.is_nan() {
+        "not measured |".into()
+    } else {
+        format!("{} | {:.0}%", thousands(rate), 100.0 * rate / base / routers as f64)
+    };
+    format!(
+        "| {routers}, {nodes}, {shards} | {limited} | {:.1}, {:.1} µs | {:.2} | {:.0}% |\n",
+        of(|sample| sample.routers_us),
+        of(|sample| sample.nodes_us),
+        of(|sample| sample.segments),
+        of(|sample| sample.idle_percent),
+    )
 }
 
 #[cfg(test)]
@@ -171,15 +135,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bottleneck_role_sets_modeled_rate() {
-        let baseline = Sample { per_second: 50_000.0, routers_us: 10.0, nodes_us: 8.0 };
-        let row = |layout| row("work", layout, &[Sample { per_second: 75_000.0, ..baseline }], &[baseline]);
-        for (layout, modeled) in LAYOUTS.iter().zip(["100,000", "200,000", "100,000", "125,000"]) {
-            assert!(
-                row(layout).ends_with(&format!("| 75,000 | 1.50 | 10.00, 8.00 µs | {modeled} |\n")),
-                "{}",
-                row(layout)
-            );
-        }
+    fn a_rate_is_compared_with_the_baseline_times_the_routers() {
+        let sample = |limited_rate| [Sample { limited_rate, ..Sample::default() }];
+        let row = |rate| row((4, 12, 64), &sample(rate), &sample(Some(1_000.0)));
+        assert!(row(Some(3_000.0)).starts_with("| 4, 12, 64 | 3,000 | 75% |"));
+        assert!(row(None).starts_with("| 4, 12, 64 | not measured | |"));
     }
 }

@@ -23,7 +23,7 @@ pub struct Setup {
     pub nodes: usize,
     pub transport: Transport,
     pub has_audit_log: bool,
-    /// The number of stored opt-outs. The load checks none of their phone numbers.
+    /// The number of stored opt-outs. There are also 10% as many exemptions. Only their own workloads check these numbers.
     pub opt_outs: usize,
     /// Whether the cluster is `dnc dev`, which runs all roles in one process.
     pub is_dev: bool,
@@ -56,6 +56,10 @@ impl Setup {
         all.into_iter().filter_map(|(is_selected, setup)| is_selected.then_some(setup)).collect()
     }
 
+    pub fn exemptions(&self) -> usize {
+        self.opt_outs.div_ceil(10)
+    }
+
     /// Lists the setup's features, for the legend of the table.
     pub fn description(&self) -> String {
         let features = [
@@ -63,7 +67,14 @@ impl Setup {
             (self.is_dev, "all in one process".into()),
             (self.transport == Transport::Tls, "TLS, API keys".into()),
             (self.has_audit_log, "audit log".into()),
-            (self.opt_outs > 0, format!("{} opt-outs", thousands(self.opt_outs as f64))),
+            (
+                self.opt_outs > 0,
+                format!(
+                    "{} opt-outs, {} exemptions",
+                    thousands(self.opt_outs as f64),
+                    thousands(self.exemptions() as f64)
+                ),
+            ),
         ];
         features.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect::<Vec<_>>().join(", ")
     }

@@ -3,7 +3,7 @@
 //!
 //! A *packed* check is a bulk check that sends phone numbers as integers.
 
-use crate::cluster::{CheckMode, Rpc};
+use crate::cluster::{CheckMode, EntryKind, Rpc};
 use crate::postgres;
 use crate::redis::Flavor::{Redis, Valkey};
 use crate::redis::{self, Flavor};
@@ -38,7 +38,7 @@ pub enum Reference {
 }
 
 /// All workloads, in the order of the table.
-pub static WORKLOADS: [Workload; 9] = [
+pub static WORKLOADS: [Workload; 11] = [
     Workload {
         name: "rest_check",
         title: "REST check, wrk",
@@ -49,7 +49,7 @@ pub static WORKLOADS: [Workload; 9] = [
         name: "rest_gate",
         title: "REST gate, wrk",
         mode: CheckMode::Wrk(Endpoint::Gate),
-        references: &[Reference::Nginx],
+        references: &[Reference::Nginx, Reference::Cluster("REST check", CheckMode::Wrk(Endpoint::Check))],
     },
     Workload {
         name: "packed_bulk",
@@ -89,6 +89,18 @@ pub static WORKLOADS: [Workload; 9] = [
             Reference::Redis(Redis, redis::LookupMode::Pipelined(1)),
             Reference::Redis(Valkey, redis::LookupMode::Pipelined(1)),
         ],
+    },
+    Workload {
+        name: "opted_out",
+        title: "Check of numbers with an opt-out",
+        mode: CheckMode::Entries(EntryKind::OptOuts, CALLS_IN_FLIGHT),
+        references: &[Reference::Cluster("Check of other numbers", CheckMode::RawHttp2(Rpc::Check, CALLS_IN_FLIGHT))],
+    },
+    Workload {
+        name: "exempt",
+        title: "Check of numbers with an exemption",
+        mode: CheckMode::Entries(EntryKind::Exemptions, CALLS_IN_FLIGHT),
+        references: &[Reference::Cluster("Check of other numbers", CheckMode::RawHttp2(Rpc::Check, CALLS_IN_FLIGHT))],
     },
     Workload {
         name: "grpc_gate",

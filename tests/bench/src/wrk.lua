@@ -1,7 +1,8 @@
--- wrk --threads=1 --script wrk.lua URL [STATUS TEXT] < numbers
+-- wrk --threads=1 --script wrk.lua URL [CLEAR_STATUS CLEAR_TEXT LISTED_STATUS LISTED_TEXT] < numbers
 --
--- Requests URL followed by each number in turn, and prints a summary as one line of JSON.
--- With STATUS and TEXT, every response must have that status and contain that text.
+-- Requests URL followed by each number in turn, and prints a summary as one line of JSON. Each line of the input has a
+-- number, and 1 if it is listed or else 0. With the statuses and texts, every response must have the verdict of a request
+-- in flight. wrk does not tell which request a response is for.
 
 local ffi = require("ffi")
 ffi.cdef("int clock_gettime(int clock, long *time);")
@@ -10,9 +11,10 @@ local CLOCK_MONOTONIC = 1
 local WARM_UP = 256
 
 local requests, sent, worker = {}, 0, nil
-local expected_status, expected_text
+-- For CLEAR and LISTED: the response, and the requests in flight.
+local verdicts, verdict_of = { { pending = 0 }, { pending = 0 } }, {}
 -- Global, so that done() can read them from the worker thread.
-unexpected, warm_at_us = 0, 0
+unexpected, warm_at_us, is_verified = 0, 0, 0
 
 local function now_us()
   local time = ffi.new("long[2]")
@@ -25,11 +27,16 @@ function setup(thread)
 end
 
 function init(args)
-  for digits in io.lines() do
+  for line in io.lines() do
+    local digits, listed = line:match("(%d+) (%d)")
+    verdict_of[#requests + 1] = verdicts[listed + 1]
     requests[#requests + 1] = wrk.format("GET", wrk.path .. "%2B" .. digits)
   end
-  expected_status, expected_text = tonumber(args[1]), args[2]
-  if not expected_status then
+  for i, verdict in ipairs(verdicts) do
+    verdict.status, verdict.text = tonumber(args[2 * i - 1]), args[2 * i]
+  end
+  is_verified = args[1] and 1 or 0
+  if not args[1] then
     response = nil
   end
 end
@@ -39,13 +46,19 @@ function request()
   if sent == WARM_UP then
     warm_at_us = now_us()
   end
-  return requests[sent % #requests + 1]
+  local index = sent % #requests + 1
+  verdict_of[index].pending = verdict_of[index].pending + 1
+  return requests[index]
 end
 
 function response(status, _, body)
-  if status ~= expected_status or not body:find(expected_text, 1, true) then
-    unexpected = unexpected + 1
+  for _, verdict in ipairs(verdicts) do
+    if status == verdict.status and verdict.pending > 0 and body:find(verdict.text, 1, true) then
+      verdict.pending = verdict.pending - 1
+      return
+    end
   end
+  unexpected = unexpected + 1
 end
 
 function done(summary, latency)
@@ -55,5 +68,5 @@ function done(summary, latency)
     math.max(summary.requests - WARM_UP, 0), now_us() - worker:get("warm_at_us"),
     latency:percentile(50), latency:percentile(99),
     errors.connect + errors.read + errors.write + errors.timeout,
-    math.max(errors.status, worker:get("unexpected"))))
+    worker:get("is_verified") == 1 and worker:get("unexpected") or errors.status))
 end

@@ -1,4 +1,4 @@
-//! Single REST requests for CLEAR numbers, sent by `wrk` with the script `wrk.lua`.
+//! Single REST requests, sent by `wrk` with the script `wrk.lua`.
 
 use std::io::{Seek, Write};
 use std::net::SocketAddr;
@@ -51,12 +51,16 @@ pub fn run(
     script.write_all(include_bytes!("wrk.lua"))?;
     let mut numbers = tempfile::tempfile()?;
     numbers.write_all(
-        (0..NUMBERS_PER_RUN).map(|_| format!("{}\n", pool.next_unlisted().digits)).collect::<String>().as_bytes(),
+        (0..NUMBERS_PER_RUN)
+            .map(|_| pool.next_query())
+            .map(|query| format!("{} {}\n", query.digits, u8::from(query.listed)))
+            .collect::<String>()
+            .as_bytes(),
     )?;
     numbers.rewind()?;
     let (path, expected): (_, &[&str]) = match endpoint {
-        Endpoint::Check => ("check", &["200", r#""verdict":"CLEAR""#]),
-        Endpoint::Gate => ("gate", &["204", ""]),
+        Endpoint::Check => ("check", &["200", r#""verdict":"CLEAR""#, "200", r#""verdict":"LISTED""#]),
+        Endpoint::Gate => ("gate", &["204", "", "403", "LISTED"]),
         Endpoint::Static => ("check", &[]),
     };
     // The TLS handshakes take a large part of a second, which the script does not count.

@@ -19,7 +19,7 @@ const PAGE_SIZE: u32 = 1_000;
 const ENTRY_TEXT: &str = "the file of the bench";
 
 /// The kind of entry that a benchmark adds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, clap::ValueEnum)]
 pub enum EntryKind {
     OptOuts,
     Exemptions,

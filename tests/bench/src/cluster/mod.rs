@@ -44,6 +44,7 @@ const BATCHES_IN_FLIGHT: usize = 2;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Seconds between runs of the audit log archiver: short, so that archiving competes with the load.
 const ARCHIVE_INTERVAL_S: u32 = 1;
+const DEFAULT_ARCHIVE_INTERVAL_S: u32 = 30;
 
 /// The API and concurrency that the load generator uses for checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -56,6 +57,8 @@ pub enum CheckMode {
     Unary(usize),
     /// Single calls by a minimal HTTP/2 client, this many in flight on each connection.
     RawHttp2(Rpc, usize),
+    /// [`Self::RawHttp2`] checks of numbers that each have an entry of this kind.
+    Entries(EntryKind, usize),
     /// `Check`, one call at a time.
     Sequential,
     /// REST bulk checks, with this many numbers per request.
@@ -66,7 +69,7 @@ pub enum CheckMode {
 
 /// A running dnc cluster and the credentials to access it.
 pub struct BenchCluster {
-    cluster: Cluster,
+    pub cluster: Cluster,
     /// Credentials for imports and node replacement.
     admin: Credentials,
     /// Credentials for checks.
@@ -76,6 +79,7 @@ pub struct BenchCluster {
 /// Wraps an environment so that the cluster bootstraps with `nodes` nodes and a matching replication factor.
 struct BenchEnv<'p> {
     nodes: usize,
+    shards: Option<u32>,
     /// Overrides the binary under test.
     binary: Option<PathBuf>,
     inner: &'p mut dyn ClusterEnv,
@@ -89,6 +93,7 @@ impl ClusterEnv for BenchEnv<'_> {
         if process.role == Role::Meta {
             placement.options.env_vars.push(("DNC_INITIAL_NODES".into(), self.nodes.to_string()));
             placement.options.env_vars.push(("DNC_REPLICATION".into(), self.nodes.min(REPLICAS).to_string()));
+            placement.options.env_vars.extend(self.shards.map(|shards| ("DNC_SHARDS".into(), shards.to_string())));
         }
         Ok(placement)
     }
@@ -108,14 +113,14 @@ impl BenchCluster {
 
     /// Starts a cluster of the given size, with up to 3 replicas of each shard.
     pub async fn start_with_size(size: ClusterSize) -> Result<Self> {
-        let mut env = BenchEnv { nodes: size.nodes, binary: None, inner: &mut Loopback };
+        let mut env = BenchEnv { nodes: size.nodes, shards: None, binary: None, inner: &mut Loopback };
         let cluster = Cluster::start_in(size, &mut env).await?;
         Ok(Self { cluster, admin: Credentials::default(), dialer: Credentials::default() })
     }
 
     /// Starts 1 meta voter, 1 node and 1 router in the given environment.
     pub async fn start_in(env: &mut dyn ClusterEnv) -> Result<Self> {
-        let mut env = BenchEnv { nodes: 1, binary: None, inner: env };
+        let mut env = BenchEnv { nodes: 1, shards: None, binary: None, inner: env };
         let cluster = Cluster::start_in(ClusterSize { meta: 1, nodes: 1, routers: 1 }, &mut env).await?;
         Ok(Self { cluster, admin: Credentials::default(), dialer: Credentials::default() })
     }
@@ -135,10 +140,30 @@ impl BenchCluster {
             Self::start_additional_in(ClusterSize { meta: 1, nodes: setup.nodes, routers: 1 }, &mut *env, binary)
                 .await?;
         if setup.transport == Transport::Tls {
-            bench.admin = credentials::admin(&bench.cluster)?;
-            bench.dialer = credentials::dialer(&bench.admin, &bench.client()?).await.context("create an API key")?;
+            bench.sign_in().await?;
         }
         Ok(bench)
+    }
+
+    /// Starts a cluster with TLS, API keys and an audit log, which can run alongside another.
+    pub async fn start_secured(size: ClusterSize, shards: u32) -> Result<Self> {
+        let inner = &mut WithAuditLog(AuthenticatedEnv::new()?, DEFAULT_ARCHIVE_INTERVAL_S);
+        let mut env = BenchEnv { nodes: size.nodes, shards: Some(shards), binary: None, inner };
+        let cluster = Cluster::start_unlocked_in(size, &mut env).await?;
+        let mut bench = Self { cluster, admin: Credentials::default(), dialer: Credentials::default() };
+        bench.sign_in().await?;
+        Ok(bench)
+    }
+
+    async fn sign_in(&mut self) -> Result<()> {
+        self.admin = credentials::admin(&self.cluster)?;
+        self.dialer = credentials::dialer(&self.admin, &self.client()?).await.context("create an API key")?;
+        Ok(())
+    }
+
+    /// Opens a connection to the first router, for single checks.
+    pub async fn connect(&self) -> Result<Client> {
+        Ok(Client::connect(&self.router_url(0), &self.dialer, CheckMethod::Unary, RESPONSE_TIMEOUT).await?)
     }
 
     /// Starts `dnc dev` as the only process of a cluster, in the role of its router.
@@ -169,7 +194,7 @@ impl BenchCluster {
         env: &mut dyn ClusterEnv,
         binary: Option<&Path>,
     ) -> Result<Self> {
-        let mut env = BenchEnv { nodes: size.nodes, binary: binary.map(Path::to_path_buf), inner: env };
+        let mut env = BenchEnv { nodes: size.nodes, shards: None, binary: binary.map(Path::to_path_buf), inner: env };
         let cluster = Cluster::start_unlocked_in(size, &mut env).await?;
         Ok(Self { cluster, admin: Credentials::default(), dialer: Credentials::default() })
     }
@@ -202,6 +227,9 @@ impl BenchCluster {
             CheckMode::RawHttp2(rpc, concurrency) => {
                 let routers: Vec<_> = self.cluster.routers.iter().map(|router| router.grpc).collect();
                 return frames::measure(&routers, &self.dialer, rpc, concurrency, pool, window).await;
+            }
+            CheckMode::Entries(_, concurrency) => {
+                return Box::pin(self.measure(CheckMode::RawHttp2(Rpc::Check, concurrency), pool, window)).await;
             }
             CheckMode::Sequential => (1, 1, CheckMethod::Unary),
             CheckMode::RestBulk(size) => return rest::measure(&routers, &self.dialer, size, pool, window).await,

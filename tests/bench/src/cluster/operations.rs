@@ -148,6 +148,19 @@ impl BenchCluster {
             Ok(client.replace_node(request).await.map(Some)?)
         })
         .await?;
+        self.wait_for_plan(plan).await?;
+        Ok(started.elapsed())
+    }
+
+    /// Moves all replicas off the first node.
+    pub async fn drain_node(&self) -> Result<()> {
+        let node = self.client()?.list_nodes().await?.nodes.first().context("the cluster has no node")?.node;
+        let request = v1::DrainNodeRequest { node, ..Default::default() };
+        self.wait_for_plan(self.client()?.drain_node(request).await?).await
+    }
+
+    async fn wait_for_plan(&self, plan: v1::PlanStarted) -> Result<()> {
+        let client = self.client()?;
         let plan = plan.plan.context("the response has no plan")?;
         let finished = until(REBUILD_TIMEOUT, "the replicas to be rebuilt", || async {
             let history = client.plan_history().await?;
@@ -156,7 +169,7 @@ impl BenchCluster {
         })
         .await?;
         ensure!(finished.state == "done" && finished.dropped == 0, "the plan did not succeed: {finished:?}");
-        Ok(started.elapsed())
+        Ok(())
     }
 
     fn node_data_dir(&self, node: usize) -> PathBuf {

@@ -1,0 +1,93 @@
+//! Sends checks at a fixed rate, however slowly the responses arrive. Latency counts from the time that a check was due.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use dnc_load::Query;
+use dnc_proto::v1::Verdict;
+use tokio::task::JoinSet;
+
+use crate::queries::QueryPool;
+
+/// A check that is due beyond this limit counts as failed.
+const MAX_IN_FLIGHT: usize = 50_000;
+
+#[derive(Default)]
+pub struct OpenLoopResult {
+    pub checks: u64,
+    /// The latencies of the checks that got their verdict, ascending.
+    served: Vec<Duration>,
+}
+
+/// Runs until `work` ends. `check` returns `None` for an error. A wrong verdict fails the run.
+pub async fn during<F: Future<Output = Option<Verdict>> + Send + 'static>(
+    work: impl Future<Output = Result<()>>,
+    checks_per_ms: u64,
+    pool: &mut QueryPool,
+    mut check: impl FnMut(Query) -> F,
+) -> Result<OpenLoopResult> {
+    let (mut result, mut in_flight, mut is_running) = (OpenLoopResult::default(), JoinSet::new(), true);
+    let (mut work, mut ticks) = (std::pin::pin!(work), tokio::time::interval(Duration::from_millis(1)));
+    while is_running || !in_flight.is_empty() {
+        tokio::select! {
+            done = &mut work, if is_running => is_running = done.map(|()| false)?,
+            due = ticks.tick(), if is_running => {
+                result.checks += checks_per_ms;
+                for query in pool.next_batch((checks_per_ms as usize).min(MAX_IN_FLIGHT - in_flight.len())) {
+                    let (listed, response) = (query.listed, check(*query));
+                    in_flight.spawn(async move { (listed, response.await, due.elapsed()) });
+                }
+            }
+            Some(done) = in_flight.join_next() => {
+                if let (listed, Some(verdict @ (Verdict::Clear | Verdict::Listed)), latency) = done? {
+                    ensure!(listed == (verdict == Verdict::Listed), "wrong verdict: {verdict:?}");
+                    result.served.push(latency);
+                }
+            }
+        }
+    }
+    result.served.sort_unstable();
+    Ok(result)
+}
+
+impl OpenLoopResult {
+    pub fn failed(&self) -> u64 {
+        self.checks - self.served.len() as u64
+    }
+
+    /// A failed check counts as infinitely slow.
+    pub fn latency_ms(&self, quantile: f64) -> f64 {
+        let rank = (self.checks as f64 * quantile).ceil() as usize;
+        self.served.get(rank.saturating_sub(1)).map_or(f64::INFINITY, |latency| latency.as_secs_f64() * 1e3)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_responses_do_not_slow_the_load_and_only_right_verdicts_count() {
+        let run = async |verdict| {
+            let after = |ms| tokio::time::sleep(Duration::from_millis(ms));
+            let mut pool = QueryPool::from_queries(vec![Query { digits: 1, listed: true }]);
+            during(
+                async {
+                    after(100).await;
+                    Ok(())
+                },
+                1,
+                &mut pool,
+                |_| async move {
+                    after(50).await;
+                    Some(verdict)
+                },
+            )
+            .await
+        };
+        let (listed, unknown) = (run(Verdict::Listed).await.unwrap(), run(Verdict::Unknown).await.unwrap());
+        assert!(listed.checks >= 100 && listed.failed() == 0 && listed.latency_ms(0.5) >= 50.0);
+        assert_eq!((unknown.failed(), unknown.latency_ms(0.5)), (unknown.checks, f64::INFINITY));
+        assert!(run(Verdict::Clear).await.is_err());
+    }
+}
