@@ -84,7 +84,7 @@ test('a restore from a copy of the backups', async (t) => {
     assert.equal((await old.send('', 'POST /setup/lineage', { sealed: 'A'.repeat(80) })).status, 401);
     assert.equal(await verdict(old), 'CLEAR');
   });
-  const { key } = await old.api('POST', '/dnc/keys', { name: 'dialer', role: 'telephony' });
+  const { key, secret } = await old.api('POST', '/dnc/keys', { name: 'dialer', role: 'telephony' });
   const createdAt = Date.now();
   await until('the key is backed up', async () => Date.parse(await old.backedUp()) > createdAt);
   old.child.kill('SIGSTOP');
@@ -201,7 +201,7 @@ test("a stale copy at the old location's path does not hide a key that was revok
 test('an old server that returns before the confirmation undoes no revocation, and its rotated key is named', async (t) => {
   const [disk, copy] = [temporaryFolder(), temporaryFolder()];
   const [[old, content], replacement] = await Promise.all([backedUpServer(t, disk), Server.launch(t)]);
-  const { key, secret } = await old.api('POST', '/dnc/keys', { name: 'ops', role: 'operator', whole_cluster: true });
+  const { key } = await old.api('POST', '/dnc/keys', { name: 'ops', role: 'operator', whole_cluster: true });
   const created = Date.now();
   await until('the key is backed up', async () => Date.parse(await old.backedUp()) > created);
   old.child.kill('SIGSTOP');

@@ -64,11 +64,11 @@ mod tests {
 
     #[test]
     fn each_setup_has_a_column_and_each_comparison_a_row() {
-        let results = summarize("--production --only rest_gate", &[&[2_000.0], &[4_000.0], &[500.0], &[2_500.0]]);
+        let results = summarize("--production --only rest_check", &[&[2_000.0], &[4_000.0], &[500.0], &[2_500.0]]);
         let expected = "\
 | workload | compared with | baseline | production |
 | --- | --- | --- | --- |
-| REST gate, wrk |  | 2,000/s, p50 1 µs, p99 2.0 ms | 500/s, p50 1 µs, p99 2.0 ms |
+| REST check, wrk |  | 2,000/s, p50 1 µs, p99 2.0 ms | 500/s, p50 1 µs, p99 2.0 ms |
 |  | nginx return 204 | **0.50** × 4,000/s | **0.20** × 2,500/s |
 |  | baseline |  | **0.25** × 2,000/s |
 ";
