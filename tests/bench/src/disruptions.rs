@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use dnc_core::generate::NationalList;
 use dnc_load::Query;
-use dnc_tests::cluster::{ClusterSize, READY_TIMEOUT, RouterEndpoint};
+use dnc_tests::cluster::{ClusterSize, READY_TIMEOUT};
 use futures::FutureExt;
 use tokio::time::sleep;
 
@@ -64,7 +64,8 @@ async fn measure_maintenance(list: &Path, pool: &mut QueryPool) -> Result<String
 async fn measure_faults(list: &Path, pool: &mut QueryPool) -> Result<String> {
     let mut bench = BenchCluster::start_secured(ClusterSize { meta: 3, nodes: 3, routers: 2 }, SHARDS).await?;
     bench.import_full_list(list).await?;
-    let (client, mut rows) = (RouterEndpoint::client(&bench.cluster.router_endpoints())?, String::new());
+    let (client, mut rows) = (bench.failover_client()?, String::new());
+    client.check(pool.next_query().request()).await.context("check a number before any fault")?;
     for (name, is_kill) in [("a rolling restart", false), ("a kill of each process in turn", true)] {
         let work = async {
             for process in bench.cluster.processes() {

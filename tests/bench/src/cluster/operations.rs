@@ -176,6 +176,13 @@ impl BenchCluster {
         self.cluster.dir().join(format!("node-{node}"))
     }
 
+    /// A dialer's client, which fails over between all routers.
+    pub fn failover_client(&self) -> Result<Client> {
+        let routers = (0..self.cluster.routers.len()).map(|index| self.router_url(index));
+        let key = self.dialer.key.as_ref().context("the cluster has no API keys")?;
+        Ok(Client::trusting(routers, self.dialer.ca.as_ref())?.with_key(key)?)
+    }
+
     pub(super) fn client(&self) -> Result<Client> {
         client(self.router_url(0), &self.admin)
     }
