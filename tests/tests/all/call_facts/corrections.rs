@@ -186,3 +186,21 @@ async fn a_corrected_call_does_not_violate_the_opt_out_that_has_its_old_time() -
     assert_eq!(report(&cli)?["violations"], 0);
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_withdrawn_request_does_not_move_to_a_later_redial() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --hours off")?;
+    for (number, redial_id, delay_s) in [("3125559001", "b", 900), ("3125559002", "a", 1_000)] {
+        cli.run(&format!("check {number}"))?;
+        let (header, now) = ("phone,call_id,time,result", Timestamp::now());
+        let asked = now - jiff::SignedDuration::from_secs(delay_s);
+        cli.write("cdr.csv", &format!("{header}\n{number},a,{asked:.3},DNC\n"))?;
+        let id = import_id(&cli.run("calls import cdr.csv -o json")?)?;
+        cli.run(&format!("imports undo {id} --reason mistake"))?;
+        cli.write("cdr.csv", &format!("{header}\n{number},{redial_id},{now:.3},Busy\n"))?;
+        cli.run("calls import cdr.csv --set technology=manual")?;
+        evidence(&cli, number, &["Cannot be determined: 1"])?;
+    }
+    cli.dev.stop().await
+}

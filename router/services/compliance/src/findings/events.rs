@@ -1,7 +1,6 @@
 //! Reduces audit records to events: the fields needed to evaluate calls, in a compact form that sorts by phone number.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 
 use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert::{self, detail_ms};
@@ -12,24 +11,20 @@ use dnc_core::registry::RegistryKind;
 use dnc_proof::block::Block;
 use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, RecordOutcome};
-use foldhash::HashMap;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use super::addresses::CheckAddresses;
 use super::corrections::Corrections;
+use super::dictionary::Dictionary;
 use super::facts::{ScopeHash, StatedFacts, TextHash};
-use super::profiles::ProfileSet;
 use super::stored::{ListDay, StoredCall, StoredCheck};
-use crate::calls::details::{CALL, FILE, IMPORT_ID, OTHER, REPORTED_AT, STOP_DISPOSITION, WRONG_NUMBER};
+use crate::calls::details::{CALL, FILE, IMPORT_ID, REPORTED_AT, STOP_DISPOSITION, WRONG_NUMBER};
 use crate::calls::latest_start_ms;
 
 /// The call ID prefix of the checks from a lead file scrub.
 pub const SCRUB_ID_PREFIX: &str = "scrub";
 /// The record ID of an entry that was read from the shards. It sorts after the entry's own record, if the log has one.
 pub const UNLOGGED: RecordId = RecordId(u64::MAX, 0);
-/// The limit on each table of a [`Dictionary`].
-const MAX_SHARED: usize = if cfg!(test) { 16 } else { 20_000 };
 
 /// One audit record, as input to a report. A phone number's opt-outs sort first, and then its checks and calls by time.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,23 +133,6 @@ pub struct RemovalEvent {
     pub is_undo: bool,
 }
 
-/// The values that events refer to.
-#[derive(Default)]
-pub struct Dictionary {
-    calls: Vec<StoredCall>,
-    call_indexes: HashMap<StoredCall, usize>,
-    /// Whether each disposition asks not to be called.
-    dispositions: HashMap<String, bool>,
-    pub agents: NameTable,
-    pub addresses: CheckAddresses,
-    pub campaigns: NameTable,
-    /// The names of the call logs.
-    pub files: BTreeMap<RequestId, String>,
-}
-
-#[derive(Default)]
-pub struct NameTable(HashMap<TextHash, String>);
-
 /// Extracts the events from blocks (files of audit records).
 pub struct EventReader {
     /// The names of the federal registries. A name never changes its type.
@@ -166,20 +144,20 @@ pub struct EventReader {
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EventContext {
-    brand: String,
-    campaign: String,
+    pub brand: String,
+    pub campaign: String,
     pub call: CallDetails,
 }
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CallDetails {
-    channel: String,
-    purpose: String,
-    technology: String,
-    prerecorded: String,
-    state: String,
-    agent: String,
+    pub channel: String,
+    pub purpose: String,
+    pub technology: String,
+    pub prerecorded: String,
+    pub state: String,
+    pub agent: String,
     pub disposition: String,
     line: String,
     /// The checksum and the times of an unread row.
@@ -231,69 +209,6 @@ impl StopRequest {
 impl CallDetails {
     pub fn line(&self) -> u32 {
         self.line.parse().unwrap_or(0)
-    }
-}
-
-impl NameTable {
-    fn insert(&mut self, hash: TextHash, name: String) {
-        if !hash.is_empty() && self.0.len() < MAX_SHARED {
-            self.0.entry(hash).or_insert(name);
-        }
-    }
-
-    /// One value for all names that the table had no space for.
-    pub fn key(&self, hash: TextHash) -> TextHash {
-        if hash.is_empty() || self.0.contains_key(&hash) { hash } else { TextHash::OTHER }
-    }
-
-    pub fn get(&self, hash: TextHash) -> &str {
-        if hash.is_empty() { "" } else { self.0.get(&hash).map_or("(others)", String::as_str) }
-    }
-}
-
-impl Dictionary {
-    pub fn stored<'a>(&'a self, call: &'a CallEvent) -> &'a StoredCall {
-        match &call.stored {
-            StoredCallRef::Shared(index) => &self.calls[*index],
-            StoredCallRef::Own(stored) => stored,
-        }
-    }
-
-    fn add_call(&mut self, stored: StoredCall, file: &str) -> StoredCallRef {
-        if let Some(import) = stored.import.filter(|_| self.files.len() < MAX_SHARED) {
-            self.files.entry(import).or_insert_with(|| file.into());
-        }
-        if self.calls.len() < MAX_SHARED && stored.cases.len() <= 4 && !self.call_indexes.contains_key(&stored) {
-            self.call_indexes.insert(stored.clone(), self.calls.len());
-            self.calls.push(stored.clone());
-        }
-        self.call_indexes.get(&stored).copied().map_or_else(|| StoredCallRef::Own(stored.into()), StoredCallRef::Shared)
-    }
-
-    fn is_stop_disposition(&mut self, text: String) -> bool {
-        if self.dispositions.len() >= MAX_SHARED {
-            self.dispositions.clear();
-        }
-        !text.is_empty()
-            && *self.dispositions.entry(text).or_insert_with_key(|text| dnc_files::is_stop_disposition(text))
-    }
-
-    /// Returns the stated facts, the agent, the line, and whether the disposition asks not to be called.
-    fn add_context(&mut self, text: &str) -> (StatedFacts, TextHash, u32, bool) {
-        let EventContext { brand, campaign, call } = EventContext::decode(text).unwrap_or_default();
-        let (names, agent, line) = (ScopeHash::new(&brand, &campaign), TextHash::new(&call.agent), call.line());
-        let live = if call.prerecorded == "false" { ProfileSet::LIVE } else { ProfileSet::ANY };
-        let profile = ProfileSet::with_values([&*call.channel, &call.purpose, &call.technology]).narrow(live);
-        self.addresses.insert_state(&call.state);
-        self.agents.insert(agent, call.agent);
-        self.campaigns.insert(names.campaign(), campaign);
-        let is_other = [&call.technology, &call.purpose, &call.channel].map(|value| value == OTHER);
-        (
-            StatedFacts { names, profile, is_other, states: TextHash::new(&call.state) },
-            agent,
-            line,
-            self.is_stop_disposition(call.disposition),
-        )
     }
 }
 

@@ -8,8 +8,9 @@ use smallvec::SmallVec;
 
 use super::checks::Check;
 use super::corrections::{Corrections, UnreadRow};
+use super::dictionary::Dictionary;
 use super::events::{
-    CallEvent, Dictionary, EventKind, OptOutEvent, ReportEvent, StopRequest, StoredCallRef, UNLOGGED, WrongNumberEvent,
+    CallEvent, EventKind, OptOutEvent, ReportEvent, StopRequest, StoredCallRef, UNLOGGED, WrongNumberEvent,
 };
 use super::facts::TextHash;
 use super::number_records::{CheckGap, NumberRecords};
@@ -94,12 +95,12 @@ impl<'a> Matcher<'a> {
             self.corrections.withdrawal(report.stored.import, event.reported_ms).is_none().then_some(report)
         }));
         for request in std::mem::take(&mut self.withdrawn_requests) {
-            let shift_ms = self.withdrawn.shift_ms(dictionary, &current, request.import, request.at_ms);
-            let shift = |ms: u64| ms.saturating_add_signed(shift_ms);
+            let [least_ms, most_ms] = self.withdrawn.shifts_ms(dictionary, &current, request.import, request.at_ms);
+            let shift = |ms: u64| ms.saturating_add_signed(least_ms);
             // An opt-out that took its time from the withdrawn log may have been requested at either time.
             for (_, OptOutEvent { requested_ms: [earliest, latest], from_ms, .. }) in &mut self.records.opt_outs {
-                if shift_ms >= 60_000 && (*earliest / 1_000) as i64 == request.start_s() {
-                    *latest = shift(request.at_ms).clamp(*latest, *from_ms);
+                if most_ms >= 60_000 && (*earliest / 1_000) as i64 == request.start_s() {
+                    *latest = request.at_ms.saturating_add_signed(most_ms).clamp(*latest, *from_ms);
                 }
             }
             self.add_request(StopRequest {
@@ -109,7 +110,8 @@ impl<'a> Matcher<'a> {
             });
         }
         self.records.wrong_numbers.retain_mut(|WrongNumberEvent { at_ms, import }| {
-            *at_ms = at_ms.saturating_add_signed(self.withdrawn.shift_ms(dictionary, &current, import.take(), *at_ms));
+            let [least_ms, _] = self.withdrawn.shifts_ms(dictionary, &current, import.take(), *at_ms);
+            *at_ms = at_ms.saturating_add_signed(least_ms);
             !self.corrections.is_misread(self.records.number, *at_ms)
         });
         events.into_iter().for_each(|event| self.apply(event));

@@ -9,6 +9,7 @@ pub mod assessment;
 mod checks;
 mod codes;
 pub mod corrections;
+pub mod dictionary;
 pub mod events;
 pub mod facts;
 pub mod matcher;
@@ -34,7 +35,7 @@ use self::assessment::Assessment;
 pub use self::assessment::Conclusion;
 pub use self::codes::{UndeterminedCause, ViolationKind};
 use self::corrections::UnreadRow;
-use self::events::Dictionary;
+use self::dictionary::Dictionary;
 use self::facts::TextHash;
 
 pub const DAY_MS: u64 = 86_400_000;

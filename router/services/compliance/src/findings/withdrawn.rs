@@ -1,7 +1,6 @@
 //! Compares a call with its withdrawn reports. A replacement clears a violation by correcting a fact. If it only omits the
 //! fact, the call is undetermined. It clears a doubt in the same way, or by ignoring a column on purpose.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use dnc_audit::archive::name::RecordId;
@@ -10,7 +9,8 @@ use dnc_core::policy::Compliance;
 
 use super::UndeterminedCause;
 use super::assessment::Assessment;
-use super::events::{CallEvent, Dictionary};
+use super::dictionary::Dictionary;
+use super::events::CallEvent;
 use super::facts::{FACTS, TextHash};
 use super::number_records::NumberRecords;
 use super::profiles::PROFILE_FIELDS;
@@ -44,23 +44,30 @@ impl WithdrawnReports {
         self.0.is_empty()
     }
 
-    /// How far the `current` reports have moved an import's withdrawn call that is nearest to a time, in milliseconds. A single
-    /// similarity may be a coincidence, so it moves nothing to a later time.
-    pub fn shift_ms<'a>(
+    /// The least and the most that the `current` reports may have moved an import's withdrawn call that is nearest to a
+    /// time, in milliseconds.
+    pub fn shifts_ms<'a>(
         &'a self,
         dictionary: &'a Dictionary,
         current: &[CallReport<'a>],
         import: Option<RequestId>,
         at_ms: u64,
-    ) -> i64 {
+    ) -> [i64; 2] {
         let end_ms = |call: CallReport<'_>| latest_start_ms(call.at_ms, call.stored.lacks_seconds);
         let pairs =
             current.iter().flat_map(|&new| self.matching(dictionary, new).map(move |(score, old)| (score, old, new)));
-        let corrections =
-            pairs.filter(|(score, old, new)| old.stored.import == import && (*score > 1 || new.at_ms <= old.at_ms));
-        let nearest =
-            corrections.min_by_key(|(score, old, new)| (end_ms(*old).abs_diff(at_ms), Reverse(*score), new.at_ms));
-        nearest.map_or(0, |(_, old, new)| end_ms(new) as i64 - end_ms(old) as i64)
+        let pairs = pairs.filter(|(_, old, _)| old.stored.import == import);
+        let distance = pairs.clone().map(|(_, old, _)| end_ms(old).abs_diff(at_ms)).min();
+        let mut nearest = Vec::from_iter(pairs.filter(|(_, old, _)| Some(end_ms(*old).abs_diff(at_ms)) == distance));
+        if nearest.iter().any(|(_, old, new)| has_same_id(old.event, new.event)) {
+            nearest.retain(|(_, old, new)| has_same_id(old.event, new.event));
+        }
+        let shifts = nearest.iter().map(|&(score, old, new)| (score, end_ms(new) as i64 - end_ms(old) as i64));
+        let least = shifts.clone().map(|(_, shift)| shift).min().unwrap_or(0);
+        // A single similarity may be a coincidence.
+        let most = shifts.filter(|(score, _)| *score > 1).map(|(_, shift)| shift).max().unwrap_or(0);
+        let is_corrected = nearest.iter().any(|&(score, old, new)| is_same_call(dictionary, score, old, new));
+        [if is_corrected { least } else { least.min(0) }, most]
     }
 
     /// Evaluates a current call with and without the facts that its withdrawn reports had.
@@ -83,7 +90,7 @@ impl WithdrawnReports {
         &'a self,
         dictionary: &'a Dictionary,
         new: CallReport<'a>,
-    ) -> impl Iterator<Item = (usize, CallReport<'a>)> {
+    ) -> impl Iterator<Item = (usize, CallReport<'a>)> + Clone {
         let shift_ms = MAX_ZONE_SHIFT.as_millis() as u64;
         let [start, end] =
             [new.at_ms.saturating_sub(shift_ms), new.at_ms + shift_ms + 1].map(|ms| (ms, RecordId(0, 0)));
@@ -93,7 +100,7 @@ impl WithdrawnReports {
                 at_ms.abs_diff(new.at_ms) < 60_000,
                 is_same_time,
                 is_same_time && [at_ms, new.at_ms].iter().all(|ms| !ms.is_multiple_of(60_000)),
-                !event.call_id.is_empty() && event.call_id == new.event.call_id,
+                has_same_id(event, new.event),
                 event.line > 0 && event.line == new.event.line,
             ];
             let score = similarities.into_iter().filter(|is_similar| *is_similar).count();
@@ -105,6 +112,19 @@ impl WithdrawnReports {
         }
         nearby.filter(move |(score, old)| *score == best[&old.stored.import])
     }
+}
+
+fn has_same_id(old: &CallEvent, new: &CallEvent) -> bool {
+    !old.call_id.is_empty() && old.call_id == new.call_id
+}
+
+/// Whether `new` can be taken for `old` with a corrected time zone or precision. Redials share IDs, and dialers schedule
+/// them in quarter hours, so this takes two similarities besides the time.
+fn is_same_call(dictionary: &Dictionary, score: usize, old: CallReport<'_>, new: CallReport<'_>) -> bool {
+    let [old_file, new_file] = [old, new].map(|call| dictionary.files.get(&call.stored.import?));
+    old.event.call_id.matches(new.event.call_id)
+        && may_be_same_time((old.at_ms / 1_000) as i64, (new.at_ms / 1_000) as i64)
+        && score + usize::from(old_file.is_some() && old_file == new_file) >= 3
 }
 
 /// Evaluates a call with the facts that only `old` has, and names the one that matters.

@@ -25,7 +25,7 @@ use tokio::time::Instant;
 use super::evaluation::RUN_LENGTH;
 use super::sort::{Sortable, SortedValues, Sorter};
 use crate::ComplianceService;
-use crate::findings::events::Dictionary;
+use crate::findings::dictionary::Dictionary;
 use crate::findings::{CallFinding, Selection};
 
 /// The default and the maximum number of violations in a page.
