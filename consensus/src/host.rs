@@ -16,7 +16,8 @@ use tonic::transport::Server;
 
 use crate::config::{HostOptions, MESSAGE_BYTES_MAX};
 use crate::error::HostError;
-use crate::group::{Group, Groups};
+use crate::group::Group;
+use crate::groups::Groups;
 use crate::housekeeping;
 use crate::lease::{ClockReading, Lease};
 use crate::log_store::LogStore;

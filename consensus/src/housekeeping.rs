@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use crate::config::HostOptions;
 use crate::error::GroupError;
-use crate::group::{Group, Groups};
+use crate::group::Group;
+use crate::groups::Groups;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -47,6 +47,7 @@ mod format;
 #[cfg(test)]
 mod golden;
 mod group;
+mod groups;
 mod handover;
 mod host;
 mod housekeeping;

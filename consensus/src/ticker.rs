@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use tokio::task::coop::unconstrained;
 
-use crate::group::{Group, Groups};
+use crate::group::Group;
+use crate::groups::Groups;
 use crate::network::heartbeats::HeartbeatRound;
 use crate::network::pool::Pool;
 

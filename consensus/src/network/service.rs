@@ -10,7 +10,8 @@ use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::config::HostOptions;
-use crate::group::{Group, Groups};
+use crate::group::Group;
+use crate::groups::Groups;
 use crate::messages::MissingField;
 use crate::network::client::format_status;
 use crate::network::heartbeats::HEARTBEATS_MAX;
