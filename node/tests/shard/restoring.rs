@@ -11,7 +11,7 @@ use dnc_core::record::{Record, Table};
 use dnc_core::suppression::Suppression;
 
 use crate::common::TestReplica;
-use crate::fixtures::{FEDERAL, INTERNAL, exemption, number, numbers, removal, suppress, suppression};
+use crate::fixtures::{FEDERAL, INTERNAL, audited, exemption, number, numbers, removal, suppress, suppression};
 
 /// Reads all records of a table.
 pub fn export_table(replica: &TestReplica, table: Table) -> Vec<Record> {
@@ -83,6 +83,23 @@ async fn removal_wins_regardless_of_restore_order() {
     assert!(result.suppressions.is_empty());
     // A late retry cannot re-add an entry that was removed before the backup.
     assert_eq!(replica.write(suppress(1, 10)).await, ShardReply::Rejected(ShardRejection::EntryRemoved));
+    replica.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn late_removal_spares_an_opt_out_that_was_verified_here() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let replica = TestReplica::start(dir.path()).await;
+    let verified = |mut record| {
+        if let Record::Suppression { suppression, .. } = &mut record {
+            suppression.verified_ms += 1;
+        }
+        record
+    };
+    for records in [[verified(active(1, 10)), verified(active(2, 20))], [removed(1, 10), verified(removed(2, 20))]] {
+        replica.write(ShardCommand::Level6(Box::new(audited(ShardCommand::Restore { records: records.into() })))).await;
+    }
+    assert_eq!(export_table(&replica, Table::Active), [verified(active(1, 10))]);
     replica.stop().await;
 }
 

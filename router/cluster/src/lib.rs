@@ -13,6 +13,7 @@ mod cluster;
 pub mod commit;
 pub mod counting;
 pub mod lease;
+pub mod number_history;
 pub mod predecessor;
 pub mod shares;
 pub mod telemetry;

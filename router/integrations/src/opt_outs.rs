@@ -11,7 +11,7 @@ use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{CallScope, Evaluation, Reason, Verdict};
 use dnc_optouts::suppress::bulk::MAX_BULK_ITEMS;
-use dnc_optouts::suppress::repeated::{Equivalents, SEARCH_TIMEOUT, is_redundant};
+use dnc_optouts::suppress::repeated::{Equivalents, SEARCH_TIMEOUT};
 use dnc_optouts::suppress::{Addition, Bulk, BulkItemOutcome, Error};
 use dnc_pipeline::{Rejection, Ticket};
 use futures::{FutureExt, StreamExt, stream};
@@ -107,7 +107,7 @@ impl Integrations {
         existing.extend(new.into_iter().map(|(_, number)| (number, Equivalents::default())));
         let now_ms = dnc_clock::now_ms();
         let (redundant, needed): (Vec<_>, Vec<_>) =
-            existing.iter().partition(|(_, earlier)| earlier.is_protected && is_redundant(&earlier.added_ms, now_ms));
+            existing.iter().partition(|(_, earlier)| earlier.is_protected && earlier.suffice(now_ms));
         let mut stored: HashMap<_, _> = redundant.iter().map(|(number, _)| (*number, false)).collect();
         let items = needed.iter().map(|(number, _)| Addition { phone_number: number.to_string(), ..details.clone() });
         let bulk = Bulk { items: items.collect(), ..Bulk::default() };

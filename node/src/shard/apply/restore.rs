@@ -120,7 +120,11 @@ fn restore_suppression(
         (EntryState::Active, Some(removal)) => {
             // Use the stored entry, whose index keys may differ from those of the backup's copy.
             let stored = read_suppression(writer.state(), entry_key)?.ok_or(ShardError::Inconsistent)?;
-            writer.remove_suppression(entry_key, stored, removal)?;
+            // A verification can stand for a repeated request, which whoever removed the entry did not know of.
+            let is_requested_again = stored.verified_ms > suppression.verified_ms;
+            if rules < ApplyRules::Level6 || !is_requested_again {
+                writer.remove_suppression(entry_key, stored, removal)?;
+            }
             return Ok(false);
         }
         (EntryState::Active, None) if rules >= ApplyRules::Level5 && suppression.verified_ms > suppression.added_ms => {

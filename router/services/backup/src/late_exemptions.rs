@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use dnc_cluster::SharedCluster;
-use dnc_core::command::MAX_BATCH;
+use dnc_cluster::{SharedCluster, number_history};
 use dnc_core::exemption::Exemption;
 use dnc_core::ids::ShardId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::number_history::{HistoryQuery, NumberHistory};
-use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::record::Record;
 use dnc_core::suppression::Removal;
 use dnc_core::undo::UndoState;
@@ -65,19 +63,12 @@ impl LateExemptions {
                 .or_default()
                 .push((*number, exemption));
         }
-        for ((shard, tenant), mut rest) in groups {
-            while !rest.is_empty() {
-                let numbers = rest.iter().take(MAX_BATCH).map(|(number, _)| *number).collect();
-                let query = ShardQuery::NumberHistory(HistoryQuery { tenant, numbers, versions: Vec::new() });
-                let histories = match cluster.query(shard, &query, Instant::now() + SHARD_TIMEOUT).await? {
-                    QueryResponse::NumberHistory(page) if (1..=rest.len()).contains(&page.numbers.len()) => {
-                        page.numbers
-                    }
-                    _ => return Err(Error::Unexpected),
-                };
-                let pairs = rest.drain(..histories.len()).zip(histories);
-                found.extend(pairs.filter_map(|((number, exemption), history)| convert(number, exemption, history)));
-            }
+        for ((shard, tenant), group) in groups {
+            let numbers = group.iter().map(|(number, _)| *number).collect();
+            let query = HistoryQuery { tenant, numbers, versions: Vec::new() };
+            let page = number_history::read(cluster, shard, &query, Instant::now() + SHARD_TIMEOUT).await;
+            let pairs = group.into_iter().zip(page.map_err(|(_, error)| error)?.numbers);
+            found.extend(pairs.filter_map(|((number, exemption), history)| convert(number, exemption, history)));
         }
         Ok(found)
     }

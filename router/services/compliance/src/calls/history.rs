@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use dnc_cluster::SharedCluster;
+use dnc_cluster::{SharedCluster, number_history};
 use dnc_core::ids::{ShardId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::number_history::{HistoryPage, HistoryQuery, NumberHistory};
-use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::release::LEVEL_5;
 use dnc_meta_client::CatalogSnapshot;
 use foldhash::HashMap;
@@ -98,17 +97,6 @@ pub async fn query_history(
     query: HistoryQuery,
     deadline: Instant,
 ) -> (Vec<PhoneNumber>, HistoryPage) {
-    let mut merged = HistoryPage::default();
-    while let Some(rest) = query.numbers.get(merged.numbers.len()..).filter(|rest| !rest.is_empty()) {
-        let next = HistoryQuery { tenant: query.tenant, numbers: rest.to_vec(), versions: query.versions.clone() };
-        match cluster.query(shard, &ShardQuery::NumberHistory(next), deadline).await {
-            Ok(QueryResponse::NumberHistory(page)) if !page.numbers.is_empty() => {
-                merged.numbers.extend(page.numbers);
-                merged.deleted.extend(page.deleted);
-                merged.revision = merged.revision.max(page.revision);
-            }
-            _ => break,
-        }
-    }
-    (query.numbers, merged)
+    let page = number_history::read(cluster, shard, &query, deadline).await;
+    (query.numbers, page.unwrap_or_else(|(partial, _)| partial))
 }

@@ -3,7 +3,8 @@
 //! Those often resend opt-outs, and some push their whole list every night. A shard keeps only 64 entries per number,
 //! so a duplicate is stored only a few times, as evidence. Further duplicates are acknowledged without a write, because
 //! an equivalent entry is already durable. That entry is first marked as verified, which keeps an undo from taking it
-//! back.
+//! back. Until a restore or recovery is confirmed, every duplicate is stored, because the removal of the earlier
+//! entries may still arrive from the change log.
 
 use std::time::Duration;
 
@@ -28,6 +29,15 @@ pub struct Equivalents {
     pub added_ms: Vec<u64>,
     /// Whether one of them would survive an undo.
     pub is_protected: bool,
+    /// Whether they may have been removed by a change that is not restored yet.
+    pub is_unconfirmed: bool,
+}
+
+impl Equivalents {
+    /// Whether they make another opt-out unnecessary, once one of them is protected.
+    pub fn suffice(&self, now_ms: u64) -> bool {
+        !self.is_unconfirmed && is_redundant(&self.added_ms, now_ms)
+    }
 }
 
 impl Suppressions {
@@ -40,19 +50,21 @@ impl Suppressions {
     ) -> Result<bool, Error> {
         let earlier = self.equivalents(tenant, number, &details.scope).await;
         let protect = || self.protect_equivalent(tenant, number, &details.scope);
-        if is_redundant(&earlier.added_ms, dnc_clock::now_ms()) && (earlier.is_protected || protect().await?) {
+        if earlier.suffice(dnc_clock::now_ms()) && (earlier.is_protected || protect().await?) {
             return Ok(false);
         }
         match self.add(tenant, Addition { phone_number: number.to_string(), ..details.clone() }).await {
             Ok(_) => Ok(earlier.added_ms.is_empty()),
-            Err(Error::Rejected(ShardRejection::TooManyEntries(_))) if protect().await? => Ok(false),
+            Err(Error::Rejected(ShardRejection::TooManyEntries(_))) if !earlier.is_unconfirmed && protect().await? => {
+                Ok(false)
+            }
             Err(error) => Err(error),
         }
     }
 
     /// Verifies the number's opt-outs if necessary. Returns whether an equivalent one would now survive an undo.
     async fn protect_equivalent(&self, tenant: TenantId, number: PhoneNumber, scope: &str) -> Result<bool, Error> {
-        let Equivalents { added_ms, is_protected } = self.equivalents(tenant, number, scope).await;
+        let Equivalents { added_ms, is_protected, .. } = self.equivalents(tenant, number, scope).await;
         let Some(first_ms) = added_ms.into_iter().min().filter(|_| !is_protected) else { return Ok(is_protected) };
         let (request, verified_ms) = (new_request_id(), dnc_clock::now_ms().max(first_ms + 1));
         let target = self.resolve_target(tenant, number, DEFAULT_REGISTRY, request).await?;
@@ -70,13 +82,22 @@ impl Suppressions {
 
     /// Returns the number's equivalent opt-outs. On a read error it returns none, so that the new opt-out is stored.
     pub async fn equivalents(&self, tenant: TenantId, number: PhoneNumber, scope: &str) -> Equivalents {
+        let is_unconfirmed = || {
+            let view = &self.cluster.snapshot().view;
+            view.restore_unconfirmed || view.is_shard_unconfirmed(number)
+        };
+        let was_unconfirmed = is_unconfirmed();
         let mut entries = self.active_opt_outs(tenant, number).await.unwrap_or_default();
         let added_ms = added_times(&entries, scope);
         if self.cluster.snapshot().catalog.level >= LEVEL_6 {
             let ms = |time: &str| parse_time("time", time).ok();
             entries.retain(|entry| ms(&entry.last_verified_at) > ms(&entry.added_at));
         }
-        Equivalents { added_ms, is_protected: !added_times(&entries, scope).is_empty() }
+        Equivalents {
+            added_ms,
+            is_protected: !added_times(&entries, scope).is_empty(),
+            is_unconfirmed: was_unconfirmed || is_unconfirmed(),
+        }
     }
 }
 
@@ -91,7 +112,7 @@ fn added_times(entries: &[v1::Suppression], scope: &str) -> Vec<u64> {
 }
 
 /// Whether equivalent opt-outs from these times make another one unnecessary.
-pub fn is_redundant(earlier_ms: &[u64], now_ms: u64) -> bool {
+fn is_redundant(earlier_ms: &[u64], now_ms: u64) -> bool {
     earlier_ms.len() >= MAX_DUPLICATES
         || earlier_ms.iter().any(|added| now_ms.saturating_sub(*added) < DUPLICATE_INTERVAL_MS)
 }

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dnc_cluster::number_history;
 use dnc_core::ids::{RegistryId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::number_history::HistoryQuery;
-use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::suppression::Suppression;
 use tokio::time::Instant;
 
@@ -48,21 +48,17 @@ impl Suppressions {
             by_shard.entry(shard_for(&snapshot, number)).or_default().insert(number);
         }
         let mut histories = BTreeMap::<_, OptOutHistory>::new();
-        for (shard, mut pending) in by_shard {
-            while !pending.is_empty() {
-                let query = HistoryQuery { tenant, numbers: pending.iter().copied().collect(), versions: Vec::new() };
-                let page = match self.cluster.query(shard, &ShardQuery::NumberHistory(query), deadline).await? {
-                    QueryResponse::NumberHistory(page) if !page.numbers.is_empty() => page.numbers,
-                    _ => return Err(Error::Unexpected),
-                };
-                for stored in page {
-                    let history = histories.entry(pending.pop_first().ok_or(Error::Unexpected)?).or_default();
-                    for (_, opt_out, removal) in stored.opt_outs.into_iter().filter(|(id, ..)| *id == registry) {
-                        history.active.extend(removal.is_none().then_some(opt_out));
-                        let requested = removal.filter(|removal| removal.request.is_some() && !removal.is_undone());
-                        let times = requested.map(|removal| removal.removed_ms).into_iter();
-                        history.first_removal_ms = times.chain(history.first_removal_ms).min();
-                    }
+        for (shard, numbers) in by_shard {
+            let query = HistoryQuery { tenant, numbers: Vec::from_iter(numbers), versions: Vec::new() };
+            let page =
+                number_history::read(&self.cluster, shard, &query, deadline).await.map_err(|(_, error)| error)?;
+            for (number, stored) in query.numbers.into_iter().zip(page.numbers) {
+                let history = histories.entry(number).or_default();
+                for (_, opt_out, removal) in stored.opt_outs.into_iter().filter(|(id, ..)| *id == registry) {
+                    history.active.extend(removal.is_none().then_some(opt_out));
+                    let requested = removal.filter(|removal| removal.request.is_some() && !removal.is_undone());
+                    let times = requested.map(|removal| removal.removed_ms).into_iter();
+                    history.first_removal_ms = times.chain(history.first_removal_ms).min();
                 }
             }
         }
