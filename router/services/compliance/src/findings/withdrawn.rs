@@ -122,7 +122,7 @@ fn has_same_id(old: &CallEvent, new: &CallEvent) -> bool {
 /// them in quarter hours, so this takes two similarities besides the time.
 fn is_same_call(dictionary: &Dictionary, score: usize, old: CallReport<'_>, new: CallReport<'_>) -> bool {
     let [old_file, new_file] = [old, new].map(|call| dictionary.files.get(&call.stored.import?));
-    old.event.call_id.matches(new.event.call_id)
+    TextHash::new(&old.event.call_id).matches(TextHash::new(&new.event.call_id))
         && may_be_same_time((old.at_ms / 1_000) as i64, (new.at_ms / 1_000) as i64)
         && score + usize::from(old_file.is_some() && old_file == new_file) >= 3
 }
