@@ -153,8 +153,8 @@ compose-up: image ## start a secured cluster with Prometheus, on loopback; stop 
 test-image: $(BUILD_SHIPPED) ## test the image and the Compose file while containers are killed and partitioned; needs root
 	DNC=$(SHIPPED) tools/image/test.sh
 
-test-kubernetes: $(BUILD_SHIPPED) ## test the chart under load on a local Kubernetes; needs root. Builds Kubernetes once
-	DNC=$(SHIPPED) tools/kubernetes/test.sh
+test-kubernetes: $(BUILD_SHIPPED) ## test the chart under load on a local Kubernetes; needs root and micromamba. Builds the last release once
+	DNC=$(SHIPPED) PREVIOUS=$(call last_release,true) tools/kubernetes/test.sh $(ARGS)
 
 # The second clippy run has the features of `make build`, without those that only tests turn on.
 lint: setup  ## wording, formatting, clippy, and for new Python files ruff and mypy; warnings denied

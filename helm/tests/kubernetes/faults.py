@@ -1,13 +1,11 @@
 """What happens to a release that nobody upgrades: pods are deleted, killed and evicted, and somebody scales without asking. Each one
 has to be seen to happen: what was not tried has not held."""
 
-import subprocess
-
-import helm_python
 import pytest
 
 from chart import NAMESPACE, RELEASE, Object
-from release import TIMEOUT_S, Release
+from containerd import ctr
+from release import TIMEOUT_S, HelmError, Release
 from waiting import wait_for
 
 ONE_GOES, NONE_MORE_MAY = 201, 429
@@ -29,11 +27,16 @@ def lose_pods(release: Release) -> None:
         kill(release, [f"{RELEASE}-node-1"])
 
 
+def signal(release: Release, names: list[str], which: str) -> None:
+    pods = release.pods()
+    for name in names:
+        ctr("tasks", "kill", "--signal", which, pods[name]["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://"))
+
+
 def kill(release: Release, names: list[str]) -> None:
     """Their processes, all at once and without a warning. They are started again in the same pods."""
     before = {name: starts(release)[name] for name in names}
-    ids = [pod["status"]["containerStatuses"][0]["containerID"] for name, pod in release.pods().items() if name in names]
-    subprocess.run(["docker", "kill", *(one.removeprefix("docker://") for one in ids)], check=True, capture_output=True)
+    signal(release, names, "SIGKILL")
     wait_for("they are started again", TIMEOUT_S, lambda: all(starts(release).get(name, 0) > count for name, count in before.items()))
     release.settle()
 
@@ -48,18 +51,25 @@ def starts(release: Release) -> dict[str, int]:
 
 def evict(release: Release, pod: str) -> int:
     """As `kubectl drain` does: what the apiserver answers."""
-    eviction = {"apiVersion": "policy/v1beta1", "kind": "Eviction", "metadata": {"name": pod, "namespace": NAMESPACE}}
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod, "namespace": NAMESPACE}}
     code, _ = release.api.ask("POST", f"/api/v1/namespaces/{NAMESPACE}/pods/{pod}/eviction", eviction)
     return code
+
+
+def budget(release: Release, role: str) -> Object:
+    """The status of the role's PodDisruptionBudget."""
+    return release.api.get(f"/apis/policy/v1/namespaces/{NAMESPACE}/poddisruptionbudgets/{RELEASE}-{role}")["status"]
 
 
 def evict_two(release: Release, role: str) -> None:
     """One may go by choice, and no second one before it is back."""
     with release.step(f"one {role} is evicted, and a second one is not"):
-        first, second, before = f"{RELEASE}-{role}-0", f"{RELEASE}-{role}-1", release.ids()
+        wait_for("the budget allows one eviction", TIMEOUT_S, lambda: budget(release, role)["disruptionsAllowed"] == 1)
+        (first, second, *_), before = release.pods(role), release.ids()
         assert evict(release, first) == ONE_GOES
         assert evict(release, second) == NONE_MORE_MAY
-        release.wait_another(first, before[first])
+        wait_for("the evicted pod is gone", TIMEOUT_S, lambda: before[first] not in release.ids().values())
+        release.settle()
         assert release.ids()[second] == before[second]
 
 
@@ -85,7 +95,7 @@ def scale_without_asking(release: Release) -> None:
         wait_for("its pod is gone", TIMEOUT_S, lambda: len(release.pods("node") or {}) == 2)
         wait_for("the cluster is not healthy", TIMEOUT_S, lambda: release.dnc("cluster", "status").returncode == 1)
         before = release.ids()
-        with pytest.raises(helm_python.HelmError, match="pre-upgrade hooks failed: .*status: Failed"):
+        with pytest.raises(HelmError, match="pre-upgrade hooks failed: .*status: Failed"):
             release.upgrade({"image": {"tag": "first"}})
         assert release.ids() == before, "a pod was replaced"
         why = release.kubectl("logs", f"job/{RELEASE}-upgrade", "--container", "healthy")

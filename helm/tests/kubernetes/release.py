@@ -5,9 +5,9 @@ import datetime
 import json
 import subprocess
 import time
-from typing import Any, Callable, Iterator
+from pathlib import Path
+from typing import Callable, Iterator
 
-import helm_python
 import pytest
 
 from callers import dnc, equip
@@ -16,6 +16,7 @@ from machine import STORAGE_CLASS, Machine
 from waiting import wait_for
 
 TIMEOUT_S = 300
+WAIT = ("--wait", f"--timeout={TIMEOUT_S}s")
 HEALTHY_S = 120
 ROLES = {"meta": "statefulsets", "node": "statefulsets", "router": "deployments"}
 SMALL = {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"memory": "1Gi"}}
@@ -30,12 +31,15 @@ VALUES = {
 }
 
 
+class HelmError(Exception):
+    """A `helm` command failed."""
+
+
 class Release:
-    """The release, by Helm's own engine. What changes it waits as `--wait` does, and then until the cluster is healthy."""
+    """The release, managed with the `helm` command. What changes it waits as `--wait` does, and then until the cluster is healthy."""
 
     def __init__(self, machine: Machine) -> None:
         self.machine, self.api, self.kubectl = machine, machine.api, machine.kubectl
-        self.helm = helm_python.Config(kubeconfig_path=machine.kubeconfig, namespace=NAMESPACE)
         self.known: dict[str, list[str]] = {}
         # What was done, how long it took, and how many checks were made meanwhile.
         self.steps: list[tuple[str, float, int]] = []
@@ -49,32 +53,52 @@ class Release:
         try:
             yield
         except Exception as error:
+            print(f"failed: {error!r}")
             print(self.api.logs(NAMESPACE))
             print(self.machine.last_words())
             pytest.fail(f"{what}: {error!r}")
         self.steps.append((what, time.monotonic() - began, self.checked() - checked))
 
-    def install(self, **options: Any) -> None:
-        self.helm.install(CHART, RELEASE, VALUES, wait="watcher", timeout=TIMEOUT_S, create_namespace=True, **options)
+    def helm(self, *arguments: str | Path, values: Object | None = None) -> str:
+        command = [self.machine.binaries / "helm", "--kubeconfig", self.machine.kubeconfig, *arguments]
+        if values is not None:
+            command.append("--values=-")
+        done = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, timeout=3 * TIMEOUT_S)
+        if done.returncode != 0:
+            raise HelmError(done.stderr)
+        # Warnings, such as the apiserver's about deprecated fields.
+        print(done.stderr, end="")
+        return done.stdout
+
+    def install(self, *flags: str, chart: Path = CHART) -> None:
+        self.helm("install", RELEASE, chart, "--create-namespace", *WAIT, *flags, values=VALUES)
         equip(self.api.items(f"/api/v1/namespaces/{NAMESPACE}/secrets") or [], self.machine.folder)
         self.settle()
 
-    def upgrade(self, values: Object) -> None:
-        self.helm.upgrade(CHART, RELEASE, values, wait="watcher", timeout=TIMEOUT_S, reuse_values=True)
+    def upgrade(self, values: Object, *flags: str) -> None:
+        self.helm("upgrade", RELEASE, CHART, "--reuse-values", *WAIT, *flags, values=values)
         self.settle()
 
     def rollback(self, revision: int) -> None:
-        self.helm.rollback(RELEASE, version=revision, wait="watcher", timeout=TIMEOUT_S)
+        self.helm("rollback", RELEASE, str(revision), *WAIT)
         self.settle()
 
     def revision(self) -> int:
-        return int(self.helm.status(RELEASE)["revision"])
+        return json.loads(self.helm("status", RELEASE, "--output=json"))["version"]
 
     def uninstall(self) -> None:
-        self.helm.uninstall(RELEASE, wait="watcher", timeout=TIMEOUT_S)
+        self.helm("uninstall", RELEASE, *WAIT)
         wait_for("all pods are gone", TIMEOUT_S, lambda: not any(self.pods(role) != {} for role in ROLES))
 
+    def delete_namespace(self) -> None:
+        # With pods left, Kubernetes waits for much of their grace period before it checks the namespace again.
+        self.kubectl("delete", "statefulsets,deployments,jobs,pods", "--all")
+        self.kubectl("delete", "namespace", NAMESPACE, "--ignore-not-found")
+
     # How it stands.
+
+    def claims(self) -> set[str]:
+        return set(self.kubectl("get", "pvc", "--output=jsonpath={.items[*].metadata.name}").split())
 
     def pods(self, role: str = "") -> dict[str, Object] | None:
         """By name; of all roles unless one is named. None while nobody can say."""
@@ -106,7 +130,8 @@ class Release:
             status, wanted = one["status"], one["spec"]["replicas"]
             seen = status.get("observedGeneration") == one["metadata"]["generation"]
             counts = [status.get(name) for name in ("replicas", "readyReplicas", "updatedReplicas")]
-            if not seen or counts != [wanted] * 3:
+            # A Deployment does not count its terminating pods.
+            if not seen or counts != [wanted] * 3 or len(self.pods(role) or {}) != wanted:
                 return False
         return True
 

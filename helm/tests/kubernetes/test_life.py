@@ -2,62 +2,19 @@
 
 No check may fail while a majority of each shard runs, none may be wrong ever, and nothing that was acknowledged may be lost."""
 
-import contextlib
-import datetime
 import shlex
-import socket
-import subprocess
-from typing import Iterator
 
 import pytest
 
-from callers import CLEAR, LISTED, Callers, dnc
+from callers import CLEAR, LISTED
 from chart import RELEASE
 from faults import come_back_on_old_data, evict_two, kill, lose_pods, scale_without_asking
-from machine import Machine
-from observability import ROOT
 from pages import PAGES, typed
-from release import TIMEOUT_S, Release
-from waiting import end, wait_for
+from release import HelmError, Release
+from traffic import load, load_lists
 
 # Its volume is of no use to another node.
 OF_FOURTH = f"data-{RELEASE}-node-3"
-
-
-@pytest.fixture
-def release(machine: Machine) -> Iterator[Release]:
-    release = Release(machine)
-    yield release
-    for what, seconds, checked in release.steps:
-        print(f"{seconds:6.1f} s {checked:6} checks  {what}")
-
-
-def load_lists(release: Release) -> None:
-    """As the chart's notes say: through a port of this machine."""
-    forward = subprocess.Popen(
-        [str(release.machine.binaries / "kubectl"), "--kubeconfig", str(release.machine.kubeconfig),
-         "port-forward", f"svc/{RELEASE}", "7400:7400"], stdout=subprocess.DEVNULL)
-    try:
-        wait_for("the port is forwarded", 30, lambda: socket.socket().connect_ex(("127.0.0.1", 7400)) == 0)
-        today = datetime.datetime.now(datetime.UTC).date().isoformat()
-        lists = str(ROOT / "docs" / "samples" / "internal.csv")
-        done = dnc(["127.0.0.1"], "import", "--list-date", today, "--covers", "201", lists, limit_s=TIMEOUT_S)
-        assert done.returncode == 0, done.stdout + done.stderr
-    finally:
-        end(forward)
-
-
-@contextlib.contextmanager
-def load(release: Release) -> Iterator[tuple[Callers, Callers]]:
-    """Callers who know each router, and others who know the Service's one address."""
-    with Callers(release.routers) as callers, Callers(release.address, "+1201557") as by_one_address:
-        release.checked = lambda: callers.checked + by_one_address.checked
-        try:
-            yield callers, by_one_address
-        finally:
-            print(f"who know each router:  {callers}\nwho know one address:  {by_one_address}")
-            for failed in [*callers.failed, *by_one_address.failed][:10]:
-                print(f"   {failed}")
 
 
 def look(release: Release) -> None:
@@ -69,8 +26,8 @@ def look(release: Release) -> None:
         assert release.kubectl(*words), words
 
 
-def grow(release: Release, first: set[int]) -> None:
-    release.upgrade({"nodes": {"replicas": 4}, "router": {"replicas": 3}})
+def grow(release: Release, first: set[int], *flags: str) -> None:
+    release.upgrade({"nodes": {"replicas": 4}, "router": {"replicas": 3}}, *flags)
     assert len(release.routers()) == 3
     release.kubectl("exec", f"deploy/{RELEASE}-router", "--", "dnc", "cluster", "plan")
     release.kubectl("exec", f"deploy/{RELEASE}-router", "--", "dnc", "cluster", "apply", "--wait")
@@ -90,12 +47,10 @@ def test_a_release_lives_without_a_failed_check_and_loses_nothing(release: Relea
     first = set(release.nodes())
     assert len(first) == 3
     with release.step("helm test"):
-        release.helm.test(RELEASE, timeout=TIMEOUT_S)
+        release.helm("test", RELEASE)
         assert set(release.pods()) == set(release.ids()), "a test that has passed leaves nothing"
     with release.step("lists"):
         load_lists(release)
-        release.done("suppress", "add", LISTED, "--reason", "asked", "--added-by", "test")
-        release.done("check", CLEAR)
 
     with load(release) as (callers, by_one_address):
         with release.step("upgrade"):
@@ -104,7 +59,7 @@ def test_a_release_lives_without_a_failed_check_and_loses_nothing(release: Relea
             assert not set(before.values()) & set(release.ids().values()), "each pod is another one"
             assert set(release.nodes()) == first, "a node that restarts is the same node"
         lose_pods(release)
-        for role in ("node", "meta"):
+        for role in ("node", "meta", "router"):
             evict_two(release, role)
         with release.step("what pages tell to type"):
             look(release)
@@ -114,10 +69,14 @@ def test_a_release_lives_without_a_failed_check_and_loses_nothing(release: Relea
         with release.step("4 -> 3 nodes"):
             release.upgrade({"nodes": {"replicas": 3}, "router": {"replicas": 2}})
             shrunk(release, first)
+            assert OF_FOURTH in release.claims(), "a scale-down retains the volume by default"
         come_back_on_old_data(release)
         release.kubectl("delete", "pvc", OF_FOURTH)
         with release.step("3 -> 4 nodes again"):
-            grow(release, first)
+            # `kubectl scale` took ownership of the replica count.
+            with pytest.raises(HelmError, match=r"conflict with .*\.spec\.replicas"):
+                grow(release, first)
+            grow(release, first, "--force-conflicts")
         with release.step("4 -> 3 nodes by rollback"):
             release.rollback(of_three)
             shrunk(release, first)
@@ -129,6 +88,7 @@ def test_a_release_lives_without_a_failed_check_and_loses_nothing(release: Relea
         with callers.while_down(), by_one_address.while_down():
             with release.step("uninstall"):
                 release.uninstall()
+                assert len(release.claims()) == 6, "an uninstall retains the volumes by default"
             with release.step("install on the same volumes"):
                 release.install()
                 assert set(release.nodes()) == first, "the same cluster: a second install founds none"
@@ -138,8 +98,3 @@ def test_a_release_lives_without_a_failed_check_and_loses_nothing(release: Relea
             release.done("check", CLEAR)
         with release.step("upgrade of what was installed again"):
             release.upgrade({"image": {"tag": "second"}})
-
-    callers.assert_served()
-    by_one_address.assert_served()
-    acknowledged = [*callers.acknowledged, *by_one_address.acknowledged]
-    release.done("check", LISTED, *acknowledged, "--expect", "listed")
