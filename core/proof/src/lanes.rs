@@ -1,12 +1,13 @@
 //! SHA-256 of many short messages at a time, one in each SIMD lane. The `sha2` crate hashes only one message, and every
-//! audit record needs two hashes. The compiler vectorizes the loops over lanes.
+//! audit record needs two hashes.
 
-use multiversion::multiversion;
+use pulp::bytemuck::{cast_slice, cast_slice_mut};
+use pulp::{Arch, Simd, WithSimd};
 
 use crate::merkle::Hash;
 use crate::padded::{self, INITIAL_STATE};
 
-const LANES: usize = 16;
+const MAX_LANES: usize = 16;
 /// With fewer messages, hashing them one by one is faster.
 const MIN_MESSAGES: usize = 4;
 
@@ -22,9 +23,6 @@ const ROUND_CONSTANTS: [u32; 64] = [
     0x19a4_c116, 0x1e37_6c08, 0x2748_774c, 0x34b0_bcb5, 0x391c_0cb3, 0x4ed8_aa4a, 0x5b9c_ca4f, 0x682e_6ff3,
     0x748f_82ee, 0x78a5_636f, 0x84c8_7814, 0x8cc7_0208, 0x90be_fffa, 0xa450_6ceb, 0xbef9_a3f7, 0xc671_78f2,
 ];
-
-/// One word of each message.
-type Words = [u32; LANES];
 
 /// Hashes padded messages in order. Consecutive ones of the same length are hashed together.
 pub struct BatchHasher {
@@ -49,7 +47,7 @@ impl BatchHasher {
         if !self.uses_lanes {
             return self.hashes.push(padded::sha256(padded));
         }
-        if padded.len() != self.message_len || self.pending.len() == LANES * self.message_len {
+        if padded.len() != self.message_len || self.pending.len() == MAX_LANES * self.message_len {
             self.flush();
             self.message_len = padded.len();
         }
@@ -65,7 +63,11 @@ impl BatchHasher {
         let messages = self.pending.chunks_exact(self.message_len);
         match messages.len() {
             ..MIN_MESSAGES => self.hashes.extend(messages.map(padded::sha256)),
-            count => self.hashes.extend_from_slice(&hash_lanes(&self.pending, self.message_len)[..count]),
+            count => {
+                let done = self.hashes.len();
+                self.hashes.resize(done + count, Hash::default());
+                Arch::new().dispatch(Batch { messages: &self.pending, hashes: &mut self.hashes[done..] });
+            }
         }
         self.pending.clear();
     }
@@ -79,68 +81,85 @@ fn are_lanes_faster() -> bool {
     false
 }
 
-/// Hashes up to [`LANES`] concatenated messages, by FIPS 180-4, section 6.2.2.
-#[multiversion(targets("x86_64+avx2"))]
-fn hash_lanes(messages: &[u8], message_len: usize) -> [Hash; LANES] {
-    let (mut state, mut schedule) = (INITIAL_STATE.map(|word| [word; LANES]), [[0; LANES]; 64]);
-    for offset in (0..message_len).step_by(64) {
-        for (lane, message) in (0..LANES).zip(messages.chunks_exact(message_len)) {
-            for (words, bytes) in schedule.iter_mut().zip(message[offset..offset + 64].as_chunks().0) {
-                words[lane] = u32::from_be_bytes(*bytes);
-            }
-        }
-        compress(&mut state, &mut schedule);
-    }
-    let mut hashes = [Hash::default(); LANES];
-    for (lane, hash) in hashes.iter_mut().enumerate() {
-        for (bytes, words) in hash.as_chunks_mut().0.iter_mut().zip(&state) {
-            *bytes = words[lane].to_be_bytes();
-        }
-    }
-    hashes
+/// Concatenated messages of one length, and the space for their hashes.
+struct Batch<'a> {
+    messages: &'a [u8],
+    hashes: &'a mut [Hash],
 }
 
-/// `schedule` starts with the 16 words of a block.
+impl WithSimd for Batch<'_> {
+    type Output = ();
+
+    /// FIPS 180-4, section 6.2.2.
+    #[inline(always)]
+    fn with_simd<S: Simd>(self, simd: S) {
+        let (lanes, message_len) = (S::U32_LANES, self.messages.len() / self.hashes.len());
+        let mut schedule = [simd.splat_u32s(0); 64];
+        for (messages, hashes) in self.messages.chunks(lanes * message_len).zip(self.hashes.chunks_mut(lanes)) {
+            let mut state = [simd.splat_u32s(0); 8];
+            for (words, initial) in state.iter_mut().zip(INITIAL_STATE) {
+                *words = simd.splat_u32s(initial);
+            }
+            for offset in (0..message_len).step_by(64) {
+                let words: &mut [u32] = cast_slice_mut(&mut schedule);
+                for (lane, message) in (0..lanes).zip(messages.chunks_exact(message_len)) {
+                    for (index, bytes) in message[offset..offset + 64].as_chunks().0.iter().enumerate() {
+                        words[index * lanes + lane] = u32::from_be_bytes(*bytes);
+                    }
+                }
+                compress(simd, &mut state, &mut schedule);
+            }
+            let words: &[u32] = cast_slice(&state);
+            for (lane, hash) in (0..lanes).zip(hashes) {
+                for (index, bytes) in hash.as_chunks_mut().0.iter_mut().enumerate() {
+                    *bytes = words[index * lanes + lane].to_be_bytes();
+                }
+            }
+        }
+    }
+}
+
+/// `schedule` starts with the 16 words of a block. A closure here might be compiled without the CPU's features.
 #[inline(always)]
-fn compress(state: &mut [Words; 8], schedule: &mut [Words; 64]) {
+fn compress<S: Simd>(simd: S, state: &mut [S::u32s; 8], schedule: &mut [S::u32s; 64]) {
     for t in 16..64 {
-        schedule[t] = each_lane(|i| {
-            let (x, y) = (schedule[t - 15][i], schedule[t - 2][i]);
-            let sigma0 = x.rotate_right(7) ^ x.rotate_right(18) ^ (x >> 3);
-            let sigma1 = y.rotate_right(17) ^ y.rotate_right(19) ^ (y >> 10);
-            sigma0.wrapping_add(sigma1).wrapping_add(schedule[t - 16][i]).wrapping_add(schedule[t - 7][i])
-        });
+        let (x, y) = (schedule[t - 15], schedule[t - 2]);
+        let sigma0 = xor(simd, rotate(simd, x, 7), rotate(simd, x, 18), shift(simd, x, 3));
+        let sigma1 = xor(simd, rotate(simd, y, 17), rotate(simd, y, 19), shift(simd, y, 10));
+        schedule[t] = simd.add_u32s(add(simd, sigma0, schedule[t - 16], schedule[t - 7]), sigma1);
     }
     let [mut a, mut b, mut c, mut d, mut e, mut f, mut g, mut h] = *state;
     for (words, constant) in schedule.iter().zip(&ROUND_CONSTANTS) {
-        let t1 = each_lane(|i| {
-            let sum1 = e[i].rotate_right(6) ^ e[i].rotate_right(11) ^ e[i].rotate_right(25);
-            let choice = (e[i] & f[i]) ^ (!e[i] & g[i]);
-            h[i].wrapping_add(sum1).wrapping_add(choice).wrapping_add(*constant).wrapping_add(words[i])
-        });
-        let t2 = each_lane(|i| {
-            let sum0 = a[i].rotate_right(2) ^ a[i].rotate_right(13) ^ a[i].rotate_right(22);
-            sum0.wrapping_add((a[i] & b[i]) ^ (a[i] & c[i]) ^ (b[i] & c[i]))
-        });
-        (a, b, c, d, e, f, g, h) = (add(t1, t2), a, b, c, add(d, t1), e, f, g);
+        let sum1 = xor(simd, rotate(simd, e, 6), rotate(simd, e, 11), rotate(simd, e, 25));
+        let choice = simd.xor_u32s(g, simd.and_u32s(e, simd.xor_u32s(f, g)));
+        let t1 = add(simd, add(simd, h, *words, simd.splat_u32s(*constant)), choice, sum1);
+        let sum0 = xor(simd, rotate(simd, a, 2), rotate(simd, a, 13), rotate(simd, a, 22));
+        let majority = simd.xor_u32s(simd.and_u32s(a, simd.xor_u32s(b, c)), simd.and_u32s(b, c));
+        (a, b, c, d, e, f, g, h) = (add(simd, sum0, majority, t1), a, b, c, simd.add_u32s(d, t1), e, f, g);
     }
     for (words, new) in state.iter_mut().zip([a, b, c, d, e, f, g, h]) {
-        *words = add(*words, new);
+        *words = simd.add_u32s(*words, new);
     }
 }
 
 #[inline(always)]
-fn add(left: Words, right: Words) -> Words {
-    each_lane(|i| left[i].wrapping_add(right[i]))
+fn add<S: Simd>(simd: S, x: S::u32s, y: S::u32s, z: S::u32s) -> S::u32s {
+    simd.add_u32s(simd.add_u32s(x, y), z)
 }
 
 #[inline(always)]
-fn each_lane(word: impl Fn(usize) -> u32) -> Words {
-    let mut words = [0; LANES];
-    for (lane, target) in words.iter_mut().enumerate() {
-        *target = word(lane);
-    }
-    words
+fn xor<S: Simd>(simd: S, x: S::u32s, y: S::u32s, z: S::u32s) -> S::u32s {
+    simd.xor_u32s(simd.xor_u32s(x, y), z)
+}
+
+#[inline(always)]
+fn shift<S: Simd>(simd: S, x: S::u32s, bits: u32) -> S::u32s {
+    simd.wrapping_dyn_shr_u32s(x, simd.splat_u32s(bits))
+}
+
+#[inline(always)]
+fn rotate<S: Simd>(simd: S, x: S::u32s, bits: u32) -> S::u32s {
+    simd.or_u32s(shift(simd, x, bits), simd.wrapping_dyn_shl_u32s(x, simd.splat_u32s(32 - bits)))
 }
 
 #[cfg(test)]

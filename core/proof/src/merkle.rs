@@ -24,9 +24,9 @@ pub struct Tree {
     pub root: Hash,
 }
 
-/// SHA-256 of some bytes.
+/// SHA-256 of some bytes. Unlike `sha2`, `ring` has vector code for CPUs without SHA instructions.
 pub fn sha256(bytes: &[u8]) -> Hash {
-    Sha256::digest(bytes).into()
+    ring::digest::digest(&ring::digest::SHA256, bytes).as_ref().try_into().expect("a digest has 32 bytes")
 }
 
 pub fn leaf(bytes: &[u8]) -> Hash {

@@ -1,8 +1,9 @@
 //! Audit records, stored by column. The phone numbers of one request share a [`Head`]. Contexts and outcomes repeat
 //! often, so they are kept in string tables and referenced by index.
 
-use std::collections::HashMap;
 use std::ops::Range;
+
+use foldhash::HashMap;
 
 pub use crate::columns::DecodeRecordsError;
 use crate::lanes::BatchHasher;
