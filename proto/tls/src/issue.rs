@@ -88,7 +88,7 @@ impl From<ParseIdentityError> for IssueError {
 impl Authority {
     /// Creates a self-signed CA for `cluster`, and also returns its certificate and key.
     pub fn new(cluster: &str, validity: Duration) -> Result<(Authority, IssuedCertificate), IssueError> {
-        let key = KeyPair::generate()?;
+        let key = generate_key()?;
         let mut params = ca_params(cluster)?;
         let now = SystemTime::now();
         (params.not_before, params.not_after) = ((now - BACKDATE).into(), (now + validity).into());
@@ -149,7 +149,7 @@ impl Authority {
         not_after: SystemTime,
     ) -> Result<IssuedCertificate, IssueError> {
         let params = self.process_params(CertificateHolder { role, name, hosts }, not_before, not_after)?;
-        let key = KeyPair::generate()?;
+        let key = generate_key()?;
         Ok(IssuedCertificate { cert: params.signed_by(&key, &self.issuer)?.pem(), key: key.serialize_pem() })
     }
 
@@ -201,7 +201,7 @@ impl Authority {
 impl SigningRequest {
     /// Generates a key and its signing request.
     pub fn new() -> Result<SigningRequest, IssueError> {
-        let key = KeyPair::generate()?;
+        let key = generate_key()?;
         let csr = CertificateParams::default().serialize_request(&key)?;
         Ok(SigningRequest { key, csr: csr.der().to_vec() })
     }
@@ -243,4 +243,9 @@ fn common_name(name: &str) -> DistinguishedName {
     let mut names = DistinguishedName::new();
     names.push(DnType::CommonName, name);
     names
+}
+
+/// `ring` has assembly for P-256, but not for rcgen's default curve, whose signature would dominate a TLS handshake.
+fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
