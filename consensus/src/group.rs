@@ -413,6 +413,13 @@ impl Group {
         tokio::time::timeout(timeout, satisfied).await.unwrap_or(Err(GroupError::TimedOut))
     }
 
+    /// Waits until the replica has been stopped or has failed.
+    pub async fn stopped(&self) {
+        // Heartbeats do not change these metrics, and openraft drops their sender when it exits.
+        let mut metrics = self.inner.raft.server_metrics();
+        while metrics.changed().await.is_ok() {}
+    }
+
     /// Stops the replica and keeps its data. Nothing is written or applied after this returns.
     pub(crate) async fn stop(&self) {
         if let Err(error) = self.inner.raft.shutdown().await {

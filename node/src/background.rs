@@ -1,4 +1,4 @@
-//! A low-priority thread pool, with one thread per core, that applies the commands of bulk writes.
+//! Low-priority thread pools, with one thread per core, that apply the commands of bulk writes and list imports.
 //!
 //! A bulk write has a command in flight in every shard. With a thread per command, a check would wait for a CPU behind
 //! all of them.
@@ -13,15 +13,27 @@ use rayon_core::{ThreadPool, ThreadPoolBuilder};
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 5;
 
-static POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
-    let pool = ThreadPoolBuilder::new().thread_name(|_| "bulk-apply".into()).start_handler(|_| lower_priority());
-    pool.build().inspect_err(|error| tracing::warn!(%error, "failed to start the threads for bulk writes")).ok()
-});
+static ENTRY_POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| start_pool("bulk-apply"));
+static LIST_POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| start_pool("list-apply"));
 
-/// Runs `work` on the pool and waits for it. It should take only a few milliseconds, or it delays the commands of other
+fn start_pool(name: &'static str) -> Option<ThreadPool> {
+    let pool = ThreadPoolBuilder::new().thread_name(move |_| name.into()).start_handler(|_| lower_priority());
+    pool.build().inspect_err(|error| tracing::warn!(%error, "failed to start the threads for bulk writes")).ok()
+}
+
+/// Runs `work` on a pool and waits for it. It should take only a few milliseconds, or it delays the commands of other
 /// shards.
 pub fn run_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    run_blocking(|| match &*POOL {
+    run_on(ENTRY_POOL.as_ref(), work)
+}
+
+/// The same for a step of a list import. It can take a second, so it must not occupy the threads for opt-outs.
+pub fn run_import_step<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    run_on(LIST_POOL.as_ref(), work)
+}
+
+fn run_on<T: Send>(pool: Option<&ThreadPool>, work: impl FnOnce() -> T + Send) -> T {
+    run_blocking(|| match pool {
         Some(pool) => pool.install(work),
         None => work(),
     })

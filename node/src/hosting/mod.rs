@@ -10,7 +10,7 @@ mod supervise;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -281,6 +281,7 @@ impl Reconciler {
             return Ok(());
         }
         let plan_revision = catalog.rebalance.plan.as_ref().map_or(0, |plan| plan.adopted_revision);
+        let supervised = BTreeSet::from_iter(self.supervised.values().map(|supervised| supervised.shard));
         for shard in hosted {
             let min_revision = if catalog.incoming(*shard) == Some(self.supervisor.node) { plan_revision } else { 0 };
             if placements.revision(*shard).is_none_or(|placed| placed < min_revision) {
@@ -288,7 +289,7 @@ impl Reconciler {
                 run_blocking(|| placements.record(*shard, catalog.revision))?;
             }
             self.supervisor.hosting.set_placed_revision(*shard, placements.revision(*shard).unwrap_or(0));
-            if !self.supervised.values().any(|supervised| supervised.shard == *shard) {
+            if !supervised.contains(shard) {
                 let cancel = CancellationToken::new();
                 let task = self.tasks.spawn(self.supervisor.clone().supervise(*shard, cancel.clone()));
                 self.supervised.insert(task.id(), SupervisedReplica { shard: *shard, cancel });

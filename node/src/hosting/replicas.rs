@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use dnc_consensus::Group;
+use dnc_consensus::{Group, LogPosition};
 use dnc_core::ids::ShardId;
+use parking_lot::Mutex;
 
-use crate::shard::Shard;
+use crate::shard::{Shard, ShardError};
 
 /// A replica and its Raft group.
 #[derive(Clone)]
@@ -18,6 +19,14 @@ pub struct Replica {
     pub group: Group,
     /// True until the replica stops or moves away. Shared by all clones.
     serving: Arc<AtomicBool>,
+    next_sweep: Arc<Mutex<NextSweep>>,
+}
+
+/// When the next expiry sweep is due, as of an applied position.
+#[derive(Clone, Copy, Default)]
+struct NextSweep {
+    applied: Option<LogPosition>,
+    due_ms: Option<u64>,
 }
 
 /// The running replicas, indexed by shard ID.
@@ -74,7 +83,16 @@ impl Slot {
 impl Replica {
     /// Creates a replica that is marked as serving.
     pub(super) fn new(shard: Arc<Shard>, group: Group) -> Replica {
-        Replica { shard, group, serving: Arc::new(AtomicBool::new(true)) }
+        Replica { shard, group, serving: Arc::new(AtomicBool::new(true)), next_sweep: Arc::default() }
+    }
+
+    /// [`Shard::next_sweep_ms`], which every router polls. It is read from the store only if `applied` has changed.
+    pub fn next_sweep_ms(&self, applied: Option<LogPosition>) -> Result<Option<u64>, ShardError> {
+        let mut cached = self.next_sweep.lock();
+        if cached.applied != applied {
+            *cached = NextSweep { applied, due_ms: self.shard.next_sweep_ms()? };
+        }
+        Ok(cached.due_ms)
     }
 
     /// Whether the replica is still in service. Call this after a read and discard the result if it is false: a replica

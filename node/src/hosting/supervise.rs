@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_consensus::{Group, Host, Role};
+use dnc_consensus::{Group, Host};
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_meta_client::CatalogCache;
@@ -20,9 +20,6 @@ use tokio_util::sync::CancellationToken;
 use super::residency::wanted_versions;
 use super::{Hosting, Replica, error_chain, group_id};
 use crate::shard::Shard;
-
-/// How often to check that a replica is still running.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Delays before a failed replica is restarted.
 const RETRY: RetryPolicy = RetryPolicy::without_jitter(Duration::from_secs(1), Duration::from_secs(60));
@@ -160,11 +157,6 @@ impl Supervisor {
 
 /// Waits for a group to stop and returns the reason.
 async fn wait_until_stopped(group: &Group) -> String {
-    loop {
-        let status = group.status();
-        if status.role == Role::Stopped {
-            return status.failure.unwrap_or_else(|| "it was shut down".to_owned());
-        }
-        sleep(POLL_INTERVAL).await;
-    }
+    group.stopped().await;
+    group.status().failure.unwrap_or_else(|| "it was shut down".to_owned())
 }

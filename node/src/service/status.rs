@@ -100,7 +100,7 @@ fn replica_status(replica: &Replica, with_checksum: bool) -> Result<wire::Replic
         suppressions: stats.suppressions,
         resident_bytes: stats.resident_bytes,
         resident_numbers: stats.resident_numbers,
-        due_ms: replica.shard.next_sweep_ms()?.unwrap_or(0),
+        due_ms: replica.next_sweep_ms(status.applied)?.unwrap_or(0),
         filter_numbers: stats.filter.numbers,
         filter_capacity: stats.filter.capacity,
         filter_false_positives: stats.filter.false_positive_rate,

@@ -37,7 +37,7 @@ pub(super) use self::refusals::is_refusal_record;
 use super::entry_writer::EntryWriter;
 use super::requests::{AppliedOutcome, AppliedRequest, Fingerprint, RequestStatus};
 use super::{Shard, ShardError, keys, records};
-use crate::background::run_low_priority;
+use crate::background::{run_import_step, run_low_priority};
 
 // A whole run (batch) of blocks must fit in one Raft command. Each block is then also far below the store's size limit
 // for a key-value pair.
@@ -127,13 +127,13 @@ impl Shard {
                 self.add_counts(request, tenant, day, &counts, tx)
             }
             ShardCommand::Stage { registry, version, ancestry, run } => {
-                run_blocking(|| self.stage((registry, version), ancestry, run, tx))
+                run_import_step(|| self.stage((registry, version), ancestry, run, tx))
             }
             ShardCommand::Amend { registry, version, ancestry, edits } => {
-                run_blocking(|| self.amend((registry, version), ancestry, edits, tx))
+                run_import_step(|| self.amend((registry, version), ancestry, edits, tx))
             }
             ShardCommand::Seal { registry, version, ancestry } => {
-                run_blocking(|| self.seal((registry, version), ancestry, tx))
+                run_import_step(|| self.seal((registry, version), ancestry, tx))
             }
             ShardCommand::Drop { registry, version } => run_blocking(|| self.drop_version((registry, version), tx)),
             ShardCommand::Prune { registry, keep, from, limit } => {

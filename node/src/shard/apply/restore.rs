@@ -120,7 +120,7 @@ fn restore_suppression(
         (EntryState::Active, Some(removal)) => {
             // Use the stored entry, whose index keys may differ from those of the backup's copy.
             let stored = read_suppression(writer.state(), entry_key)?.ok_or(ShardError::Inconsistent)?;
-            // A verification can stand for a repeated request, which whoever removed the entry did not know of.
+            // A verification can stand for a repeated request, and the removal was made without knowing of this one.
             let is_requested_again = stored.verified_ms > suppression.verified_ms;
             if rules < ApplyRules::Level6 || !is_requested_again {
                 writer.remove_suppression(entry_key, stored, removal)?;
