@@ -64,6 +64,9 @@ include!(concat!(env!("OUT_DIR"), "/macros.rs"));
 /// Header and metadata key for the tenant, in requests and responses.
 pub const TENANT_KEY: &str = "x-dnc-tenant";
 
+/// Header and metadata key with which a client asks for smaller check results.
+pub const OMIT_KEY: &str = "x-dnc-omit";
+
 /// Response header that is `true` if the request specified no tenant and fell back to the default tenant, although
 /// other tenants exist.
 pub const TENANT_DEFAULTED_KEY: &str = "x-dnc-tenant-defaulted";

@@ -76,7 +76,8 @@ impl Integrations {
         timeout: Option<Duration>,
     ) -> Result<Ticket, AdapterError> {
         let Client { api, peer, credential, tenant, request_id } = client;
-        let head = RequestHead { api, endpoint: Some(endpoint), peer, credential, tenant, request_id, timeout };
+        let head =
+            RequestHead { api, endpoint: Some(endpoint), peer, credential, tenant, request_id, timeout, omit: None };
         Ok(self.services().pipeline.admit(head)?)
     }
 }

@@ -58,7 +58,8 @@ pub async fn serve(fake: &FakeCluster) -> (SocketAddr, DropGuard) {
 pub fn ticket(fake: &FakeCluster, limits: Limits, api: Api, timeout: Option<Duration>) -> Ticket {
     let state = state(fake, limits, settings());
     let peer = &PeerState::default();
-    let head = RequestHead { api, endpoint: None, peer, credential: None, tenant: None, request_id: "r", timeout };
+    let head =
+        RequestHead { api, endpoint: None, peer, credential: None, tenant: None, request_id: "r", timeout, omit: None };
     state.pipeline.admit(head).expect("admitted")
 }
 

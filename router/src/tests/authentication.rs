@@ -79,6 +79,7 @@ fn admit(router: &Services, path: &str, key: &str) -> Result<Ticket, Rejection> 
         tenant: None,
         request_id,
         timeout: None,
+        omit: None,
     })
 }
 

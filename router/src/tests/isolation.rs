@@ -130,6 +130,7 @@ impl TestRouter {
             tenant: tenant.map(str::as_bytes),
             request_id: "r",
             timeout: None,
+            omit: None,
         })
     }
 

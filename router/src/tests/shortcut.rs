@@ -260,3 +260,20 @@ async fn slow_reader_gets_backpressure_and_stays_connected() {
     let verdicts: Vec<_> = responses.map(|response| response.expect("a response").verdict()).collect().await;
     assert_eq!(verdicts, (0..TOTAL).map(|index| expected_verdict(index % NUMBERS)).collect::<Vec<_>>());
 }
+
+#[tokio::test]
+async fn a_client_can_omit_report_only_results_from_single_checks_and_streams() {
+    fn omitting<T>(message: T, value: &str) -> Request<T> {
+        let mut request = Request::new(message);
+        request.metadata_mut().insert(dnc_proto::OMIT_KEY, value.parse().expect("a valid header value"));
+        request
+    }
+    let (mut client, _stop) = connect(&cluster(), None).await;
+    let parts = |response: v1::CheckResponse| (response.may_call, response.hours.is_some(), response.consent.is_some());
+    assert_eq!(parts(client.check(check_request(1)).await.unwrap().into_inner()), (true, true, true));
+    let single = client.check(omitting(check_request(1), "reports")).await.unwrap().into_inner();
+    let stream = client.check_stream(omitting(tokio_stream::iter([check_request(1)]), "reports")).await.unwrap();
+    let streamed = stream.into_inner().message().await.unwrap().unwrap();
+    assert_eq!([single, streamed].map(parts), [(true, false, false); 2]);
+    assert_eq!(client.check(omitting(check_request(1), "all")).await.unwrap_err().code(), Code::InvalidArgument);
+}

@@ -127,7 +127,16 @@ impl RequestContext {
 
     /// Checks one number. Concurrent single checks from all APIs and connections share their lookups.
     pub async fn check(&self, number: PhoneNumber) -> Result<NumberResult, Rejection> {
-        self.recheck_key(batch::single::check(self, number).await)
+        self.recheck_key(self.trim(batch::single::check(self, number).await))
+    }
+
+    /// Removes what the client asked to omit. The audit log has the whole result.
+    #[inline]
+    fn trim(&self, mut result: NumberResult) -> NumberResult {
+        if self.ticket.0.omits_reports && !self.with_hours {
+            result.policy.retain_enforced();
+        }
+        result
     }
 
     /// Checks many numbers against one catalog revision. `field` names them in the error if there are none or too many.
@@ -233,7 +242,7 @@ impl RequestContext {
         let lookup = Lookup { invalid: &invalid, ids, addresses, ..self.new_lookup(kind, &valid) };
         let results = self.evaluate_queued(lookup, RESULT_BYTES).await?;
         let mut positions = 0..;
-        let mut next_result = |number| results.result_at(positions.next().unwrap_or_default(), number);
+        let mut next_result = |number| self.trim(results.result_at(positions.next().unwrap_or_default(), number));
         let items = numbers.into_iter().map(|number| number.map(&mut next_result)).collect();
         self.recheck_key(BulkResult { revision: results.revision, checked_at: results.checked_at, items })
     }

@@ -53,6 +53,8 @@ pub struct RequestHead<'a> {
     pub request_id: &'a str,
     /// The timeout that the client requested, if any.
     pub timeout: Option<Duration>,
+    /// What the client wants omitted from check results, not yet validated.
+    pub omit: Option<&'a [u8]>,
 }
 
 /// Why the pipeline gave no result.

@@ -60,6 +60,7 @@ fn admit(pipeline: &Pipeline, path: &str, timeout: Option<Duration>) -> Result<T
         tenant: None,
         request_id: "r",
         timeout,
+        omit: None,
     })
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use dnc_cluster::actor;
 use dnc_cluster::shares::{Account, Permit};
 use dnc_core::access::Principal;
+use dnc_core::failure::InvalidField;
 use dnc_core::ids::TenantId;
 use dnc_core::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
 use dnc_meta_client::CatalogSnapshot;
@@ -40,6 +41,8 @@ pub(crate) struct TicketData {
     pub session: Option<Session>,
     /// The time limit for each check.
     pub check_timeout: Duration,
+    /// Whether results omit the calling hours and consent unless they are enforced.
+    pub omits_reports: bool,
     tenant: Result<TenantId, TenantError>,
     /// The tenant's name, if the endpoint is for one tenant.
     tenant_name: Option<HeaderValue>,
@@ -78,6 +81,11 @@ impl Ticket {
         if tenant == Err(TenantError::Suspended) {
             return Err(TenantError::Suspended.into());
         }
+        let omits_reports = match head.omit {
+            None => false,
+            Some(b"reports") => true,
+            Some(_) => return Err(InvalidField::new(dnc_proto::OMIT_KEY, "must be `reports`").into()),
+        };
         let account = account_to_charge(endpoint, tenant.ok(), session.as_ref(), &head);
         let is_anonymous_watch = (endpoint.access, endpoint.weight) == (Access::Open, Weight::Subscription)
             && stages.connections.is_anonymous(head.peer);
@@ -98,6 +106,7 @@ impl Ticket {
             api: head.api,
             request_id: head.request_id.to_owned(),
             check_timeout: time_budget(head.timeout, stages.limits.deadline),
+            omits_reports,
             is_defaulted: AtomicBool::new(is_for_tenant && requested.is_none() && snapshot.catalog.tenants.len() > 1),
             is_check: endpoint.weight == Weight::Check,
             memory: Mutex::default(),

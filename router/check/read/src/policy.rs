@@ -186,6 +186,12 @@ impl PolicyResults {
             || self.consent.as_ref().is_some_and(|result| result.forbids_call)
     }
 
+    /// Removes the results of the policies that are not enforced.
+    pub fn retain_enforced(&mut self) {
+        self.hours.take_if(|hours| hours.message.mode != PolicyMode::Enforce.as_str());
+        self.consent.take_if(|consent| consent.message.mode != PolicyMode::Enforce.as_str());
+    }
+
     /// Appends the fields to an encoded `CheckResponse`.
     #[inline]
     pub(crate) fn write(&self, buffer: &mut Vec<u8>) {

@@ -1,6 +1,6 @@
 //! The gRPC calls that the fast path serves, and their responses.
 
-use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
+use dnc_proto::{OMIT_KEY, REQUEST_ID_KEY, TENANT_KEY};
 use std::time::Duration;
 
 use dnc_proto::{PackedRequest, v1};
@@ -54,6 +54,8 @@ pub struct CallMetadata {
     pub request_id: Option<Box<[u8]>>,
     /// The `grpc-timeout` header.
     pub timeout: Option<Duration>,
+    /// What the client wants omitted from the result.
+    pub omit: Option<Box<[u8]>>,
     /// The W3C trace context.
     pub traceparent: Option<Box<[u8]>>,
 }
@@ -144,6 +146,7 @@ impl RequestHeaders {
             // If one of these headers is repeated, the first value is used.
             b"authorization" => _ = self.metadata.authorization.get_or_insert_with(|| value.into()),
             _ if name == TENANT_KEY.as_bytes() => _ = self.metadata.tenant.get_or_insert_with(|| value.into()),
+            _ if name == OMIT_KEY.as_bytes() => _ = self.metadata.omit.get_or_insert_with(|| value.into()),
             _ if name == REQUEST_ID_KEY.as_bytes() => _ = self.metadata.request_id.get_or_insert_with(|| value.into()),
             _ => {}
         }

@@ -24,7 +24,7 @@ use dnc_meta_client::trace::{RemoteParent, TRACEPARENT};
 use dnc_pipeline::{Api, AuthError, PeerState, Rejection, RequestHead, Ticket, bearer_credential};
 use dnc_proto::endpoint::{self, NO_HANDLER, Weight};
 use dnc_proto::served::check_service_server::{self, CheckServiceServer};
-use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY, v1};
+use dnc_proto::{OMIT_KEY, REQUEST_ID_KEY, TENANT_KEY, v1};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -111,6 +111,7 @@ impl Services {
             tenant: header_bytes(TENANT_KEY),
             request_id,
             timeout: client_timeout(headers).filter(|_| !is_stream),
+            omit: header_bytes(OMIT_KEY),
         })?;
         let guarded = |body| GuardedBody::new(body, ticket.clone(), endpoint.unwrap_or(&NO_HANDLER));
         let mut request = request.map(guarded);

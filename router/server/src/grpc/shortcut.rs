@@ -63,6 +63,7 @@ impl ShortcutHandler {
             tenant: metadata.tenant.as_deref(),
             request_id: &request_id,
             timeout: metadata.timeout,
+            omit: metadata.omit.as_deref(),
         });
         RemoteParent::from_header(metadata.traceparent.as_deref()).scope(async move {
             let failed = |error: Status, request_id: &str| Err(Box::new(status_with_request_id(error, request_id)));

@@ -14,7 +14,7 @@ use dnc_api::rest::IDEMPOTENCY_KEY;
 use dnc_api::{Origin, Settings};
 use dnc_meta_client::trace::TRACEPARENT;
 use dnc_pipeline::AuthMode;
-use dnc_proto::{API_KEY, REQUEST_ID_KEY, RETRY_AFTER_MS, TENANT_DEFAULTED_KEY, TENANT_KEY};
+use dnc_proto::{API_KEY, OMIT_KEY, REQUEST_ID_KEY, RETRY_AFTER_MS, TENANT_DEFAULTED_KEY, TENANT_KEY};
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 /// Added to every response. A caching proxy could otherwise return CLEAR after an opt-out.
@@ -31,7 +31,7 @@ pub fn with_cors(app: Router, allowed: &[Origin]) -> Router {
     }
     let origins =
         allowed.iter().map(|origin| HeaderValue::from_str(origin.as_str()).expect("origins are validated when parsed"));
-    let custom_headers = [REQUEST_ID_KEY, TENANT_KEY, API_KEY, IDEMPOTENCY_KEY, TRACEPARENT, "last-event-id"]
+    let custom_headers = [REQUEST_ID_KEY, TENANT_KEY, OMIT_KEY, API_KEY, IDEMPOTENCY_KEY, TRACEPARENT, "last-event-id"]
         .map(HeaderName::from_static);
     let cors = CorsLayer::new()
         .allow_origin(AllowOrigin::list(origins))

@@ -25,6 +25,16 @@ use crate::State;
 /// The header in which the gate returns the verdict.
 pub const VERDICT_HEADER: &str = "dnc-verdict";
 
+/// The header that asks for smaller results.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Header)]
+#[expect(dead_code, reason = "describes what the pipeline reads")]
+struct OmitHeader {
+    /// `reports` omits `hours` and `consent` unless that policy is enforced. The audit log still records them.
+    #[param(rename = "x-dnc-omit", nullable = false, pattern = "^reports$")]
+    omit: Option<String>,
+}
+
 /// Declares a request with its own fields and those that describe the call. `flatten` cannot reject unknown fields.
 macro_rules! call_request {
     ($(#[$meta:meta])* $name:ident as $limits:ident { $($own:tt)* }) => {
@@ -129,7 +139,7 @@ pub fn bodiless_routes() -> OpenApiRouter<State> {
     path = "/api/v1/dnc/check/{phone}",
     operation_id = "check_by_path",
     tag = "check",
-    params(("phone" = PhoneText, Path, description = "The phone number."), CheckParams, TenantHeader),
+    params(("phone" = PhoneText, Path, description = "The phone number."), CheckParams, TenantHeader, OmitHeader),
     responses((status = 200, description = "The verdict.", body = CheckAnswer<'static>))
 )]
 async fn check_by_path(
@@ -151,7 +161,7 @@ pub async fn by_path(ticket: &Ticket, phone: &str, params: CheckParams) -> Resul
     path = "/api/v1/dnc/check",
     operation_id = "check",
     tag = "check",
-    params(TenantHeader),
+    params(TenantHeader, OmitHeader),
     request_body = CheckBody,
     responses((status = 200, description = "The verdict.", body = CheckAnswer<'static>))
 )]
@@ -167,7 +177,7 @@ async fn check_one(Call { ticket, .. }: Call, Body(mut body): Body<CheckBody>) -
     path = "/api/v1/dnc/check/bulk",
     operation_id = "check_bulk",
     tag = "check",
-    params(TenantHeader),
+    params(TenantHeader, OmitHeader),
     request_body = BulkBody,
     responses((status = 200, description = "The verdicts.", body = BulkResponse<'static>))
 )]

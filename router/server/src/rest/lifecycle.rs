@@ -19,7 +19,7 @@ use dnc_core::privacy::{log_key, masked};
 use dnc_meta_client::trace::{RemoteParent, TRACEPARENT};
 use dnc_pipeline::{Api, AuthMode, PeerState, RequestHead, Ticket, bearer_credential};
 use dnc_proto::endpoint::{self, Endpoint, NO_HANDLER, Weight};
-use dnc_proto::{API_KEY, REQUEST_ID_KEY, TENANT_KEY};
+use dnc_proto::{API_KEY, OMIT_KEY, REQUEST_ID_KEY, TENANT_KEY};
 use futures::FutureExt;
 use tracing::{Instrument, Span};
 
@@ -70,6 +70,7 @@ pub async fn serve<F: Future<Output = Response>>(
             tenant: header_bytes(&request, const { HeaderName::from_static(TENANT_KEY) }),
             request_id: &request_id,
             timeout: None,
+            omit: header_bytes(&request, const { HeaderName::from_static(OMIT_KEY) }),
         });
         match admission {
             Ok(ticket) => {

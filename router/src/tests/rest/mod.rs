@@ -151,6 +151,21 @@ async fn may_call_is_true_for_clear_and_false_for_unknown() {
 }
 
 #[tokio::test]
+async fn omitting_reports_keeps_an_enforced_policy() {
+    use dnc_core::tenant::{DEFAULT_TENANT_ID, SettingsPatch, TenantOptions};
+    let (fake, mut options) = (FakeCluster::at_latest_level(), TenantOptions::default());
+    options.policies.consent = dnc_core::policy::PolicyMode::Enforce;
+    let patch = SettingsPatch { options: Some(options), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
+    fake.change(dnc_core::catalog::Change::PatchTenant(patch.into()));
+    fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
+    let mut request = get("/api/v1/dnc/check/2015550101");
+    request.headers_mut().insert(dnc_proto::OMIT_KEY, "reports".parse().unwrap());
+    let result = expect_json(&fake, request, StatusCode::OK).await;
+    assert_eq!([&result["may_call"], &result["consent"]["allowed"]], [false; 2]);
+    assert!(result.get("hours").is_none());
+}
+
+#[tokio::test]
 async fn bulk_check_returns_ordered_results_and_totals() {
     let fake = FakeCluster::bootstrapped();
     fake.set_evaluation(number("2015550100"), listed_evaluation("federal"));

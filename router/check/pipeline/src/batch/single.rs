@@ -58,7 +58,9 @@ impl PendingCheck for SingleCheck {
             let numbers: Vec<PhoneNumber> = batch.iter().map(|check| check.number).collect();
             let ids: Vec<_> = batch.iter().map(|check| check.context.audit_ids()).collect();
             // The called parties' postal addresses.
-            let addresses: Vec<_> = batch.iter().map(|check| check.context.options.address).collect();
+            let addresses = batch.iter().map(|check| check.context.options.address);
+            let addresses =
+                if addresses.clone().all(|address| address.is_empty()) { Vec::new() } else { addresses.collect() };
             // `call_later` means that the calls are not made now, so calling hours do not block them.
             let (kind, call_later) = (CheckKind::Single, first.context.call_later);
             let lookup = Lookup {

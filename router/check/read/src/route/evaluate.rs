@@ -8,7 +8,6 @@
 
 mod cache;
 
-use std::collections::HashMap;
 use std::hash::Hash;
 use std::ops::Range;
 use std::sync::Arc;
@@ -164,7 +163,7 @@ impl Evaluations {
         keys: impl Iterator<Item = K>,
         change: impl Fn(&Evaluation, K) -> Option<Evaluation>,
     ) {
-        let (old, mut known) = (std::mem::take(&mut self.distinct), HashMap::new());
+        let (old, mut known) = (std::mem::take(&mut self.distinct), foldhash::HashMap::default());
         let keys = keys.map(Some).chain(std::iter::repeat(None));
         for (index, key) in self.indices.iter_mut().zip(keys) {
             let shared = &old[*index as usize];

@@ -29,8 +29,16 @@ async fn a_strict_tenant_gets_clear_only_after_the_record_is_replicated() {
     let verdicts = async |timeout_ms| {
         let context = || {
             let (api, peer, timeout) = (Api::Grpc, &PeerState::default(), Some(Duration::from_millis(timeout_ms)));
-            let head =
-                RequestHead { api, endpoint: None, peer, credential: None, tenant: None, request_id: "r", timeout };
+            let head = RequestHead {
+                api,
+                endpoint: None,
+                peer,
+                credential: None,
+                tenant: None,
+                request_id: "r",
+                timeout,
+                omit: None,
+            };
             pipeline.admit(head).expect("admitted").context(CallDetails::default()).expect("valid")
         };
         let single = async || context().check(number(ANN)).await.expect("checked").verdict();
