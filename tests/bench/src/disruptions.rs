@@ -14,7 +14,7 @@ use crate::args::DisruptionsArgs;
 use crate::cluster::{BenchCluster, CheckMode};
 use crate::open_loop::{self, OpenLoopResult};
 use crate::queries::QueryPool;
-use crate::report::{describe_run, print, replace_section, thousands};
+use crate::report::{describe_run, log, print, replace_section, thousands};
 use crate::{lists, pin};
 
 const SEED: u64 = 1;
@@ -54,7 +54,7 @@ async fn measure_maintenance(list: &Path, pool: &mut QueryPool) -> Result<String
         ("a list import", async { bench.import_full_list(list).await.map(drop) }.boxed_local()),
         ("a node's drain", bench.drain_node().boxed_local()),
     ] {
-        let check = |query| clients.next().expect("a cycle is endless").check(query).map(Result::ok);
+        let check = |query| clients.next().expect("a cycle is endless").check(query).map(|result| Ok(result?));
         rows += &row(name, per_ms, &open_loop::during(work, per_ms, pool, check).await.context(name)?);
     }
     bench.finish().map(|()| rows)
@@ -82,7 +82,7 @@ async fn measure_faults(list: &Path, pool: &mut QueryPool) -> Result<String> {
         };
         let check = |query: Query| {
             let client = client.clone();
-            async move { Some(client.check(query.request()).await.ok()?.verdict()) }
+            async move { Ok(client.check(query.request()).await?.verdict()) }
         };
         rows += &row(
             name,
@@ -94,6 +94,9 @@ async fn measure_faults(list: &Path, pool: &mut QueryPool) -> Result<String> {
 }
 
 fn row(name: &str, checks_per_ms: u64, result: &OpenLoopResult) -> String {
+    for (error, count) in result.errors.iter().take(10) {
+        log(format_args!("{count} checks failed during {name}: {error}"));
+    }
     let counts = [checks_per_ms * 1_000, result.checks, result.failed()].map(|count| thousands(count as f64));
     let latencies = [0.5, 0.99, 0.999].map(|quantile| format!("{:.1} ms", result.latency_ms(quantile)));
     format!("| {name} | {} | {} |\n", counts.join(" | "), latencies.join(" | "))

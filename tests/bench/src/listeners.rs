@@ -23,12 +23,12 @@ use crate::{lists, pin};
 
 const SEED: u64 = 1;
 const NUMBERS_PER_SCRUB: usize = 50_000;
-/// Each row's title, its load, and the ratio to the peer that it should reach.
-const ROWS: [(&str, Load, f64); 4] = [
-    ("`SISMEMBER`, 64 connections", Load::Redis(64, LookupMode::Pipelined(1)), 0.9),
-    ("`SISMEMBER`, pipelined 100 deep", Load::Redis(64, LookupMode::Pipelined(100)), 2.5),
-    ("`SMISMEMBER` of 1,000", Load::Redis(8, LookupMode::Batch(1_000)), 4.0),
-    ("SIP redirect, SIPp", Load::Sip, 0.7),
+/// Each row's title and load.
+const ROWS: [(&str, Load); 4] = [
+    ("`SISMEMBER`, 64 connections", Load::Redis(64, LookupMode::Pipelined(1))),
+    ("`SISMEMBER`, pipelined 100 deep", Load::Redis(64, LookupMode::Pipelined(100))),
+    ("`SMISMEMBER` of 1,000", Load::Redis(8, LookupMode::Batch(1_000))),
+    ("SIP redirect, SIPp", Load::Sip),
 ];
 
 #[derive(Clone, Copy)]
@@ -74,7 +74,7 @@ pub async fn run(args: &ListenersArgs) -> Result<()> {
     let mut servers = Servers::start(args, &list).await?;
     let (mut samples, mut scrub_times_ms) = (ROWS.map(|_| Samples::default()), Vec::new());
     for round in 1..=args.rounds {
-        for ((title, load, _), samples) in ROWS.iter().zip(&mut samples) {
+        for ((title, load), samples) in ROWS.iter().zip(&mut samples) {
             // Neither server always runs first.
             for is_dnc in [round % 2 == 1, round % 2 == 0] {
                 let (name, server_samples) =
@@ -192,7 +192,7 @@ async fn scrub(router: SocketAddr, queries: &[Query]) -> Result<f64> {
 fn section(args: &ListenersArgs, servers: &Servers, samples: &[Samples], scrub_times_ms: &[f64]) -> String {
     let mut text = format!(
         "{} listed numbers; medians of {} rounds of {} ms or {} calls. {} {}, {}.\n\n\
-         | workload | `dnc` | peer | ratio (range) | target | server core busy: `dnc`, peer |\n| --- | --- | --- | --- | --- | --- |\n",
+         | workload | `dnc` | peer | ratio (range) | server core busy: `dnc`, peer |\n| --- | --- | --- | --- | --- |\n",
         thousands(args.numbers as f64),
         args.rounds,
         args.milliseconds,
@@ -203,21 +203,19 @@ fn section(args: &ListenersArgs, servers: &Servers, samples: &[Samples], scrub_t
     );
     let rate = |samples: &[Sample]| thousands(median(samples.iter().map(|sample| sample.per_second)));
     let busy = |samples: &[Sample]| 100.0 * median(samples.iter().map(|sample| sample.busy));
-    let outcome = |is_met| if is_met { "met" } else { "**missed**" };
-    for ((title, load, target), Samples { dnc, peer }) in ROWS.iter().zip(samples) {
+    for ((title, load), Samples { dnc, peer }) in ROWS.iter().zip(samples) {
         let ratios = || dnc.iter().zip(peer).map(|(dnc, peer)| dnc.per_second / peer.per_second);
         let (ratio, low, high) =
             (median(ratios()), ratios().fold(f64::INFINITY, f64::min), ratios().fold(0.0, f64::max));
         text += &format!(
-            "| {title} | {}/s | {} {}/s | **{ratio:.2}** ({low:.2} to {high:.2}) | {target}: {} | {:.0}%, {:.0}% |\n",
+            "| {title} | {}/s | {} {}/s | **{ratio:.2}** ({low:.2} to {high:.2}) | {:.0}%, {:.0}% |\n",
             rate(dnc),
             if matches!(load, Load::Sip) { "Kamailio" } else { "Valkey" },
             rate(peer),
-            outcome(ratio >= *target),
             busy(dnc),
             busy(peer),
         );
     }
     let (ms, numbers) = (median(scrub_times_ms.iter().copied()), thousands(NUMBERS_PER_SCRUB as f64));
-    text + &format!("| scrub URL, {numbers} numbers | {ms:.0} ms | | | under 1 s: {} | |\n", outcome(ms < 1e3))
+    text + &format!("| scrub URL, {numbers} numbers | {ms:.0} ms | | | |\n")
 }

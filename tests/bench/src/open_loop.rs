@@ -1,5 +1,6 @@
 //! Sends checks at a fixed rate, however slowly the responses arrive. Latency counts from the time that a check was due.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -15,12 +16,14 @@ const MAX_IN_FLIGHT: usize = 50_000;
 #[derive(Default)]
 pub struct OpenLoopResult {
     pub checks: u64,
+    /// How often each error occurred.
+    pub errors: BTreeMap<String, u64>,
     /// The latencies of the checks that got their verdict, ascending.
     served: Vec<Duration>,
 }
 
-/// Runs until `work` ends. `check` returns `None` for an error. A wrong verdict fails the run.
-pub async fn during<F: Future<Output = Option<Verdict>> + Send + 'static>(
+/// Runs until `work` ends. A wrong verdict fails the run.
+pub async fn during<F: Future<Output = Result<Verdict>> + Send + 'static>(
     work: impl Future<Output = Result<()>>,
     checks_per_ms: u64,
     pool: &mut QueryPool,
@@ -38,12 +41,14 @@ pub async fn during<F: Future<Output = Option<Verdict>> + Send + 'static>(
                     in_flight.spawn(async move { (listed, response.await, due.elapsed()) });
                 }
             }
-            Some(done) = in_flight.join_next() => {
-                if let (listed, Some(verdict @ (Verdict::Clear | Verdict::Listed)), latency) = done? {
+            Some(done) = in_flight.join_next() => match done? {
+                (listed, Ok(verdict @ (Verdict::Clear | Verdict::Listed)), latency) => {
                     ensure!(listed == (verdict == Verdict::Listed), "wrong verdict: {verdict:?}");
                     result.served.push(latency);
                 }
-            }
+                (_, Ok(verdict), _) => *result.errors.entry(verdict.as_str_name().into()).or_default() += 1,
+                (_, Err(error), _) => *result.errors.entry(error.to_string()).or_default() += 1,
+            },
         }
     }
     result.served.sort_unstable();
@@ -80,7 +85,7 @@ mod tests {
                 &mut pool,
                 |_| async move {
                     after(50).await;
-                    Some(verdict)
+                    Ok(verdict)
                 },
             )
             .await

@@ -1,4 +1,4 @@
-//! The cluster configurations that are measured. Each is one column of the table.
+//! The cluster configurations that are measured. Each has its own table.
 
 use serde::Serialize;
 
@@ -18,7 +18,7 @@ pub enum Transport {
 /// One configuration of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct Setup {
-    /// The column heading in the table.
+    /// The heading of its table.
     pub name: &'static str,
     pub nodes: usize,
     pub transport: Transport,

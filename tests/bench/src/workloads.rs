@@ -1,4 +1,4 @@
-//! The benchmark's workloads, and the reference loads that each is compared with. Each workload is one group of rows in
+//! The benchmark's workloads, and the reference loads that each is compared with. Each workload is one row in
 //! the results table.
 //!
 //! A *packed* check is a bulk check that sends phone numbers as integers.

@@ -10,7 +10,10 @@ local CLOCK_MONOTONIC = 1
 -- Timing starts after this many requests, so that it excludes the TLS handshakes.
 local WARM_UP = 256
 
-local requests, sent, worker = {}, 0, nil
+-- No request is sent during this time, so that none waits for the handshakes of other connections.
+local HANDSHAKES_US = 400e3
+
+local requests, sent, worker, start_at_us = {}, 0, nil, 0
 -- For CLEAR and LISTED: the response, and the requests in flight.
 local verdicts, verdict_of = { { pending = 0 }, { pending = 0 } }, {}
 -- Global, so that done() can read them from the worker thread.
@@ -39,6 +42,15 @@ function init(args)
   if not args[1] then
     response = nil
   end
+  start_at_us = now_us() + HANDSHAKES_US
+  -- A delay function slows wrk down, which would limit the rate of a static server.
+  if not args[1] or wrk.scheme ~= "https" then
+    delay = nil
+  end
+end
+
+function delay()
+  return sent > WARM_UP and 0 or math.max(start_at_us - now_us(), 0) / 1e3
 end
 
 function request()

@@ -26,6 +26,9 @@ pub struct Measurement {
 #[derive(Serialize)]
 pub struct Comparison {
     pub with: String,
+    /// Whether the reference is Redis or Valkey.
+    #[serde(skip)]
+    pub is_key_value: bool,
     #[serde(flatten)]
     pub medians: Medians,
     /// The median of the per-round ratios. The machine's speed changes less within a round than between rounds.
@@ -57,6 +60,7 @@ impl Measurement {
             };
             Comparison {
                 with: name.clone(),
+                is_key_value: matches!(load, Load::Redis(..)),
                 medians: Medians::from_rates(&samples[load]),
                 ratio: median(ratios()),
                 ratio_min: ratios().fold(f64::INFINITY, f64::min),

@@ -1,9 +1,9 @@
-//! Formats a comparison as Markdown: one column for each setup, and one group of rows for each workload.
+//! Formats a comparison as Markdown: one table for each setup, with the baseline last.
 
-use super::summary::{Comparison, Measurement, Medians};
+use super::summary::{Comparison, Measurement};
 use super::{ComparisonReport, thousands};
 
-/// The table, with its conditions and legend.
+/// The tables, with their conditions.
 pub fn section(report: &ComparisonReport) -> String {
     let ComparisonReport { rounds, seconds, date, commit, machine, .. } = report;
     let numbers = thousands(report.numbers as f64);
@@ -14,43 +14,33 @@ pub fn section(report: &ComparisonReport) -> String {
         report.note.clone(),
     ];
     let sentences: Vec<_> = sentences.into_iter().filter(|sentence| !sentence.is_empty()).collect();
-    let legend: String =
-        report.setups.iter().map(|setup| format!("- **{}**: {}\n", setup.name, setup.description())).collect();
-    let setups: Vec<_> = report.setups.iter().map(|setup| setup.name).collect();
+    let setups = report.setups.iter().skip(1).chain(report.setups.first());
+    let tables: String = setups
+        .map(|setup| format!("**{}**: {}\n\n{}\n", setup.name, setup.description(), table(setup.name, &report.results)))
+        .collect();
     let per_number = |(name, bytes): &(String, u64)| format!("{name} {:.1}", *bytes as f64 / report.numbers as f64);
     let memory: Vec<_> = report.memory_bytes.iter().map(per_number).collect();
     format!(
-        "{}.\n\n{legend}\n{}\nMemory in bytes per listed number (for a cluster, the resident memory of all processes): {}.\n",
+        "{}.\n\n{tables}Memory in bytes per listed number (for a cluster, the resident memory of all processes): {}.\n",
         sentences.join(". "),
-        table(&setups, &report.results),
         memory.join("; ")
     )
 }
 
-fn table(setups: &[&str], results: &[Measurement]) -> String {
-    let mut text = format!("| workload | compared with | {} |\n", setups.join(" | "));
-    text += &format!("{}|\n", "| --- ".repeat(setups.len() + 2));
-    for group in results.chunk_by(|a, b| a.workload == b.workload) {
-        let row = |title: &str, with: &str, cell: &dyn Fn(&Measurement) -> Option<String>| {
-            let cell_of = |setup: &&str| group.iter().find(|result| result.setup == *setup).and_then(cell);
-            let cells: Vec<_> = setups.iter().map(|setup| cell_of(setup).unwrap_or_default()).collect();
-            format!("| {title} | {with} | {} |\n", cells.join(" | "))
-        };
-        text += &row(group[0].title, "", &|result| Some(rate(&result.medians)));
-        // The last setup has all comparisons of the others, and the one with the baseline.
-        for Comparison { with, .. } in group.last().iter().flat_map(|result| &result.comparisons) {
-            text += &row("", with, &|result| result.comparisons.iter().find(|other| other.with == *with).map(ratio));
-        }
+fn table(setup: &str, results: &[Measurement]) -> String {
+    let mut text = format!("| workload | numbers/s | p50 | p99 | ratio |\n{}|\n", "| --- ".repeat(5));
+    for Measurement { title, medians, comparisons, .. } in results.iter().filter(|result| result.setup == setup) {
+        let (rate, p50, p99) = (thousands(medians.numbers_per_second), time(medians.p50_us), time(medians.p99_us));
+        text += &format!("| {title} | {rate} | {p50} | {p99} | {} |\n", ratios(comparisons));
     }
     text
 }
 
-fn rate(medians: &Medians) -> String {
-    format!("{}/s, p50 {}, p99 {}", thousands(medians.numbers_per_second), time(medians.p50_us), time(medians.p99_us))
-}
-
-fn ratio(comparison: &Comparison) -> String {
-    format!("**{:.2}** × {}/s", comparison.ratio, thousands(comparison.medians.numbers_per_second))
+/// Of the loads on Redis and Valkey, only the fastest is shown.
+fn ratios(comparisons: &[Comparison]) -> String {
+    let (key_value, others): (Vec<_>, Vec<_>) = comparisons.iter().partition(|comparison| comparison.is_key_value);
+    let shown = key_value.into_iter().min_by(|a, b| a.ratio.total_cmp(&b.ratio)).into_iter().chain(others);
+    Vec::from_iter(shown.map(|comparison| format!("**{:.2}** × {}", comparison.ratio, comparison.with))).join("; ")
 }
 
 fn time(us: f64) -> String {
@@ -63,15 +53,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_setup_has_a_column_and_each_comparison_a_row() {
+    fn a_setup_has_its_own_rates_and_ratios() {
         let results = summarize("--production --only rest_check", &[&[2_000.0], &[4_000.0], &[500.0], &[2_500.0]]);
-        let expected = "\
-| workload | compared with | baseline | production |
-| --- | --- | --- | --- |
-| REST check, wrk |  | 2,000/s, p50 1 µs, p99 2.0 ms | 500/s, p50 1 µs, p99 2.0 ms |
-|  | nginx return 204 | **0.50** × 4,000/s | **0.20** × 2,500/s |
-|  | baseline |  | **0.25** × 2,000/s |
-";
-        assert_eq!(table(&["baseline", "production"], &results), expected);
+        let expected = "| REST check, wrk | 500 | 1 µs | 2.0 ms | **0.20** × nginx return 204; **0.25** × baseline |";
+        assert_eq!(Vec::from_iter(table("production", &results).lines().skip(2)), [expected]);
+    }
+
+    #[test]
+    fn the_faster_of_redis_and_valkey_is_shown() {
+        let results = summarize("--only packed_bulk", &[&[2_000.0], &[1_000.0], &[4_000.0]]);
+        assert_eq!(ratios(&results[0].comparisons), "**0.50** × Valkey SMISMEMBER");
     }
 }
