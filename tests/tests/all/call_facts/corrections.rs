@@ -188,10 +188,12 @@ async fn a_corrected_call_does_not_violate_the_opt_out_that_has_its_old_time() -
 }
 
 #[tokio::test]
-async fn a_withdrawn_request_does_not_move_to_a_later_redial() -> Result<()> {
+async fn a_withdrawn_request_does_not_move_to_another_call() -> Result<()> {
     let cli = DevCli::start().await?;
     cli.run("policy set --hours off")?;
-    for (number, redial_id, delay_s) in [("3125559001", "b", 900), ("3125559002", "a", 1_000)] {
+    for (number, redial_id, delay_s) in
+        [("3125559001", "b", 900), ("3125559002", "a", 1_000), ("3125559003", "b", -200)]
+    {
         cli.run(&format!("check {number}"))?;
         let (header, now) = ("phone,call_id,time,result", Timestamp::now());
         let asked = now - jiff::SignedDuration::from_secs(delay_s);
@@ -202,5 +204,23 @@ async fn a_withdrawn_request_does_not_move_to_a_later_redial() -> Result<()> {
         cli.run("calls import cdr.csv --set technology=manual")?;
         evidence(&cli, number, &["Cannot be determined: 1"])?;
     }
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn an_opt_out_with_the_time_of_its_call_does_not_make_that_call_a_violation() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --hours off")?;
+    let minute = Timestamp::from_second((Timestamp::now().as_second() / 60 - 2) * 60)?;
+    let at = |seconds| minute + jiff::SignedDuration::from_secs(seconds);
+    cli.write("cdr.csv", &format!("phone,result,time\n3125559001,DNC,{}\n", minute.strftime("%F %H:%M")))?;
+    let id = import_id(&cli.run("calls import cdr.csv --time-zone Asia/Tokyo -o json")?)?;
+    cli.write("other.csv", &format!("phone,time\n3125559002,{}\n", at(17)))?;
+    cli.run("calls import other.csv")?;
+    for (number, seconds) in [("3125559001", 59 - 9 * 3_600), ("3125559002", 17)] {
+        cli.run(&format!("suppress add {number} --reason asked --added-by kim --requested-at {}", at(seconds)))?;
+    }
+    cli.run(&format!("calls import cdr.csv --time-zone UTC --replace {id} --reason zone"))?;
+    assert_eq!(report(&cli)?["violations"], 0);
     cli.dev.stop().await
 }

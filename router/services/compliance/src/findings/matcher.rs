@@ -16,6 +16,7 @@ use super::facts::TextHash;
 use super::number_records::{CheckGap, NumberRecords};
 use super::readings::{CallReport, call_id};
 use super::stored::{CheckResult, StoredCall};
+use super::time_shift::CallPairs;
 use super::withdrawn::WithdrawnReports;
 use super::{CallFinding, Finding, MAX_SPREAD_MS, OpenRequest};
 use crate::calls::hints::mentions;
@@ -89,31 +90,44 @@ impl<'a> Matcher<'a> {
     /// disposition. Then applies the deferred events.
     fn move_requests(&mut self) {
         let (events, dictionary) = (std::mem::take(&mut self.deferred), self.dictionary);
-        let current = Vec::from_iter(events.iter().filter_map(|ReportEvent { at_ms, record, kind, .. }| {
+        let corrections = self.corrections;
+        let current = events.iter().filter_map(|ReportEvent { at_ms, record, kind, .. }| {
             let EventKind::Call(event) = kind else { return None };
             let report = CallReport { at_ms: *at_ms, record: *record, event, stored: dictionary.stored(event) };
-            self.corrections.withdrawal(report.stored.import, event.reported_ms).is_none().then_some(report)
-        }));
-        for request in std::mem::take(&mut self.withdrawn_requests) {
-            let [least_ms, most_ms] = self.withdrawn.shifts_ms(dictionary, &current, request.import, request.at_ms);
-            let shift = |ms: u64| ms.saturating_add_signed(least_ms);
+            corrections.withdrawal(report.stored.import, event.reported_ms).is_none().then_some(report)
+        });
+        let is_withdrawn = |call: &mut WrongNumberEvent| corrections.withdrawal(call.import, 0).is_some();
+        let wrong_numbers = Vec::from_iter(self.records.wrong_numbers.extract_if(.., is_withdrawn));
+        let mut requests = std::mem::take(&mut self.withdrawn_requests);
+        let times_ms = requests.iter().map(|request| request.at_ms).chain(wrong_numbers.iter().map(|call| call.at_ms));
+        let pairs = CallPairs::new(&self.withdrawn, dictionary, current, &Vec::from_iter(times_ms));
+
+        let current_ms = Vec::from_iter(self.records.wrong_numbers.iter().map(|call| call.at_ms));
+        for WrongNumberEvent { at_ms, import } in wrong_numbers {
+            let shift = pairs.shift(import, at_ms, &current_ms);
+            let at_ms = at_ms.saturating_add_signed(shift.known_ms);
+            if !corrections.is_misread(self.records.number, at_ms) {
+                let at_ms = at_ms.saturating_sub(shift.uncertainty_ms);
+                self.records.wrong_numbers.push(WrongNumberEvent { at_ms, import: None });
+            }
+        }
+        let current_ms = Vec::from_iter(
+            self.records.stop_requests.iter().chain(&self.dismissed_requests).map(|request| request.at_ms),
+        );
+        for request in &mut requests {
+            let shift = pairs.shift(request.import, request.at_ms, &current_ms);
             // An opt-out that took its time from the withdrawn log may have been requested at either time.
+            let logged_s = request.start_s() as u64..=request.second_ms() / 1_000;
             for (_, OptOutEvent { requested_ms: [earliest, latest], from_ms, .. }) in &mut self.records.opt_outs {
-                if most_ms >= 60_000 && (*earliest / 1_000) as i64 == request.start_s() {
-                    *latest = request.at_ms.saturating_add_signed(most_ms).clamp(*latest, *from_ms);
+                if shift.max_ms >= 60_000 && logged_s.contains(&(*earliest / 1_000)) {
+                    *latest = request.at_ms.saturating_add_signed(shift.max_ms).clamp(*latest, *from_ms);
                 }
             }
-            self.add_request(StopRequest {
-                at_ms: shift(request.at_ms),
-                earliest_ms: request.earliest_ms.map(shift),
-                ..request
-            });
+            request.at_ms = request.at_ms.saturating_add_signed(shift.known_ms);
+            request.earliest_ms = request.earliest_ms.map(|ms| ms.saturating_add_signed(shift.known_ms));
+            request.uncertainty_ms = shift.uncertainty_ms;
         }
-        self.records.wrong_numbers.retain_mut(|WrongNumberEvent { at_ms, import }| {
-            let [least_ms, _] = self.withdrawn.shifts_ms(dictionary, &current, import.take(), *at_ms);
-            *at_ms = at_ms.saturating_add_signed(least_ms);
-            !self.corrections.is_misread(self.records.number, *at_ms)
-        });
+        requests.into_iter().for_each(|request| self.add_request(request));
         events.into_iter().for_each(|event| self.apply(event));
     }
 
@@ -197,7 +211,11 @@ impl<'a> Matcher<'a> {
         let current = self.records.stop_requests.len();
         while let Some(old) = self.withdrawn_requests.pop() {
             let mut others = self.records.stop_requests[..current].iter().chain(&self.dismissed_requests);
-            if !others.any(|new| new.import != old.import && may_be_same_time(old.start_s(), new.start_s())) {
+            // A later one may be a second request.
+            let latest_ms = if old.uncertainty_ms > 0 { old.at_ms + 60_000 } else { u64::MAX };
+            if !others.any(|new| {
+                new.import != old.import && new.at_ms < latest_ms && may_be_same_time(old.start_s(), new.start_s())
+            }) {
                 self.records.stop_requests.push(old);
             }
         }

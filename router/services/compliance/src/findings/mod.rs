@@ -20,6 +20,7 @@ pub mod readings;
 pub mod stored;
 #[cfg(test)]
 mod tests;
+mod time_shift;
 mod withdrawn;
 
 use std::ops::RangeInclusive;

@@ -69,6 +69,12 @@ impl NumberRecords {
         })
     }
 
+    /// Whether a request of a withdrawn call log may have come before a call, although its logged time is later.
+    pub fn has_uncertain_request(&self, at_ms: u64) -> bool {
+        let mut uncertain = self.stop_requests.iter().filter(|request| request.uncertainty_ms > 0);
+        uncertain.any(|request| (request.at_ms.saturating_sub(request.uncertainty_ms)..=request.at_ms).contains(&at_ms))
+    }
+
     /// The last mark in the 31 days before a call, unless an opt-out has been removed since.
     pub fn lead_mark(&self, at_ms: u64) -> Option<RecordId> {
         let (mark_ms, record) = *self.lead_marks.iter().rfind(|(mark_ms, _)| *mark_ms <= at_ms)?;

@@ -352,6 +352,7 @@ impl Reading<'_> {
                 request.id == case.pending_opt_out
                     && (request.is_review
                         || self.at_ms < request.requested_ms[1]
+                        || self.has_time_of_call(request)
                         || self.records.is_void(request)
                         || self.is_from_this_call(request))
             });
@@ -392,6 +393,15 @@ impl Reading<'_> {
             result.opt_out = OptOutStatus::Unknown;
             result.doubts.insert(UndeterminedCause::RequestDate);
         }
+        if result.opt_out == OptOutStatus::None && self.records.has_uncertain_request(self.at_ms) {
+            result.opt_out = OptOutStatus::Unknown;
+            result.doubts.insert(UndeterminedCause::RequestTime);
+        }
+    }
+
+    /// Whether a backdated request has the second in which this call started, as if it were copied from the call log.
+    fn has_time_of_call(&self, request: &OptOutEvent) -> bool {
+        self.at_ms < request.from_ms && request.requested_ms[0] == self.base.at_ms / 1_000 * 1_000
     }
 
     /// Whether the person made a request during this call: the request has the call's time, minute or day, and its disposition says so.
@@ -428,6 +438,7 @@ impl Reading<'_> {
             _ if at_ms < request.requested_ms[1] || (at_ms < request.from_ms && request.is_review) => {
                 OptOutStatus::Unknown
             }
+            _ if self.has_time_of_call(request) => OptOutStatus::Unknown,
             _ if at_ms < request.from_ms => OptOutStatus::Requested,
             _ => OptOutStatus::InForce,
         };

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use dnc_audit::archive::name::RecordId;
-use dnc_core::ids::RequestId;
 use dnc_core::policy::Compliance;
 
 use super::UndeterminedCause;
@@ -17,7 +16,7 @@ use super::profiles::PROFILE_FIELDS;
 use super::readings::CallReport;
 use super::stored::StoredCall;
 use crate::calls::details::OTHER;
-use crate::calls::{MAX_ZONE_SHIFT, latest_start_ms, may_be_same_time};
+use crate::calls::{MAX_ZONE_SHIFT, may_be_same_time};
 
 /// Limits the withdrawn reports of one number that are kept in memory. Beyond it, no call to the number is lawful.
 const MAX_REPORTS: usize = 100_000;
@@ -44,32 +43,6 @@ impl WithdrawnReports {
         self.0.is_empty()
     }
 
-    /// The least and the most that the `current` reports may have moved an import's withdrawn call that is nearest to a
-    /// time, in milliseconds.
-    pub fn shifts_ms<'a>(
-        &'a self,
-        dictionary: &'a Dictionary,
-        current: &[CallReport<'a>],
-        import: Option<RequestId>,
-        at_ms: u64,
-    ) -> [i64; 2] {
-        let end_ms = |call: CallReport<'_>| latest_start_ms(call.at_ms, call.stored.lacks_seconds);
-        let pairs =
-            current.iter().flat_map(|&new| self.matching(dictionary, new).map(move |(score, old)| (score, old, new)));
-        let pairs = pairs.filter(|(_, old, _)| old.stored.import == import);
-        let distance = pairs.clone().map(|(_, old, _)| end_ms(old).abs_diff(at_ms)).min();
-        let mut nearest = Vec::from_iter(pairs.filter(|(_, old, _)| Some(end_ms(*old).abs_diff(at_ms)) == distance));
-        if nearest.iter().any(|(_, old, new)| has_same_id(old.event, new.event)) {
-            nearest.retain(|(_, old, new)| has_same_id(old.event, new.event));
-        }
-        let shifts = nearest.iter().map(|&(score, old, new)| (score, end_ms(new) as i64 - end_ms(old) as i64));
-        let least = shifts.clone().map(|(_, shift)| shift).min().unwrap_or(0);
-        // A single similarity may be a coincidence.
-        let most = shifts.filter(|(score, _)| *score > 1).map(|(_, shift)| shift).max().unwrap_or(0);
-        let is_corrected = nearest.iter().any(|&(score, old, new)| is_same_call(dictionary, score, old, new));
-        [if is_corrected { least } else { least.min(0) }, most]
-    }
-
     /// Evaluates a current call with and without the facts that its withdrawn reports had.
     pub fn assess(&self, records: &NumberRecords, dictionary: &Dictionary, reports: &[CallReport<'_>]) -> Assessment {
         let mut result = records.assess(reports);
@@ -86,11 +59,11 @@ impl WithdrawnReports {
     }
 
     /// The reports of each withdrawn import that are most like `new`, and in how many ways. A correction can have changed the time.
-    fn matching<'a>(
+    pub(super) fn matching<'a>(
         &'a self,
         dictionary: &'a Dictionary,
         new: CallReport<'a>,
-    ) -> impl Iterator<Item = (usize, CallReport<'a>)> + Clone {
+    ) -> impl Iterator<Item = (usize, CallReport<'a>)> {
         let shift_ms = MAX_ZONE_SHIFT.as_millis() as u64;
         let [start, end] =
             [new.at_ms.saturating_sub(shift_ms), new.at_ms + shift_ms + 1].map(|ms| (ms, RecordId(0, 0)));
@@ -114,17 +87,8 @@ impl WithdrawnReports {
     }
 }
 
-fn has_same_id(old: &CallEvent, new: &CallEvent) -> bool {
+pub(super) fn has_same_id(old: &CallEvent, new: &CallEvent) -> bool {
     !old.call_id.is_empty() && old.call_id == new.call_id
-}
-
-/// Whether `new` can be taken for `old` with a corrected time zone or precision. Redials share IDs, and dialers schedule
-/// them in quarter hours, so this takes two similarities besides the time.
-fn is_same_call(dictionary: &Dictionary, score: usize, old: CallReport<'_>, new: CallReport<'_>) -> bool {
-    let [old_file, new_file] = [old, new].map(|call| dictionary.files.get(&call.stored.import?));
-    TextHash::new(&old.event.call_id).matches(TextHash::new(&new.event.call_id))
-        && may_be_same_time((old.at_ms / 1_000) as i64, (new.at_ms / 1_000) as i64)
-        && score + usize::from(old_file.is_some() && old_file == new_file) >= 3
 }
 
 /// Evaluates a call with the facts that only `old` has, and names the one that matters.
