@@ -165,8 +165,17 @@ async fn restore_from_a_stale_mirror_catches_up_and_its_inferred_mark_stops_the_
     let (numbers, mirror) = (TestNumbers::for_clients(1), old.dir().join("mirror"));
     let (later, mirror_url) = (numbers.writable[0][0], format!("file://{}", mirror.display()));
     old.import(&numbers.list_files()).await?;
+    let [removed, repeated] = [1, 2].map(|index| numbers.writable[0][index]);
+    let file = old.dir().join("opt-outs.txt");
+    std::fs::write(&file, format!("{repeated}\n"))?;
+    let bulk_add = format!("suppress bulk-add {} --reason asked --added-by kim", file.display());
+    expect_cli(&old, &bulk_add, 0, &[]).await?;
+    opt_out(&old, removed).await?;
     update_mirror(&old, &mirror).await?;
     opt_out(&old, later).await?;
+    for number in [removed, repeated] {
+        expect_cli(&old, &format!("suppress remove {number} --reason mistake --removed-by kim"), 0, &[]).await?;
+    }
 
     let new = start_beside(&old, WithBackup(Loopback), "DNC_BACKUP__PLACE").await?;
     let restore = ["restore", &mirror_url, "--latest"];
@@ -174,10 +183,11 @@ async fn restore_from_a_stale_mirror_catches_up_and_its_inferred_mark_stops_the_
     ensure!(result["kind"] == "replacement" && result["kind_inferred"] == true, "{result}");
     ensure!(result["diagnostics"][0]["code"] == "mark_in_mirror" && marks(&old)?.is_empty(), "{result}");
     ensure!(verdicts(&new, [later]).await? == [UNKNOWN_RESTORED]);
+    expect_cli(&new, &bulk_add, 0, &[]).await?;
     update_mirror(&old, &mirror).await?;
     let second = expect_success(backup_command(&new, &restore)).await?;
     ensure!(second["replayed_changes"] == 1 && second["complete_through"] != result["complete_through"], "{second}");
-    ensure!(verdicts(&new, [later]).await? == [Verdict::Listed]);
+    ensure!(verdicts(&new, [later, repeated, removed]).await? == [Verdict::Listed, Verdict::Listed, UNKNOWN_RESTORED]);
 
     // The same restore from the real location delivers the mark to a cluster that has served all along.
     expect_success(backup_command(&new, &["restore", &old.backup_url(), "--latest"])).await?;

@@ -3,6 +3,7 @@
 use dnc_cluster::WriteError;
 use dnc_core::command::{Addition, ShardCommand, ShardReply};
 use dnc_core::ids::{RequestId, ShardId, TenantId};
+use dnc_core::record::Record;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use tokio::time::Instant;
 
@@ -103,7 +104,7 @@ impl Suppressions {
                 request: ids::for_batch(tenant, request_id, batch.iter().map(|item| item.addition.suppression.id)),
                 additions: batch.iter().map(|item| item.addition.clone()).collect(),
             };
-            let outcome = match self.cluster.write(shard, &command, deadline).await {
+            let outcome = match self.write_additions(shard, &command, &batch, deadline).await {
                 Ok(ShardReply::SuppressedMany { added, exemptions_ended }) => {
                     summary.added += added;
                     let position_of =
@@ -124,6 +125,34 @@ impl Suppressions {
             summary.outcomes.extend(batch.iter().map(|item| (item.position, outcome.clone())));
         }
         summary
+    }
+
+    /// A file that is imported again adds no entries. While the removal of its earlier ones can still be restored, they
+    /// are verified, so that they stay.
+    async fn write_additions(
+        &self,
+        shard: ShardId,
+        command: &ShardCommand,
+        batch: &[PendingEntry],
+        deadline: Instant,
+    ) -> Result<ShardReply, WriteError> {
+        let is_unconfirmed = batch.first().is_some_and(|item| self.is_unconfirmed(item.addition.number));
+        let reply = self.cluster.write(shard, command, deadline).await?;
+        let is_repeated = matches!(reply, ShardReply::SuppressedMany { added, .. } if added < batch.len() as u64);
+        if !(is_unconfirmed && is_repeated) {
+            return Ok(reply);
+        }
+        let now_ms = dnc_clock::now_ms();
+        let verified = batch.iter().map(|item| {
+            let Addition { number, registry, mut suppression } = item.addition.clone();
+            suppression.verified_ms = now_ms.max(suppression.added_ms + 1);
+            Record::Suppression { number, registry, suppression, removal: None }
+        });
+        match self.cluster.write(shard, &ShardCommand::Restore { records: verified.collect() }, deadline).await? {
+            // The shard rejects this retry if a removal came first.
+            ShardReply::Restored { .. } => self.cluster.write(shard, command, deadline).await,
+            other => Ok(other),
+        }
     }
 }
 

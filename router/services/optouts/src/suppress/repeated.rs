@@ -74,6 +74,12 @@ impl Suppressions {
         Ok(self.equivalents(tenant, number, scope).await.is_protected)
     }
 
+    /// Whether the number's entries may have changes that a restore or recovery has yet to bring.
+    pub(super) fn is_unconfirmed(&self, number: PhoneNumber) -> bool {
+        let view = &self.cluster.snapshot().view;
+        view.restore_unconfirmed || view.is_shard_unconfirmed(number)
+    }
+
     /// The tenant's active opt-outs for a number.
     pub async fn active_opt_outs(&self, tenant: TenantId, number: PhoneNumber) -> Result<Vec<v1::Suppression>, Error> {
         let query = SearchRequest { number: number.to_string(), ..SearchRequest::default() };
@@ -82,11 +88,7 @@ impl Suppressions {
 
     /// Returns the number's equivalent opt-outs. On a read error it returns none, so that the new opt-out is stored.
     pub async fn equivalents(&self, tenant: TenantId, number: PhoneNumber, scope: &str) -> Equivalents {
-        let is_unconfirmed = || {
-            let view = &self.cluster.snapshot().view;
-            view.restore_unconfirmed || view.is_shard_unconfirmed(number)
-        };
-        let was_unconfirmed = is_unconfirmed();
+        let was_unconfirmed = self.is_unconfirmed(number);
         let mut entries = self.active_opt_outs(tenant, number).await.unwrap_or_default();
         let added_ms = added_times(&entries, scope);
         if self.cluster.snapshot().catalog.level >= LEVEL_6 {
@@ -96,7 +98,7 @@ impl Suppressions {
         Equivalents {
             added_ms,
             is_protected: !added_times(&entries, scope).is_empty(),
-            is_unconfirmed: was_unconfirmed || is_unconfirmed(),
+            is_unconfirmed: was_unconfirmed || self.is_unconfirmed(number),
         }
     }
 }
