@@ -155,8 +155,8 @@ async fn a_request_moves_with_its_call_if_the_replacement_lacks_the_disposition(
     let cli = DevCli::start().await?;
     cli.run("policy set --hours off")?;
     cli.run("check 3125559001 3125559002")?;
-    // No call can be hours in the future, so the later times stand for a log of the calls' ends.
-    for (number, error_s) in [("3125559001", -5 * 3_600), ("3125559002", 200)] {
+    // No time zone explains the second error, so those calls could be redials.
+    for (number, error_s, count) in [("3125559001", -5 * 3_600, 1), ("3125559002", 200, 3)] {
         let now = Timestamp::now();
         let row =
             |id: i64, error_s| format!("{number},{id},{:.3}", now + jiff::SignedDuration::from_secs(id * 20 + error_s));
@@ -166,11 +166,13 @@ async fn a_request_moves_with_its_call_if_the_replacement_lacks_the_disposition(
         cli.run(&format!("imports undo {id} --reason wrong~times"))?;
         cli.write("short.csv", &format!("phone,call_id,time\n{}\n", [0, 1, 2].map(|id| row(id, 0)).join("\n")))?;
         cli.run("calls import short.csv --set technology=manual")?;
-        evidence(&cli, number, &["Cannot be determined: 1", "manual (SET BY THE IMPORTER"])?;
+        evidence(&cli, number, &[&format!("Cannot be determined: {count}"), "manual (SET BY THE IMPORTER"])?;
     }
     let report = report(&cli)?;
-    let ids = report["first_undetermined"].as_array().into_iter().flatten().map(|call| &call["call_id"]);
-    assert_eq!(Vec::from_iter(ids), ["2", "2"]);
+    let ids = report["first_undetermined"].as_array().into_iter().flatten().filter_map(|call| call["call_id"].as_str());
+    let mut ids = Vec::from_iter(ids);
+    ids.sort_unstable();
+    assert_eq!(ids, ["0", "1", "2", "2"]);
     cli.dev.stop().await
 }
 
@@ -191,8 +193,7 @@ async fn a_corrected_call_does_not_violate_the_opt_out_that_has_its_old_time() -
 async fn a_withdrawn_request_does_not_move_to_another_call() -> Result<()> {
     let cli = DevCli::start().await?;
     cli.run("policy set --hours off")?;
-    for (number, redial_id, delay_s) in
-        [("3125559001", "b", 900), ("3125559002", "a", 1_000), ("3125559003", "b", -200)]
+    for (number, redial_id, delay_s) in [("3125559001", "b", 900), ("3125559002", "a", 900), ("3125559003", "b", -200)]
     {
         cli.run(&format!("check {number}"))?;
         let (header, now) = ("phone,call_id,time,result", Timestamp::now());
@@ -222,5 +223,21 @@ async fn an_opt_out_with_the_time_of_its_call_does_not_make_that_call_a_violatio
     }
     cli.run(&format!("calls import cdr.csv --time-zone UTC --replace {id} --reason zone"))?;
     assert_eq!(report(&cli)?["violations"], 0);
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn a_dismissal_does_not_cover_another_request_that_a_replacement_moves_to_its_time() -> Result<()> {
+    let cli = DevCli::start().await?;
+    let minute = Timestamp::from_second(Timestamp::now().as_second() / 60 * 60)?;
+    let [misread, real] = [3, 2].map(|hours| minute - jiff::SignedDuration::from_hours(hours));
+    let rows = [misread, real].map(|at| format!("3125559001,DNC,{}\n", at.strftime("%F %H:%M")));
+    cli.write("cdr.csv", &format!("phone,result,time\n{}", rows.concat()))?;
+    let id = import_id(&cli.run("calls import cdr.csv --time-zone UTC -o json")?)?;
+    let time = misread.strftime("%FT%H:%M:59").to_string();
+    cli.run(&format!("imports dismiss {id} --request 3125559001 --called-at {time}Z --reason misread"))?;
+    cli.run(&format!("calls import cdr.csv --time-zone Africa/Lagos --replace {id} --reason zone"))?;
+    let open = report(&cli)?["open_requests"].to_string();
+    assert!(open.contains(&time), "{open}");
     cli.dev.stop().await
 }

@@ -69,8 +69,8 @@ pub struct StopRequest {
     pub at_ms: u64,
     /// The start of its minute or day, if only that is known.
     pub earliest_ms: Option<u64>,
-    /// How much earlier it may have been, if its call log was withdrawn.
-    pub uncertainty_ms: u64,
+    /// Whether its call log was withdrawn, and no other has its call.
+    pub is_time_uncertain: bool,
     /// The call log, and when it was imported.
     pub import: Option<RequestId>,
     pub reported_ms: u64,

@@ -16,7 +16,7 @@ use super::facts::TextHash;
 use super::number_records::{CheckGap, NumberRecords};
 use super::readings::{CallReport, call_id};
 use super::stored::{CheckResult, StoredCall};
-use super::time_shift::CallPairs;
+use super::time_shift::{CallPairs, MAX_SHIFT_MS};
 use super::withdrawn::WithdrawnReports;
 use super::{CallFinding, Finding, MAX_SPREAD_MS, OpenRequest};
 use crate::calls::hints::mentions;
@@ -41,6 +41,7 @@ pub struct Matcher<'a> {
     records: NumberRecords,
     withdrawn_requests: Vec<StopRequest>,
     dismissed_requests: Vec<StopRequest>,
+    dismissed_wrong_numbers: Vec<WrongNumberEvent>,
     last_call_ms: u64,
     open: VecDeque<OpenCall>,
     withdrawn: WithdrawnReports,
@@ -63,6 +64,7 @@ impl<'a> Matcher<'a> {
             records,
             withdrawn_requests: Vec::new(),
             dismissed_requests: Vec::new(),
+            dismissed_wrong_numbers: Vec::new(),
             last_call_ms: 0,
             open: VecDeque::new(),
             withdrawn: WithdrawnReports::default(),
@@ -98,37 +100,59 @@ impl<'a> Matcher<'a> {
         });
         let is_withdrawn = |call: &mut WrongNumberEvent| corrections.withdrawal(call.import, 0).is_some();
         let wrong_numbers = Vec::from_iter(self.records.wrong_numbers.extract_if(.., is_withdrawn));
-        let mut requests = std::mem::take(&mut self.withdrawn_requests);
+        let requests = std::mem::take(&mut self.withdrawn_requests);
         let times_ms = requests.iter().map(|request| request.at_ms).chain(wrong_numbers.iter().map(|call| call.at_ms));
         let pairs = CallPairs::new(&self.withdrawn, dictionary, current, &Vec::from_iter(times_ms));
 
-        let current_ms = Vec::from_iter(self.records.wrong_numbers.iter().map(|call| call.at_ms));
-        for WrongNumberEvent { at_ms, import } in wrong_numbers {
-            let shift = pairs.shift(import, at_ms, &current_ms);
-            let at_ms = at_ms.saturating_add_signed(shift.known_ms);
-            if !corrections.is_misread(self.records.number, at_ms) {
-                let at_ms = at_ms.saturating_sub(shift.uncertainty_ms);
-                self.records.wrong_numbers.push(WrongNumberEvent { at_ms, import: None });
-            }
-        }
-        let current_ms = Vec::from_iter(
-            self.records.stop_requests.iter().chain(&self.dismissed_requests).map(|request| request.at_ms),
+        let is_current = |import, reported_ms| corrections.withdrawal(import, reported_ms).is_none();
+        let others = self.records.wrong_numbers.iter().chain(&self.dismissed_wrong_numbers);
+        let current_ms = Vec::from_iter(others.filter(|call| is_current(call.import, 0)).map(|call| call.at_ms));
+        let wrong_numbers = Vec::from_iter(
+            wrong_numbers.into_iter().map(|call| (call, pairs.shift_ms(call.import, call.at_ms, &current_ms))),
         );
-        for request in &mut requests {
-            let shift = pairs.shift(request.import, request.at_ms, &current_ms);
-            // An opt-out that took its time from the withdrawn log may have been requested at either time.
-            let logged_s = request.start_s() as u64..=request.second_ms() / 1_000;
-            for (_, OptOutEvent { requested_ms: [earliest, latest], from_ms, .. }) in &mut self.records.opt_outs {
-                if shift.max_ms >= 60_000 && logged_s.contains(&(*earliest / 1_000)) {
-                    *latest = request.at_ms.saturating_add_signed(shift.max_ms).clamp(*latest, *from_ms);
-                }
-            }
-            request.at_ms = request.at_ms.saturating_add_signed(shift.known_ms);
-            request.earliest_ms = request.earliest_ms.map(|ms| ms.saturating_add_signed(shift.known_ms));
-            request.uncertainty_ms = shift.uncertainty_ms;
-        }
-        requests.into_iter().for_each(|request| self.add_request(request));
+        let others = self.records.stop_requests.iter().chain(&self.dismissed_requests);
+        let current_ms =
+            Vec::from_iter(others.filter(|stop| is_current(stop.import, stop.reported_ms)).map(|stop| stop.at_ms));
+        let requests = Vec::from_iter(
+            requests.into_iter().map(|stop| (stop, pairs.shift_ms(stop.import, stop.at_ms, &current_ms))),
+        );
+
+        wrong_numbers.into_iter().for_each(|(call, shift_ms)| self.move_wrong_number(call, shift_ms));
+        requests.into_iter().for_each(|(request, shift_ms)| self.move_request(request, shift_ms));
         events.into_iter().for_each(|event| self.apply(event));
+    }
+
+    fn move_wrong_number(&mut self, mut call: WrongNumberEvent, shift_ms: Option<i64>) {
+        call.at_ms = call.at_ms.saturating_add_signed(shift_ms.unwrap_or(-MAX_SHIFT_MS.cast_signed()));
+        let is_dismissed = shift_ms.is_some()
+            && self.corrections.is_misread(self.records.number, call.at_ms)
+            && !self.dismissed_wrong_numbers.contains(&call);
+        self.records.wrong_numbers.extend((!is_dismissed).then_some(WrongNumberEvent { import: None, ..call }));
+    }
+
+    fn move_request(&mut self, old: StopRequest, shift_ms: Option<i64>) {
+        // An opt-out that took its time from the withdrawn log may have been requested at either time.
+        let delay_ms = shift_ms.map_or(MAX_SHIFT_MS, |ms| ms.max(0).cast_unsigned());
+        for (_, OptOutEvent { requested_ms: [earliest, latest], from_ms, .. }) in &mut self.records.opt_outs {
+            if delay_ms >= 60_000 && earliest.abs_diff(old.second_ms()) <= 60_000 {
+                *latest = (old.at_ms.max(*latest) + delay_ms).min(*from_ms);
+            }
+        }
+        let shift = |ms: u64| ms.saturating_add_signed(shift_ms.unwrap_or(0));
+        let (at_ms, earliest_ms) = (shift(old.at_ms), old.earliest_ms.map(shift));
+        let moved = StopRequest { at_ms, earliest_ms, is_time_uncertain: shift_ms.is_none(), ..old };
+        let has_time = |other: &&StopRequest| other.second_ms() == moved.second_ms();
+        // A dismissal names a time, which the same log may have given to another call.
+        let is_other_dismissed =
+            self.dismissed_requests.iter().filter(has_time).any(|other| other.import == old.import);
+        let mut others = self.records.stop_requests.iter().chain(&self.dismissed_requests).filter(has_time);
+        if moved.is_time_uncertain || is_other_dismissed {
+            self.records.stop_requests.push(moved);
+        } else if self.corrections.is_request_dismissed(self.records.number, &moved) {
+            self.dismissed_requests.push(moved);
+        } else if others.all(|other| other.import == old.import) {
+            self.records.stop_requests.push(moved);
+        }
     }
 
     fn apply(&mut self, ReportEvent { number, at_ms, record, kind }: ReportEvent) {
@@ -149,7 +173,9 @@ impl<'a> Matcher<'a> {
                 }
             }
             EventKind::StopDisposition(request) => self.add_request(*request),
-            EventKind::WrongNumber(call) if self.corrections.is_misread(number, call.at_ms) => {}
+            EventKind::WrongNumber(call) if self.corrections.is_misread(number, call.at_ms) => {
+                self.dismissed_wrong_numbers.push(*call)
+            }
             EventKind::WrongNumber(call) => records.wrong_numbers.push(*call),
             EventKind::LeadMark if self.corrections.is_misread(number, at_ms) => {}
             EventKind::LeadMark => {
@@ -185,6 +211,7 @@ impl<'a> Matcher<'a> {
             self.close_requests();
         }
         self.dismissed_requests.clear();
+        self.dismissed_wrong_numbers.clear();
         self.withdrawn = WithdrawnReports::default();
         self.last_call_ms = 0;
         self.records.wrong_numbers.clear();
@@ -207,15 +234,17 @@ impl<'a> Matcher<'a> {
     }
 
     /// Withdrawing a log does not take back what a person said, so its request counts unless another import has it too.
+    /// These requests were not moved, because their calls are outside the period.
     fn keep_withdrawn_requests(&mut self) {
         let current = self.records.stop_requests.len();
         while let Some(old) = self.withdrawn_requests.pop() {
-            let mut others = self.records.stop_requests[..current].iter().chain(&self.dismissed_requests);
-            // A later one may be a second request.
-            let latest_ms = if old.uncertainty_ms > 0 { old.at_ms + 60_000 } else { u64::MAX };
-            if !others.any(|new| {
-                new.import != old.import && new.at_ms < latest_ms && may_be_same_time(old.start_s(), new.start_s())
-            }) {
+            let file = |request: &StopRequest| self.corrections.files.get(&request.import?);
+            let dismissed = self
+                .dismissed_requests
+                .iter()
+                .filter(|&new| [new, &old].iter().all(|stop| stop.start_s() % 60 != 0) || file(new) == file(&old));
+            let mut others = self.records.stop_requests[..current].iter().chain(dismissed);
+            if !others.any(|new| new.import != old.import && may_be_same_time(old.start_s(), new.start_s())) {
                 self.records.stop_requests.push(old);
             }
         }

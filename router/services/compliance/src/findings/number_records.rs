@@ -9,6 +9,7 @@ use super::checks::Check;
 use super::events::{OptOutEvent, RemovalEvent, StopRequest, WrongNumberEvent};
 use super::facts::{ScopeHash, TextHash};
 use super::readings::CallReport;
+use super::time_shift::MAX_SHIFT_MS;
 use super::{CHECK_VALIDITY_MS, MAX_DELAY_MS, MAX_REDO_MS, OpenRequest, UndeterminedCause};
 use crate::calls::latest_start_ms;
 
@@ -71,8 +72,8 @@ impl NumberRecords {
 
     /// Whether a request of a withdrawn call log may have come before a call, although its logged time is later.
     pub fn has_uncertain_request(&self, at_ms: u64) -> bool {
-        let mut uncertain = self.stop_requests.iter().filter(|request| request.uncertainty_ms > 0);
-        uncertain.any(|request| (request.at_ms.saturating_sub(request.uncertainty_ms)..=request.at_ms).contains(&at_ms))
+        let mut uncertain = self.stop_requests.iter().filter(|request| request.is_time_uncertain);
+        uncertain.any(|request| (request.at_ms.saturating_sub(MAX_SHIFT_MS)..=request.at_ms).contains(&at_ms))
     }
 
     /// The last mark in the 31 days before a call, unless an opt-out has been removed since.

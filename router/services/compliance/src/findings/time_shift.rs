@@ -10,15 +10,8 @@ use super::readings::CallReport;
 use super::withdrawn::{WithdrawnReports, has_same_id};
 use crate::calls::{MAX_ZONE_SHIFT, latest_start_ms, may_be_same_time};
 
-/// The difference between a withdrawn call's real time and its logged one.
-pub struct TimeShift {
-    /// 0 unless a current log has the call.
-    pub known_ms: i64,
-    /// How much earlier than that the call may have been.
-    pub uncertainty_ms: u64,
-    /// The largest shift that a current call suggests.
-    pub max_ms: i64,
-}
+/// How far the real time of such a call can be from its logged one.
+pub const MAX_SHIFT_MS: u64 = MAX_ZONE_SHIFT.as_millis() as u64;
 
 /// One number's pairs of a withdrawn call and a similar current one.
 pub struct CallPairs<'a>(Vec<CallPair<'a>>);
@@ -26,7 +19,6 @@ pub struct CallPairs<'a>(Vec<CallPair<'a>>);
 struct CallPair<'a> {
     old: CallReport<'a>,
     new: CallReport<'a>,
-    similarities: usize,
     has_same_file_name: bool,
 }
 
@@ -40,34 +32,20 @@ impl<'a> CallPairs<'a> {
     ) -> Self {
         let file = |call: CallReport<'_>| dictionary.files.get(&call.stored.import?);
         let pairs = current.flat_map(|new| {
-            withdrawn.matching(dictionary, new).map(move |(similarities, old)| CallPair {
+            withdrawn.matching(dictionary, new).map(move |old| CallPair {
                 old,
                 new,
-                similarities,
                 has_same_file_name: file(old).is_some() && file(old) == file(new),
             })
         });
         Self(pairs.filter(|pair| has_disposition(pair.old, times_ms)).collect())
     }
 
-    /// The shift of an import's disposition at `at_ms`. The current logs have the same disposition at `current_ms`.
-    pub fn shift(&self, import: Option<RequestId>, at_ms: u64, current_ms: &[u64]) -> TimeShift {
+    /// How far a current log has moved an import's call with a disposition at `at_ms`, or `None` if none has that call.
+    /// The current logs have the same disposition at `current_ms`.
+    pub fn shift_ms(&self, import: Option<RequestId>, at_ms: u64, current_ms: &[u64]) -> Option<i64> {
         let own = self.0.iter().filter(|pair| pair.old.stored.import == import && has_disposition(pair.old, &[at_ms]));
-        let same = own.clone().filter(|pair| pair.is_same_call(current_ms));
-        let known = same.clone().max_by_key(|pair| (pair.similarities, -pair.shift_ms()));
-        let known_ms = known.map_or(0, CallPair::shift_ms);
-        // Without seconds or an ID, the best match can be a coincidence.
-        let rivals = own.filter(|pair| match known {
-            Some(known) if has_same_id(known.old.event, known.new.event) => pair.is_same_call(current_ms),
-            _ => pair.is_zone_shift() || pair.similarities > 1,
-        });
-        let shifts = rivals.map(CallPair::shift_ms);
-        let uncertainty_ms = match known {
-            Some(_) => shifts.clone().fold(known_ms, i64::min).abs_diff(known_ms),
-            None => MAX_ZONE_SHIFT.as_millis() as u64,
-        };
-        let max_ms = same.map(CallPair::shift_ms).max().or(shifts.max()).unwrap_or(0);
-        TimeShift { known_ms, uncertainty_ms, max_ms }
+        own.filter(|pair| pair.is_same_call(current_ms)).map(CallPair::shift_ms).min()
     }
 }
 
@@ -76,20 +54,20 @@ impl CallPair<'_> {
         end_ms(self.new) as i64 - end_ms(self.old) as i64
     }
 
-    fn is_zone_shift(&self) -> bool {
-        may_be_same_time((self.old.at_ms / 1_000) as i64, (self.new.at_ms / 1_000) as i64)
-    }
-
-    /// A later call may be a redial. Redials share IDs, and dialers schedule them in quarter hours, so it needs more
-    /// similarities than an earlier one.
+    /// Redials share IDs and line numbers, and dialers schedule them in quarter hours, so those prove nothing alone.
     fn is_same_call(&self, current_ms: &[u64]) -> bool {
-        let is_repeated = has_disposition(self.new, current_ms);
-        if self.shift_ms() <= 0 {
-            return self.similarities > 1 || (self.is_zone_shift() && is_repeated);
+        let (old, new) = (self.old, self.new);
+        let has_seconds = [old, new].iter().all(|call| !call.at_ms.is_multiple_of(60_000));
+        let is_same_row =
+            old.event.line == new.event.line && (self.has_same_file_name || has_same_id(old.event, new.event));
+        match has_disposition(new, current_ms) {
+            _ if !may_be_same_time((old.at_ms / 1_000) as i64, (new.at_ms / 1_000) as i64) => false,
+            is_repeated if self.shift_ms().abs() < 60_000 => is_repeated || has_seconds,
+            _ if !TextHash::new(&old.event.call_id).matches(TextHash::new(&new.event.call_id)) => false,
+            true => has_seconds || is_same_row,
+            // A log with the same columns would have the disposition.
+            false => has_seconds && old.stored.columns != new.stored.columns,
         }
-        TextHash::new(&self.old.event.call_id).matches(TextHash::new(&self.new.event.call_id))
-            && self.is_zone_shift()
-            && self.similarities + usize::from(self.has_same_file_name && is_repeated) > 2
     }
 }
 

@@ -52,18 +52,17 @@ impl WithdrawnReports {
         if self.0.len() == MAX_REPORTS {
             result.doubts.insert(UndeterminedCause::CallId);
         }
-        let readings =
-            self.matching(dictionary, reports[0]).filter_map(|(_, old)| restore(records, reports, old, &result));
+        let readings = self.matching(dictionary, reports[0]).filter_map(|old| restore(records, reports, old, &result));
         let merged = readings.fold(result, |all, (reading, fact)| all.or(reading, fact));
         Assessment { verdict: result.verdict, facts: result.facts, ..merged }
     }
 
-    /// The reports of each withdrawn import that are most like `new`, and in how many ways. A correction can have changed the time.
+    /// The reports of each withdrawn import that are most like `new`. A correction can have changed the time.
     pub(super) fn matching<'a>(
         &'a self,
         dictionary: &'a Dictionary,
         new: CallReport<'a>,
-    ) -> impl Iterator<Item = (usize, CallReport<'a>)> {
+    ) -> impl Iterator<Item = CallReport<'a>> {
         let shift_ms = MAX_ZONE_SHIFT.as_millis() as u64;
         let [start, end] =
             [new.at_ms.saturating_sub(shift_ms), new.at_ms + shift_ms + 1].map(|ms| (ms, RecordId(0, 0)));
@@ -83,7 +82,7 @@ impl WithdrawnReports {
         for (score, old) in nearby.clone() {
             best.entry(old.stored.import).and_modify(|best| *best = score.max(*best)).or_insert(score.max(1));
         }
-        nearby.filter(move |(score, old)| *score == best[&old.stored.import])
+        nearby.filter(move |(score, old)| *score == best[&old.stored.import]).map(|(_, old)| old)
     }
 }
 
