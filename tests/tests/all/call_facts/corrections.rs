@@ -241,3 +241,18 @@ async fn a_dismissal_does_not_cover_another_request_that_a_replacement_moves_to_
     assert!(open.contains(&time), "{open}");
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_withdrawn_request_stays_open_in_a_later_period_if_another_one_is_dismissed() -> Result<()> {
+    let cli = DevCli::start().await?;
+    let [day, today] = [5, 0].map(dnc_tests::ordinary::days_ago);
+    let import = |time: &str| {
+        cli.write("cdr.csv", &format!("phone,result,time\n3125559001,DNC,{day} {time}\n"))?;
+        import_id(&cli.run("calls import cdr.csv --time-zone UTC -o json")?)
+    };
+    cli.run(&format!("imports undo {} --reason mistake", import("18:10")?))?;
+    let id = import("19:10")?;
+    cli.run(&format!("imports dismiss {id} --request 3125559001 --called-at {day}T19:10:59Z --reason misread"))?;
+    cli.expect_output(&format!("report --start-date {today} -o json"), &format!("{day}T18:10:59"))?;
+    cli.dev.stop().await
+}

@@ -234,16 +234,12 @@ impl<'a> Matcher<'a> {
     }
 
     /// Withdrawing a log does not take back what a person said, so its request counts unless another import has it too.
-    /// These requests were not moved, because their calls are outside the period.
+    /// These requests were not moved, because their calls are outside the period. Without those, a dismissed request at
+    /// another time cannot be taken for the same one.
     fn keep_withdrawn_requests(&mut self) {
         let current = self.records.stop_requests.len();
         while let Some(old) = self.withdrawn_requests.pop() {
-            let file = |request: &StopRequest| self.corrections.files.get(&request.import?);
-            let dismissed = self
-                .dismissed_requests
-                .iter()
-                .filter(|&new| [new, &old].iter().all(|stop| stop.start_s() % 60 != 0) || file(new) == file(&old));
-            let mut others = self.records.stop_requests[..current].iter().chain(dismissed);
+            let mut others = self.records.stop_requests[..current].iter();
             if !others.any(|new| new.import != old.import && may_be_same_time(old.start_s(), new.start_s())) {
                 self.records.stop_requests.push(old);
             }
