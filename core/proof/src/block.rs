@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, Tag, UnboundKey};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteArray;
 
@@ -71,7 +71,9 @@ pub enum OpenBlockError {
 /// Encrypts `records` into a block. `secret` must be random and must not be used for anything else.
 pub fn seal(records: &Records, secret: [u8; 32]) -> SealedBlock {
     let tree = tree_from_leaves(&records.leaves(&salts(&secret, records.len())));
-    let file = [MAGIC, &encrypt(&secret, RECORDS_NONCE, records.encode())].concat();
+    let mut bytes = records.encode();
+    let tag = encrypt(&secret, RECORDS_NONCE, &mut bytes);
+    let file = [MAGIC, &bytes, tag.as_ref()].concat();
     SealedBlock { file, key: BlockKey(KeyMaterial::Secret(secret)), tree }
 }
 
@@ -83,16 +85,17 @@ pub(crate) fn cipher(secret: &[u8; 32]) -> LessSafeKey {
     LessSafeKey::new(UnboundKey::new(&AES_256_GCM, secret).expect("an AES-256 key is 32 bytes"))
 }
 
-fn encrypt(secret: &[u8; 32], nonce: [u8; 12], mut bytes: Vec<u8>) -> Vec<u8> {
+fn encrypt(secret: &[u8; 32], nonce: [u8; 12], bytes: &mut [u8]) -> Tag {
     let nonce = Nonce::assume_unique_for_key(nonce);
-    let sealed = cipher(secret).seal_in_place_append_tag(nonce, Aad::from(MAGIC), &mut bytes);
-    sealed.expect("a block is far below the cipher's size limit");
-    bytes
+    let sealed = cipher(secret).seal_in_place_separate_tag(nonce, Aad::from(MAGIC), bytes);
+    sealed.expect("a block is far below the cipher's size limit")
 }
 
 /// Derives one salt per record from the cipher's keystream. Disclosing one salt reveals nothing about the others.
 fn salts(secret: &[u8; 32], count: usize) -> Vec<Salt> {
-    encrypt(secret, SALTS_NONCE, vec![0; count * size_of::<Salt>()]).as_chunks().0[..count].to_vec()
+    let mut salts = vec![Salt::default(); count];
+    let _ = encrypt(secret, SALTS_NONCE, salts.as_flattened_mut());
+    salts
 }
 
 // === impl BlockKey ===

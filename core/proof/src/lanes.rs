@@ -24,22 +24,23 @@ const ROUND_CONSTANTS: [u32; 64] = [
     0x748f_82ee, 0x78a5_636f, 0x84c8_7814, 0x8cc7_0208, 0x90be_fffa, 0xa450_6ceb, 0xbef9_a3f7, 0xc671_78f2,
 ];
 
+/// The same 32-bit word of every message.
+type Words = [u32; MAX_LANES];
+
 /// Hashes padded messages in order. Consecutive ones of the same length are hashed together.
 pub struct BatchHasher {
     uses_lanes: bool,
-    pending: Vec<u8>,
-    message_len: usize,
+    /// The blocks of the pending messages. They are transposed outside the vectorized code, where the compiler would
+    /// use gather instructions that take as long as the hash itself.
+    blocks: Vec<[Words; 16]>,
+    pending: usize,
     hashes: Vec<Hash>,
 }
 
 impl BatchHasher {
     pub fn with_capacity(messages: usize) -> Self {
-        Self {
-            uses_lanes: are_lanes_faster(),
-            pending: Vec::new(),
-            message_len: 64,
-            hashes: Vec::with_capacity(messages),
-        }
+        let uses_lanes = messages >= MIN_MESSAGES && are_lanes_faster();
+        Self { uses_lanes, blocks: Vec::new(), pending: 0, hashes: Vec::with_capacity(messages) }
     }
 
     #[inline]
@@ -47,11 +48,18 @@ impl BatchHasher {
         if !self.uses_lanes {
             return self.hashes.push(padded::sha256(padded));
         }
-        if padded.len() != self.message_len || self.pending.len() == MAX_LANES * self.message_len {
+        let (blocks, _) = padded.as_chunks::<64>();
+        if blocks.len() != self.blocks.len() || self.pending == MAX_LANES {
             self.flush();
-            self.message_len = padded.len();
+            self.blocks.resize(blocks.len(), Default::default());
         }
-        self.pending.extend_from_slice(padded);
+        let lane = self.pending % MAX_LANES;
+        for (transposed, block) in self.blocks.iter_mut().zip(blocks) {
+            for (words, bytes) in transposed.iter_mut().zip(block.as_chunks().0) {
+                words[lane] = u32::from_be_bytes(*bytes);
+            }
+        }
+        self.pending += 1;
     }
 
     pub fn finish(mut self) -> Vec<Hash> {
@@ -60,16 +68,13 @@ impl BatchHasher {
     }
 
     fn flush(&mut self) {
-        let messages = self.pending.chunks_exact(self.message_len);
-        match messages.len() {
-            ..MIN_MESSAGES => self.hashes.extend(messages.map(padded::sha256)),
-            count => {
-                let done = self.hashes.len();
-                self.hashes.resize(done + count, Hash::default());
-                Arch::new().dispatch(Batch { messages: &self.pending, hashes: &mut self.hashes[done..] });
-            }
-        }
-        self.pending.clear();
+        let messages = std::mem::take(&mut self.pending);
+        let state = Arch::new().dispatch(Batch { blocks: &self.blocks, messages });
+        self.hashes.extend((0..messages.min(MAX_LANES)).map(|lane| {
+            let mut hash = Hash::default();
+            hash.as_chunks_mut().0.iter_mut().zip(&state).for_each(|(bytes, words)| *bytes = words[lane].to_be_bytes());
+            hash
+        }));
     }
 }
 
@@ -81,41 +86,34 @@ fn are_lanes_faster() -> bool {
     false
 }
 
-/// Concatenated messages of one length, and the space for their hashes.
 struct Batch<'a> {
-    messages: &'a [u8],
-    hashes: &'a mut [Hash],
+    blocks: &'a [[Words; 16]],
+    messages: usize,
 }
 
 impl WithSimd for Batch<'_> {
-    type Output = ();
+    type Output = [Words; 8];
 
     /// FIPS 180-4, section 6.2.2.
     #[inline(always)]
-    fn with_simd<S: Simd>(self, simd: S) {
-        let (lanes, message_len) = (S::U32_LANES, self.messages.len() / self.hashes.len());
-        let mut schedule = [simd.splat_u32s(0); 64];
-        for (messages, hashes) in self.messages.chunks(lanes * message_len).zip(self.hashes.chunks_mut(lanes)) {
+    fn with_simd<S: Simd>(self, simd: S) -> [Words; 8] {
+        let (mut hashes, mut schedule) = ([Words::default(); 8], [simd.splat_u32s(0); 64]);
+        for first in (0..self.messages).step_by(S::U32_LANES) {
             let mut state = [simd.splat_u32s(0); 8];
-            for (words, initial) in state.iter_mut().zip(INITIAL_STATE) {
-                *words = simd.splat_u32s(initial);
+            for (vector, initial) in state.iter_mut().zip(INITIAL_STATE) {
+                *vector = simd.splat_u32s(initial);
             }
-            for offset in (0..message_len).step_by(64) {
-                let words: &mut [u32] = cast_slice_mut(&mut schedule);
-                for (lane, message) in (0..lanes).zip(messages.chunks_exact(message_len)) {
-                    for (index, bytes) in message[offset..offset + 64].as_chunks().0.iter().enumerate() {
-                        words[index * lanes + lane] = u32::from_be_bytes(*bytes);
-                    }
+            for block in self.blocks {
+                for (vector, words) in cast_slice_mut(&mut schedule).chunks_exact_mut(S::U32_LANES).zip(block) {
+                    vector.copy_from_slice(&words[first..][..S::U32_LANES]);
                 }
                 compress(simd, &mut state, &mut schedule);
             }
-            let words: &[u32] = cast_slice(&state);
-            for (lane, hash) in (0..lanes).zip(hashes) {
-                for (index, bytes) in hash.as_chunks_mut().0.iter_mut().enumerate() {
-                    *bytes = words[index * lanes + lane].to_be_bytes();
-                }
+            for (words, vector) in hashes.iter_mut().zip(cast_slice(&state).chunks_exact(S::U32_LANES)) {
+                words[first..][..S::U32_LANES].copy_from_slice(vector);
             }
         }
+        hashes
     }
 }
 

@@ -15,6 +15,9 @@ use crate::padded;
 /// A SHA-256 digest.
 pub type Hash = [u8; 32];
 
+/// A large tree is hashed in subtrees of this size, which stay in the CPU's cache. It must be a power of two.
+const SUBTREE_LEAVES: usize = 4_096;
+
 /// A tree head: the size and root hash, which commit to every leaf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tree {
@@ -52,6 +55,7 @@ pub fn root(hashes: &[Hash]) -> Hash {
     match hashes {
         [] => sha256(&[]),
         [only] => *only,
+        _ if hashes.len() > SUBTREE_LEAVES => root(&Vec::from_iter(hashes.chunks(SUBTREE_LEAVES).map(root))),
         _ => {
             // Level by level, with an odd node moved up unchanged, gives the same tree as splitting at powers of two.
             let (pairs, odd) = hashes.as_chunks();
@@ -200,6 +204,21 @@ mod tests {
                 assert!(!tree(new).extends(&Tree { size: old, root: [7; 32] }, &path), "{old} to {new}");
                 assert!(old == 0 || !Tree { size: new, root: [7; 32] }.extends(&tree(old), &path), "{old} to {new}");
             }
+        }
+    }
+
+    #[test]
+    fn the_root_of_a_large_tree_follows_the_recursive_definition() {
+        fn by_definition(leaves: &[Hash]) -> Hash {
+            let [_, _, ..] = leaves else { return leaves[0] };
+            let (left, right) = leaves.split_at(left_size(leaves.len() as u64) as usize);
+            node(&by_definition(left), &by_definition(right))
+        }
+        let leaves = Vec::from_iter((0..6 * SUBTREE_LEAVES).map(|index| leaf(&index.to_be_bytes())));
+        for size in
+            [1, 2, 3, 5].into_iter().flat_map(|count| [0, 1, 2, 700].map(|rest| count * SUBTREE_LEAVES - 1 + rest))
+        {
+            assert_eq!(root(&leaves[..size]), by_definition(&leaves[..size]), "{size} leaves");
         }
     }
 }
