@@ -155,7 +155,8 @@ async fn write_audit_record(
             at_ms: checked_at.as_millisecond().unsigned_abs(),
             micros: u32::try_from(started.elapsed().as_micros()).unwrap_or(u32::MAX),
         };
-        if let Some(replacement) = recording::record(recorder, mode, record, lookup.deadline).await {
+        let is_bulk = lookup.kind != CheckKind::Single && lookup.numbers.len() > 1;
+        if let Some(replacement) = recording::record(recorder, mode, record, is_bulk, lookup.deadline).await {
             evaluations = replacement;
         }
     }

@@ -31,6 +31,11 @@ pub trait AuditSink: Send + Sync {
     /// Whether the log has started. An earlier check would leave no record.
     fn is_ready(&self) -> bool;
 
+    /// Returns a delay if checks arrive faster than their records are replicated. It ends before `deadline`.
+    fn backpressure(&self, _is_bulk: bool, _deadline: Instant) -> Option<BoxFuture<'_, ()>> {
+        None
+    }
+
     /// Queues the records of checks without waiting. If the queue is full, they are dropped and the log reports a gap.
     fn record_checks(&self, record: &CheckRecord<'_>) -> Receipt;
 

@@ -15,10 +15,14 @@ pub async fn record(
     recorder: Option<&dyn AuditSink>,
     mode: RecordingMode,
     checks: CheckRecord<'_>,
+    is_bulk: bool,
     deadline: Instant,
 ) -> Option<Evaluations> {
-    let recorded =
-        recorder.filter(|_| mode != RecordingMode::Off).map(|recorder| (recorder, recorder.record_checks(&checks)));
+    let recorder = recorder.filter(|_| mode != RecordingMode::Off);
+    if let Some(delay) = recorder.and_then(|recorder| recorder.backpressure(is_bulk, deadline)) {
+        delay.await;
+    }
+    let recorded = recorder.map(|recorder| (recorder, recorder.record_checks(&checks)));
     if mode != RecordingMode::Strict {
         return None;
     }

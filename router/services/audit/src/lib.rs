@@ -251,6 +251,10 @@ impl AuditSink for Audit {
         }
     }
 
+    fn backpressure(&self, is_bulk: bool, deadline: Instant) -> Option<BoxFuture<'_, ()>> {
+        self.recorder.backpressure(is_bulk, deadline)
+    }
+
     fn record_checks(&self, record: &CheckRecord<'_>) -> Receipt {
         self.recorder.record_checks(record)
     }

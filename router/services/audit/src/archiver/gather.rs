@@ -32,6 +32,8 @@ const MAX_TEXT_BYTES: usize = 16 << 20;
 /// blocks' log entries must fit in the head.
 const MAX_ROUND_BYTES: usize = 8 << 20;
 const MAX_ROUND_BLOCKS: usize = 1_000;
+/// It also stops at this many bytes of contexts and outcomes, which are many times larger than in a journal.
+const MAX_ROUND_TEXT_BYTES: usize = 4 * MAX_TEXT_BYTES;
 const MAX_CONCURRENT_READS: usize = 4;
 /// Limits the days that get a record of a gap, because the gap of a previously unknown router has no start time.
 const MAX_GAP_DAYS: usize = 31;
@@ -68,6 +70,7 @@ struct BlockGrouper<'a> {
     catalog: &'a Catalog,
     open: BTreeMap<Partition, RecordsBuilder>,
     full: Vec<(Partition, Records)>,
+    text_bytes: usize,
 }
 
 /// Reads the journals, starting at a random shard so that no shard is starved.
@@ -111,7 +114,7 @@ pub fn gather(
     mut log_events: Vec<LogEvent>,
     now_ms: u64,
 ) -> Result<RoundContents, Error> {
-    let mut grouper = BlockGrouper { catalog, open: BTreeMap::new(), full: Vec::new() };
+    let mut grouper = BlockGrouper { catalog, open: BTreeMap::new(), full: Vec::new(), text_bytes: 0 };
     let (mut has_more, mut to_trim) = (journals.has_more, Vec::new());
     for pending in
         catalog.audit.unarchived.values().skip_while(|pending| pending.revision <= head.revision).collect::<Vec<_>>()
@@ -183,7 +186,7 @@ impl JournalPages {
 
 impl BlockGrouper<'_> {
     fn is_full(&self) -> bool {
-        self.open.len() + self.full.len() >= MAX_ROUND_BLOCKS
+        self.open.len() + self.full.len() >= MAX_ROUND_BLOCKS || self.text_bytes >= MAX_ROUND_TEXT_BYTES
     }
 
     fn add_batch(&mut self, batch: &Batch) -> Result<(), Error> {
@@ -260,10 +263,36 @@ impl BlockGrouper<'_> {
         let partition =
             Partition { tenant: convert::archive_dir(self.catalog, tenant)?, day: convert::utc_date(at_ms), kind };
         let block = self.open.entry(partition.clone()).or_default();
+        let before = block.text_bytes();
         fill(block);
+        self.text_bytes += block.text_bytes() - before;
         if block.len() >= FULL_BLOCK_RECORDS || block.text_bytes() >= MAX_TEXT_BYTES {
             self.full.extend(self.open.remove_entry(&partition).map(|(partition, block)| (partition, block.finish())));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::batch::Part;
+
+    #[test]
+    fn a_round_leaves_the_batches_that_would_decompress_beyond_its_limit() {
+        let entry = |index: u64| {
+            let outcome = &index.to_string().repeat(MAX_TEXT_BYTES);
+            let records = Records::from_iter([Record { outcome, ..Record::default() }]).encode();
+            let parts = vec![Part { tenant: None, kind: RecordKind::Checks, records }];
+            let batch = Batch { first: index, end: index + 1, parts, ..Batch::default() };
+            (Position { term: 1, index }, JournalEntry::Batch(codec::encode(&batch)))
+        };
+        let (entries, mut head) = (Vec::from_iter((0..5).map(entry)), LogHead::default());
+        let rounds = [(); 2].map(|()| {
+            let journals = JournalPages { pages: vec![(ShardId(0), entries.clone())], ..JournalPages::default() };
+            let round = gather(&mut head, journals, &Catalog::default(), Vec::new(), 0).unwrap();
+            (round.blocks.len(), round.has_more)
+        });
+        assert_eq!(rounds, [(4, true), (1, false)]);
     }
 }

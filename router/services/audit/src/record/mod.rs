@@ -4,6 +4,7 @@
 //! each until a shard accepts it ([`send`]). A [`Receipt`] is therefore a record count, and waiting for it means
 //! waiting until that many are replicated. `dnc_planted` injects bugs in test builds only.
 
+mod backpressure;
 pub mod batch;
 mod queue;
 mod send;
@@ -36,6 +37,8 @@ struct Inner {
     /// How many of this process's records have been replicated or reported as dropped.
     replicated: watch::Sender<u64>,
     sender: tokio::sync::Mutex<Sender>,
+    /// Admits waiting bulk checks one at a time, in order.
+    bulk_turn: tokio::sync::Mutex<()>,
 }
 
 // === impl Recorder ===
@@ -44,7 +47,8 @@ impl Recorder {
     /// Creates a recorder. `max_queued_bytes` is the capacity of all the cluster's journals together.
     pub(crate) fn new(cluster: SharedCluster, max_queued_bytes: u64) -> Recorder {
         let sender = tokio::sync::Mutex::new(Sender::new(cluster, max_queued_bytes));
-        let inner = Inner { queue: Mutex::default(), wake: Notify::new(), replicated: watch::Sender::new(0), sender };
+        let (queue, wake, replicated, bulk_turn) = Default::default();
+        let inner = Inner { queue, wake, replicated, sender, bulk_turn };
         Recorder { inner: Arc::new(inner) }
     }
 

@@ -15,6 +15,7 @@ use dnc_proof::records::{Record, Records, RecordsBuilder};
 use dnc_read::evaluation::SharedEvaluation;
 use dnc_read::policy::{PolicyResults, SharedConsent, SharedHours};
 use foldhash::HashMap;
+use tokio::time::Instant;
 
 use super::batch::{Batch, DroppedRecords, Part};
 use super::{AuditIds, CheckRecord};
@@ -23,7 +24,7 @@ use crate::convert;
 /// A batch is full at this size in memory. It is smaller when encoded, and a shard command may be twice this size.
 const FULL_BATCH_BYTES: usize = 1 << 20;
 /// New records are dropped while this many full batches are waiting.
-const MAX_FULL_BATCHES: usize = 64;
+pub const MAX_FULL_BATCHES: usize = 64;
 /// The approximate sizes of a record, a head (the fields that a request's records share), and a text or piece of
 /// evidence.
 const ROW_BYTES: usize = 12;
@@ -35,6 +36,7 @@ const TEXT_BYTES: usize = 256;
 pub struct Queue {
     full: VecDeque<BatchBuilder>,
     open: BatchBuilder,
+    polled_at: Option<Instant>,
 }
 
 /// A batch that is not encoded yet.
@@ -74,6 +76,11 @@ impl Queue {
     /// Whether a full batch is waiting to be sent.
     pub fn has_full_batch(&self) -> bool {
         !self.full.is_empty()
+    }
+
+    /// The number of full batches, and when the sender was last ready for one.
+    pub fn backlog(&self) -> (usize, Option<Instant>) {
+        (self.full.len(), self.polled_at)
     }
 
     /// Adds the records of checks. Returns `false` if they were dropped because the queue is full.
@@ -118,6 +125,7 @@ impl Queue {
 
     /// Removes the oldest full batch, or else the open one if it has records or `allow_empty` is set.
     pub fn pop_batch(&mut self, allow_empty: bool) -> Option<BatchBuilder> {
+        self.polled_at = Some(Instant::now());
         self.full.pop_front().or_else(|| (allow_empty || self.open.records > 0).then(|| self.close()))
     }
 

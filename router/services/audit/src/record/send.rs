@@ -1,6 +1,7 @@
 //! Sends batches of audit records to the shards' journals (queues of unarchived records). Any shard can store a batch,
 //! so one that is leaderless or full does not block recording.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use dnc_cluster::{SharedCluster, WriteError};
@@ -24,6 +25,8 @@ const MAX_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY: RetryPolicy = RetryPolicy::without_jitter(Duration::from_millis(20), Duration::from_secs(2));
 /// The sender moves on to the next shard after this many bytes.
 const SHARD_ROTATION_BYTES: usize = 4 << 20;
+/// Full batches are encoded concurrently, while an earlier one is replicated.
+const MAX_ENCODING_BATCHES: usize = 4;
 
 /// Sends the batches of one run (the lifetime of a router process).
 pub struct Sender {
@@ -32,8 +35,8 @@ pub struct Sender {
     max_queued_bytes: u64,
     /// The current shard (modulo the shard count), and the bytes sent to it so far.
     rotation: (u32, usize),
-    /// The batch that is being encoded or sent. It is stored here so that canceling `send_all` loses nothing.
-    encoding: Option<tokio::task::JoinHandle<EncodedBatch>>,
+    /// The batches that are being encoded or sent. They are stored here so that canceling `send_all` loses nothing.
+    encoding: VecDeque<tokio::task::JoinHandle<EncodedBatch>>,
     sending: Option<EncodedBatch>,
     last_sent: Option<Instant>,
 }
@@ -55,7 +58,7 @@ impl Sender {
             run: rand::random(),
             max_queued_bytes,
             rotation,
-            encoding: None,
+            encoding: VecDeque::new(),
             sending: None,
             last_sent: None,
         }
@@ -65,23 +68,28 @@ impl Sender {
     pub async fn send_all(&mut self, inner: &Inner, is_final: bool) {
         loop {
             let mut took_open_batch = false;
-            if self.encoding.is_none() && self.sending.is_none() {
+            while self.encoding.len() < MAX_ENCODING_BATCHES && !took_open_batch {
                 let is_log_open = self.cluster.snapshot().catalog.audit.log.is_some();
                 let is_heartbeat_due = self.last_sent.is_none_or(|last| last.elapsed() >= HEARTBEAT_INTERVAL);
                 let mut queue = inner.queue.lock();
+                if !queue.has_full_batch() && (self.sending.is_some() || !self.encoding.is_empty()) {
+                    break;
+                }
                 took_open_batch = !queue.has_full_batch();
                 let Some(builder) = queue.pop_batch(is_log_open && (is_final || is_heartbeat_due)) else { return };
                 let (run, is_last) = (self.run, is_final && took_open_batch);
-                self.encoding = Some(tokio::task::spawn_blocking(move || {
+                self.encoding.push_back(tokio::task::spawn_blocking(move || {
                     let batch = builder.into_batch(run, is_last);
                     let records = batch.end - batch.first - batch.dropped.map_or(0, |dropped| dropped.records);
                     EncodedBatch { bytes: codec::encode(&batch), end: batch.end, records, is_last }
                 }));
             }
-            if let Some(encoding) = &mut self.encoding {
+            if self.sending.is_none()
+                && let Some(encoding) = self.encoding.front_mut()
+            {
                 // Skipping a failed batch would falsely acknowledge its records along with the next batch.
                 self.sending = Some(encoding.await.expect("encoding a batch should not panic"));
-                self.encoding = None;
+                self.encoding.pop_front();
             }
             self.replicate().await;
             let sent = self.sending.take().expect("the batch was set above");

@@ -3,8 +3,8 @@
 mod archiving;
 mod indexing;
 mod reading;
+mod recording;
 mod retention;
-mod strict;
 mod verifying;
 
 use std::path::PathBuf;
