@@ -11,12 +11,13 @@
 //! families. A release that writes data that earlier releases cannot read must increment the version in `format`.
 
 use std::path::Path;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Once, Weak};
 
+use dnc_priority::CpuShare;
 use parking_lot::Mutex;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
-    DBRawIterator, DBRecoveryMode, ErrorKind, LogLevel, Options, ReadOptions, WriteBatch,
+    DBRawIterator, DBRecoveryMode, Env, ErrorKind, LogLevel, Options, ReadOptions, WriteBatch,
 };
 
 use crate::codec::{self, StoredValue};
@@ -132,6 +133,7 @@ impl Db {
     ) -> Result<Self, StoreError> {
         format::check_supported(path)?;
         wal_recovery::prepare(path)?;
+        start_compaction_threads(options.background_jobs);
         let open_error = |source| StoreError::Open { path: path.to_owned(), source };
         let mut db_options = db_options(options).map_err(open_error)?;
         // This cache has few shards, each big enough for the largest filter block that an earlier release wrote. An LRU
@@ -226,6 +228,13 @@ impl Db {
         self.raw.raw_iterator_cf_opt(self.family(family), range_options(from, to))
     }
 
+    /// Whether one family certainly has no key in `[from, to)`.
+    pub(crate) fn is_range_empty(&self, family: Family, from: &[u8], to: &[u8]) -> bool {
+        let mut keys = self.range(family, from, to);
+        keys.seek_to_first();
+        !keys.valid() && keys.status().is_ok()
+    }
+
     /// The deleted ranges that still use disk space.
     pub(crate) fn reclaim_queue(&self) -> &ReclaimQueue {
         &self.reclaim_queue
@@ -258,6 +267,16 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
             return end;
         }
     }
+}
+
+/// Starts the process's compaction threads at a low priority. RocksDB's own setting would give them 1% of a contended CPU,
+/// and writes would stall on a busy node.
+fn start_compaction_threads(background_jobs: i32) {
+    static STARTED: Once = Once::new();
+    // RocksDB reserves 25% of the jobs for flushes, and starts any missing threads itself.
+    let threads = (background_jobs - (background_jobs / 4).max(1)).max(1);
+    let start = || Env::new().map(|mut env| env.set_low_priority_background_threads(threads));
+    STARTED.call_once(|| drop(CpuShare::Quarter.run(start)));
 }
 
 fn db_options(options: &StoreOptions) -> Result<Options, rocksdb::Error> {

@@ -228,6 +228,10 @@ pub(crate) fn for_each_pair(
 /// Deletes an epoch and schedules its disk space to be reclaimed.
 fn delete_epoch(db: &Db, prefix: &[u8; PREFIX_LEN]) -> Result<(), StoreError> {
     let end = prefix_end(prefix);
+    // A new replica's first snapshot replaces an empty epoch. Compacting it would rewrite other groups' files for nothing.
+    if db.is_range_empty(Family::Data, prefix, &end) {
+        return Ok(());
+    }
     db.delete_range(Family::Data, prefix, &end)?;
     db.reclaim_queue().enqueue(db, Family::Data, prefix, &end);
     Ok(())

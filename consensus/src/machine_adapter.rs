@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use dnc_priority::CpuShare;
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
@@ -126,7 +127,7 @@ impl StateMachineAdapter {
         store.wal().wait().await?;
         store.epochs().retire(&self.state);
 
-        tokio::task::block_in_place(|| machine.load(&new)).map_err(io::Error::other)?;
+        tokio::task::block_in_place(|| CpuShare::Quarter.run(|| machine.load(&new))).map_err(io::Error::other)?;
         self.state = new.clone();
         self.replica.set_state(new);
         self.applied = meta.last_log_id;

@@ -109,6 +109,31 @@ mod tests {
     }
 
     #[test]
+    fn dropping_an_empty_keyspace_causes_no_compaction() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let db = Arc::new(Db::open(dir.path(), &StoreOptions::default()).expect("open"));
+        drop(Epochs::new(db.clone()).create_temporary(GroupId(1)));
+        assert!(db.reclaim_queue().pending.lock().is_empty());
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn compactions_run_at_a_low_priority_and_flushes_do_not() {
+        use rustix::process::{Pid, getpriority_process};
+        let dir = tempfile::tempdir().expect("temp dir");
+        let _db = Db::open(dir.path(), &StoreOptions::default()).expect("open");
+        let niceness = |name: &str| {
+            let mut threads = std::fs::read_dir("/proc/self/task").unwrap().flatten();
+            let thread = threads.find(|thread| {
+                std::fs::read_to_string(thread.path().join("comm")).is_ok_and(|comm| comm.trim() == name)
+            });
+            getpriority_process(Pid::from_raw(thread.unwrap().file_name().to_str().unwrap().parse().unwrap())).unwrap()
+        };
+        let normal = getpriority_process(None).unwrap();
+        assert_eq!([niceness("rocksdb:low"), niceness("rocksdb:high")], [(normal + 5).min(19), normal]);
+    }
+
+    #[test]
     fn space_of_a_dropped_keyspace_is_reclaimed_without_new_writes() {
         let dir = tempfile::tempdir().expect("temp dir");
         let db = Arc::new(Db::open(dir.path(), &StoreOptions::default()).expect("open"));

@@ -1,6 +1,7 @@
 //! Raft snapshots, streamed without intermediate files. A dedicated thread reads a consistent view of a group's keys in
 //! chunks, and the receiver writes them to a new epoch (a separate copy of the state; see `keyspace`).
 
+use dnc_priority::CpuShare;
 use rocksdb::{ReadOptions, WriteBatch};
 use tokio::sync::{mpsc, oneshot};
 use xxhash_rust::xxh3::Xxh3;
@@ -117,7 +118,7 @@ pub(crate) async fn open_snapshot(replica: &Replica) -> Result<Option<(SnapshotM
         // A one-time scan must not evict frequently read blocks from the cache.
         options.fill_cache(false);
         let pairs = view.raw_iterator_cf_opt(db.family(Family::Data), options);
-        send_parts(&db, pairs, &parts_tx);
+        CpuShare::Quarter.run(|| send_parts(&db, pairs, &parts_tx));
     }));
     let meta = opened.await.map_err(|_| StoreError::Interrupted)??;
     Ok(meta.map(|meta| (meta, SnapshotReader { parts })))

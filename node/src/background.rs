@@ -6,18 +6,14 @@
 use std::sync::LazyLock;
 
 use dnc_meta_client::run_blocking;
+use dnc_priority::CpuShare;
 use rayon_core::{ThreadPool, ThreadPoolBuilder};
-
-/// Gives a pool thread 25% of a contended CPU. A lower priority barely helps checks, and makes single opt-outs wait
-/// longer for the preceding command. It also delays any check or log operation that needs a lock held by the thread.
-#[cfg(target_os = "linux")]
-const NICENESS: i32 = 5;
 
 static ENTRY_POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| start_pool("bulk-apply"));
 static LIST_POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| start_pool("list-apply"));
 
 fn start_pool(name: &'static str) -> Option<ThreadPool> {
-    let pool = ThreadPoolBuilder::new().thread_name(move |_| name.into()).start_handler(|_| lower_priority());
+    let pool = ThreadPoolBuilder::new().thread_name(move |_| name.into()).start_handler(|_| CpuShare::Quarter.apply());
     pool.build().inspect_err(|error| tracing::warn!(%error, "failed to start the threads for bulk writes")).ok()
 }
 
@@ -39,12 +35,6 @@ fn run_on<T: Send>(pool: Option<&ThreadPool>, work: impl FnOnce() -> T + Send) -
     })
 }
 
-/// Best effort: only Linux has per-thread priorities, and the call may be denied.
-fn lower_priority() {
-    #[cfg(target_os = "linux")]
-    let _ = rustix::process::nice(NICENESS);
-}
-
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use std::panic::catch_unwind;
@@ -58,7 +48,7 @@ mod tests {
     #[test]
     fn only_pool_threads_have_low_priority() {
         let original = niceness();
-        assert_eq!(run_low_priority(niceness), (original + NICENESS).min(19));
+        assert_eq!(run_low_priority(niceness), (original + CpuShare::Quarter as i32).min(19));
         assert_eq!(niceness(), original);
     }
 

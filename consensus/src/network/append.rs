@@ -2,7 +2,6 @@
 //! aborted.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
@@ -10,8 +9,7 @@ use openraft::OptionalSend;
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use prost::Message;
-use tokio::sync::Semaphore;
-use tokio::time::Instant;
+use tokio::sync::{Semaphore, watch};
 use tonic::Streaming;
 
 use crate::network::client::{format_status, unreachable};
@@ -27,7 +25,7 @@ type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>
 struct Window {
     /// One permit for each request that may still be sent.
     permits: Semaphore,
-    sent: AtomicU64,
+    sent: watch::Sender<u64>,
 }
 
 /// The receiving half of an append stream.
@@ -38,8 +36,6 @@ struct ResponseReader {
     window: Arc<Window>,
     incoming: Streaming<AppendResponse>,
     received: u64,
-    /// The last time that a response arrived or no request was outstanding.
-    last_progress_at: Instant,
 }
 
 /// Opens an append stream and sends `input` on it. The snapshot throttle applies while the peer is a learner. The
@@ -60,7 +56,7 @@ where
     std::pin::Pin::new(&mut input).peek().await;
     let mut connection = pool.get(to, TrafficClass::Append).map_err(unreachable)?;
     let window =
-        Arc::new(Window { permits: Semaphore::new(pool.options.append_inflight_max), sent: AtomicU64::new(0) });
+        Arc::new(Window { permits: Semaphore::new(pool.options.append_inflight_max), sent: watch::Sender::new(0) });
     let request =
         pool.envelope(to, group_generation).wrap(requests(input, window.clone(), pool.throttle.clone(), is_learner));
     let timeout = Duration::from_millis(pool.options.rpc_ms + pool.options.connect_ms);
@@ -72,8 +68,7 @@ where
         }
         Err(_) => return Err(unreachable(format!("node {to} did not open an append stream within {timeout:?}")).into()),
     };
-    let responses =
-        ResponseReader { pool, to, connection, window, incoming, received: 0, last_progress_at: Instant::now() };
+    let responses = ResponseReader { pool, to, connection, window, incoming, received: 0 };
     Ok(stream::unfold(Some(responses), |responses| async move {
         let mut responses = responses?;
         match responses.next().await? {
@@ -100,7 +95,7 @@ where
         if is_learner() {
             throttle.acquire_bytes(request.encoded_len()).await;
         }
-        window.sent.fetch_add(1, Ordering::SeqCst);
+        window.sent.send_modify(|sent| *sent += 1);
         Some((request, (input, window, throttle, is_learner)))
     })
 }
@@ -110,29 +105,30 @@ where
 impl ResponseReader {
     async fn next(&mut self) -> Option<AppendResult> {
         let timeout = Duration::from_millis(self.pool.options.append_progress_ms);
-        loop {
-            match tokio::time::timeout(timeout / 8, self.incoming.message()).await {
-                Ok(Ok(Some(response))) => {
-                    self.received += 1;
-                    self.last_progress_at = Instant::now();
-                    self.window.permits.add_permits(1);
-                    return Some(StreamAppendResult::try_from(response).map_err(|error| unreachable(error).into()));
-                }
-                Ok(Ok(None)) => return None,
-                Ok(Err(status)) => {
-                    self.pool.report_failure(&self.connection, &status);
-                    return Some(Err(unreachable(format_status(self.to, &status)).into()));
-                }
-                Err(_) if self.window.sent.load(Ordering::SeqCst) == self.received => {
-                    // No request is outstanding, and an idle stream may stay open.
-                    self.last_progress_at = Instant::now();
-                }
-                Err(_) if self.last_progress_at.elapsed() > timeout => {
-                    let reason = format!("node {} has not responded to appends for {timeout:?}", self.to);
-                    return Some(Err(unreachable(reason).into()));
-                }
-                Err(_) => {}
+        let (mut sent, received) = (self.window.sent.subscribe(), self.received);
+        // A stream without outstanding requests may stay open, and runs no timer.
+        let stalled = async {
+            let _ = sent.wait_for(|sent| *sent > received).await;
+            tokio::time::sleep(timeout).await;
+        };
+        let message = tokio::select! {
+            biased;
+            message = self.incoming.message() => message.transpose()?,
+            () = stalled => {
+                let reason = format!("node {} has not responded to appends for {timeout:?}", self.to);
+                return Some(Err(unreachable(reason).into()));
             }
-        }
+        };
+        Some(match message {
+            Ok(response) => {
+                self.received += 1;
+                self.window.permits.add_permits(1);
+                StreamAppendResult::try_from(response).map_err(|error| unreachable(error).into())
+            }
+            Err(status) => {
+                self.pool.report_failure(&self.connection, &status);
+                Err(unreachable(format_status(self.to, &status)).into())
+            }
+        })
     }
 }

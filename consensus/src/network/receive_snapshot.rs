@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use dnc_priority::CpuShare;
 use openraft::raft::SnapshotResponse;
 use tonic::{Status, Streaming};
 
@@ -100,7 +101,7 @@ async fn next_part(
 async fn write_chunk(mut writer: SnapshotWriter, number: u64, pairs: Vec<u8>) -> Result<SnapshotWriter, Status> {
     let written = tokio::task::spawn_blocking(move || {
         writer.wait_for_backlog();
-        writer.write_chunk(number, &pairs)?;
+        CpuShare::Quarter.run(|| writer.write_chunk(number, &pairs))?;
         Ok(writer)
     });
     match written.await {

@@ -4,11 +4,9 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use crate::Error;
+use dnc_priority::CpuShare;
 
-/// A thread with this niceness gets about 10% of a contended CPU.
-#[cfg(target_os = "linux")]
-const NICENESS: i32 = 10;
+use crate::Error;
 
 /// The priority of archiving rounds: low, unless there is a backlog or a request is waiting for a round.
 #[derive(Default)]
@@ -37,7 +35,7 @@ impl Priority {
     /// Runs CPU-bound work on a blocking thread at the current priority.
     pub async fn run_blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
         let is_low = !self.has_backlog.load(Ordering::Relaxed) && self.boosts.load(Ordering::Relaxed) == 0;
-        Ok(tokio::task::spawn_blocking(move || if is_low { run_at_low_priority(work) } else { work() }).await?)
+        Ok(tokio::task::spawn_blocking(move || if is_low { CpuShare::Tenth.run(work) } else { work() }).await?)
     }
 }
 
@@ -45,19 +43,6 @@ impl Drop for BoostGuard<'_> {
     fn drop(&mut self) {
         self.0.boosts.fetch_sub(1, Ordering::Relaxed);
     }
-}
-
-/// Runs `work` on a new thread, because a thread cannot raise its priority again. Only Linux has per-thread priorities.
-/// On other systems, or if the call fails, the work runs at normal priority.
-fn run_at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    std::thread::scope(|scope| {
-        let thread = scope.spawn(|| {
-            #[cfg(target_os = "linux")]
-            let _ = rustix::process::nice(NICENESS);
-            work()
-        });
-        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    })
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -70,7 +55,7 @@ mod tests {
         let (priority, normal) = (Priority::default(), niceness());
         let (current, low) = (
             async || priority.run_blocking(niceness).await.expect("the work should finish"),
-            (normal + NICENESS).min(19),
+            (normal + CpuShare::Tenth as i32).min(19),
         );
         assert_eq!(current().await, low);
         let guard = priority.boost();

@@ -91,6 +91,11 @@ struct Assessment {
 impl Imports {
     /// Parses, stages, validates and activates spooled files. A dry run returns before staging.
     pub(super) async fn run_spooled(&self, import: SpooledImport<'_>) -> Result<v1::ImportResult, Error> {
+        // Several steps go over the whole list, which would stall the checks on the same thread.
+        dnc_meta_client::run_blocking_future(self.run_steps(import).boxed()).await
+    }
+
+    async fn run_steps(&self, import: SpooledImport<'_>) -> Result<v1::ImportResult, Error> {
         let SpooledImport { request, registry, files, progress, import_id, started, is_sync } = import;
         let deadline = started + self.timeout();
         let parsed = self.parse(&request, &registry, files, progress).boxed();

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use dnc_core::block::{Block, BlockId, BlockSetBuilder, TooManyBlocksError};
 use dnc_files::{Cancelable, Changes, Entry, FileSummary, Latest, ListKind, Rejects, SinkError, TooManyChanges};
+use dnc_priority::CpuShare;
 use dnc_proto::v1;
 
 use super::Progress;
@@ -75,7 +76,7 @@ pub async fn read(files: Vec<SpooledList>, config: ReadOptions, progress: &Progr
     let progress = progress.clone();
     let stop = Arc::new(AtomicBool::new(false));
     let _stop_on_drop = StopOnDrop(Arc::clone(&stop));
-    tokio::task::spawn_blocking(move || read_all(files, &config, &progress, &stop))
+    tokio::task::spawn_blocking(move || CpuShare::Quarter.run(|| read_all(files, &config, &progress, &stop)))
         .await
         .map_err(|_| Error::Unexpected)?
 }
