@@ -204,11 +204,11 @@ flame: tools ## write flame graphs of a cluster under load to docs/; needs root.
 	@tools/setup.sh --flame
 	DNC=$(DNC) tools/flame.sh $(WORKS)
 
-bench-growth: tools ## measure check, memory and import cost as numbers and nodes grow, into docs/capacity.md; takes 15 minutes
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) growth --json docs/growth.json --markdown docs/capacity.md
+bench-growth: tools ## measure check, memory and import cost as the list grows, into docs/capacity.md
+	DNC_TESTS_BINARY=$(DNC) $(BENCH) growth --markdown docs/capacity.md
 
-bench-opt-outs: tools ## measure the cost of opt-outs as they grow, into docs/capacity.md; takes 15 minutes. Option: SIZES=100000,1000000
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) opt-outs $(if $(SIZES),--sizes $(SIZES)) --svg docs/opt-outs.svg --markdown docs/capacity.md
+bench-opt-outs: tools ## measure the cost of opt-outs as they grow, into docs/capacity.md. Option: SIZES=100000,1000000
+	DNC_TESTS_BINARY=$(DNC) $(BENCH) opt-outs $(if $(SIZES),--sizes $(SIZES)) --markdown docs/capacity.md
 
 bench-exemptions: tools ## the same for exemptions
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) opt-outs --kind exemptions $(if $(SIZES),--sizes $(SIZES)) --markdown docs/capacity.md
@@ -220,8 +220,8 @@ bench-audit: tools ## measure the audit log's overhead; then record checks for 1
 bench-events: tools ## measure cost and latency with 5,000 subscribers, and verify that none misses an event when its router is killed
 	ulimit -n "$$(ulimit -Hn)"; DNC_TESTS_BINARY=$(DNC) $(BENCH) events
 
-bench-disruptions: tools ## measure latency and availability during imports, shard moves, restarts and kills
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) disruptions
+bench-disruptions: tools ## measure latency and availability during imports, shard moves, restarts and kills, into docs/performance.md
+	DNC_TESTS_BINARY=$(DNC) $(BENCH) disruptions --markdown docs/performance.md
 
 bench-scaling: tools ## measure throughput, cost per check and idle cost up to 24 nodes, into docs/capacity.md; needs root
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) scaling --markdown docs/capacity.md

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares a cluster with Redis, Valkey, PostgreSQL and nginx, with the servers on core 1 and the load on core 0. Prints a table and,
-# except with --against, writes it to docs/performance.md and docs/bench-compare.json. Arguments go to dnc-bench (see its --help):
+# except with --against, writes it to docs/performance.md and docs/bench-compare.*. Arguments go to dnc-bench (see its --help):
 #
 #   tools/bench-compare.sh --rounds 5 --seconds 1 --only rest_check,rest_gate
 #   tools/bench-compare.sh --against old/dnc
@@ -14,6 +14,6 @@ target="$(realpath "${CARGO_TARGET_DIR:-target}")"
 DNC_TESTS_BINARY="$(realpath "${DNC:-$target/release/dnc}")"
 export DNC_TESTS_BINARY PATH="$PATH:$target/valkey/bin:/usr/sbin"
 if [ "${1:-}" = listeners ]; then exec "$target/release/dnc-bench" listeners --markdown docs/performance.md "${@:2}"; fi
-reports=(--json docs/bench-compare.json --markdown docs/performance.md)
+reports=(--json docs/bench-compare.json --svg docs/bench-compare.svg --markdown docs/performance.md)
 if [[ " $*" == *" --against"* ]]; then reports=(); fi
-exec "$target/release/dnc-bench" --production --dev --rounds 15 --seconds 0.5 "${reports[@]}" "$@"
+exec "$target/release/dnc-bench" --production --dev --rounds 5 --seconds 1 "${reports[@]}" "$@"

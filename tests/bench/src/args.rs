@@ -13,7 +13,7 @@ pub enum BenchCommand {
     /// Measure the cost and latency of thousands of event subscribers, and verify that killing their router loses no
     /// event
     Events(EventsArgs),
-    /// Measure how check cost, memory and import time grow with the list size and the node count
+    /// Measure how check cost, memory and import time grow with the list size
     Growth(GrowthArgs),
     /// Compare the Redis and SIP listeners with Valkey and Kamailio, and time the scrub URL
     Listeners(ListenersArgs),
@@ -116,25 +116,11 @@ pub struct ScalingArgs {
 #[derive(clap::Args)]
 pub struct GrowthArgs {
     /// List sizes to measure, each on 3 nodes
-    #[arg(
-        long,
-        value_name = "N",
-        value_delimiter = ',',
-        default_value = "1000000,10000000,50000000,100000000,258500000"
-    )]
+    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1000000,10000000,100000000")]
     pub sizes: Vec<u64>,
-    /// Node counts to measure, each with 10 million numbers
-    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1,2,3,4,5,6")]
-    pub nodes: Vec<usize>,
     /// Seconds for each workload
-    #[arg(long, value_name = "T", default_value_t = 5.0)]
+    #[arg(long, value_name = "T", default_value_t = 3.0)]
     pub seconds: f64,
-    /// File for the figures, as JSON
-    #[arg(long, value_name = "FILE")]
-    pub json: Option<PathBuf>,
-    /// File for the plot
-    #[arg(long, value_name = "FILE")]
-    pub svg: Option<PathBuf>,
     /// Markdown file with a section for the tables, between the lines `<!-- growth -->` and `<!-- /growth -->`
     #[arg(long, value_name = "FILE")]
     pub markdown: Option<PathBuf>,
@@ -158,11 +144,8 @@ pub struct OptOutsArgs {
     #[arg(long, value_enum, default_value_t = EntryKind::OptOuts)]
     pub kind: EntryKind,
     /// Entry counts at which to measure one growing cluster, in ascending order
-    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "10000,100000,1000000,3000000,10000000")]
+    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "100000,3000000")]
     pub sizes: Vec<u64>,
-    /// File for the plot
-    #[arg(long, value_name = "FILE")]
-    pub svg: Option<PathBuf>,
     /// Markdown file with a section for the table, between the lines `<!-- KIND -->` and `<!-- /KIND -->`
     #[arg(long, value_name = "FILE")]
     pub markdown: Option<PathBuf>,
@@ -215,7 +198,7 @@ pub struct Args {
     #[arg(long, value_name = "CORE", default_value_t = 0)]
     pub load_core: usize,
     /// Workloads to measure (default: all): rest_check, rest_gate, packed_bulk, stream, unary, unary_frames, grpc_gate,
-    /// json_bulk, idle.
+    /// json_bulk, opted_out, exempt, exempt_bulk, idle.
     #[arg(long, value_name = "WORKLOAD", value_delimiter = ',')]
     pub only: Vec<String>,
     /// Start no other servers, and run the wrk workloads only if --only names them.
@@ -227,6 +210,9 @@ pub struct Args {
     /// File for the figures, as JSON.
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
+    /// File for the chart.
+    #[arg(long, value_name = "FILE")]
+    pub svg: Option<PathBuf>,
     /// Markdown file to write the table to, between the lines `<!-- bench-compare -->` and `<!-- /bench-compare -->`.
     #[arg(long, value_name = "FILE")]
     pub markdown: Option<PathBuf>,

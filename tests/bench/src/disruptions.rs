@@ -52,7 +52,8 @@ async fn measure_maintenance(list: &Path, pool: &mut QueryPool) -> Result<String
     for (name, work) in [
         ("normal operation", async { sleep(PHASE).map(Ok).await }.boxed_local()),
         ("a list import", async { bench.import_full_list(list).await.map(drop) }.boxed_local()),
-        ("a node's drain", bench.drain_node().boxed_local()),
+        ("a drain at 1 MB/s", bench.drain_node(0, 1_000_000).boxed_local()),
+        ("a drain without a throttle", bench.drain_node(1, 0).boxed_local()),
     ] {
         let check = |query| clients.next().expect("a cycle is endless").check(query).map(|result| Ok(result?));
         rows += &row(name, per_ms, &open_loop::during(work, per_ms, pool, check).await.context(name)?);

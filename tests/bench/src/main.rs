@@ -24,7 +24,6 @@ mod open_loop;
 mod opt_outs;
 mod pin;
 mod plan;
-mod plot;
 mod postgres;
 mod queries;
 mod quota;

@@ -98,6 +98,7 @@ async fn sample(cluster: &BenchCluster, pool: &mut QueryPool, args: &ScalingArgs
         let _quotas = pids.into_iter().map(|pid| CpuQuota::new(pid, args.quota)).collect::<Result<Vec<_>>>()?;
         limited_rate = Some(cluster.measure(LOAD_UNDER_QUOTAS, pool, window).await?.per_second);
     }
+    cluster.archive().await?;
     let [routers_us, nodes_us] = [cpu.routers, cpu.nodes].map(|time| time.as_secs_f64() * 1e6 / checks);
     Ok(Sample { limited_rate, routers_us, nodes_us, segments, ..Sample::default() })
 }

@@ -38,7 +38,7 @@ pub enum Reference {
 }
 
 /// All workloads, in the order of the table.
-pub static WORKLOADS: [Workload; 11] = [
+pub static WORKLOADS: [Workload; 12] = [
     Workload {
         name: "rest_check",
         title: "REST check, wrk",
@@ -59,6 +59,12 @@ pub static WORKLOADS: [Workload; 11] = [
             Reference::Redis(Redis, redis::LookupMode::Batch(BULK_SIZE)),
             Reference::Redis(Valkey, redis::LookupMode::Batch(BULK_SIZE)),
         ],
+    },
+    Workload {
+        name: "exempt_bulk",
+        title: "PackedCheck of 1,000 with exemptions",
+        mode: CheckMode::Entries(EntryKind::Exemptions, &CheckMode::Packed(BULK_SIZE)),
+        references: &[Reference::Cluster("PackedCheck of other numbers", CheckMode::Packed(BULK_SIZE))],
     },
     Workload {
         name: "stream",
@@ -93,13 +99,13 @@ pub static WORKLOADS: [Workload; 11] = [
     Workload {
         name: "opted_out",
         title: "Check of numbers with an opt-out",
-        mode: CheckMode::Entries(EntryKind::OptOuts, CALLS_IN_FLIGHT),
+        mode: CheckMode::Entries(EntryKind::OptOuts, &CheckMode::RawHttp2(Rpc::Check, CALLS_IN_FLIGHT)),
         references: &[Reference::Cluster("Check of other numbers", CheckMode::RawHttp2(Rpc::Check, CALLS_IN_FLIGHT))],
     },
     Workload {
         name: "exempt",
         title: "Check of numbers with an exemption",
-        mode: CheckMode::Entries(EntryKind::Exemptions, CALLS_IN_FLIGHT),
+        mode: CheckMode::Entries(EntryKind::Exemptions, &CheckMode::RawHttp2(Rpc::Check, CALLS_IN_FLIGHT)),
         references: &[Reference::Cluster("Check of other numbers", CheckMode::RawHttp2(Rpc::Check, CALLS_IN_FLIGHT))],
     },
     Workload {

@@ -10,7 +10,6 @@ mod rest;
 
 pub use self::entries::{BulkAdd, EntryClient, EntryKind, SearchField, timed};
 pub use self::frames::Rpc;
-pub use self::operations::ResourceUsage;
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -57,8 +56,8 @@ pub enum CheckMode {
     Unary(usize),
     /// Single calls by a minimal HTTP/2 client, this many in flight on each connection.
     RawHttp2(Rpc, usize),
-    /// [`Self::RawHttp2`] checks of numbers that each have an entry of this kind.
-    Entries(EntryKind, usize),
+    /// Checks of numbers that each have an entry of this kind.
+    Entries(EntryKind, &'static CheckMode),
     /// `Check`, one call at a time.
     Sequential,
     /// REST bulk checks, with this many numbers per request.
@@ -228,9 +227,7 @@ impl BenchCluster {
                 let routers: Vec<_> = self.cluster.routers.iter().map(|router| router.grpc).collect();
                 return frames::measure(&routers, &self.dialer, rpc, concurrency, pool, window).await;
             }
-            CheckMode::Entries(_, concurrency) => {
-                return Box::pin(self.measure(CheckMode::RawHttp2(Rpc::Check, concurrency), pool, window)).await;
-            }
+            CheckMode::Entries(_, mode) => return Box::pin(self.measure(*mode, pool, window)).await,
             CheckMode::Sequential => (1, 1, CheckMethod::Unary),
             CheckMode::RestBulk(size) => return rest::measure(&routers, &self.dialer, size, pool, window).await,
             CheckMode::Wrk(endpoint) => {

@@ -24,15 +24,11 @@ const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(600);
 const READY_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The memory and disk usage of one role's processes, in bytes.
-#[derive(Clone, Copy, Debug, Default, serde::Serialize)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct ResourceUsage {
     /// The largest resident memory of a process.
     pub memory: u64,
-    /// The total resident memory of all processes.
-    #[serde(rename = "memory_of_all")]
-    pub total_memory: u64,
     /// The largest peak resident memory of a process.
-    #[serde(rename = "peak")]
     pub peak_memory: u64,
     /// The size of the largest data directory.
     pub disk: u64,
@@ -102,7 +98,6 @@ impl BenchCluster {
         });
         let merge = |a: ResourceUsage, b: ResourceUsage| ResourceUsage {
             memory: a.memory.max(b.memory),
-            total_memory: a.total_memory + b.total_memory,
             peak_memory: a.peak_memory.max(b.peak_memory),
             disk: a.disk.max(b.disk),
         };
@@ -152,11 +147,13 @@ impl BenchCluster {
         Ok(started.elapsed())
     }
 
-    /// Moves all replicas off the first node.
-    pub async fn drain_node(&self) -> Result<()> {
-        let node = self.client()?.list_nodes().await?.nodes.first().context("the cluster has no node")?.node;
-        let request = v1::DrainNodeRequest { node, ..Default::default() };
-        self.wait_for_plan(self.client()?.drain_node(request).await?).await
+    /// Moves all replicas off a node, which can then get new ones. A `throttle` of 0 bytes per second is unlimited.
+    pub async fn drain_node(&self, index: usize, throttle: u64) -> Result<()> {
+        let client = self.client()?;
+        let node = client.list_nodes().await?.nodes.get(index).context("the cluster has too few nodes")?.node;
+        let request = v1::DrainNodeRequest { node, throttle, ..Default::default() };
+        self.wait_for_plan(client.drain_node(request).await?).await?;
+        Ok(client.recommission_node(node).await.map(drop)?)
     }
 
     async fn wait_for_plan(&self, plan: v1::PlanStarted) -> Result<()> {
@@ -198,7 +195,7 @@ pub(super) fn client(router: String, credentials: &Credentials) -> Result<Client
 
 fn process_usage(process: &Process) -> Result<ResourceUsage> {
     let (memory, peak_memory) = process.memory()?;
-    Ok(ResourceUsage { memory, total_memory: memory, peak_memory, disk: 0 })
+    Ok(ResourceUsage { memory, peak_memory, disk: 0 })
 }
 
 /// Returns the bytes allocated on disk for a directory tree. `stat` counts them in 512-byte blocks.

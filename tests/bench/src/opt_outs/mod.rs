@@ -38,29 +38,22 @@ const PACKED_CHECK_SIZE: usize = 1_000;
 const WINDOW: Duration = Duration::from_secs(3);
 
 /// The measurements for one entry count.
-#[derive(Clone, Debug, serde::Serialize)]
+#[derive(Clone, Debug)]
 pub struct DataPoint {
     /// The number of stored entries.
-    #[serde(rename = "held")]
     entry_count: u64,
     /// Bulk add throughput since the previous data point, and the CPU time of routers and nodes per entry.
     bulk_per_second: f64,
     bulk_us: f64,
     /// Entries per second when the same bulk add is sent again.
-    #[serde(rename = "again_per_second")]
     duplicates_per_second: f64,
     /// Single checks on an idle cluster, and during a bulk add at full speed.
-    #[serde(rename = "check_alone")]
     check_idle: Latency,
-    #[serde(rename = "check_beside")]
     check_during_bulk: Latency,
     /// Sequential single adds on an idle cluster, and during a bulk add.
-    #[serde(rename = "alone")]
     add_idle: Latency,
-    #[serde(rename = "beside")]
     add_during_bulk: Latency,
     /// The throughput of the bulk add that ran while single adds were timed.
-    #[serde(rename = "bulk_beside_per_second")]
     background_bulk_per_second: f64,
     /// The median latency of a search for one page of 1,000 entries.
     by_prefix_ms: f64,
@@ -77,7 +70,7 @@ pub struct DataPoint {
     node_disk: u64,
 }
 
-#[derive(Clone, Copy, Debug, serde::Serialize)]
+#[derive(Clone, Copy, Debug)]
 pub struct Latency {
     p50_ms: f64,
     p99_ms: f64,

@@ -1,85 +1,41 @@
-//! Reports the opt-out benchmark as a Markdown table and an SVG plot.
+//! Reports the opt-out benchmark as a Markdown table.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use super::{DataPoint, Latency};
 use crate::args::OptOutsArgs;
 use crate::cluster::EntryKind;
-use crate::plot::{Line, Panel, render_svg};
-use crate::report::{describe_run, print, replace_section, thousands};
+use crate::report::{Column, column_table, describe_run, print, replace_section, thousands};
 
-/// Prints the table and writes the requested files.
 pub fn write(args: &OptOutsArgs, points: &[DataPoint]) -> Result<()> {
-    let (name, search_field) = match args.kind {
-        EntryKind::OptOuts => ("opt-outs", "reason"),
-        EntryKind::Exemptions => ("exemptions", "source"),
+    let name = match args.kind {
+        EntryKind::OptOuts => "opt-outs",
+        EntryKind::Exemptions => "exemptions",
     };
-    let section = format!("{}\n\n{}", describe_run(), table(name, search_field, points));
+    let columns = Vec::from_iter(points.iter().map(|point| column(name, point)));
+    let section = format!("{}\n\n{}", describe_run(), column_table(&columns));
     print(&section);
-    if let Some(path) = &args.svg {
-        std::fs::write(path, svg(points)).with_context(|| format!("write {}", path.display()))?;
-    }
-    match &args.markdown {
-        Some(path) => replace_section(path, name, &section),
-        None => Ok(()),
-    }
+    args.markdown.as_ref().map_or(Ok(()), |path| replace_section(path, name, &section))
 }
 
-fn table(name: &str, search_field: &str, points: &[DataPoint]) -> String {
-    let mut text = format!(
-        "| {name} | bulk add | CPU per entry | bulk add of duplicates | single add: p50, p99 | single add during a bulk add: p50, p99 | bulk rate during single adds | search by prefix, by {search_field} | export | CPU per check: miss, hit | check: p50, p99 | check during a bulk add: p50, p99 | restart | node memory: peak, after restart | node disk |\n",
-    );
-    text.push_str(&"| --- ".repeat(15));
-    text.push_str("|\n");
+fn column(name: &'static str, point: &DataPoint) -> Column {
     let ms = |latency: Latency| format!("{:.1}, {:.1} ms", latency.p50_ms, latency.p99_ms);
-    for point in points {
-        text.push_str(&format!(
-            "| {} | {}/s | {:.0} µs | {}/s | {} | {} | {}/s | {:.0}, {:.0} ms | {}/s | {:.2}, {:.2} µs | {} | {} | {:.1} s | {}, {} MB | {} MB |\n",
-            thousands(point.entry_count as f64),
-            thousands(point.bulk_per_second),
-            point.bulk_us,
-            thousands(point.duplicates_per_second),
-            ms(point.add_idle),
-            ms(point.add_during_bulk),
-            thousands(point.background_bulk_per_second),
-            point.by_prefix_ms,
-            point.by_text_ms,
-            thousands(point.export_per_second),
-            point.miss_us,
-            point.hit_us,
-            ms(point.check_idle),
-            ms(point.check_during_bulk),
-            point.restart_s,
-            point.node_peak / 1_000_000,
-            point.node_memory / 1_000_000,
-            point.node_disk / 1_000_000,
-        ));
-    }
-    text
-}
-
-fn svg(points: &[DataPoint]) -> String {
-    let line = |name, y_value: fn(&DataPoint) -> f64| Line {
-        name,
-        points: points.iter().map(|point| (point.entry_count as f64 / 1e6, y_value(point))).collect(),
-    };
-    let panel = |title, lines| Panel { title, x_label: "million entries", log_x: true, lines };
-    render_svg(&[
-        panel("bulk add, thousands per second", vec![line("bulk", |point| point.bulk_per_second / 1e3)]),
-        panel(
-            "single add, p99, ms",
-            vec![
-                line("alone", |point| point.add_idle.p99_ms),
-                line("during a bulk add", |point| point.add_during_bulk.p99_ms),
-            ],
-        ),
-        panel("CPU per check, µs", vec![line("miss", |point| point.miss_us), line("hit", |point| point.hit_us)]),
-        panel(
-            "node memory, MB",
-            vec![
-                line("peak", |point| point.node_peak as f64 / 1e6),
-                line("after a restart", |point| point.node_memory as f64 / 1e6),
-            ],
-        ),
-    ])
+    let rate = |per_second| thousands(per_second) + "/s";
+    let [peak, memory, disk] = [point.node_peak, point.node_memory, point.node_disk].map(|bytes| bytes / 1_000_000);
+    vec![
+        (name, thousands(point.entry_count as f64)),
+        ("bulk add; CPU per entry", format!("{}; {:.0} µs", rate(point.bulk_per_second), point.bulk_us)),
+        ("bulk add of duplicates", rate(point.duplicates_per_second)),
+        ("bulk add during single adds", rate(point.background_bulk_per_second)),
+        ("single add: p50, p99", ms(point.add_idle)),
+        ("single add during a bulk add", ms(point.add_during_bulk)),
+        ("check: p50, p99", ms(point.check_idle)),
+        ("check during a bulk add", ms(point.check_during_bulk)),
+        ("CPU per packed check: miss, hit", format!("{:.1}, {:.1} µs", point.miss_us, point.hit_us)),
+        ("search: by prefix, by text", format!("{:.0}, {:.0} ms", point.by_prefix_ms, point.by_text_ms)),
+        ("export", rate(point.export_per_second)),
+        ("restart", format!("{:.1} s", point.restart_s)),
+        ("node memory: peak, after a restart", format!("{peak}, {memory} MB")),
+        ("node disk", format!("{disk} MB")),
+    ]
 }

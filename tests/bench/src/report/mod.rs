@@ -1,5 +1,6 @@
 //! Reports benchmark results on the terminal, as JSON, and as a section of a Markdown file.
 
+mod chart;
 mod summary;
 mod table;
 
@@ -12,6 +13,7 @@ use serde::Serialize;
 
 use self::summary::Measurement;
 pub use self::summary::Samples;
+pub use self::table::{Column, column_table};
 use crate::args::Args;
 use crate::plan::TableCell;
 use crate::setup::Setup;
@@ -70,6 +72,9 @@ pub fn write(
     if let Some(path) = &args.json {
         let text = serde_json::to_string_pretty(&report)? + "\n";
         std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;
+    }
+    if let Some(path) = &args.svg {
+        std::fs::write(path, chart::svg(&report.results)).with_context(|| format!("write {}", path.display()))?;
     }
     if let Some(path) = &args.markdown {
         replace_section(path, SECTION, &section)?;
@@ -132,11 +137,13 @@ fn describe_build() -> String {
     if is_pgo { format!("{}, built by `make pgo`", commit()) } else { commit() }
 }
 
+/// Changes to the manual do not count, because each benchmark writes its table there.
 fn commit() -> String {
     let git = |arguments: &[&str]| command_output("git", arguments);
     match git(&["rev-parse", "--short=12", "HEAD"]) {
         Some(commit)
-            if git(&["status", "--porcelain", "--untracked-files=no"]).is_some_and(|changes| !changes.is_empty()) =>
+            if git(&["status", "--porcelain", "--untracked-files=no", ":!docs", ":!*.md"])
+                .is_some_and(|changes| !changes.is_empty()) =>
         {
             format!("{commit} with changes")
         }

@@ -3,6 +3,19 @@
 use super::summary::{Comparison, Measurement};
 use super::{ComparisonReport, thousands};
 
+/// The row titles and values for one size. The first is the heading.
+pub type Column = Vec<(&'static str, String)>;
+
+/// A table with a few sizes side by side.
+pub fn column_table(columns: &[Column]) -> String {
+    let row = |(index, (title, _)): (usize, &(&str, String))| {
+        let cells: String = columns.iter().map(|column| format!(" {} |", column[index].1)).collect();
+        let rule = if index == 0 { "| --- ".repeat(columns.len() + 1) + "|\n" } else { String::new() };
+        format!("| {title} |{cells}\n{rule}")
+    };
+    columns.iter().take(1).flatten().enumerate().map(row).collect()
+}
+
 /// The tables, with their conditions.
 pub fn section(report: &ComparisonReport) -> String {
     let ComparisonReport { rounds, seconds, date, commit, machine, .. } = report;
@@ -36,9 +49,12 @@ fn table(setup: &str, results: &[Measurement]) -> String {
     text
 }
 
-/// Of the loads on Redis and Valkey, only the fastest is shown.
+/// Of the loads on Redis and Valkey, only the fastest is shown. The baseline is shown if there is nothing else.
 fn ratios(comparisons: &[Comparison]) -> String {
-    let (key_value, others): (Vec<_>, Vec<_>) = comparisons.iter().partition(|comparison| comparison.is_key_value);
+    let (key_value, others): (Vec<_>, Vec<_>) = comparisons
+        .iter()
+        .filter(|comparison| comparison.with != "baseline" || comparisons.len() == 1)
+        .partition(|comparison| comparison.is_key_value);
     let shown = key_value.into_iter().min_by(|a, b| a.ratio.total_cmp(&b.ratio)).into_iter().chain(others);
     Vec::from_iter(shown.map(|comparison| format!("**{:.2}** × {}", comparison.ratio, comparison.with))).join("; ")
 }
@@ -55,7 +71,7 @@ mod tests {
     #[test]
     fn a_setup_has_its_own_rates_and_ratios() {
         let results = summarize("--production --only rest_check", &[&[2_000.0], &[4_000.0], &[500.0], &[2_500.0]]);
-        let expected = "| REST check, wrk | 500 | 1 µs | 2.0 ms | **0.20** × nginx return 204; **0.25** × baseline |";
+        let expected = "| REST check, wrk | 500 | 1 µs | 2.0 ms | **0.20** × nginx return 204 |";
         assert_eq!(Vec::from_iter(table("production", &results).lines().skip(2)), [expected]);
     }
 
