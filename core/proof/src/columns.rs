@@ -3,7 +3,7 @@
 //!
 //! A head holds the fields shared by a run of consecutive records.
 
-use std::io::{Read, Write};
+use std::io::{self, BufWriter, Read};
 
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
@@ -73,13 +73,10 @@ impl Records {
             shared.id_bytes.push(head.id.len());
             shared.records.push(head.rows.len());
         }
-        let mut deflated = DeflateEncoder::new(Vec::new(), Compression::new(2));
-        let shared = deflated
-            .write_all(&to_msgpack(&shared))
-            .and_then(|()| deflated.finish())
-            .expect("writing to a Vec cannot fail");
+        let shared = deflate(&shared).expect("writing to a Vec cannot fail");
         let (numbers, outcomes) = (PackedColumn::new(&self.numbers), PackedColumn::new(&self.outcome_indexes));
-        to_msgpack(&Columns { records: self.len(), numbers, outcomes, shared })
+        rmp_serde::to_vec_named(&Columns { records: self.len(), numbers, outcomes, shared })
+            .expect("writing to a Vec cannot fail")
     }
 
     /// Decodes the output of [`Self::encode`].
@@ -111,8 +108,10 @@ impl Records {
     }
 }
 
-fn to_msgpack(value: &impl Serialize) -> Vec<u8> {
-    rmp_serde::to_vec_named(value).expect("writing to a Vec cannot fail")
+fn deflate(value: &impl Serialize) -> io::Result<Vec<u8>> {
+    let mut writer = BufWriter::with_capacity(64 << 10, DeflateEncoder::new(Vec::new(), Compression::new(2)));
+    rmp_serde::encode::write_named(&mut writer, value).map_err(io::Error::other)?;
+    writer.into_inner()?.finish()
 }
 
 // === impl SharedColumns ===

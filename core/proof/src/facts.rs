@@ -56,7 +56,7 @@ pub struct RecordOutcome {
     /// The lists, opt-outs and rules that the verdict is based on.
     #[serde(skip_serializing_if = "is_default")]
     pub evidence: Vec<RecordEvidence>,
-    /// Any other details, by name.
+    /// Any other details, by name. [`Self::encode_with`] needs this to be the last field.
     #[serde(skip_serializing_if = "is_default")]
     pub details: BTreeMap<String, String>,
 }
@@ -94,6 +94,9 @@ pub struct RecordEvidence {
     pub overridden: bool,
 }
 
+/// Details that many outcomes share, as a JSON object.
+pub struct EncodedDetails(String);
+
 /// The JSON encoding of a [`RecordContext`] or an [`RecordOutcome`].
 pub trait Fact: Serialize + DeserializeOwned + Default {
     /// Serializes the value as it is stored in records.
@@ -127,6 +130,20 @@ impl RecordOutcome {
         self
     }
 
+    pub fn encode_details(&self) -> EncodedDetails {
+        EncodedDetails(serde_json::to_string(&self.details).expect("strings always serialize"))
+    }
+
+    /// Serializes the outcome with more details. Their names must differ from those of its own.
+    pub fn encode_with(&self, EncodedDetails(more): &EncodedDetails) -> String {
+        let own = self.encode();
+        match (more.as_str(), self.details.is_empty()) {
+            ("{}", _) => own,
+            (_, true) => [&own[..own.len() - 1], r#","details":"#, more, "}"].concat(),
+            (_, false) => [&own[..own.len() - 2], ",", &more[1..], "}"].concat(),
+        }
+    }
+
     /// Returns the named detail, or an empty string if it is absent.
     pub fn detail(&self, name: &str) -> &str {
         self.details.get(name).map_or("", String::as_str)
@@ -135,4 +152,19 @@ impl RecordOutcome {
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shared_details_are_encoded_like_the_outcomes_own() {
+        for (own, shared) in [("", ""), ("}}", ""), ("", "\"é"), ("1", "{}")] {
+            let outcome = RecordOutcome { evidence: vec![RecordEvidence::default()], ..RecordOutcome::new("check") }
+                .with("a", own);
+            let details = RecordOutcome::default().with("b", shared).encode_details();
+            assert_eq!(outcome.encode_with(&details), outcome.with("b", shared).encode());
+        }
+    }
 }

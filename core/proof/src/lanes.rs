@@ -78,6 +78,24 @@ impl BatchHasher {
     }
 }
 
+/// The hash of each text. Those of similar length are hashed together.
+pub fn hash_texts(texts: &[String]) -> Vec<Hash> {
+    let (mut order, mut hashes) = (Vec::from_iter(0..texts.len()), vec![Hash::default(); texts.len()]);
+    let (size, mut message) = (|index: &usize| padded::size(texts[*index].len()), Vec::new());
+    order.sort_by_key(size);
+    for group in order.chunk_by(|a, b| size(a) == size(b)) {
+        let mut hasher = BatchHasher::with_capacity(group.len());
+        for index in group {
+            texts[*index].as_bytes().clone_into(&mut message);
+            message.resize(size(index), 0);
+            padded::pad(&mut message, texts[*index].len());
+            hasher.push(&message);
+        }
+        group.iter().zip(hasher.finish()).for_each(|(index, hash)| hashes[*index] = hash);
+    }
+    hashes
+}
+
 /// On a CPU with SHA instructions, `sha2` uses those.
 fn are_lanes_faster() -> bool {
     #[cfg(target_arch = "x86_64")]
@@ -164,6 +182,12 @@ fn rotate<S: Simd>(simd: S, x: S::u32s, bits: u32) -> S::u32s {
 mod tests {
     use super::*;
     use crate::merkle::sha256;
+
+    #[test]
+    fn texts_of_mixed_lengths_get_their_own_hashes() {
+        let texts = Vec::from_iter((0..300).map(|index| index.to_string().repeat(index * 7 % 90)));
+        assert_eq!(hash_texts(&texts), Vec::from_iter(texts.iter().map(|text| sha256(text.as_bytes()))));
+    }
 
     #[test]
     fn hashes_equal_those_of_the_sha2_crate_for_any_count_and_mix_of_lengths() {

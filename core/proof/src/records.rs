@@ -6,7 +6,7 @@ use std::ops::Range;
 use foldhash::HashMap;
 
 pub use crate::columns::DecodeRecordsError;
-use crate::lanes::BatchHasher;
+use crate::lanes::{BatchHasher, hash_texts};
 use crate::merkle::{self, Hash};
 use crate::padded;
 
@@ -166,8 +166,7 @@ impl Records {
 
     /// Returns the leaf hash of every record. `salts` has one salt per record.
     pub fn leaves(&self, salts: &[Salt]) -> Vec<Hash> {
-        let hashes = |texts: &[String]| texts.iter().map(|text| merkle::sha256(text.as_bytes())).collect::<Vec<_>>();
-        let (contexts, outcomes) = (hashes(&self.contexts), hashes(&self.outcomes));
+        let (contexts, outcomes) = (hash_texts(&self.contexts), hash_texts(&self.outcomes));
         let (mut leaves, mut leaf) = (BatchHasher::with_capacity(self.len()), LeafBuffer::default());
         for head in self.heads() {
             leaf.set_head(&head, &contexts[head.context]);

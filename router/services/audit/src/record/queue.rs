@@ -10,7 +10,7 @@ use dnc_core::ids::TenantId;
 use dnc_core::policy::{Address, CallOptions};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proof::entry::RecordKind;
-use dnc_proof::facts::{Fact, RecordContext};
+use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use dnc_proof::records::{Record, Records, RecordsBuilder};
 use dnc_read::evaluation::SharedEvaluation;
 use dnc_read::policy::{PolicyResults, SharedConsent, SharedHours};
@@ -193,8 +193,13 @@ impl BatchBuilder {
     /// Formats and compresses the records. Blocks the thread for a few milliseconds.
     pub fn into_batch(self, run: u128, is_last: bool) -> Batch {
         let checks = self.checks.into_iter().map(|(tenant, TenantChecks { mut records, evaluations, .. })| {
+            let mut policies = HashMap::default();
             for (shared, results) in &evaluations {
-                records.add_outcome(convert::policy::with_results(convert::check_outcome(shared), results).encode());
+                let key = (results.hours.as_ref().map(Arc::as_ptr), results.consent.as_ref().map(Arc::as_ptr));
+                let encode = || convert::policy::with_results(RecordOutcome::default(), results).encode_details();
+                records.add_outcome(
+                    convert::check_outcome(shared).encode_with(policies.entry(key).or_insert_with(encode)),
+                );
             }
             (Some(tenant), RecordKind::Checks, records)
         });
