@@ -15,7 +15,7 @@ use std::sync::Arc;
 use dnc_core::bits::{CHUNK_LEN, ones};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Verdict, evaluate};
+use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Findings, Verdict, evaluate};
 
 pub use self::cache::EvaluationCache;
 use self::cache::{CacheEntries, CacheKey, CacheReader, NO_ENTRY};
@@ -262,7 +262,7 @@ impl EvaluationsBuilder {
                 shard_findings.per_number.is_empty() && unkeyed.is_empty() && view.rules.is_empty() && !is_unconfirmed;
             let is_uncacheable = |offset, position: usize| {
                 is_unconfirmed
-                    || shard_findings.per_number.contains_key(&offset)
+                    || shard_findings.per_number.get(&offset).is_some_and(|findings| has_entry_of(tenant, findings))
                     || unkeyed.iter().any(|bitmap| bitmap.get(offset))
                     || has_rule.get(position) == Some(&true)
             };
@@ -315,6 +315,11 @@ impl EvaluationsBuilder {
     fn push(&mut self, evaluation: Evaluation) -> u32 {
         append(&mut self.distinct, Arc::new(evaluation.into()))
     }
+}
+
+/// The entries of other tenants have no effect on an evaluation.
+fn has_entry_of(tenant: TenantId, Findings { lists: _, opt_outs, exemptions }: &Findings) -> bool {
+    opt_outs.iter().any(|entry| entry.tenant == tenant) || exemptions.iter().any(|entry| entry.tenant == tenant)
 }
 
 /// Returns a mask of the lists that contain each of the [`CHUNK_LEN`] numbers from offset `first`. A list's bit is its

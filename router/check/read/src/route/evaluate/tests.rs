@@ -222,15 +222,15 @@ proptest! {
 }
 
 #[test]
-fn areas_of_one_list_share_an_evaluation() {
+fn areas_of_one_list_share_an_evaluation_despite_entries_of_other_tenants() {
     let everywhere = |id, kind| registry(id, kind, Some(Coverage::Everywhere(source("a", TODAY))));
     let view = View { registries: vec![everywhere(FEDERAL, RegistryKind::Federal)], ..View::clone(&view()) };
     let cache = EvaluationCache::new(Arc::new(view), TODAY);
     let case = |area: u64, listed| NumberCase {
         number: PhoneNumber::from_u64(10_005_550_100 + area * 10_000_000).expect("a number"),
         lists: vec![listed, false, false, false],
-        opted_out: None,
-        exempt: None,
+        opted_out: (area > 210).then_some(SMALL_TENANT),
+        exempt: (area > 207).then_some(SMALL_TENANT),
     };
     // These states have neither a list nor a consent rule of their own.
     let cases: Vec<NumberCase> =
