@@ -22,15 +22,16 @@ use tracing_subscriber::{EnvFilter, Layer};
 
 /// The environment variable with the log filter: a comma-separated list of `level` or `target=level`.
 const FILTER_ENV: &str = "DNC_LOG";
-/// The default log filter for servers, which silences two noisy libraries. openraft warns about every message to a down
+/// The default log filter for servers, which silences noisy libraries. openraft warns about every message to a down
 /// peer, in every group, and logs errors when a stopped group does not respond or accept heartbeats. h2 warns about
 /// each connection with many canceled calls, without identifying the client. Our own code logs and counts what an
-/// operator needs to know about these.
-pub const SERVER_FILTER: &str = "info,openraft=error,openraft::raft=off,openraft::core::heartbeat=off,h2=error";
+/// operator needs to know about these. rustls warns about each client that sends an IP address as the server name.
+pub const SERVER_FILTER: &str =
+    "info,openraft=error,openraft::raft=off,openraft::core::heartbeat=off,h2=error,rustls::msgs=error";
 /// The default log filter for `dnc dev`. It is quieter, for a terminal, and hides the warnings from voters and nodes
 /// discovering each other at startup.
-pub const DEV_FILTER: &str =
-    "warn,openraft=error,openraft::raft=off,openraft::core::heartbeat=off,h2=error,dnc_meta_client::follow=error";
+pub const DEV_FILTER: &str = "warn,openraft=error,openraft::raft=off,openraft::core::heartbeat=off,h2=error,\
+     rustls::msgs=error,dnc_meta_client::follow=error";
 /// The crates whose spans are exported regardless of the log filter, along with `ROUTER_CRATES`. Third-party libraries
 /// are not traced.
 const TRACED_CRATES: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];

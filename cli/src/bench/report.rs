@@ -120,7 +120,7 @@ impl Report {
         }
         if false_clear > 0 {
             output::line(format_args!(
-                "            {} CLEAR although in the generated lists: were the lists imported?",
+                "            {} CLEAR although in the generated lists: were the lists imported? Do numbers have exemptions?",
                 thousands(false_clear)
             ))?;
         }

@@ -90,6 +90,7 @@ pub(crate) fn count_unauthorized(reason: &'static str, is_enforced: bool) {
 /// Starts the counters that alerts use at 0. Otherwise their first increase would not be visible.
 pub fn initialize() {
     [Api::Grpc, Api::Stream, Api::Rest].into_iter().for_each(initialize_api);
+    ["replicated", "dropped", "unconfirmed"].into_iter().for_each(|outcome| count_audit_records(outcome, 0));
     for label in ["request", "share", "memory", "connection", "anonymous"] {
         counter!("dnc_router_refused_total", "what" => label).absolute(0);
     }

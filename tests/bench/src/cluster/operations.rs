@@ -86,7 +86,10 @@ impl BenchCluster {
     pub async fn ensure_no_record_was_dropped(&self) -> Result<()> {
         let metrics =
             tokio::time::timeout(RESPONSE_TIMEOUT, rest::metrics(self.cluster.routers[0].http, &self.admin)).await??;
-        let has_outcome = |outcome| metrics.contains(&format!("dnc_audit_records_total{{outcome=\"{outcome}\"}}"));
+        let has_outcome = |outcome| {
+            let name = format!("dnc_audit_records_total{{outcome=\"{outcome}\"}} ");
+            metrics.lines().any(|line| line.strip_prefix(&name).is_some_and(|count| count != "0"))
+        };
         ensure!(has_outcome("replicated") && !has_outcome("dropped"), "not all checks were recorded");
         Ok(())
     }
