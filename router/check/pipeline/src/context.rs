@@ -254,7 +254,7 @@ impl RequestContext {
         mut lookup: Lookup<'_>,
         result_bytes: usize,
     ) -> Result<LookupResult, Overloaded> {
-        let Some(queues) = self.ticket.queues() else { return Ok(evaluate(self, lookup).await) };
+        let Some(queues) = self.ticket.queues() else { return self.evaluate_bulk(lookup).await };
         let (permit, budget) = (queues.reserve_bulk(lookup.numbers.len() * result_bytes), self.ticket.0.check_timeout);
         let permit = if lookup.kind == CheckKind::Stream {
             let permit = permit.await;
@@ -264,7 +264,21 @@ impl RequestContext {
             let permit = tokio::time::timeout(budget / 2, permit).await.inspect_err(|_| count_rejection("share"));
             permit.map_err(|_| Overloaded::Tenant("bulk checks in progress", budget / 2))?
         };
-        Ok(permit.run(Box::pin(evaluate(self, lookup))).await)
+        permit.run(Box::pin(self.evaluate_bulk(lookup))).await
+    }
+
+    /// While the audit log is congested, a request is rejected, and a stream looks its numbers up again.
+    async fn evaluate_bulk(&self, mut lookup: Lookup<'_>) -> Result<LookupResult, Overloaded> {
+        loop {
+            if let Some(result) = evaluate(self, Lookup { ..lookup }).await {
+                return Ok(result);
+            }
+            if lookup.kind != CheckKind::Stream {
+                count_rejection("request");
+                return Err(Overloaded::Router("unreplicated audit records", self.stages().limits.deadline));
+            }
+            lookup.deadline = Instant::now() + self.ticket.0.check_timeout;
+        }
     }
 
     /// Validates the size of a bulk check and charges it to the memory and rate limits. Its first number was charged at

@@ -74,8 +74,9 @@ pub(crate) fn is_traced() -> bool {
     tracing::span_enabled!(target: TARGET, Level::DEBUG)
 }
 
-/// Takes numbers through all stages. Never fails: a number without a result is UNKNOWN.
-pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> LookupResult {
+/// Takes numbers through all stages. A number without a result is UNKNOWN. Returns `None` only for a bulk check that the
+/// audit log has no capacity for.
+pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Option<LookupResult> {
     let (started, snapshot) = (Instant::now(), context.stages().cluster.snapshot());
     let key = log_key(&snapshot.catalog);
     let span = span(context, lookup.kind, key);
@@ -84,13 +85,13 @@ pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Lo
     // reports.
     let checked_at = dnc_clock::timestamp();
     policy::apply(context, &lookup, &mut results, checked_at, snapshot.catalog.audit.log.is_some());
-    let result = write_audit_record(context, &lookup, &snapshot, results, (started, checked_at)).await;
+    let result = write_audit_record(context, &lookup, &snapshot, results, (started, checked_at)).await?;
     publish_events(context, &lookup, &snapshot, &result);
     update_counters(context, &lookup, &result.evaluations, started);
     if let Some(key) = key.filter(|_| tracing::enabled!(target: TARGET, Level::DEBUG)) {
         span.in_scope(|| log_results(&lookup, &result, key));
     }
-    result
+    Some(result)
 }
 
 /// IDs can contain phone numbers, so they are masked. The level is `debug` because writing the fields costs more than
@@ -134,12 +135,16 @@ async fn write_audit_record(
     snapshot: &CatalogSnapshot,
     results: CheckResults,
     (started, checked_at): (Instant, Timestamp),
-) -> LookupResult {
+) -> Option<LookupResult> {
     let CheckResults { view, mut evaluations } = results;
     // Use the view that produced the verdict, so that no router misses an acknowledged switch to strict recording.
     let mode = view.tenant(context.scope.tenant).map_or(RecordingMode::Off, |tenant| tenant.audit.recording);
     let recorder = Some(&*context.stages().outputs.audit).filter(|_| snapshot.catalog.audit.log.is_some());
     if !lookup.numbers.is_empty() && (recorder.is_some() || mode == RecordingMode::Strict) {
+        let is_bulk = lookup.kind != CheckKind::Single && lookup.numbers.len() > 1;
+        if !recording::admit(recorder, mode, is_bulk, lookup.deadline).await {
+            return None;
+        }
         let context_ids = [context.audit_ids()];
         let record = crate::CheckRecord {
             scope: &context.scope,
@@ -155,12 +160,11 @@ async fn write_audit_record(
             at_ms: checked_at.as_millisecond().unsigned_abs(),
             micros: u32::try_from(started.elapsed().as_micros()).unwrap_or(u32::MAX),
         };
-        let is_bulk = lookup.kind != CheckKind::Single && lookup.numbers.len() > 1;
-        if let Some(replacement) = recording::record(recorder, mode, record, is_bulk, lookup.deadline).await {
+        if let Some(replacement) = recording::record(recorder, mode, record, lookup.deadline).await {
             evaluations = replacement;
         }
     }
-    LookupResult { revision: view.revision, checked_at, evaluations }
+    Some(LookupResult { revision: view.revision, checked_at, evaluations })
 }
 
 /// Sends check events to subscribers, if there are any.

@@ -6,7 +6,22 @@ use dnc_core::verdict::Evaluation;
 use dnc_read::route::Evaluations;
 use tokio::time::Instant;
 
-use crate::{AuditSink, CheckRecord, telemetry};
+use crate::{AuditBacklog, AuditSink, CheckRecord, telemetry};
+
+/// Waits while the audit log is congested. Returns `false` if a bulk check must be rejected, because it cannot be recorded.
+pub async fn admit(recorder: Option<&dyn AuditSink>, mode: RecordingMode, is_bulk: bool, deadline: Instant) -> bool {
+    let recorder = recorder.filter(|_| mode != RecordingMode::Off);
+    let is_strict = mode == RecordingMode::Strict;
+    // A strict check needs most of its time for replication.
+    let until =
+        if is_strict { deadline - deadline.saturating_duration_since(Instant::now()) * 3 / 4 } else { deadline };
+    let Some(delay) = recorder.and_then(|recorder| recorder.backpressure(is_bulk, until)) else { return true };
+    match delay.await {
+        AuditBacklog::Passed => true,
+        AuditBacklog::Long => !(is_bulk && is_strict),
+        AuditBacklog::TooLong => !is_bulk,
+    }
+}
 
 /// Records checks according to the tenant's `mode`. Returns replacement results if the real ones must be withheld.
 ///
@@ -15,13 +30,9 @@ pub async fn record(
     recorder: Option<&dyn AuditSink>,
     mode: RecordingMode,
     checks: CheckRecord<'_>,
-    is_bulk: bool,
     deadline: Instant,
 ) -> Option<Evaluations> {
     let recorder = recorder.filter(|_| mode != RecordingMode::Off);
-    if let Some(delay) = recorder.and_then(|recorder| recorder.backpressure(is_bulk, deadline)) {
-        delay.await;
-    }
     let recorded = recorder.map(|recorder| (recorder, recorder.record_checks(&checks)));
     if mode != RecordingMode::Strict {
         return None;

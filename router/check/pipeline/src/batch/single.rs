@@ -28,7 +28,8 @@ pub(crate) async fn check(context: &RequestContext, number: PhoneNumber) -> Numb
     if is_traced() {
         // Each check needs its own span, in its client's trace.
         let numbers = [number];
-        return Box::pin(evaluate(context, context.new_lookup(CheckKind::Single, &numbers))).await.result_at(0, number);
+        let results = Box::pin(evaluate(context, context.new_lookup(CheckKind::Single, &numbers))).await;
+        return results.unwrap_or_else(|| LookupResult::unavailable(context, 1)).result_at(0, number);
     }
     let (reply, receiver) = oneshot::channel();
     enqueue(context.stages(), SingleCheck { context: context.clone(), number, reply });
@@ -76,6 +77,7 @@ impl PendingCheck for SingleCheck {
                 retry_at,
             };
             let results = evaluate(&first.context, lookup).await;
+            let results = results.unwrap_or_else(|| LookupResult::unavailable(&first.context, numbers.len()));
             let mut pending = Vec::new();
             for (index, check) in batch.into_iter().enumerate() {
                 let result = results.result_at(index, check.number);

@@ -51,6 +51,25 @@ async fn bulk_checks_wait_for_a_busy_audit_log_but_not_for_a_stalled_one() {
 }
 
 #[tokio::test]
+async fn an_overload_of_bulk_checks_is_rejected_and_every_verdict_has_a_record() {
+    let fixture = AuditFixture::open().await;
+    fixture.fake.set_evaluation(number(ANN), clear_evaluation("federal"));
+    let (recorder, pipeline) = (fixture.audit.recorder().clone(), pipeline(&fixture.fake, fixture.audit));
+    let (before, mut verdicts) = (recorder.current_receipt().0.unwrap(), 0);
+    let rejection = loop {
+        let context = admit(&pipeline, Duration::from_millis(1));
+        match context.check_packed("numbers", &vec![number(ANN).to_u64(); 10_000]).await {
+            Ok(result) => verdicts += result.evaluations.len() as u64,
+            Err(rejection) => break rejection,
+        }
+        assert!(verdicts < 200_000, "no check was rejected");
+    };
+    assert!(rejection.to_string().contains("audit records"), "{rejection}");
+    assert_eq!(recorder.current_receipt().0, Some(before + verdicts));
+    assert_eq!(admit(&pipeline, JOB_TIMEOUT).check(number(ANN)).await.expect("checked").verdict(), Verdict::Clear);
+}
+
+#[tokio::test]
 async fn a_strict_tenant_gets_clear_only_after_the_record_is_replicated() {
     let fake = FakeCluster::at_latest_level();
     fake.set_evaluation(number(ANN), clear_evaluation("federal"));
