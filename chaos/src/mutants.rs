@@ -95,7 +95,7 @@ fn bug_info(bug: Bug) -> (&'static str, &'static [&'static str]) {
         Bug::FilterMissesAdds => ("a growing Bloom filter misses concurrent additions", &["crowd"]),
         Bug::FilterNotFilled => ("the Bloom filter is empty after a restart", &["power-cut"]),
         Bug::ReuseNodeId => ("a node that lost its data keeps its id", &["lost-volume-while-another-is-behind"]),
-        Bug::LeaseNeverExpires => ("a leader uses an expired lease", &["leader-cut-off-from-nodes"]),
+        Bug::LeaseNeverExpires => ("a leader uses an expired lease", &["split"]),
         Bug::LeaseDuringTransfer => ("a leader uses its lease during a transfer", &["handover-unheard"]),
         Bug::VotesTooSoon => {
             ("a restarted replica votes during an earlier lease", &["leader-half-cut-off-while-follower-restarts"])

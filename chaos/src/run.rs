@@ -113,7 +113,12 @@ async fn run_on_cluster(options: &RunOptions, mut nemesis: Nemesis, progress: &m
         false => None,
     };
     let workload = Workload::start(ClusterTarget::for_clients(&endpoints, config.clients)?, numbers.clone(), config);
-    run_rounds(options, &mut nemesis, &workload, progress).await;
+    let routers = endpoints.chunks(1).map(ClusterTarget::new).collect::<Result<Vec<_>>>()?;
+    let probes = routers.into_iter().zip(config.clients..).map(|(router, client)| workload.probe(router, client));
+    tokio::select! {
+        () = run_rounds(options, &mut nemesis, &workload, progress) => {}
+        _ = futures::future::join_all(probes) => unreachable!("a cluster has a router, whose probe never ends"),
+    }
     let history = workload.stop().await?;
     let audit_history = match audit {
         Some(audit) => Some(audit.stop().await?),

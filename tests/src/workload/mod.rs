@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use dnc_core::number::PhoneNumber;
+use dnc_core::verdict::Verdict;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -31,6 +32,9 @@ pub const CHECK_DEADLINE: Duration = Duration::from_secs(1);
 
 /// How long clients may take to finish their last operation.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The pause after each check of a probe, and the time limit of that check.
+const PROBE_PERIOD: Duration = Duration::from_millis(25);
 
 const SWEEP_BATCH_SIZE: usize = 100;
 
@@ -53,6 +57,7 @@ pub struct WorkloadConfig {
 pub struct Workload {
     recorder: Arc<Recorder>,
     numbers: Arc<TestNumbers>,
+    recent: Arc<RecentSuppressions>,
     clients: Vec<JoinHandle<Result<()>>>,
     // Stops the clients even if the workload is dropped without calling `stop`.
     stop: DropGuard,
@@ -96,7 +101,29 @@ impl Workload {
                 Ok(())
             }));
         }
-        Workload { recorder, numbers, clients, stop: stop.drop_guard() }
+        Workload { recorder, numbers, recent, clients, stop: stop.drop_guard() }
+    }
+
+    /// Keeps checking numbers on one router, and records its CLEAR verdicts. The clients fail over from an isolated router
+    /// before its data is stale, so they cannot show that it returns no false CLEAR.
+    pub async fn probe<T: Target>(&self, router: T, client: u32) -> std::convert::Infallible {
+        let mut chooser = CheckChooser::new(self.numbers.clone(), self.recent.clone(), 1, client.into());
+        loop {
+            let (number, started) = (chooser.next()[0], self.now());
+            if let Ok(result @ Ok(Verdict::Clear)) = tokio::time::timeout(PROBE_PERIOD, router.check(number)).await
+                // A fault that is being injected can block this task.
+                && Duration::from_nanos(self.now().0 - started.0) <= PROBE_PERIOD
+            {
+                self.recorder.record(Event {
+                    client,
+                    number,
+                    started,
+                    ended: self.now(),
+                    operation: Operation::Check(result),
+                });
+            }
+            tokio::time::sleep(PROBE_PERIOD).await;
+        }
     }
 
     /// The current time on the history's clock.
