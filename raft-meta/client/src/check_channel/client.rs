@@ -35,14 +35,12 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const WATCHDOG_INTERVAL: Duration = Duration::from_millis(500);
 /// Connections per node, also limited by the core count. A node serves each connection's requests sequentially.
 const MAX_CONNECTIONS: usize = 4;
-/// A connection's turn lasts for this many numbers, so that small requests share packets.
-const TURN_NUMBERS: usize = 128;
 
 /// Sends check requests to one node. Clones share the connections, which close when the last clone is dropped.
 #[derive(Clone)]
 pub struct CheckChannel {
     queues: Arc<[mpsc::Sender<QueuedRequest>]>,
-    rotation: Arc<AtomicUsize>,
+    next_queue: Arc<AtomicUsize>,
 }
 
 struct QueuedRequest {
@@ -92,14 +90,13 @@ impl CheckChannel {
             tokio::spawn(connection_loop(tls.clone(), address.to_owned(), handshake, receiver));
             sender
         };
-        CheckChannel { queues: (0..cores.min(MAX_CONNECTIONS)).map(connect).collect(), rotation: Arc::default() }
+        CheckChannel { queues: (0..cores.min(MAX_CONNECTIONS)).map(connect).collect(), next_queue: Arc::default() }
     }
 
-    /// Sends a request on the connection whose turn it is. The caller must apply a timeout.
+    /// Sends a request on the next connection, round-robin. The caller must apply a timeout.
     pub async fn check(&self, request: NodeCheckRequest) -> Result<NodeCheckResponse, Status> {
         let (reply, response) = oneshot::channel();
-        let index = self.rotation.fetch_add(request.count().clamp(1, TURN_NUMBERS), Ordering::Relaxed) / TURN_NUMBERS
-            % self.queues.len();
+        let index = self.next_queue.fetch_add(1, Ordering::Relaxed) % self.queues.len();
         self.queues[index]
             .send(QueuedRequest { request, reply })
             .await
