@@ -224,7 +224,7 @@ bench-disruptions: tools ## measure latency and availability during imports, sha
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) disruptions --markdown docs/performance.md
 
 bench-scaling: tools ## measure throughput, cost per check and idle cost up to 24 nodes, into docs/capacity.md; needs root
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) scaling --markdown docs/capacity.md
+	DNC_TESTS_BINARY=$(DNC) $(BENCH) scaling --numbers 1000000 --markdown docs/capacity.md
 
 bench-national: tools ## measure a list the size of the National DNC Registry on 3 replicas, into docs/performance.md; needs 20 GB of disk
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) national --markdown docs/performance.md
