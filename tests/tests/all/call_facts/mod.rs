@@ -103,6 +103,20 @@ async fn a_call_takes_missing_facts_from_its_check_and_is_undetermined_without_t
 }
 
 #[tokio::test]
+async fn the_check_for_a_redial_does_not_clear_the_call_before_it() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --consent enforce --hours off")?;
+    cli.run("policy defaults --technology manual")?;
+    cli.write("leads.csv", "Phone\n3125559002\n")?;
+    cli.expect_error("scrub leads.csv --out o --technology prerecorded --purpose marketing", "1 no_consent")?;
+    cli.write("cdr.csv", &format!("phone,technology,time\n3125559002,manual,{:.3}\n", Timestamp::now()))?;
+    cli.run("check 3125559002 --call-id redial")?;
+    cli.run("calls import cdr.csv")?;
+    evidence(&cli, "3125559002", &["Cannot be determined: 1"])?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
 async fn an_unknown_value_or_an_undone_exemption_makes_a_call_undetermined() -> Result<()> {
     let cli = DevCli::start().await?;
     cli.run("policy set --consent enforce --hours off")?;

@@ -82,6 +82,12 @@ impl<'a> CheckWindow<'a> {
         }
         if links.is_empty() {
             links.extend(candidates.next().map(|conflicting| link(conflicting, false)));
+        } else if links.iter().all(|link| link.is_own && link.check.at_ms > self.at_ms) {
+            // These checks may have been made for the next call, so they do not settle a conflict with an earlier one.
+            let mut earlier = candidates.filter(|check| check.at_ms <= self.at_ms);
+            if earlier.clone().all(|check| !check.event.facts.profile.overlaps(facts.profile)) {
+                links.extend(earlier.next().map(|conflicting| link(conflicting, false)));
+            }
         }
         links
     }
