@@ -1,5 +1,8 @@
 //! Countries, states and provinces by their English names.
 
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
 use super::Jurisdiction;
 
 /// The states and territories of the US, and the provinces and territories of Canada.
@@ -18,23 +21,29 @@ const STATES: &str = "US-AL Alabama,US-AK Alaska,US-AZ Arizona,US-AR Arkansas,US
 const COUNTRIES: &str = "US United States,US United States of America,US US,CA Canada,GB United Kingdom,GB Great Britain,GB UK,\
     AU Australia,SG Singapore,IT Italy,ES Spain,FR France,DE Germany,IN India,IE Ireland,NZ New Zealand,MX Mexico";
 
+type NameIndex = HashMap<String, Jurisdiction>;
+
 impl Jurisdiction {
     /// A state or province by its name, such as `Florida`.
     pub fn state_named(name: &str) -> Option<Jurisdiction> {
-        find(STATES, name)
+        static INDEX: LazyLock<NameIndex> = LazyLock::new(|| index(STATES));
+        INDEX.get(&normalize(name)).copied()
     }
 
     /// A country by its name, such as `United Kingdom`.
     pub fn country_named(name: &str) -> Option<Jurisdiction> {
-        find(COUNTRIES, name)
+        static INDEX: LazyLock<NameIndex> = LazyLock::new(|| index(COUNTRIES));
+        INDEX.get(&normalize(name)).copied()
     }
 }
 
-fn find(table: &str, name: &str) -> Option<Jurisdiction> {
-    let normalize =
-        |name: &str| name.chars().filter(|letter| letter.is_alphanumeric()).collect::<String>().to_lowercase();
-    let mut rows = table.split(',').filter_map(|row| row.split_once(' '));
-    rows.find(|(_, row_name)| normalize(row_name) == normalize(name))?.0.parse().ok()
+fn index(table: &str) -> NameIndex {
+    let rows = table.split(',').filter_map(|row| row.split_once(' '));
+    rows.filter_map(|(code, name)| Some((normalize(name), code.parse().ok()?))).collect()
+}
+
+fn normalize(name: &str) -> String {
+    name.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
 #[cfg(test)]
@@ -45,7 +54,8 @@ mod tests {
     fn every_name_resolves_to_its_code() {
         for (table, is_country) in [(STATES, false), (COUNTRIES, true)] {
             for (code, name) in table.split(',').map(|row| row.split_once(' ').expect("a code and a name")) {
-                let jurisdiction = find(table, &name.to_uppercase()).expect(name);
+                let find = if is_country { Jurisdiction::country_named } else { Jurisdiction::state_named };
+                let jurisdiction = find(&name.to_uppercase()).expect(name);
                 assert_eq!((jurisdiction.to_string().as_str(), jurisdiction.is_country()), (code, is_country));
             }
         }

@@ -187,8 +187,10 @@ impl Address {
         // Systems send UTC or EST as a placeholder for an unknown zone, not as the called party's year-round local
         // time.
         let parse_zone = |text: &str| {
-            let parsed =
-                Zone::from_name(text).filter(|zone| zone.name().contains('/') && !zone.name().starts_with("Etc/"));
+            let parsed = Some(text)
+                .filter(|text| text.contains('/'))
+                .and_then(Zone::from_name)
+                .filter(|zone| !zone.name().starts_with("Etc/"));
             parsed.ok_or_else(|| {
                 InvalidField::new("time_zone", "must be the IANA name of a place, such as America/Chicago")
             })
