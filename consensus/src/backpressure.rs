@@ -6,7 +6,8 @@
 
 use std::time::{Duration, Instant};
 
-use crate::db::{Db, Family, L0_SLOWDOWN_TRIGGER};
+use crate::db::{Db, Family};
+use crate::db_options::L0_SLOWDOWN_TRIGGER;
 
 /// Commands of at least this size (a few dozen records) count as bulk writes.
 pub(crate) const BULK_COMMAND_BYTES: usize = 4 << 10;

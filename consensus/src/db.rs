@@ -11,18 +11,17 @@
 //! families. A release that writes data that earlier releases cannot read must increment the version in `format`.
 
 use std::path::Path;
-use std::sync::{Arc, Once, Weak};
+use std::sync::{Arc, Weak};
 
-use dnc_priority::CpuShare;
 use parking_lot::Mutex;
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
-    DBRawIterator, DBRecoveryMode, Env, ErrorKind, LogLevel, Options, ReadOptions, WriteBatch,
+    Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRawIterator, ErrorKind, Options, ReadOptions, WriteBatch,
 };
 
 use crate::codec::{self, StoredValue};
 use crate::config::StoreOptions;
 use crate::corruption::CorruptionTracker;
+use crate::db_options::{db_options, family_options, start_compaction_threads};
 use crate::error::StoreError;
 use crate::format;
 use crate::reclaim::ReclaimQueue;
@@ -58,12 +57,6 @@ pub(crate) struct Db {
     /// Dropped last, so once it is gone, the directory can be reopened.
     liveness_token: Arc<()>,
 }
-
-/// The number of level-0 files that triggers a compaction of the `data` family. Keys arrive in random order, so every
-/// compaction rewrites the whole next level, however little data is new.
-const L0_COMPACTION_TRIGGER: i32 = 10;
-/// The number of level-0 files at which RocksDB slows down all writes.
-pub(crate) const L0_SLOWDOWN_TRIGGER: i32 = 40;
 
 // === impl Family ===
 
@@ -267,74 +260,6 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
             return end;
         }
     }
-}
-
-/// Starts the process's compaction threads at a low priority. RocksDB's own setting would give them 1% of a contended CPU,
-/// and writes would stall on a busy node.
-fn start_compaction_threads(background_jobs: i32) {
-    static STARTED: Once = Once::new();
-    // RocksDB reserves 25% of the jobs for flushes, and starts any missing threads itself.
-    let threads = (background_jobs - (background_jobs / 4).max(1)).max(1);
-    let start = || Env::new().map(|mut env| env.set_low_priority_background_threads(threads));
-    STARTED.call_once(|| drop(CpuShare::Quarter.run(start)));
-}
-
-fn db_options(options: &StoreOptions) -> Result<Options, rocksdb::Error> {
-    // `track_and_verify_wals`: if a WAL file is shorter than it was when the next one was created, the WAL has a hole.
-    // Only a power failure between two files causes this. Reading past the hole would apply later writes without
-    // earlier ones, so RocksDB fails to open instead.
-    //
-    // `avoid_flush_during_recovery`: data that a killed process left in the page cache counts as written after a
-    // restart, so recovery must flush it to synced files.
-    //
-    // Neither option has a setter.
-    let mut db =
-        Options::default().get_options_from_string("track_and_verify_wals=true;avoid_flush_during_recovery=false")?;
-    db.create_if_missing(true);
-    db.create_missing_column_families(true);
-    // Tolerate a torn tail, which a power failure leaves from unacknowledged writes, but reject any other corruption.
-    // The default mode (point in time) would silently drop everything after it.
-    db.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
-    db.set_max_background_jobs(options.background_jobs);
-    db.set_max_open_files(options.open_files_max);
-    db.set_bytes_per_sync(1 << 20);
-    db.set_log_level(LogLevel::Warn);
-    db.set_keep_log_file_num(4);
-    db.set_max_log_file_size(4 << 20);
-    Ok(db)
-}
-
-fn family_options(options: &StoreOptions, cache: &Cache, family: Family) -> Result<Options, rocksdb::Error> {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    table.set_format_version(6);
-    // With a partitioned index and filter, a lookup reads one small partition of each, regardless of the table's size.
-    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-    table.set_pin_top_level_index_and_filter(true);
-    if family != Family::Log {
-        table.set_bloom_filter(10.0, /* block_based */ false);
-        table.set_partition_filters(true);
-        table.set_optimize_filters_for_memory(true);
-    }
-    // Evict a table's blocks when a compaction deletes it. By default they stay until the cache is full, so a node with
-    // little data would grow to the cache's limit. The option has no setter, and 10,000 means always.
-    let mut result = Options::default().get_options_from_string("uncache_aggressiveness=10000")?;
-    result.set_block_based_table_factory(&table);
-    // Level 0 is rewritten soon, so it is not compressed. RocksDB applies the rest of this array from the first deeper
-    // level that has files.
-    let (level0, deeper) = (DBCompressionType::None, DBCompressionType::Lz4);
-    result.set_compression_per_level(&[level0, deeper, deeper, deeper, deeper, deeper, deeper]);
-    result.set_write_buffer_size(options.write_buffer_mib << 20);
-    result.set_max_write_buffer_number(4);
-    if family == Family::Data {
-        result.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
-    }
-    // A write stall would delay heartbeats, so the thresholds are high.
-    result.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_TRIGGER);
-    result.set_level_zero_stop_writes_trigger(2 * L0_SLOWDOWN_TRIGGER);
-    Ok(result)
 }
 
 #[cfg(test)]

@@ -39,6 +39,7 @@ mod codec;
 mod config;
 mod corruption;
 mod db;
+mod db_options;
 mod discard;
 mod disk;
 mod error;
