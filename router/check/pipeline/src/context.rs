@@ -24,6 +24,8 @@ use crate::{Api, AuditIds, CheckKind, Rejection, Session, Stages, Ticket, batch,
 const RESULT_BYTES: usize = 1_024;
 /// The memory for one number of a packed check.
 pub(crate) const PACKED_RESULT_BYTES: usize = 64;
+/// How often a batch of a stream waits for a congested audit log before the stream fails.
+const MAX_STREAM_LOOKUPS: u32 = 60;
 
 /// The client's description of the phone call. Every field may be empty.
 #[derive(Clone, Debug, Default)]
@@ -269,16 +271,14 @@ impl RequestContext {
 
     /// While the audit log is congested, a request is rejected, and a stream looks its numbers up again.
     async fn evaluate_bulk(&self, mut lookup: Lookup<'_>) -> Result<LookupResult, Overloaded> {
-        loop {
+        for _ in 0..if lookup.kind == CheckKind::Stream { MAX_STREAM_LOOKUPS } else { 1 } {
             if let Some(result) = evaluate(self, Lookup { ..lookup }).await {
                 return Ok(result);
             }
-            if lookup.kind != CheckKind::Stream {
-                count_rejection("request");
-                return Err(Overloaded::Router("unreplicated audit records", self.stages().limits.deadline));
-            }
             lookup.deadline = Instant::now() + self.ticket.0.check_timeout;
         }
+        count_rejection("request");
+        Err(Overloaded::Router("unreplicated audit records", self.stages().limits.deadline))
     }
 
     /// Validates the size of a bulk check and charges it to the memory and rate limits. Its first number was charged at

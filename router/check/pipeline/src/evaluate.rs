@@ -142,9 +142,6 @@ async fn write_audit_record(
     let recorder = Some(&*context.stages().outputs.audit).filter(|_| snapshot.catalog.audit.log.is_some());
     if !lookup.numbers.is_empty() && (recorder.is_some() || mode == RecordingMode::Strict) {
         let is_bulk = lookup.kind != CheckKind::Single && lookup.numbers.len() > 1;
-        if !recording::admit(recorder, mode, is_bulk, lookup.deadline).await {
-            return None;
-        }
         let context_ids = [context.audit_ids()];
         let record = crate::CheckRecord {
             scope: &context.scope,
@@ -160,7 +157,7 @@ async fn write_audit_record(
             at_ms: checked_at.as_millisecond().unsigned_abs(),
             micros: u32::try_from(started.elapsed().as_micros()).unwrap_or(u32::MAX),
         };
-        if let Some(replacement) = recording::record(recorder, mode, record, lookup.deadline).await {
+        if let Some(replacement) = recording::record(recorder, mode, record, is_bulk, lookup.deadline).await.ok()? {
             evaluations = replacement;
         }
     }

@@ -47,7 +47,7 @@ use self::batch::Batcher;
 pub use self::context::{BulkResult, CallDetails, PackedResult, RequestContext};
 use self::evaluate::CheckKind;
 pub use self::gate::GateDecision;
-pub use self::outputs::{AuditBacklog, AuditIds, AuditSink, CheckEvents, CheckRecord, EventSink, Outputs, Receipt};
+pub use self::outputs::{AuditIds, AuditSink, CheckEvents, CheckRecord, EventSink, Outputs, Receipt};
 pub use self::packed::packed_response;
 use self::policy::PolicyCache;
 pub use self::request::{Api, Rejection, RequestHead, RequestTooLarge, TenantError, request_id};

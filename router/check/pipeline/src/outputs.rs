@@ -26,25 +26,20 @@ pub struct Outputs {
     pub counters: CheckCounters,
 }
 
-/// The queue of audit records, after a check has waited for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AuditBacklog {
-    /// It is short, or stalled, so that waiting would not help.
-    Passed,
-    /// New records will not be replicated soon.
-    Long,
-    /// The remaining space is for single checks.
-    TooLong,
-}
-
 /// The writing end of the audit log.
 pub trait AuditSink: Send + Sync {
     /// Whether the log has started. An earlier check would leave no record.
     fn is_ready(&self) -> bool;
 
-    /// Returns a delay if checks arrive faster than their records are replicated. It ends before `deadline`.
-    fn backpressure(&self, _is_bulk: bool, _deadline: Instant) -> Option<BoxFuture<'_, AuditBacklog>> {
+    /// Returns a delay if checks arrive faster than their records are replicated. It ends before `deadline`, with `false`
+    /// if the queue is still long.
+    fn backpressure(&self, _tenant: TenantId, _is_bulk: bool, _deadline: Instant) -> Option<BoxFuture<'_, bool>> {
         None
+    }
+
+    /// Like [`Self::record_checks`], but queues nothing and returns `None` if the remaining space is for single checks.
+    fn try_record_bulk(&self, record: &CheckRecord<'_>) -> Option<Receipt> {
+        Some(self.record_checks(record))
     }
 
     /// Queues the records of checks without waiting. If the queue is full, they are dropped and the log reports a gap.

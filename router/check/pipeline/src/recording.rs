@@ -6,41 +6,45 @@ use dnc_core::verdict::Evaluation;
 use dnc_read::route::Evaluations;
 use tokio::time::Instant;
 
-use crate::{AuditBacklog, AuditSink, CheckRecord, telemetry};
+use crate::{AuditSink, CheckRecord, telemetry};
 
-/// Waits while the audit log is congested. Returns `false` if a bulk check must be rejected, because it cannot be recorded.
-pub async fn admit(recorder: Option<&dyn AuditSink>, mode: RecordingMode, is_bulk: bool, deadline: Instant) -> bool {
-    let recorder = recorder.filter(|_| mode != RecordingMode::Off);
-    let is_strict = mode == RecordingMode::Strict;
-    // A strict check needs most of its time for replication.
-    let until =
-        if is_strict { deadline - deadline.saturating_duration_since(Instant::now()) * 3 / 4 } else { deadline };
-    let Some(delay) = recorder.and_then(|recorder| recorder.backpressure(is_bulk, until)) else { return true };
-    match delay.await {
-        AuditBacklog::Passed => true,
-        AuditBacklog::Long => !(is_bulk && is_strict),
-        AuditBacklog::TooLong => !is_bulk,
-    }
-}
+/// A bulk check was not recorded, because the audit log has no capacity for it.
+pub struct Congestion;
 
-/// Records checks according to the tenant's `mode`. Returns replacement results if the real ones must be withheld.
+/// Records checks according to the tenant's `mode`, after waiting while the audit log is congested. Returns replacement
+/// results if the real ones must be withheld.
 ///
 /// `recorder` is `None` while no audit log is open.
 pub async fn record(
     recorder: Option<&dyn AuditSink>,
     mode: RecordingMode,
     checks: CheckRecord<'_>,
+    is_bulk: bool,
     deadline: Instant,
-) -> Option<Evaluations> {
-    let recorder = recorder.filter(|_| mode != RecordingMode::Off);
-    let recorded = recorder.map(|recorder| (recorder, recorder.record_checks(&checks)));
-    if mode != RecordingMode::Strict {
-        return None;
+) -> Result<Option<Evaluations>, Congestion> {
+    let (recorder, is_strict) = (recorder.filter(|_| mode != RecordingMode::Off), mode == RecordingMode::Strict);
+    if let Some(recorder) = recorder {
+        // A strict check needs most of its time for replication.
+        let until =
+            if is_strict { deadline - deadline.saturating_duration_since(Instant::now()) * 3 / 4 } else { deadline };
+        if let Some(delay) = recorder.backpressure(checks.scope.tenant, is_bulk, until)
+            && !delay.await
+            && is_bulk
+            && is_strict
+        {
+            return Err(Congestion);
+        }
+        let receipt = if is_bulk {
+            recorder.try_record_bulk(&checks).ok_or(Congestion)?
+        } else {
+            recorder.record_checks(&checks)
+        };
+        if is_strict && recorder.wait_until_replicated(receipt, deadline).await {
+            return Ok(None);
+        }
     }
-    if let Some((recorder, receipt)) = recorded
-        && recorder.wait_until_replicated(receipt, deadline).await
-    {
-        return None;
+    if !is_strict {
+        return Ok(None);
     }
     telemetry::count_audit_records("unconfirmed", checks.numbers.len() as u64);
     let unknown = Evaluations::uniform(Evaluation::unavailable(), checks.numbers.len());
@@ -48,5 +52,5 @@ pub async fn record(
     if let Some(recorder) = recorder {
         recorder.record_checks(&CheckRecord { evaluations: &unknown, ..checks });
     }
-    Some(unknown)
+    Ok(Some(unknown))
 }

@@ -1,6 +1,7 @@
 //! A pipeline without the audit and event services, for tests.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use dnc_core::audit::Actor;
@@ -28,14 +29,26 @@ pub fn limits() -> Limits {
 
 /// Outputs that keep only the counters.
 pub fn outputs() -> Outputs {
-    Outputs { audit: Arc::new(NullSink), events: Arc::new(NullSink), counters: Default::default() }
+    Outputs {
+        audit: Arc::new(NullSink::default()),
+        events: Arc::new(NullSink::default()),
+        counters: Default::default(),
+    }
 }
 
-struct NullSink;
+#[derive(Default)]
+pub(crate) struct NullSink {
+    /// How many more bulk checks find the audit log congested.
+    pub congested: AtomicU32,
+}
 
 impl AuditSink for NullSink {
     fn is_ready(&self) -> bool {
         true
+    }
+
+    fn try_record_bulk(&self, _: &CheckRecord<'_>) -> Option<Receipt> {
+        self.congested.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_err().then_some(Receipt(None))
     }
 
     fn record_checks(&self, _: &CheckRecord<'_>) -> Receipt {

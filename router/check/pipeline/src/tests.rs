@@ -275,3 +275,16 @@ async fn rejection_names_the_field_that_is_too_long() {
         assert_eq!(rejection.invalid_field().map(|error| error.field), Some(field));
     }
 }
+
+#[tokio::test]
+async fn a_stream_outlasts_a_short_congestion_of_the_audit_log_and_fails_in_a_long_one() {
+    let fake = cluster();
+    fake.change(Change::OpenAudit { key: "k".into() });
+    for (congested, is_served) in [(3, true), (1_000, false)] {
+        let outputs =
+            Outputs { audit: Arc::new(testing::NullSink { congested: congested.into() }), ..testing::outputs() };
+        let pipeline = Pipeline::new(fake.shared(), testing::limits(), AuthSettings::default(), outputs);
+        let result = context(&pipeline).check_stream_batch(vec![Ok(number(CLEAR)); 2], &[], &[]).await;
+        assert_eq!(result.is_ok(), is_served);
+    }
+}

@@ -47,7 +47,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::release::LEVEL_6;
-use dnc_pipeline::{AuditBacklog, AuditSink, CheckRecord, Receipt};
+use dnc_pipeline::{AuditSink, CheckRecord, Receipt};
 use dnc_proof::entry::CLUSTER;
 use dnc_proof::facts::Fact;
 pub use dnc_proof::facts::RecordOutcome;
@@ -251,8 +251,12 @@ impl AuditSink for Audit {
         }
     }
 
-    fn backpressure(&self, is_bulk: bool, deadline: Instant) -> Option<BoxFuture<'_, AuditBacklog>> {
-        self.recorder.backpressure(is_bulk, deadline)
+    fn backpressure(&self, tenant: TenantId, is_bulk: bool, deadline: Instant) -> Option<BoxFuture<'_, bool>> {
+        self.recorder.backpressure(tenant, is_bulk, deadline)
+    }
+
+    fn try_record_bulk(&self, record: &CheckRecord<'_>) -> Option<Receipt> {
+        self.recorder.try_record_bulk(record)
     }
 
     fn record_checks(&self, record: &CheckRecord<'_>) -> Receipt {

@@ -43,6 +43,15 @@ impl Audit {
         })
     }
 
+    /// The records that routers have dropped since a time, as far as they are archived. Cancel safe.
+    pub fn dropped_records(&self, since_ms: u64) -> BoxFuture<'_, Result<u64, Error>> {
+        Box::pin(async move {
+            let is_open = self.cluster.snapshot().catalog.audit.log.is_some();
+            let archiver = self.archiver.as_ref().filter(|_| is_open).ok_or(Error::NotReady)?;
+            Ok(archiver.inventory(&*archiver.read_log().await?).await?.dropped_records(since_ms))
+        })
+    }
+
     /// Closes the log.
     pub async fn close(&self, tenant: TenantId) -> Result<v1::AuditStatus, Error> {
         if self.cluster.snapshot().catalog.audit.log.is_some() {

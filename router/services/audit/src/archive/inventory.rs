@@ -203,6 +203,12 @@ impl Inventory {
         self.erased.get(&block).copied().unwrap_or_default()
     }
 
+    /// The records that routers have dropped since a time.
+    pub fn dropped_records(&self, since_ms: u64) -> u64 {
+        let recent = self.gaps.iter().filter(|(_, until)| until.as_millisecond().unsigned_abs() >= since_ms);
+        recent.filter(|(gap, _)| gap.cause == GapCause::Dropped).map(|(gap, _)| gap.records.unwrap_or(1)).sum()
+    }
+
     /// The gaps that overlap the days of a scope.
     fn gaps(&self, scope: &ScanScope) -> Vec<Gap> {
         let day = |time| Offset::UTC.to_datetime(time).date();

@@ -37,8 +37,7 @@ struct Inner {
     /// How many of this process's records have been replicated or reported as dropped.
     replicated: watch::Sender<u64>,
     sender: tokio::sync::Mutex<Sender>,
-    /// Admits waiting bulk checks one at a time, in order.
-    bulk_turn: tokio::sync::Mutex<()>,
+    bulk_turns: backpressure::BulkTurns,
 }
 
 // === impl Recorder ===
@@ -47,8 +46,8 @@ impl Recorder {
     /// Creates a recorder. `max_queued_bytes` is the capacity of all the cluster's journals together.
     pub(crate) fn new(cluster: SharedCluster, max_queued_bytes: u64) -> Recorder {
         let sender = tokio::sync::Mutex::new(Sender::new(cluster, max_queued_bytes));
-        let (queue, wake, replicated, bulk_turn) = Default::default();
-        let inner = Inner { queue, wake, replicated, sender, bulk_turn };
+        let (queue, wake, replicated, bulk_turns) = Default::default();
+        let inner = Inner { queue, wake, replicated, sender, bulk_turns };
         Recorder { inner: Arc::new(inner) }
     }
 

@@ -84,6 +84,8 @@ async fn dropped_records_are_counted_in_a_gap() {
     let gaps = fixture.verify(&[]).await.gaps;
     assert!(gaps.iter().all(|gap| gap.cause == "dropped"), "{gaps:?}");
     assert_eq!(gaps.iter().filter_map(|gap| gap.records).sum::<u64>(), dropped);
+    assert_eq!(fixture.audit.dropped_records(0).await.expect("readable"), dropped);
+    assert_eq!(fixture.audit.dropped_records(now_ms() + 1).await.expect("readable"), 0);
 }
 
 #[tokio::test]

@@ -47,7 +47,7 @@ async fn bulk_checks_wait_for_a_busy_audit_log_but_not_for_a_stalled_one() {
     assert!(!fills_queue(10).await);
     fake.set_write_mode(WriteMode::Fail);
     assert!(fills_queue(10).await);
-    assert!(recorder.backpressure(true, test_deadline()).is_none());
+    assert!(recorder.backpressure(DEFAULT_TENANT_ID, true, test_deadline()).is_none());
 }
 
 #[tokio::test]

@@ -22,7 +22,7 @@ pub use self::setup::Setup;
 
 /// The maximum number of findings in a response.
 const MAX_FINDINGS: usize = 500;
-const DAY_MS: u64 = 86_400_000;
+pub const DAY_MS: u64 = 86_400_000;
 
 /// The cluster state from which findings are computed.
 pub struct FindingInputs<'a> {
@@ -34,6 +34,8 @@ pub struct FindingInputs<'a> {
     pub members: &'a [v1::ClusterMember],
     /// The audit log's status, if it is known.
     pub audit: Option<&'a v1::AuditStatus>,
+    /// The audit records that were dropped in the last 24 hours, if the archive could be read.
+    pub dropped_records: Option<u64>,
     /// The state of this router's backup location.
     pub backup: &'a BackupStatus,
     /// The webhooks of all tenants, with their delivery state.

@@ -25,6 +25,7 @@ pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
         backups::search_obstacle(inputs.backup).into_iter().chain(inputs.problems.iter().map(problem)).collect();
     findings.extend(inputs.members.iter().filter_map(|member| certificate_expiry(member, inputs.now_ms)));
     findings.extend(inputs.audit.and_then(|status| archive_finding(status, inputs.now_ms)));
+    findings.extend(dropped_records(inputs));
     findings.extend(backups::all(inputs));
     findings.retain_mut(|finding| inputs.setup.adapt(finding, inputs.catalog));
     findings.extend(inputs.setup.findings());
@@ -85,4 +86,20 @@ fn archive_finding(status: &v1::AuditStatus, now_ms: u64) -> Option<Finding> {
     let message = format!("audit records are not being {}: {detail}", if status.open { "archived" } else { "written" });
     let fix = "check the routers' audit settings and their access to the archive: dnc audit status";
     Some(Finding::new(Critical, reason!("archive_failing", cause), message, fix))
+}
+
+fn dropped_records(inputs: &FindingInputs<'_>) -> Option<Finding> {
+    let Some(records) = inputs.dropped_records else {
+        inputs.audit.filter(|status| status.entries > 0 && status.problem.is_empty())?;
+        let message = "this router could not check the audit log for dropped records";
+        let fix = "run dnc audit verify against a router that has the archive";
+        return Some(Finding::new(Info, reason!("audit_gaps_unknown"), message, fix));
+    };
+    (records > 0).then(|| {
+        let message =
+            format!("{records} audit records were dropped in the last 24 hours, so those checks have no evidence");
+        let fix =
+            "find the times with dnc audit verify, and scrub those leads again; add capacity, or use strict recording";
+        Finding::new(Warning, reason!("audit_records_dropped", records), message, fix)
+    })
 }

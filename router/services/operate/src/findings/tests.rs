@@ -31,6 +31,7 @@ fn inputs<'a>(catalog: &'a Catalog, backup: &'a BackupStatus) -> FindingInputs<'
         problems: &[],
         members: &[],
         audit: None,
+        dropped_records: None,
         backup,
         webhooks: &[],
         setup: Default::default(),
@@ -232,5 +233,20 @@ fn later_message_does_not_hide_a_crms_rejected_request() {
             [(DEFAULT_TENANT_ID, v1::Webhook { generic, last_refusal_at, last_message_at, ..Default::default() })];
         let findings = codes(&FindingInputs { webhooks: &webhooks, ..inputs(&catalog, &backup) }, None, Role::Reader);
         assert_eq!(findings.contains(&"warning inbound_refused".into()), is_crm);
+    }
+}
+
+#[test]
+fn dropped_audit_records_are_reported_and_so_is_not_knowing() {
+    let (catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
+    let audit = v1::AuditStatus { open: true, entries: 1, ..Default::default() };
+    for (dropped_records, expected) in
+        [(Some(0), None), (Some(7), Some("warning audit_records_dropped")), (None, Some("info audit_gaps_unknown"))]
+    {
+        let inputs = FindingInputs { audit: Some(&audit), dropped_records, ..inputs(&catalog, &backup) };
+        assert_eq!(
+            codes(&inputs, None, Role::Admin).into_iter().find(|code| code.contains("audit")).as_deref(),
+            expected
+        );
     }
 }
