@@ -296,7 +296,7 @@ def body(path, fields):
         return terms(fields)
     if path.endswith("/dnc/policies"):
         # Hours, places and IDs are free text in the schema.
-        return without(fields, "add_hours_rules", "add_consent_rules", "add_closures", "remove", "defaults", "add_state_waivers", "remove_state_waivers")
+        return without(fields, "add_hours_rules", "add_consent_rules", "add_attempt_rules", "add_closures", "remove", "defaults", "add_state_waivers", "remove_state_waivers")
     if path.endswith("/dnc/settings"):
         return settings(fields)
     if path.endswith("/rotate") and fields.get("expires_in"):
@@ -314,6 +314,9 @@ def body(path, fields):
         return {**fields, "items": [item(fields) for fields in fields["items"]]}
     if path.endswith(("/exemptions/bulk", "/exemptions/bulk-revoke", "/exemptions/refusals", "/preview/exemptions")):
         return {**without(fields, "import_id"), "items": [exemption(fields) for fields in fields["items"]]}
+    if path.endswith("/dnc/reassigned"):
+        dates = {"since": "2020-03-04", "answered_on": "2020-04-16"}
+        return {**entry(without(fields, "import_id")), "items": [{**entry(item), **dates} for item in fields["items"]]}
     if fields.get("opted_in_at"):
         return entry({**fields, "opted_in_at": ["2020-03-04"] * len(fields["phone_numbers"])})
     if path.endswith(("/dnc/calls", "/dnc/calls/rows")):

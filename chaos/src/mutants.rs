@@ -110,6 +110,7 @@ fn bug_info(bug: Bug) -> (&'static str, &'static [&'static str]) {
         Bug::PredecessorIgnored => ("an empty cluster ignores its predecessor's archive", &["lose-everything"]),
         Bug::ChangeLogSkips => ("the change log skips the last change of each page", &["lose-everything"]),
         Bug::ZonesNotRespread => ("replicas do not return to a zone that was lost", &["lose-zones"]),
+        Bug::ReservationsRace => ("concurrent reservations do not count each other", &["race-for-attempts"]),
     }
 }
 

@@ -187,6 +187,7 @@ impl Nemesis {
             Action::StartExemptions => {
                 self.workloads.start_exemptions(&routers).await.map_err(RoundError::InjectionFailed)
             }
+            Action::StartAttempts => self.workloads.start_attempts(&routers).await.map_err(RoundError::InjectionFailed),
             Action::SuppressAgain => self.workloads.suppress_again(&routers).await.map_err(RoundError::InjectionFailed),
             Action::RetryRemovals => self.workloads.retry_removals().await.map_err(RoundError::NotRecovered),
             Action::AddNode => {
@@ -325,6 +326,7 @@ impl Nemesis {
             | Action::StartWriteBurst
             | Action::GrowFilter
             | Action::StartExemptions
+            | Action::StartAttempts
             | Action::SuppressAgain
             | Action::RetryRemovals
             | Action::AddNode

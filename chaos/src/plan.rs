@@ -136,6 +136,8 @@ pub enum Action {
     GrowFilter,
     /// Starts granting and revoking exemptions in the background.
     StartExemptions,
+    /// Starts clients that race for limited attempts.
+    StartAttempts,
     /// Suppresses numbers, removes the suppressions, and suppresses the numbers again.
     SuppressAgain,
     /// Resends the removal requests of `SuppressAgain`.
@@ -378,6 +380,7 @@ impl fmt::Display for Action {
             Action::StartWriteBurst => f.write_str("start a burst of concurrent opt-outs"),
             Action::GrowFilter => f.write_str("add opt-outs to one shard until its Bloom filter grows"),
             Action::StartExemptions => f.write_str("start granting and revoking exemptions"),
+            Action::StartAttempts => f.write_str("start racing for limited attempts"),
             Action::SuppressAgain => f.write_str("add, remove and re-add opt-outs"),
             Action::RetryRemovals => f.write_str("retry those removals"),
             Action::AddNode => f.write_str("add a node"),

@@ -117,6 +117,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::User(args) => commands::user::run(args).await,
         Command::Ftc(args) => commands::ftc::run(args).await,
         Command::Exempt(args) => commands::exempt::run(args).await,
+        Command::Reassigned(args) => commands::reassigned::run(args).await,
         Command::Decrypt(args) => args.run(),
         Command::Erase(args) => commands::erase::run(args).await,
         Command::Sync(args) => commands::sync::run(args).await,

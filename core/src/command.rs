@@ -253,6 +253,10 @@ pub enum ShardCommand {
     },
     /// Records at most [`MAX_BATCH`] refusals, and ends the consents that they cover. Needs feature level 6.
     Refuse(Refusals),
+    /// Stores at most [`MAX_BATCH`] answers about reassigned numbers, and ends the exemptions that they cover.
+    RecordAnswers(crate::reassigned::AnswerBatch),
+    /// Applies at most [`MAX_BATCH`] requests about call attempts, in order.
+    Attempts(Vec<crate::attempts::AttemptRequest>),
 }
 
 /// Refusals of consent from one source.
@@ -332,6 +336,7 @@ impl ShardCommand {
             | ShardCommand::GrantMany { .. }
             | ShardCommand::RevokeMany { .. }
             | ShardCommand::Refuse(_)
+            | ShardCommand::RecordAnswers(_)
             | ShardCommand::Sweep { .. }
             | ShardCommand::Restore { .. }
             | ShardCommand::Undo(_)
@@ -352,6 +357,7 @@ impl ShardCommand {
             | ShardCommand::AppendAudit { .. }
             | ShardCommand::TrimJournal { .. }
             | ShardCommand::SetCell(..)
+            | ShardCommand::Attempts(_)
             | ShardCommand::Publish(_) => false,
         }
     }

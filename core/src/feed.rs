@@ -52,6 +52,8 @@ pub enum FeedItem {
     Changes(ChangeGroup, Vec<(PhoneNumber, RequestId)>),
     /// The record of this import or scrub has changed. Needs feature level 6.
     Job(TenantId, RequestId),
+    /// The answers about this number's reassignment have changed. Needs feature level 6.
+    Answers(TenantId, PhoneNumber),
 }
 
 /// A change to an opt-out. It has no personal details, so it never needs to be erased.
@@ -140,7 +142,7 @@ impl FeedEntry {
     pub fn event_count(&self) -> u64 {
         let count = |item: &FeedItem| match item {
             FeedItem::OptOuts(_, entries) | FeedItem::Changes(_, entries) => entries.len() as u64,
-            FeedItem::Violation(_) | FeedItem::Dropped(..) | FeedItem::Job(..) => 1,
+            FeedItem::Violation(_) | FeedItem::Dropped(..) | FeedItem::Job(..) | FeedItem::Answers(..) => 1,
         };
         self.items.iter().map(count).sum()
     }

@@ -40,6 +40,8 @@ pub enum JobKind {
     /// A source's latest bulk write of exemptions that named no job. It may have been part of a replacement. Clients do
     /// not see these records.
     Untracked = 6,
+    Reassigned = 7,
+    Deactivations = 8,
 }
 
 /// The description of a job. The API's `ImportRecord` documents the fields.
@@ -100,8 +102,16 @@ impl Job {
 
 impl JobKind {
     /// The kinds that clients create and see.
-    pub const PUBLIC: [JobKind; 6] =
-        [JobKind::OptOuts, JobKind::Removals, JobKind::Exemptions, JobKind::Calls, JobKind::List, JobKind::Scrub];
+    pub const PUBLIC: [JobKind; 8] = [
+        JobKind::OptOuts,
+        JobKind::Removals,
+        JobKind::Exemptions,
+        JobKind::Calls,
+        JobKind::List,
+        JobKind::Scrub,
+        JobKind::Reassigned,
+        JobKind::Deactivations,
+    ];
 
     /// The kind's name in the API.
     pub fn as_str(self) -> &'static str {
@@ -113,6 +123,8 @@ impl JobKind {
             JobKind::List => "list",
             JobKind::Scrub => "scrub",
             JobKind::Untracked => "untracked",
+            JobKind::Reassigned => "reassigned",
+            JobKind::Deactivations => "deactivations",
         }
     }
 

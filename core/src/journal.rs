@@ -95,6 +95,8 @@ pub enum JournalEvent {
     },
     /// The import of a refusal was undone.
     RefusalUndone(Removal),
+    /// An answer about a reassigned number was recorded or undone.
+    Answer { answer: crate::reassigned::ReassignedAnswer, source: String, author: String },
 }
 
 /// The oldest entries of a journal.

@@ -7,6 +7,7 @@
 
 pub mod access;
 pub mod area;
+pub mod attempts;
 pub mod audit;
 pub mod bits;
 pub mod block;
@@ -39,6 +40,7 @@ pub mod policy;
 pub mod privacy;
 pub mod query;
 pub mod read_rule;
+pub mod reassigned;
 pub mod record;
 pub mod registry;
 pub mod release;

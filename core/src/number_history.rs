@@ -42,6 +42,8 @@ pub struct NumberHistory {
     pub opt_outs: Vec<(RegistryId, Suppression, Option<Removal>)>,
     /// The number's exemptions, including revoked ones.
     pub exemptions: Vec<(Exemption, Option<Removal>)>,
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub answers: crate::reassigned::AnswerLog,
 }
 
 /// Returns the time from which a call counts as made after an opt-out request. Midnight UTC means that only the date is

@@ -101,13 +101,22 @@ pub enum ShardQuery {
         after: u64,
     },
     /// The record of one import or scrub. This variant and those below need feature level 6.
-    Job { tenant: TenantId, id: RequestId },
+    Job {
+        tenant: TenantId,
+        id: RequestId,
+    },
     /// A tenant's imports and scrubs.
     Jobs(JobSearch),
     /// A page of the numbers in `table` for which an import has something left to undo.
-    ImportedNumbers { tenant: TenantId, import: RequestId, table: Table, from: Option<PhoneNumber> },
-    /// The reply that a `SuppressMany`, `GrantMany` or `Undo` command would get.
+    ImportedNumbers {
+        tenant: TenantId,
+        import: RequestId,
+        table: Table,
+        from: Option<PhoneNumber>,
+    },
+    /// The reply that a bulk write, an undo or a request about attempts would get.
     Preview(Box<ShardCommand>),
+    DueExemptions(crate::reassigned::DueSearch),
 }
 
 /// The filters and pagination of an exemption search.
@@ -259,6 +268,8 @@ pub enum QueryResponse {
         next: Option<PhoneNumber>,
     },
     Preview(ShardReply),
+    /// The number and date of each exemption, in order, and the start of the next page.
+    DueExemptions(Vec<(PhoneNumber, Date)>, Option<PhoneNumber>),
 }
 
 /// One result of a suppression search.

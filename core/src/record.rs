@@ -24,6 +24,8 @@ pub enum Table {
     Counts,
     /// Records of imports and scrubs. Needs feature level 6.
     Jobs,
+    /// Answers about reassigned numbers. Needs feature level 6.
+    Answers,
 }
 
 /// One complete row of a [`Table`].
@@ -52,6 +54,11 @@ pub enum Record {
         counts: Box<Counts>,
     },
     Job(Box<Job>),
+    Answers {
+        tenant: TenantId,
+        number: PhoneNumber,
+        answers: crate::reassigned::AnswerLog,
+    },
 }
 
 // === impl Table ===
@@ -59,7 +66,12 @@ pub enum Record {
 impl Table {
     /// All tables, in the order in which they must be scanned during concurrent writes. A removal moves a suppression
     /// from the first table to the second, so the scan sees it at least once.
-    pub const ALL: [Table; 5] = [Table::Active, Table::Removed, Table::Exemptions, Table::Counts, Table::Jobs];
+    pub const ALL: [Table; 6] =
+        [Table::Active, Table::Removed, Table::Exemptions, Table::Counts, Table::Jobs, Table::Answers];
+
+    pub fn needs_level_6(self) -> bool {
+        matches!(self, Table::Jobs | Table::Answers)
+    }
 }
 
 // === impl Record ===
@@ -70,7 +82,7 @@ impl Record {
         match self {
             Record::Suppression { suppression, .. } => suppression.tenant,
             Record::Exemption { exemption, .. } => exemption.tenant,
-            Record::Counts { tenant, .. } => *tenant,
+            Record::Counts { tenant, .. } | Record::Answers { tenant, .. } => *tenant,
             Record::Job(job) => job.tenant,
         }
     }
@@ -85,26 +97,27 @@ impl Record {
             Record::Exemption { exemption, removal, .. } => {
                 ENTRY_OVERHEAD_BYTES + exemption.details.len() + removal_size(removal)
             }
+            Record::Answers { answers, .. } => ENTRY_OVERHEAD_BYTES * (1 + answers.0.len()),
             Record::Counts { .. } => ENTRY_OVERHEAD_BYTES,
             Record::Job(job) => ENTRY_OVERHEAD_BYTES + crate::codec::encode(job).len(),
         }
     }
 
-    /// Returns the `removal` field, or `None` for counters and jobs.
+    /// Returns the `removal` field, or `None` if there is none.
     pub fn removal_mut(&mut self) -> Option<&mut Option<Removal>> {
         match self {
             Record::Suppression { removal, .. } | Record::Exemption { removal, .. } => Some(removal),
-            Record::Counts { .. } | Record::Job(_) => None,
+            Record::Counts { .. } | Record::Job(_) | Record::Answers { .. } => None,
         }
     }
 
-    /// Returns the ID of the request that created the record, or `None` for counters, which aggregate many requests.
+    /// Returns the ID of the request that created the record, or `None` if it aggregates many requests.
     pub fn id(&self) -> Option<RequestId> {
         match self {
             Record::Suppression { suppression, .. } => Some(suppression.id),
             Record::Exemption { exemption, .. } => Some(exemption.id),
             Record::Job(job) => Some(job.id),
-            Record::Counts { .. } => None,
+            Record::Counts { .. } | Record::Answers { .. } => None,
         }
     }
 }

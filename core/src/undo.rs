@@ -37,6 +37,8 @@ pub enum UndoTarget {
     OptOut(RequestId),
     OptOutImport(RequestId),
     ExemptionImport(RequestId),
+    /// An import of answers about reassigned numbers.
+    AnswerImport(RequestId),
 }
 
 /// Undoes an act for some numbers of one shard. A retry changes nothing.
@@ -88,6 +90,8 @@ pub struct UndoCounts {
     pub opt_outs_kept: u64,
     pub still_opted_out: u64,
     pub exemptions_undone: u64,
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub answers_undone: u64,
     pub exemptions_restored: u64,
     pub exemptions_not_restored: u64,
     pub exemptions_uncertain: u64,
@@ -132,7 +136,7 @@ impl UndoState {
 
 impl UndoTarget {
     pub fn id(self) -> RequestId {
-        let (Self::OptOut(id) | Self::OptOutImport(id) | Self::ExemptionImport(id)) = self;
+        let (Self::OptOut(id) | Self::OptOutImport(id) | Self::ExemptionImport(id) | Self::AnswerImport(id)) = self;
         id
     }
 }
@@ -168,6 +172,7 @@ impl std::ops::AddAssign for UndoCounts {
         self.opt_outs_kept += other.opt_outs_kept;
         self.still_opted_out += other.still_opted_out;
         self.exemptions_undone += other.exemptions_undone;
+        self.answers_undone += other.answers_undone;
         self.exemptions_restored += other.exemptions_restored;
         self.exemptions_not_restored += other.exemptions_not_restored;
         self.exemptions_uncertain += other.exemptions_uncertain;

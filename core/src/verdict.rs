@@ -60,6 +60,8 @@ pub enum Cause {
     NoConsent,
     /// The lists that were checked allow the call, but the enforced state rules do not.
     StateRules,
+    /// The call is otherwise allowed, but the number has reached an enforced attempt limit, or may have.
+    AttemptLimit,
 }
 
 /// Why a number is LISTED. Results report reasons in this order.
@@ -123,6 +125,8 @@ pub struct Evaluation {
     pub consent_place: ConsentPlace,
     pub state_facts: StateFacts,
     pub state_rules: Option<StateRulesResult>,
+    /// Set by the check pipeline, and never cached.
+    pub attempts: Option<Box<crate::policy::AttemptsResult>>,
 }
 
 /// The tenant, brand and campaign that a check is made for.
@@ -377,6 +381,7 @@ impl Cause {
             Cause::OutsideHours => "outside_hours",
             Cause::NoConsent => "no_consent",
             Cause::StateRules => "state_rules",
+            Cause::AttemptLimit => "attempt_limit",
         }
     }
 }
@@ -384,7 +389,8 @@ impl Cause {
 impl Verdict {
     /// The verdict of the lists alone, before any policy.
     pub fn before_policies(self) -> Verdict {
-        if let Verdict::Unknown(Cause::OutsideHours | Cause::NoConsent | Cause::StateRules) = self {
+        if let Verdict::Unknown(Cause::OutsideHours | Cause::NoConsent | Cause::StateRules | Cause::AttemptLimit) = self
+        {
             Verdict::Clear
         } else {
             self
@@ -441,6 +447,7 @@ impl Evaluation {
             consent_place: ConsentPlace::default(),
             state_facts: StateFacts::default(),
             state_rules: None,
+            attempts: None,
         }
     }
 }

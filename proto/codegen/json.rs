@@ -21,12 +21,13 @@ const HAND_WRITTEN: [&str; 8] =
 const QUERY: &str = "#[derive(utoipa::IntoParams)] #[into_params(parameter_in = Query)]";
 
 /// Attributes that connect messages and fields to hand-written code.
-const ADAPTERS: [(&str, &str); 14] = [
+const ADAPTERS: [(&str, &str); 15] = [
     ("InspectFileHeader", QUERY),
     ("ExportViolationsRequest", QUERY),
     ("UploadCallsHeader", QUERY),
     ("UploadSuppressionsHeader", QUERY),
     ("UploadRemovalsHeader", QUERY),
+    ("UploadReassignedHeader", QUERY),
     ("UploadExemptionsHeader", QUERY),
     ("Holds", r#"#[derive(serde::Deserialize)] #[serde(from = "crate::json::Holds")]"#),
     ("Requires", r#"#[derive(serde::Deserialize)] #[serde(from = "crate::json::NewRequires")]"#),

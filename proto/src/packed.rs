@@ -41,11 +41,15 @@ impl v1::PackedCheckResponse {
             v1::PackedVerdict::OutsideHours => (v1::Verdict::Unknown, v1::UnknownCause::OutsideHours),
             v1::PackedVerdict::NoConsent => (v1::Verdict::Unknown, v1::UnknownCause::NoConsent),
             v1::PackedVerdict::StateRules => (v1::Verdict::Unknown, v1::UnknownCause::StateRules),
+            v1::PackedVerdict::AttemptLimit => (v1::Verdict::Unknown, v1::UnknownCause::AttemptLimit),
             v1::PackedVerdict::Unspecified | v1::PackedVerdict::Invalid => return None,
         };
         let is_blocked_by_policy = matches!(
             cause,
-            v1::UnknownCause::OutsideHours | v1::UnknownCause::NoConsent | v1::UnknownCause::StateRules
+            v1::UnknownCause::OutsideHours
+                | v1::UnknownCause::NoConsent
+                | v1::UnknownCause::StateRules
+                | v1::UnknownCause::AttemptLimit
         );
         Some(v1::CheckResponse {
             verdict: verdict.into(),

@@ -3,7 +3,7 @@
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd, html};
 
 /// Paths in `docs/`, without the extension.
-pub const PAGES: [&str; 18] = [
+pub const PAGES: [&str; 20] = [
     "console",
     "server",
     "users",
@@ -12,6 +12,8 @@ pub const PAGES: [&str; 18] = [
     "scrub",
     "layouts",
     "history",
+    "attempts",
+    "reassigned",
     "registries",
     "loads",
     "files",

@@ -76,6 +76,7 @@ impl Services {
         let reports = Reports::new(cluster.clone(), counters.clone(), options.write_deadline());
         let suppressions = Suppressions::new(cluster.clone(), options.write_deadline()).with_counters(counters.clone());
         let exemptions = Exemptions::new(cluster.clone(), options.write_deadline()).sharing_limiter_with(&suppressions);
+        let due_counts = dnc_operate::DueCounts::new(exemptions.clone());
         let webhooks = Webhooks::new(events.clone(), suppressions.clone()).with_secrets(secrets.clone());
         let backups = Backups::new(cluster.clone(), Arc::clone(&list_options), options.backup.clone(), stop.clone());
         let imports = Imports::new(cluster.clone(), Arc::clone(&list_options), stop.clone());
@@ -116,6 +117,7 @@ impl Services {
             Arc::new(ReportsApi { reports }),
             Arc::new(BackupApi { backups: backups.clone(), location: options.backup.place.clone() }),
             Arc::new(OperateApi {
+                due_counts,
                 admin: ClusterAdmin::new(cluster.clone()),
                 audit: audit.clone(),
                 backups: backups.clone(),

@@ -175,6 +175,9 @@ looks('lookup-clear', '#/lookup', lookedUp('201-555-0110', 'CLEAR'));
 looks('lookup-closed', '#/lookup', lookedUp('305-555-0150', 'NOT NOW'));
 looks('lookup-unknown', '#/lookup', lookedUp('206-555-0150', 'UNKNOWN'));
 
+looks('attempts', '#/hours/attempts', (tab) => sees(tab, 'These limits do not block'));
+looks('reassigned', '#/exemptions/reassigned', (tab) => sees(tab, 'Import the answers'));
+looks('deactivations', '#/exemptions/deactivations', (tab) => sees(tab, 'Import deactivated numbers'));
 looks('paste', '#/scrub/paste', async (tab) => {
   await fill(tab, { 'Phone numbers': '201-555-0150, 201-555-0100, 206-555-0100, 305-555-0150, 555-0100' });
   await inTime(tab, () => press(tab, 'Check'));

@@ -281,6 +281,7 @@ pub fn verdict(response: &v1::CheckResponse) -> Result<Verdict> {
             v1::UnknownCause::OutsideHours => Cause::OutsideHours,
             v1::UnknownCause::NoConsent => Cause::NoConsent,
             v1::UnknownCause::StateRules => Cause::StateRules,
+            v1::UnknownCause::AttemptLimit => Cause::AttemptLimit,
             v1::UnknownCause::Unspecified => bail!("UNKNOWN without a cause"),
         }),
         v1::Verdict::Unspecified => bail!("the response has no verdict"),

@@ -65,13 +65,15 @@ pub enum Bug {
     ChangeLogSkips,
     /// Replicas are not spread over the zones again when a zone returns.
     ZonesNotRespread,
+    /// The reservations of one log entry do not count each other.
+    ReservationsRace,
 }
 
 // === impl Bug ===
 
 impl Bug {
     /// Every bug, in declaration order.
-    pub const ALL: [Bug; 27] = [
+    pub const ALL: [Bug; 28] = [
         Bug::AcknowledgeBeforeSync,
         Bug::IgnoreLogTail,
         Bug::TailNotRebuilt,
@@ -99,6 +101,7 @@ impl Bug {
         Bug::PredecessorIgnored,
         Bug::ChangeLogSkips,
         Bug::ZonesNotRespread,
+        Bug::ReservationsRace,
     ];
 
     /// The name used in the environment variable and in reports.
@@ -131,6 +134,7 @@ impl Bug {
             Bug::PredecessorIgnored => "predecessor-ignored",
             Bug::ChangeLogSkips => "change-log-skips",
             Bug::ZonesNotRespread => "zones-not-respread",
+            Bug::ReservationsRace => "reservations-race",
         }
     }
 

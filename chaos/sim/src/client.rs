@@ -14,6 +14,7 @@ use rand::Rng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use tokio::time::sleep;
 
+use crate::attempts;
 use crate::config::ROUTERS;
 use crate::net::{CallError, Endpoint, Handler};
 use crate::note;
@@ -91,9 +92,10 @@ impl WorkloadClient {
         let client =
             WorkloadClient { own_numbers: own_numbers.collect(), world: world.clone(), routers, name, numbers };
         while !world.is_healed() {
-            match client.routers.rng.draw(|rng| rng.random_range(0..100)) {
+            match client.routers.rng.draw(|rng| rng.random_range(0..106)) {
                 0..55 => client.check().await,
                 55..80 => client.suppress().await,
+                100.. => tokio::join!(client.reserve(), client.reserve()).0,
                 _ => client.remove_suppression().await,
             }
             sleep(client.routers.rng.duration(Duration::from_millis(1), world.config().max_client_pause)).await;
@@ -109,6 +111,15 @@ impl WorkloadClient {
         let start = self.world.model().check_started();
         let response = self.routers.check(&numbers).await;
         self.world.model().check_finished(&self.name, start, &numbers, response.as_deref());
+    }
+
+    async fn reserve(&self) {
+        let request = attempts::request(self.routers.rng.draw(|rng| rng.random()), self.numbers[0], now_ms());
+        let response =
+            self.routers.call(attempts::RESERVE_PATH, codec::encode(&request), WRITE_TIMEOUT + TIMEOUT_MARGIN).await;
+        if response.is_ok_and(|is_allowed| is_allowed == [1]) {
+            self.world.invariants().observe_reservation(request.tenant);
+        }
     }
 
     async fn suppress(&self) {

@@ -60,6 +60,8 @@ pub enum PlantedBug {
     LeaseAcrossHandover,
     /// A restarted replica votes without waiting out the lease that it may have granted before the restart.
     VotesTooSoon,
+    /// A router reads the count of attempts, and then reserves one in a separate step.
+    ReserveAfterRead,
 }
 
 // === impl RunConfig ===

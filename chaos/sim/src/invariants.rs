@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::{GroupId, LogPosition, Membership, NodeId};
+use dnc_core::ids::TenantId;
 use parking_lot::Mutex;
 
 use crate::config::REPLICATION;
@@ -20,6 +21,7 @@ struct Inner {
     applied: BTreeMap<GroupId, BTreeMap<u64, Membership>>,
     /// For each group, the latest term with a committed entry.
     terms: BTreeMap<GroupId, u64>,
+    reservations: BTreeMap<TenantId, u32>,
     violations: Vec<String>,
 }
 
@@ -75,6 +77,14 @@ impl InvariantChecker {
             self.report_violation(format!(
                 "node {node} holds the lease of group {group} in term {term}, after a commit in term {newest}"
             ));
+        }
+    }
+
+    /// Validates an allowed call to the one number that has an attempt limit.
+    pub fn observe_reservation(&self, tenant: TenantId) {
+        let count = *self.inner.lock().reservations.entry(tenant).and_modify(|count| *count += 1).or_insert(1);
+        if count > crate::attempts::LIMIT {
+            self.report_violation(format!("a number has {count} live reservations"));
         }
     }
 

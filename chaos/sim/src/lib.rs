@@ -18,7 +18,8 @@
 //!
 //! Start at [`run::simulate`].
 
-pub mod client;
+pub mod attempts;
+mod client;
 pub mod config;
 pub mod disk;
 pub mod faults;

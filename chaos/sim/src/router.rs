@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_cluster::attempts::AttemptClient;
 use dnc_cluster::{BarrierError, NodeReplicas, NodeVersionStatus, NodeWarmResult, QueryError, WriteError};
 use dnc_cluster::{Cluster, ClusterClient};
 use dnc_core::catalog::{Change, Decision};
@@ -19,6 +20,8 @@ use dnc_read::route::{CheckResults, Environment, ReadPolicy, ShardClient};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::attempts::{self, RESERVE_PATH};
+use crate::config::PlantedBug;
 use crate::net::Handler;
 use crate::raft::Host;
 use crate::world::{World, now};
@@ -96,8 +99,9 @@ pub async fn run(world: World, ordinal: u32) -> anyhow::Result<()> {
 }
 
 fn handler(router: SimRouter) -> Handler {
+    let attempts = AttemptClient::new(router.clone().into());
     Arc::new(move |path, body| {
-        let router = router.clone();
+        let (router, attempts) = (router.clone(), attempts.clone());
         Box::pin(async move {
             let malformed = |error: codec::CodecError| error.to_string();
             match path.as_str() {
@@ -121,6 +125,14 @@ fn handler(router: SimRouter) -> Handler {
                     let result = router.write(shard, &command, Instant::now() + WRITE_TIMEOUT).await;
                     result.map(|reply| codec::encode(&reply)).map_err(|error| error.to_string())
                 }
+                RESERVE_PATH => {
+                    let reads_first = router.world().has_bug(PlantedBug::ReserveAfterRead);
+                    Ok(vec![
+                        attempts::reserve(&attempts, codec::decode(&body).map_err(malformed)?, reads_first)
+                            .await
+                            .into(),
+                    ])
+                }
                 IMPORT_PATH => {
                     let request: lists::ImportRequest = codec::decode(&body).map_err(malformed)?;
                     lists::import(&router, &request).await.map(|()| Vec::new()).map_err(|error| format!("{error:#}"))
@@ -141,7 +153,8 @@ fn to_check_result(evaluation: &Evaluation) -> SimCheckResult {
             | Cause::Restored
             | Cause::OutsideHours
             | Cause::NoConsent
-            | Cause::StateRules,
+            | Cause::StateRules
+            | Cause::AttemptLimit,
         ) => SimVerdict::Uncovered,
         Verdict::Unknown(Cause::Unavailable) => SimVerdict::Unavailable,
     };

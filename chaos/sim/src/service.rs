@@ -14,6 +14,7 @@ use dnc_core::codec;
 use dnc_core::command::ShardCommand;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::query::ShardQuery;
 use dnc_core::view::View;
 use dnc_node::response;
 use dnc_proto::internal as wire;
@@ -167,9 +168,20 @@ impl NodeService for SimNodeService {
 
     async fn query(
         &self,
-        _request: Request<wire::ShardQueryRequest>,
+        request: Request<wire::ShardQueryRequest>,
     ) -> Result<Response<wire::ShardQueryResponse>, Status> {
-        Err(Status::unimplemented("not simulated"))
+        let request = request.into_inner();
+        // Only a planted bug sends a preview, so it need not be linearizable.
+        let Ok(query @ ShardQuery::Preview(_)) = codec::decode(&request.query) else {
+            return Err(Status::unimplemented("not simulated"));
+        };
+        let result = self
+            .replica(request.shard)?
+            .shard
+            .query(&query, std::time::Instant::now() + MAX_TIMEOUT)
+            .map_err(|error| Status::internal(error.to_string()))?;
+        let outcome = Some(wire::shard_query_response::Outcome::Answer(codec::encode(&result)));
+        Ok(Response::new(wire::ShardQueryResponse { outcome, node: self.node.id() }))
     }
 
     async fn warm(&self, _request: Request<wire::WarmRequest>) -> Result<Response<wire::WarmResponse>, Status> {

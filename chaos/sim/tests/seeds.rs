@@ -75,3 +75,8 @@ fn detects_lease_bugs() {
         assert_detected(bug);
     }
 }
+
+#[test]
+fn detects_a_reservation_that_is_not_atomic() {
+    assert_detected("reserve-after-read");
+}

@@ -21,6 +21,22 @@ pub const SCENARIOS: &[Scenario] = &[
         ..DEFAULTS
     },
     Scenario {
+        name: "race-for-attempts",
+        proves: "64 clients race through kills and a partition: no number has a fourth live reservation",
+        round: |rng| {
+            let minority = vec![Target::Leader, Target::Router(0)];
+            let (from, to) = (TargetSet::Only(minority.clone()), TargetSet::AllBut(minority));
+            [
+                vec![Action::StartAttempts, Action::Sleep(random_ms(rng, 1_000, 2_000))],
+                super::kill_and_restart(Target::Leader, rng),
+                super::kill_and_restart(Target::Router(1), rng),
+                link_fault_round(from, to, LinkFault::Cut, true, rng),
+            ]
+            .concat()
+        },
+        ..DEFAULTS
+    },
+    Scenario {
         name: "one-way-cut",
         proves: "a leader can receive but not send, or vice versa: other nodes take over, and no check fails",
         smoke: true,

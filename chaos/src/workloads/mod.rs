@@ -4,6 +4,7 @@
 //! The workloads continuously query both routers to verify that acknowledged changes are in effect, and record
 //! violations in [`Findings`].
 
+mod attempts;
 mod burst;
 mod exempt;
 mod filter_growth;
@@ -21,6 +22,7 @@ use anyhow::{Context, Result, ensure};
 use dnc_tests::cluster::RouterEndpoint;
 use dnc_tests::numbers::COVERED;
 
+use self::attempts::AttemptWorkload;
 use self::burst::BurstWorkload;
 use self::exempt::ExemptionWorkload;
 use self::filter_growth::FilterGrowthWorkload;
@@ -62,6 +64,7 @@ struct SharedFindings(Arc<Mutex<Findings>>);
 /// The workloads of one run. Each starts on first use.
 #[derive(Default)]
 pub struct Workloads {
+    attempts: Option<AttemptWorkload>,
     lists: Option<ListWorkload>,
     rules: Option<RuleWorkload>,
     flood: Option<FloodWorkload>,
@@ -140,6 +143,14 @@ impl Workloads {
         self.filter_growth.get_or_insert_default().run(routers, shards).await
     }
 
+    /// Starts clients that race for limited attempts.
+    pub async fn start_attempts(&mut self, routers: &[RouterEndpoint]) -> Result<()> {
+        if self.attempts.is_none() {
+            self.attempts = Some(AttemptWorkload::start(routers).await?);
+        }
+        Ok(())
+    }
+
     /// Starts granting and revoking exemptions.
     pub async fn start_exemptions(&mut self, routers: &[RouterEndpoint]) -> Result<()> {
         if self.exemptions.is_none() {
@@ -177,6 +188,10 @@ impl Workloads {
         let all = [
             self.flood.map(FloodWorkload::finish),
             self.filter_growth.map(FilterGrowthWorkload::finish),
+            match self.attempts {
+                Some(attempts) => Some(attempts.finish().await?),
+                None => None,
+            },
             match self.burst {
                 Some(burst) => Some(burst.finish().await?),
                 None => None,

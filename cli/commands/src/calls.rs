@@ -38,6 +38,21 @@ enum Command {
     Import(Box<ImportArgs>),
     /// List the violations of a period, oldest first, or export all of them as CSV.
     Violations(Box<ViolationsArgs>),
+    /// Report that an allowed call was not dialed, so that it does not count toward attempt limits.
+    ///
+    /// Exit codes: 0 if its reservation was freed, 1 if it has none, 2 on failure.
+    NotDialed(Box<NotDialedArgs>),
+}
+
+#[derive(clap::Args)]
+struct NotDialedArgs {
+    /// Phone number.
+    number: String,
+    /// The call ID that the gate was given.
+    #[arg(long, value_name = "ID")]
+    call_id: String,
+    #[command(flatten)]
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
@@ -97,9 +112,24 @@ pub fn run(args: CallsArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {
             Command::Import(args) => args.run().await,
+            Command::NotDialed(args) => args.run().await,
             Command::Violations(args) => args.run().await.map(|()| ExitCode::SUCCESS),
         }
     })
+}
+
+impl NotDialedArgs {
+    async fn run(self) -> Result<ExitCode> {
+        let request =
+            v1::ReleaseAttemptRequest { phone_number: self.number, call_id: self.call_id, request_id: String::new() };
+        let response = connect(&self.client_args)?.release_attempt(request).await.map_err(user_error)?;
+        match (self.client_args.output, response.released) {
+            (OutputFormat::Text, true) => output::line("the attempt no longer counts"),
+            (OutputFormat::Text, false) => output::line("this call has no reservation that can be freed"),
+            _ => output::json(&response),
+        }?;
+        Ok(ExitCode::from(if response.released { 0 } else { EXIT_PARTIAL }))
+    }
 }
 
 struct RemoteDestination(Client);

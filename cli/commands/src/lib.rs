@@ -30,6 +30,7 @@ pub mod output;
 pub mod pages;
 pub mod policy;
 mod progress;
+pub mod reassigned;
 pub mod registry;
 mod rejects;
 pub mod report;

@@ -115,11 +115,12 @@ fn print(result: &UndoResult, format: OutputFormat) -> Result<ExitCode> {
     if !matches!(format, OutputFormat::Text) {
         return output::json(result).map(|()| ExitCode::SUCCESS);
     }
-    let is_empty = result.opt_outs_undone + result.exemptions_undone + result.exemptions_restored == 0
-        && result
-            .diagnostics
-            .iter()
-            .all(|note| !matches!(&*note.code, "call_log_withdrawn" | "undo_takes_back_refusals"));
+    let is_empty =
+        result.opt_outs_undone + result.answers_undone + result.exemptions_undone + result.exemptions_restored == 0
+            && result
+                .diagnostics
+                .iter()
+                .all(|note| !matches!(&*note.code, "call_log_withdrawn" | "undo_takes_back_refusals"));
     output::line(match (is_empty, result.dry_run) {
         (true, _) => "there is nothing that can be undone",
         (false, true) => "dry run: nothing was changed. The undo would have this effect:",
@@ -128,6 +129,7 @@ fn print(result: &UndoResult, format: OutputFormat) -> Result<ExitCode> {
     let counts = [
         ("calls withdrawn", result.calls_withdrawn),
         ("unread rows dismissed", result.rows_dismissed),
+        ("answers taken back", result.answers_undone),
         ("opt-outs taken back", result.opt_outs_undone),
         ("numbers still opted out", result.still_opted_out),
         ("exemptions taken back", result.exemptions_undone),

@@ -107,6 +107,13 @@ impl Destination for Routers {
         Box::pin(async { self.client()?.record_refusals(request).map_err(user_error).await })
     }
 
+    fn record_reassigned(
+        &self,
+        request: v1::RecordReassignedRequest,
+    ) -> BoxFuture<'_, Result<v1::RecordReassignedResponse>> {
+        Box::pin(async { self.client()?.record_reassigned(request).map_err(user_error).await })
+    }
+
     fn search_exemptions(
         &self,
         request: v1::SearchExemptionsRequest,

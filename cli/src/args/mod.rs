@@ -106,6 +106,10 @@ pub enum Command {
     ///
     /// Exit codes: 0 on success, 1 on partial success (the output names what failed), 2 on failure.
     Exempt(dnc_commands::exempt::ExemptArgs),
+    /// End the consent of numbers that have changed hands, with the FCC's Reassigned Numbers Database.
+    ///
+    /// Exit codes: 0 on success, 1 if some rows were rejected, 2 on failure.
+    Reassigned(dnc_commands::reassigned::ReassignedArgs),
     /// Decrypt an export that was written with `--encrypt-with`. Works offline.
     Decrypt(dnc_commands::encryption::DecryptArgs),
     /// Erase the personal data stored with a number, and show what is retained and why.

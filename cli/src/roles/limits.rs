@@ -55,7 +55,7 @@ fn endpoint_row(endpoint: &Endpoint) -> Option<&'static str> {
         (Weight::Light, _, false) => "ordinary requests",
         (Weight::Heavy, _, false) => "bulk requests",
         _ => match name {
-            "InspectFile" | "files/inspect" => "file uploads",
+            "InspectFile" | "files/inspect" | "UploadReassigned" | "reassigned/upload" => "file uploads",
             "CheckStream" => "check streams",
             "Import" | "import" => "list imports",
             "ImportSuppressions" | "suppression/import" => "opt-out imports",

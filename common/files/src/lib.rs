@@ -34,6 +34,7 @@ pub use container::isolation;
 pub use dnc_core::list_name::{ListMetadata, NamePattern, NamePatternError, parse_ftc_name, parse_list_name};
 pub use dnc_core::registry::{Format, ParseFormatError};
 pub use error::{LineError, ListFileError, SinkError};
+pub use layout::reassigned::parse_answer;
 pub use layout::vocabulary::{is_routine_disposition, is_stop_disposition, is_wrong_number};
 pub use layout::{
     Column, ColumnMapping, Field, Inspection, Layout, LayoutChoices, NO_SAVED_LAYOUT, RowFilter, ValueFormats, inspect,

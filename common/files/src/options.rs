@@ -71,12 +71,16 @@ pub enum FileKind {
     /// The wireless block file, which has a row for each 1,000 numbers.
     WirelessBlocks,
     Leads,
+    /// Answers from the Reassigned Numbers Database.
+    Reassigned,
+    /// The numbers that carriers have deactivated.
+    Deactivations,
 }
 
 impl FileKind {
     /// Whether a file must be a single table, because a list of bare numbers is not enough.
     pub(crate) fn needs_table(self) -> bool {
-        matches!(self, Self::Exemptions | Self::Calls)
+        matches!(self, Self::Exemptions | Self::Calls | Self::Reassigned)
     }
 
     /// Whether the file's numbers can become callable.

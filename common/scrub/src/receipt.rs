@@ -374,6 +374,11 @@ fn explain_unknown(result: &v1::PackedAnswer) -> (Diagnostic, String) {
             "the consent that this kind of call needs is not on record",
             "import your consents, or name the calls' brand or technology",
         ),
+        (None, PackedVerdict::AttemptLimit) => (
+            reason!("attempt_limit"),
+            "the number has reached an attempt limit, or its count is not known",
+            "scrub these leads again later; `dnc check` shows when a number may be called",
+        ),
         (None, PackedVerdict::StateRules) => (
             reason!("state_rules"),
             result.warnings.first().map_or("a state's rules do not allow the call", |finding| &*finding.message),

@@ -73,6 +73,13 @@ impl Catalog {
         self.level >= LEVEL_5 && self.restoring.is_none() && (is_due || self.history_needs_restart(now_ms))
     }
 
+    /// Notes that a predecessor may have served until now, which is at most an hour after the last report.
+    pub(super) fn note_cutover(&mut self) {
+        if self.level >= crate::release::LEVEL_6 && self.clock.seen_ms > 0 {
+            self.predecessors.served_until_ms = self.clock.seen_ms + HOUR_MS;
+        }
+    }
+
     fn history_needs_restart(&self, now_ms: u64) -> bool {
         self.audit.log.is_some() && self.history.needs_restart(now_ms)
     }

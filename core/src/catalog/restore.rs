@@ -96,6 +96,9 @@ pub struct Predecessors {
     /// Whether an operator has instructed this cluster to continue its predecessor's audit archive.
     #[serde(skip_serializing_if = "is_default")]
     pub takes_over: bool,
+    /// The latest time at which a predecessor may have allowed calls, in Unix milliseconds.
+    #[serde(skip_serializing_if = "is_default")]
+    pub served_until_ms: u64,
 }
 
 /// How a router detected a predecessor.

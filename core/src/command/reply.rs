@@ -91,6 +91,10 @@ pub enum ShardReply {
     Erased(ErasureCounts),
     /// The effect of an undo.
     Undone(UndoCounts),
+    /// The exemptions of disconnected numbers that ended, and those that stay because they are dated later.
+    AnswersRecorded { ended: u64, kept: u64 },
+    /// One for each request, in order.
+    Attempts(Vec<crate::attempts::AttemptReply>),
 }
 
 /// Counts of the phone numbers that differ between a version and its parent.
@@ -193,6 +197,10 @@ pub enum ShardRejection {
     Withdrawn(Date),
     #[error("the tenant's history of imports and scrubs is full")]
     HistoryFull,
+    #[error(
+        "the number was disconnected, and may belong to another person: the purchase, inquiry or consent must be dated after {0}"
+    )]
+    Disconnected(Date),
 }
 
 // === impl DiffCounts ===
@@ -226,6 +234,7 @@ impl Diagnose for ShardRejection {
             Self::OptedOut(date) => reason!("exemption_before_opt_out", date = date.to_string()),
             Self::Revoked(date) => reason!("exemption_before_revocation", date = date.to_string()),
             Self::NewerExemption(date) => reason!("exemption_superseded", date = date.to_string()),
+            Self::Disconnected(date) => reason!("exemption_before_disconnection", date = date.to_string()),
             Self::HistoryFull => reason!("history_full"),
             Self::JournalFull => reason!("archive_behind"),
             Self::ConcurrentChange => reason!("concurrent_change"),

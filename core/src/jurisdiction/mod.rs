@@ -36,11 +36,11 @@ pub struct ParseJurisdictionError(String);
 
 impl Jurisdiction {
     /// The default country for calling code 1.
-    pub(crate) const UNITED_STATES: Jurisdiction = Jurisdiction { country: *b"US", part: [0; 2] };
+    pub const UNITED_STATES: Jurisdiction = Jurisdiction { country: *b"US", part: [0; 2] };
     pub(crate) const RHODE_ISLAND: Jurisdiction = Jurisdiction { country: *b"US", part: *b"RI" };
 
     /// Every state or country that has an area code. It may repeat.
-    pub(crate) fn all() -> impl Iterator<Item = Jurisdiction> {
+    pub fn all() -> impl Iterator<Item = Jurisdiction> {
         TABLE.jurisdictions()
     }
 

@@ -95,6 +95,7 @@ impl Law {
                 self.rules.consent.extend(ConsentRule::parse(provision, fields)?);
                 self.consent_states.insert(jurisdiction);
             }
+            ("attempts", _) => self.rules.attempts.push(super::AttemptRule::parse(provision, fields)?),
             ("holiday", _) => self.holidays.push(Holiday::parse(provision, fields)?),
             _ => return None,
         }

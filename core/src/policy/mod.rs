@@ -1,5 +1,5 @@
 //! Policies: the rules that apply to a call besides the DNC lists. They decide whether the time of day is legal, which
-//! consent is needed, and what a state adds to the federal rules for lists.
+//! consent is needed, how often a number may be called, and what a state adds to the federal rules for lists.
 //!
 //! The law is data, with a citation in each row (`law.txt`). A [`Rulebook`] combines it with the rules that operators
 //! and a tenant have added. If a fact about the call is unknown, the strictest case is assumed.
@@ -35,6 +35,7 @@ macro_rules! named_enum {
     };
 }
 
+mod attempts;
 mod call;
 mod consent;
 mod holidays;
@@ -51,6 +52,7 @@ mod state_set;
 mod tests;
 mod window;
 
+pub use self::attempts::{AttemptDenial, AttemptRule, AttemptsResult};
 pub use self::call::{CallOptions, CallProfile, Channel, Purpose, Technology};
 pub use self::consent::{Consent, ConsentRequirement, ConsentRule};
 pub use self::holidays::Holiday;
@@ -60,7 +62,7 @@ pub use self::line_type::{LineFile, LineType};
 pub use self::location::{Address, Location, LocationId, Zone, parse_jurisdiction, parse_state};
 pub use self::relationship::{Relationship, RelationshipPeriods};
 pub use self::rules::{Closure, HoursRule, HoursScope, PolicyRules, RuleSource, Rulebook};
-pub use self::settings::{PolicyMode, PolicySettings};
+pub use self::settings::{AttemptSettings, PolicyMode, PolicySettings};
 pub(crate) use self::state_rules::ActiveRelationship;
 pub use self::state_rules::{ConsentPlace, StateFacts, StateRulesResult};
 pub use self::state_set::StateSet;

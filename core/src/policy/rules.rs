@@ -18,7 +18,8 @@ use crate::view::View;
 const REVIEWED_ON: &str = "2026-12-31";
 
 static BUILT_IN_HASH: LazyLock<u64> = LazyLock::new(|| xxh3_64(law::TEXT.as_bytes()));
-static NO_RULES: PolicyRules = PolicyRules { hours: Vec::new(), consent: Vec::new(), closures: Vec::new() };
+static NO_RULES: PolicyRules =
+    PolicyRules { hours: Vec::new(), consent: Vec::new(), closures: Vec::new(), attempts: Vec::new() };
 
 named_enum! {
     /// Where a rule comes from.
@@ -90,6 +91,8 @@ pub struct PolicyRules {
     pub consent: Vec<ConsentRule>,
     /// No-call periods.
     pub closures: Vec<Closure>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub attempts: Vec<super::AttemptRule>,
 }
 
 /// All rules that apply to one tenant.

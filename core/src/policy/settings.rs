@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{CallProfile, PolicyRules};
+use crate::attempts::AttemptGap;
 use crate::jurisdiction::Jurisdiction;
 use crate::scope_name;
 use crate::tenant::TenantOptions;
@@ -43,6 +44,23 @@ pub struct PolicySettings {
     /// The states whose own lists the tenant does not need, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub waived_states: BTreeMap<Jurisdiction, String>,
+    #[serde(skip_serializing_if = "crate::codec::is_default")]
+    pub attempts: AttemptSettings,
+}
+
+/// Needs feature level 6.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AttemptSettings {
+    pub mode: PolicyMode,
+    /// The losses of counts that no longer block calls.
+    pub accepted_gap: AttemptGap,
+}
+
+impl Default for AttemptSettings {
+    /// The policy is off, because it writes.
+    fn default() -> Self {
+        Self { mode: PolicyMode::Off, accepted_gap: AttemptGap::default() }
+    }
 }
 
 impl PolicyMode {
@@ -74,9 +92,11 @@ impl PolicySettings {
 impl TenantOptions {
     /// Whether a policy setting is one that a process below feature level 6 would drop or misread.
     pub fn has_level_6_policies(&self) -> bool {
-        let PolicySettings { state_rules, waived_states, campaigns, rules, .. } = &self.policies;
+        let PolicySettings { state_rules, waived_states, campaigns, rules, attempts, .. } = &self.policies;
         let mut consent = rules.consent.iter().chain(&self.global_rules.consent);
         !state_rules.is_default()
+            || *attempts != AttemptSettings::default()
+            || rules.attempts.len() + self.global_rules.attempts.len() > 0
             || !waived_states.is_empty()
             || campaigns.keys().any(|key| key.contains('#'))
             || consent.any(|rule| rule.state.is_some() || rule.channel.is_some() || rule.unless.is_some())

@@ -39,6 +39,9 @@ pub struct TenantOptions {
     /// Only for the default tenant: the policy rules and no-call periods that apply to all tenants.
     #[serde(skip_serializing_if = "PolicyRules::is_empty")]
     pub global_rules: PolicyRules,
+    /// Whether the tenant has ever imported answers from the Reassigned Numbers Database. Needs feature level 6.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_reassigned_answers: bool,
 }
 
 /// A system that supplies exemptions, which apply only as long as its data is reimported regularly.

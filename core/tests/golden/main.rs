@@ -5,6 +5,7 @@
 //! `DNC_GOLDEN=write cargo test -p dnc-core --test golden`. First save the last release's file next to it, under that
 //! release's name. Every file in this directory must remain decodable forever.
 
+mod attempts;
 mod commands;
 mod entries;
 mod state_law;
@@ -33,6 +34,12 @@ fn golden<T: StoredType + Serialize + PartialEq + Debug + 'static>(value: T) -> 
     Golden { bytes, decodes_to_value: Box::new(move |bytes| Ok(codec::decode_stored::<T>(bytes)? == value)) }
 }
 
+/// For a type that release 0.1 did not have.
+fn golden_since_level_6<T: serde::de::DeserializeOwned + Serialize + PartialEq + 'static>(value: T) -> Golden {
+    let bytes = codec::encode(&value);
+    Golden { bytes, decodes_to_value: Box::new(move |bytes| Ok(codec::decode::<T>(bytes)? == value)) }
+}
+
 fn all_cases() -> BTreeMap<String, Golden> {
     let mut cases = BTreeMap::from([
         ("catalog".into(), golden(values::catalog())),
@@ -42,6 +49,8 @@ fn all_cases() -> BTreeMap<String, Golden> {
         ("catalog-6".into(), golden(succession::catalog_6())),
         ("state-rules".into(), golden(state_law::catalog())),
         ("refusal".into(), golden(state_law::refusal())),
+        ("attempts".into(), golden_since_level_6(attempts::attempts())),
+        ("answers".into(), golden_since_level_6(attempts::answers())),
         ("suppression".into(), golden(entries::suppression())),
         ("trace".into(), golden((entries::suppression(), commands::removal()))),
         ("exemption".into(), golden(entries::exemption())),

@@ -539,6 +539,7 @@ pub fn options() -> dnc_core::tenant::TenantOptions {
         company_name: String::new(),
         policies: policies(),
         global_rules: policies().rules,
+        has_reassigned_answers: false,
     }
 }
 
@@ -550,6 +551,7 @@ fn policies() -> dnc_core::policy::PolicySettings {
     let defaults = CallProfile::parse("text", "informational", "ai_voice").expect("valid call profile");
     let (purpose, technology, line_type) = (Purpose::Marketing, Technology::Autodialer, LineType::Landline);
     let rules = PolicyRules {
+        attempts: Vec::new(),
         hours: vec![HoursRule {
             scope: Default::default(),
             confidence: None,

@@ -19,6 +19,7 @@ const MAX_PAGE_BYTES: usize = 1 << 20;
 enum Changed<'a> {
     Entry(&'a ChangeGroup, PhoneNumber, RequestId),
     Job(TenantId, RequestId),
+    Answers(TenantId, PhoneNumber),
 }
 
 /// Returns a page of the changes after feed position `after`.
@@ -34,6 +35,7 @@ pub fn page(state: &Keyspace, after: u64) -> Result<ChangePage, ShardError> {
                 entries.iter().map(|(number, id)| Changed::Entry(group, *number, *id)).collect()
             }
             FeedItem::Job(tenant, id) => vec![Changed::Job(*tenant, *id)],
+            FeedItem::Answers(tenant, number) => vec![Changed::Answers(*tenant, *number)],
             _ => Vec::new(),
         });
         let already_read = page.from.saturating_sub(end - entry.event_count());
@@ -43,6 +45,10 @@ pub fn page(state: &Keyspace, after: u64) -> Result<ChangePage, ShardError> {
             }
             let (kind, record) = match changed {
                 Changed::Entry(group, number, id) => (group.kind, current_record(&view, group, number, id)?),
+                Changed::Answers(tenant, number) => {
+                    let answers = super::reassigned::answers(state, tenant, number)?;
+                    (ChangeKind::Active, Record::Answers { tenant, number, answers })
+                }
                 Changed::Job(tenant, id) => {
                     // An expired record keeps its position in the feed with version 0, which a restore ignores.
                     let job = jobs::read(state, tenant, id)?.unwrap_or(Job::new(id, tenant, JobKind::Untracked, 0));

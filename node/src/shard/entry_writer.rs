@@ -187,6 +187,11 @@ impl<'d, 't> EntryWriter<'d, 't> {
         }
     }
 
+    pub fn put_answers(&mut self, tenant: TenantId, number: PhoneNumber, log: &dnc_core::reassigned::AnswerLog) {
+        self.change_feed.iter_mut().for_each(|(feed, _)| feed.items.push(FeedItem::Answers(tenant, number)));
+        self.put(keys::answers(tenant, number), codec::encode(log));
+    }
+
     /// Adds an active suppression.
     pub fn add_suppression(&mut self, entry_key: SuppressionKey, suppression: Suppression) {
         self.log_change(ChangeKind::Active, EntryKey::Suppression(entry_key));

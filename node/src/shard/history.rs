@@ -33,7 +33,7 @@ impl Shard {
                 return Err(ShardError::WrongShard);
             }
             let history = read_entries(loaded, query.tenant, number)?;
-            entry_count += history.opt_outs.len() + history.exemptions.len();
+            entry_count += history.opt_outs.len() + history.exemptions.len() + history.answers.0.len();
             page.numbers.push(history);
             if entry_count >= MAX_PAGE_ENTRIES {
                 break;
@@ -56,6 +56,7 @@ impl Shard {
 
 fn read_entries(loaded: &LoadedState, tenant: TenantId, number: PhoneNumber) -> Result<NumberHistory, ShardError> {
     let (mut history, state) = (NumberHistory::default(), &loaded.state);
+    history.answers = super::reassigned::answers(state, tenant, number)?;
     // A concurrently removed entry enters the Bloom filter of ended entries before it leaves the index.
     if loaded.active_keys(number).is_empty() && !loaded.may_have_ended_entries(number) {
         return Ok(history);

@@ -33,7 +33,7 @@ pub fn page(
         })
     };
     let prefix = keys::index(letter, tenant, None);
-    // The keys of all three tables start with the tenant and the number.
+    // The keys of all these tables start with the tenant and the number.
     let start = from.map_or_else(|| prefix.clone(), |from| keys::suppressions(letter, tenant, from));
     let (mut numbers, mut scanned, mut last, mut next) = (BTreeSet::new(), 0, None, None);
     let read = |visit: Visitor<'_>| view.scan_from(&prefix, &start, visit);
@@ -57,6 +57,10 @@ pub fn page(
                     removal.undo.restorable_by().is_some_and(|act| Some(act) == import || exemption.import == import)
                 }
             },
+            Table::Answers => codec::decode::<dnc_core::reassigned::AnswerLog>(value)?
+                .0
+                .iter()
+                .any(|answer| answer.import == import && !answer.is_undone),
             Table::Counts | Table::Jobs => return Err(ShardError::InvalidPosition),
         };
         numbers.extend(is_affected.then_some(number));

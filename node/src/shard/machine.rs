@@ -53,6 +53,10 @@ impl StateMachine for Shard {
             Ok(ShardCommand::Refuse(refusals)) => {
                 refusals.items.iter().map(|refusal| (refusal.number, PendingEffect::Revoked(refusals.tenant))).collect()
             }
+            Ok(ShardCommand::RecordAnswers(batch)) => {
+                let ending = batch.items.iter().filter(|(_, answer)| answer.kind.ends_exemptions());
+                ending.map(|(number, _)| (*number, PendingEffect::Revoked(batch.tenant))).collect()
+            }
             Ok(ShardCommand::Undo(Undo { tenant, numbers, target: UndoTarget::ExemptionImport(_), .. })) => {
                 numbers.into_iter().map(|number| (number, PendingEffect::Revoked(tenant))).collect()
             }

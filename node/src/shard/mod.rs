@@ -27,6 +27,7 @@ mod prefetch;
 mod prune;
 mod query;
 mod quotients;
+mod reassigned;
 mod records;
 mod requests;
 mod resident;

@@ -59,6 +59,7 @@ impl Shard {
                 imported::page(&loaded, (*tenant, *import), *table, *from)
             }
             ShardQuery::Preview(command) => self.preview(command).map(QueryResponse::Preview),
+            ShardQuery::DueExemptions(search) => super::reassigned::due_page(state, search),
             ShardQuery::ActiveCounts => active_counts(state),
             ShardQuery::Counts { tenant, first, last } => daily_counts(state, *tenant, *first, *last),
             ShardQuery::Table { table, after } => tables::page(state, *table, after.as_deref()),

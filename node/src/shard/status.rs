@@ -66,7 +66,7 @@ impl Shard {
         }
     }
 
-    /// When the next expiry sweep is due, in Unix milliseconds: the earliest expiry of a suppression or exemption.
+    /// When the next expiry sweep is due, in Unix milliseconds: the earliest expiry of an entry or a call attempt.
     /// Returns 1 (immediately) while some exemptions have not been reconciled with opt-outs.
     pub fn next_sweep_ms(&self) -> Result<Option<u64>, ShardError> {
         let loaded = self.loaded_state()?;
@@ -78,7 +78,7 @@ impl Shard {
             due = Some(EntryKey::parse_expiry_key(key)?.0);
             Ok(ControlFlow::Break(()))
         })?;
-        Ok(due)
+        Ok(due.into_iter().chain(super::apply::next_attempt_sweep_ms(&loaded.state)?).min())
     }
 
     /// Returns the size of the index of active entries. It is fully loaded at startup, and is all that checks read

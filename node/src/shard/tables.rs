@@ -69,6 +69,10 @@ pub fn decode_record(view: &ReadView<'_>, table: Table, key: &[u8], value: &[u8]
             let (exemption, removal): StoredExemption = codec::decode_stored(value)?;
             Record::Exemption { number: keys::parse_exemption(key)?, exemption, removal }
         }
+        Table::Answers => {
+            let (tenant, number) = keys::parse_answers(key)?;
+            Record::Answers { tenant, number, answers: codec::decode(value)? }
+        }
         Table::Jobs => Record::Job(codec::decode(value)?),
         Table::Counts => {
             let (day, tenant) = keys::parse_counts(key)?;

@@ -1,5 +1,6 @@
 //! Integration tests of one shard replica with an on-disk log and state, including model-based and concurrency tests.
 
+mod attempts;
 mod bundles;
 #[path = "../common/mod.rs"]
 mod common;

@@ -216,6 +216,8 @@ impl Model {
             ShardCommand::GrantMany { .. }
             | ShardCommand::RevokeMany { .. }
             | ShardCommand::Refuse(_)
+            | ShardCommand::RecordAnswers(_)
+            | ShardCommand::Attempts(_)
             | ShardCommand::ClaimRequest { .. }
             | ShardCommand::UnclaimRequest { .. }
             | ShardCommand::Seal { .. }

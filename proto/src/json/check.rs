@@ -53,6 +53,9 @@ pub struct CheckAnswer<'a> {
     /// The findings of the state rules. Absent if there are none, that policy is off, or the lists forbid the call.
     #[serde(skip_serializing_if = "Option::is_none")]
     state_rules: Option<&'a crate::v1::StateRulesCheck>,
+    /// The attempt limit. Absent if that policy is off, no limit applies, or the call is not allowed anyway.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    attempts: Option<&'a crate::v1::AttemptsCheck>,
     /// The calling hours, unless that policy is off.
     #[serde(skip_serializing_if = "Option::is_none")]
     hours: Option<&'a CallingHours>,
@@ -108,6 +111,7 @@ fn unknown_reason(cause: UnknownCause) -> &'static str {
         UnknownCause::OutsideHours => "unknown_outside_hours",
         UnknownCause::NoConsent => "unknown_no_consent",
         UnknownCause::StateRules => "unknown_state_rules",
+        UnknownCause::AttemptLimit => "unknown_attempt_limit",
     }
 }
 
@@ -156,6 +160,7 @@ impl<'a> CheckAnswer<'a> {
                 .filter(|verdict| *verdict != Verdict::Unspecified)
                 .map(verdict_word),
             state_rules: response.state_rules.as_ref(),
+            attempts: response.attempts.as_ref(),
             hours: response.hours.as_ref(),
             consent: response.consent.as_ref(),
             revision: response.revision,

@@ -46,6 +46,8 @@ attributed!(
     BulkRevokeExemptionsRequest.revoked_by,
     UploadExemptionsHeader.granted_by,
     AddRuleRequest.author,
+    RecordReassignedRequest.recorded_by,
+    UploadReassignedHeader.recorded_by,
     StartImportRecordRequest.author,
     UndoImportRequest.undone_by,
     DismissCallRowsRequest.dismissed_by,

@@ -8,12 +8,14 @@ use dnc_proto::v1;
 use crate::upload::split_items;
 use crate::{Call, Result};
 
-const KINDS: [(&str, FileKind); 5] = [
+const KINDS: [(&str, FileKind); 7] = [
     ("opt_outs", FileKind::OptOuts),
     ("removals", FileKind::Removals),
     ("exemptions", FileKind::Exemptions),
     ("calls", FileKind::Calls),
     ("leads", FileKind::Leads),
+    ("reassigned", FileKind::Reassigned),
+    ("deactivations", FileKind::Deactivations),
 ];
 /// The limit on each parameter that names columns.
 const MAX_LIST_BYTES: usize = 16 << 10;
@@ -46,6 +48,7 @@ file_headers! {
     UploadExemptionsHeader "exemptions" [time_format time_zone ground];
     UploadCallsHeader "calls" [time_format time_zone];
     ScrubHeader "leads" [apply_do_not_call];
+    UploadReassignedHeader "reassigned" [time_format time_zone];
 }
 
 impl FileHeader for v1::InspectFileHeader {
@@ -56,7 +59,9 @@ impl FileHeader for v1::InspectFileHeader {
 
 pub fn parse_kind(name: &str) -> std::result::Result<FileKind, InvalidField> {
     let found = KINDS.into_iter().find(|(known, _)| *known == name).map(|(_, kind)| kind);
-    found.ok_or_else(|| InvalidField::new("kind", "must be opt_outs, removals, exemptions, calls or leads"))
+    found.ok_or_else(|| {
+        InvalidField::new("kind", "must be opt_outs, removals, exemptions, calls, leads, reassigned or deactivations")
+    })
 }
 
 pub fn kind_name(kind: FileKind) -> &'static str {

@@ -7,6 +7,7 @@
 //! limits ([`shares`]).
 
 pub mod actor;
+pub mod attempts;
 pub mod cells;
 mod client;
 mod cluster;

@@ -7,7 +7,8 @@ import { may, recordedName } from './session.js';
 import { field, nameField } from './ui.js';
 
 /** @param {string} kind */
-export const mayUndo = (kind) => may('dnc:write') && ['opt_outs', 'exemptions', 'calls'].includes(kind);
+export const mayUndo = (kind) =>
+  may('dnc:write') && ['opt_outs', 'exemptions', 'calls', 'reassigned', 'deactivations'].includes(kind);
 
 /** @param {Api.UndoResult} it */
 function effect(it) {
@@ -15,6 +16,7 @@ function effect(it) {
   const acts = [
     it.opt_outs_undone && `${takes} back ${some(it.opt_outs_undone, 'opt-out')}`,
     it.exemptions_undone && `${takes} back ${some(it.exemptions_undone, 'exemption')}`,
+    it.answers_undone && `${takes} back ${some(it.answers_undone, 'answer')}`,
     it.calls_withdrawn && `${takes} back ${some(it.calls_withdrawn, 'call')}`,
     it.rows_dismissed && `${takes} back ${some(it.rows_dismissed, 'unread row')}`,
     it.exemptions_restored && `${restores} ${some(it.exemptions_restored, 'exemption')}`,

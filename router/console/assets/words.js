@@ -33,6 +33,7 @@ export const REASONS = {
   outside_hours: 'Outside calling hours',
   no_consent: 'No consent on record for this kind of call',
   state_rules: 'A state list was not checked, or the state does not accept the exemption',
+  attempt_limit: 'Another call may exceed an attempt limit',
   invalid: 'Invalid phone number or unreadable row',
   marked_do_not_call: 'Marked do-not-call in the file',
   row_filtered: 'Not one of the rows that you chose',
@@ -80,6 +81,7 @@ export const VIOLATIONS = {
   outside_hours: 'Outside calling hours',
   no_consent: 'No consent',
   state_rules: 'Against a state rule',
+  attempt_limit: 'Over an attempt limit',
 };
 
 /** Why a call is undetermined. @type {Record<string, string>} */
@@ -109,6 +111,8 @@ export const UNDETERMINED = {
   state_list: 'A state’s list or rule was not checked',
   call_id: 'Call ID missing',
   check_after_start: 'Checked just after the call started',
+  attempt_count: 'May be over an attempt limit',
+  reassigned: 'The number may have changed hands',
   checks_expired: 'The scrubs of that time were deleted',
   check_not_logged: 'The audit log lacks scrubs of that time',
 };

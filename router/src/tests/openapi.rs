@@ -113,10 +113,18 @@ fn non_idempotent_writes_accept_an_idempotency_key() {
         // Some writes need no key: an import identifies its own entries, and refusing, removing a rule or erasing twice has
         // no further effect. Writes under other tags are naturally idempotent, unless they start a plan that moves
         // replicas.
-        let is_entry_route = ["suppression", "exemption", "rule"].iter().any(|tag| operation["tags"][0] == *tag);
-        let is_idempotent = ["/suppression/import", "/exemptions/upload", "/exemptions/refusals", "/dnc/erase"]
-            .iter()
-            .any(|suffix| route.ends_with(suffix))
+        let is_entry_route = ["suppression", "exemption", "rule"].iter().any(|tag| operation["tags"][0] == *tag)
+            || route.ends_with("/not-dialed");
+        let is_idempotent = [
+            "/suppression/import",
+            "/exemptions/upload",
+            "/exemptions/refusals",
+            "/dnc/erase",
+            "/reassigned",
+            "/reassigned/upload",
+        ]
+        .iter()
+        .any(|suffix| route.ends_with(suffix))
             || route.starts_with("delete /api/v1/dnc/suppression/rules");
         let starts_plan = ["/apply", "/drain", "/nodes/{id}/replace", "post /api/v1/cluster/recovery"];
         let starts_plan = starts_plan.iter().any(|suffix| route.ends_with(suffix));

@@ -31,6 +31,7 @@ declare namespace Api {
     'GET /api/v1/dnc/layouts': ListLayoutsResponse;
     'GET /api/v1/dnc/policies': Policies;
     'GET /api/v1/dnc/readiness': Readiness;
+    'GET /api/v1/dnc/reassigned/due': DueNumbers;
     'GET /api/v1/dnc/registries': Registries;
     'GET /api/v1/dnc/registries/{id}': Registry;
     'GET /api/v1/dnc/registries/{id}/syncs': Syncs;
@@ -68,6 +69,7 @@ declare namespace Api {
     'POST /api/v1/dnc/import': Import;
     'POST /api/v1/dnc/keys': CreatedKey;
     'POST /api/v1/dnc/keys/{id}/rotate': CreatedKey;
+    'POST /api/v1/dnc/reassigned/upload': UploadResult;
     'POST /api/v1/dnc/registries': Registry;
     'POST /api/v1/dnc/registries/{id}/discard': DiscardVersionResponse;
     'POST /api/v1/dnc/registries/{id}/rollback': Activated;
@@ -320,6 +322,8 @@ declare namespace Api {
     layouts: Array<SavedLayout>;
   }
   interface Policies {
+    attempt_rules: Array<AttemptRule>;
+    attempts: string;
     closures: Array<Closure>;
     consent: string;
     consent_rules: Array<ConsentRule>;
@@ -336,6 +340,10 @@ declare namespace Api {
   }
   interface Readiness {
     groups: Array<AreaReadiness>;
+  }
+  interface DueNumbers {
+    cursor: string;
+    numbers: Array<DueNumber>;
   }
   interface Registries {
     registries: Array<Registry>;
@@ -543,6 +551,7 @@ declare namespace Api {
     sheets: Array<string>;
   }
   interface UndoResult {
+    answers_undone?: number;
     calls_withdrawn?: number;
     diagnostics?: Array<Diagnostic>;
     dry_run: boolean;
@@ -930,6 +939,21 @@ declare namespace Api {
     started_at: string;
     undone_by: string;
   }
+  interface AttemptRule {
+    campaign?: string;
+    channel?: string;
+    citation: string;
+    confidence?: string;
+    effective?: string;
+    id?: string;
+    max: number;
+    purpose?: string;
+    rule?: string;
+    source?: string;
+    state?: string;
+    technology?: string;
+    window_hours: number;
+  }
   interface Closure {
     end?: string;
     id?: string;
@@ -999,6 +1023,10 @@ declare namespace Api {
     reasons: Array<string>;
     region: string;
     verdict: string;
+  }
+  interface DueNumber {
+    phone_number: string;
+    since: string;
   }
   interface RunningSync {
     done: number;
@@ -1183,6 +1211,7 @@ declare namespace Api {
     line: number;
   }
   interface Answer {
+    attempts?: AttemptsCheck | null;
     call_id?: string | null;
     checked_at?: string | null;
     consent?: ConsentCheck | null;
@@ -1428,6 +1457,16 @@ declare namespace Api {
   }
   type Everything = "everything";
   type Areas = All | SomeAreas;
+  interface AttemptsCheck {
+    allowed: boolean;
+    max: number;
+    mode: string;
+    next_allowed: string | null;
+    reason?: string;
+    rule?: string;
+    used?: number | null;
+    window_hours: number;
+  }
   interface ConsentCheck {
     allowed: boolean;
     channel?: string;

@@ -79,7 +79,7 @@ interface ListName {
   jurisdiction?: string;
 }
 
-type FileKind = 'opt_outs' | 'removals' | 'exemptions' | 'calls' | 'leads';
+type FileKind = 'opt_outs' | 'removals' | 'exemptions' | 'calls' | 'leads' | 'reassigned' | 'deactivations';
 type Reader = import('../../../router/console/assets/upload/reader.js').Reader<unknown>;
 
 /** The router always sends a layout. */

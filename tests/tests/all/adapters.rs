@@ -119,6 +119,14 @@ async fn every_integration_is_audited_sees_opt_outs_and_blocks_when_the_nodes_ar
         assert_eq!(dialer.check(number).await?, "603 LISTED 403 P :1");
     }
 
+    // SIP, the switch check and the proxy check each reserve one attempt. The other two only read.
+    let limit =
+        json!({"attempts": "enforce", "add_attempt_rules": [{"max": 4, "window_hours": 1, "citation": "policy"}]});
+    let headers = [("x-api-key", key), ("content-type", "application/json")];
+    assert_eq!(http::send(rest, "PATCH", "/api/v1/dnc/policies", &headers, limit.to_string()).await?.status, 200);
+    assert_eq!(dialer.check(numbers.clear[1]).await?, "302 CLEAR 200 C :0");
+    assert_eq!(dialer.check(numbers.clear[1]).await?, "302 UNKNOWN 403 B :1");
+
     cluster.nodes.iter_mut().try_for_each(|node| node.kill9())?;
     assert_eq!(dialer.check(numbers.clear[0]).await?, "603 UNKNOWN 403 B :1");
     cluster.passed()

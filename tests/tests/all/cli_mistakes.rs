@@ -37,7 +37,7 @@ impl DevCli {
 
     /// Runs `dnc <line>`, and returns whether it succeeded and its stdout and stderr. In `line`, `~` is a space within
     /// an argument.
-    fn try_run(&self, line: &str) -> Result<(bool, String)> {
+    pub fn try_run(&self, line: &str) -> Result<(bool, String)> {
         let mut command = std::process::Command::new(dnc()?);
         command.args(line.split(' ').map(|word| word.replace('~', " "))).current_dir(&self.directory);
         let output = command.env("DNC_ROUTER", format!("http://{}", self.dev.grpc_addr())).output()?;

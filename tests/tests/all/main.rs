@@ -4,6 +4,7 @@
 mod adapters;
 mod alerts;
 mod api;
+mod attempts;
 mod audit;
 mod authenticated_cli;
 mod authentication;
@@ -39,6 +40,7 @@ mod privacy;
 mod random_actions;
 mod readiness;
 mod readme;
+mod reassigned;
 mod recover;
 mod released;
 mod repair;

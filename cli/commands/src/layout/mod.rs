@@ -51,7 +51,7 @@ struct SaveArgs {
     /// A file with this layout. It is not imported.
     file: PathBuf,
     /// Kind of file.
-    #[arg(long, value_parser = [PossibleValue::new("opt_outs").alias("opt-outs"), "removals".into(), "exemptions".into(), "calls".into(), "leads".into()])]
+    #[arg(long, value_parser = [PossibleValue::new("opt_outs").alias("opt-outs"), "removals".into(), "exemptions".into(), "calls".into(), "leads".into(), "reassigned".into(), "deactivations".into()])]
     kind: String,
     /// For exemptions: the basis of the dates in a `since` column.
     #[arg(long, value_enum)]

@@ -1,5 +1,5 @@
-//! `dnc policy`: manages the calling hours, consent and state rules: their settings, rules and closures (blackout periods
-//! in which no calls are allowed). A `place` is a jurisdiction: a state or country.
+//! `dnc policy`: manages the calling hours, consent, state rules and attempt limits: their settings, rules and closures
+//! (blackout periods in which no calls are allowed). A `place` is a jurisdiction: a state or country.
 
 mod show;
 
@@ -106,6 +106,9 @@ enum Command {
         /// Mode for state rules: the states' own lists, and their shorter business relationships.
         #[arg(long, value_name = "MODE", group = "modes", value_parser = ["off", "report", "enforce"])]
         state_rules: Option<String>,
+        /// Mode for attempt limits, such as 3 sales calls in 24 hours. It starts as off.
+        #[arg(long, value_name = "MODE", group = "modes", value_parser = ["off", "report", "enforce"])]
+        attempts: Option<String>,
         #[command(flatten)]
         client_args: ClientArgs,
     },
@@ -170,6 +173,26 @@ enum Command {
         #[command(flatten)]
         rule: NewRuleArgs,
     },
+    /// Limit the attempts to each number in a rolling window. Without a filter, all calls and texts count.
+    AddAttempts {
+        /// The most attempts, for each brand.
+        max: u32,
+        /// Length of the window, such as 24, or 168 for a week.
+        #[arg(long, value_name = "N")]
+        hours: u32,
+        /// Only in this state.
+        #[arg(long, value_name = "STATE", default_value = "")]
+        state: String,
+        /// Only for this campaign.
+        #[arg(long, value_name = "NAME", default_value = "")]
+        campaign: String,
+        #[command(flatten)]
+        kind: CallKindArgs,
+        #[command(flatten)]
+        rule: NewRuleArgs,
+    },
+    /// Allow calls again although a restore or recovery has lost the counts of earlier attempts.
+    AcceptAttemptGap(ClientArgs),
     /// Close a state or country to calls, as in a declared emergency.
     Close {
         /// State (US-LA) or country (US).
@@ -238,11 +261,12 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
             Command::Holidays(client_args) => {
                 return print(&client_args, &fetch_policies(&connect(&client_args)?).await?, show::holidays);
             }
-            Command::Set { hours, consent, state_rules, client_args } => (
+            Command::Set { hours, consent, state_rules, attempts, client_args } => (
                 PoliciesPatch {
                     hours: hours.unwrap_or_default(),
                     consent: consent.unwrap_or_default(),
                     state_rules: state_rules.unwrap_or_default(),
+                    attempts: attempts.unwrap_or_default(),
                     ..empty
                 },
                 client_args,
@@ -310,6 +334,28 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
                 };
                 (PoliciesPatch { add_consent_rules: vec![rule], global, ..empty }, client_args)
             }
+            Command::AddAttempts { max, hours: window_hours, state, campaign, kind, rule } => {
+                let (
+                    CallKindArgs { channel, purpose, technology },
+                    NewRuleArgs { citation, effective, global, client_args },
+                ) = (kind, rule);
+                let rule = v1::AttemptRule {
+                    max,
+                    window_hours,
+                    state,
+                    campaign,
+                    channel,
+                    purpose,
+                    technology,
+                    citation,
+                    effective,
+                    ..Default::default()
+                };
+                (PoliciesPatch { add_attempt_rules: vec![rule], global, ..empty }, client_args)
+            }
+            Command::AcceptAttemptGap(client_args) => {
+                (PoliciesPatch { accept_attempt_gap: true, ..empty }, client_args)
+            }
             Command::Close { place, reason, start, end, global, client_args } => {
                 let closure = v1::Closure { place, start, end, reason, ..Default::default() };
                 (PoliciesPatch { add_closures: vec![closure], global, ..empty }, client_args)
@@ -327,9 +373,12 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
         // An older router would ignore these fields, and apply the rest of the patch.
         let is_narrowed =
             |rule: &v1::ConsentRule| [&rule.state, &rule.channel, &rule.unless].iter().any(|text| !text.is_empty());
-        if !patch.state_rules.is_empty() || patch.add_consent_rules.iter().any(is_narrowed) {
+        if !patch.state_rules.is_empty()
+            || !patch.attempts.is_empty()
+            || patch.add_consent_rules.iter().any(is_narrowed)
+        {
             let has_state_rules = !fetch_policies(&connect(&client_args)?).await?.state_rules.is_empty();
-            ensure!(has_state_rules, "this router has no state rules; upgrade the cluster first");
+            ensure!(has_state_rules, "this router has no state rules or attempt limits; upgrade the cluster first");
         }
         let policies = connect(&client_args)?
             .patch_policies(patch)

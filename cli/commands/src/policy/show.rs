@@ -13,6 +13,7 @@ pub fn settings(policies: &Policies) -> Result<()> {
         ("calling hours", policies.hours.clone()),
         ("consent", policies.consent.clone()),
         ("state rules", policies.state_rules.clone()),
+        ("attempts", policies.attempts.clone()),
         ("rules", policies.version.clone()),
     ])?;
     let defaults_row = |entry: &v1::CallDefaults| {
@@ -38,6 +39,7 @@ pub fn keep_state(policies: &mut Policies, state: Jurisdiction) {
     let places = [state.to_string(), state.country().to_string(), String::new()];
     policies.hours_rules.retain(|rule| places.contains(&rule.place));
     policies.consent_rules.retain(|rule| places.contains(&rule.state));
+    policies.attempt_rules.retain(|rule| places.contains(&rule.state));
     policies.closures.retain(|closure| places.contains(&closure.place));
     policies.holidays.retain(|holiday| places.contains(&holiday.place));
     policies.state_laws.retain(|law| places.contains(&law.place));
@@ -64,7 +66,11 @@ pub fn holidays(policies: &Policies) -> Result<()> {
 pub fn source_of<'a>(policies: &'a Policies, id: &str) -> Option<&'a str> {
     let hours = policies.hours_rules.iter().map(|rule| (&rule.id, &rule.source));
     let consent = policies.consent_rules.iter().map(|rule| (&rule.id, &rule.source));
-    let mut all = hours.chain(consent).chain(policies.closures.iter().map(|closure| (&closure.id, &closure.source)));
+    let attempts = policies.attempt_rules.iter().map(|rule| (&rule.id, &rule.source));
+    let mut all = hours
+        .chain(consent)
+        .chain(attempts)
+        .chain(policies.closures.iter().map(|closure| (&closure.id, &closure.source)));
     all.rfind(|(candidate, _)| !id.is_empty() && *candidate == id).map(|(_, source)| source.as_str())
 }
 
@@ -78,8 +84,15 @@ pub fn warnings(results: &[CheckResponse]) -> Vec<String> {
             .filter(|check| !check.allowed)
             .map(|check| format!("outside the calling hours: {}", hours::denial_reason(check)));
         let states = result.state_rules.iter().flat_map(|check| &check.findings).map(crate::advice::render);
-        for warning in
-            states.chain(hours).chain(result.consent.iter().filter(|check| !check.allowed).map(missing_consent_warning))
+        let attempts =
+            result.attempts.iter().filter(|check| !check.allowed).map(|check| match check.next_allowed.as_str() {
+                "" => check.rule.clone(),
+                time => format!("{}; the next attempt is allowed at {time}", check.rule),
+            });
+        for warning in states
+            .chain(hours)
+            .chain(attempts)
+            .chain(result.consent.iter().filter(|check| !check.allowed).map(missing_consent_warning))
         {
             match groups.iter_mut().find(|(existing, ..)| *existing == warning) {
                 Some((.., more)) => *more += 1,
@@ -180,6 +193,12 @@ fn print_rule_tables(policies: &Policies, with_built_in: bool) -> Result<()> {
                 &rule.citation,
             ])
         }),
+    )?;
+    let attempts = policies.attempt_rules.iter().filter(|rule| with_built_in || !rule.id.is_empty());
+    print_section(
+        &["ATTEMPT LIMIT", "EFFECTIVE", "SOURCE", "ID", "CONFIDENCE", "CITATION"],
+        attempts
+            .map(|rule| row([&rule.rule, &rule.effective, &rule.source, &rule.id, &rule.confidence, &rule.citation])),
     )?;
     let closures = policies
         .closures

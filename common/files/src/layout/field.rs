@@ -49,6 +49,8 @@ pub enum Field {
     Agent,
     /// These put a call's brand or address in doubt if they differ from it.
     PossibleBrand, PossibleAddress,
+    // Reassigned numbers. `NotReassigned` has the opposite answers.
+    Reassigned, NotReassigned, DateAsked, AnsweredOn,
 }
 
 impl Field {
@@ -101,6 +103,8 @@ impl FileKind {
             Self::Removals => &["all", "flags", "removals"],
             Self::Exemptions => &["exemptions", "flags", "all"],
             Self::Calls => &["calls", "all"],
+            Self::Reassigned => &["reassigned", "all"],
+            Self::Deactivations => &["deactivations", "all"],
             _ => &["all", "flags"],
         };
         groups.iter().flat_map(|group| &VOCABULARY.fields[*group])

@@ -11,6 +11,7 @@ mod field;
 mod inspection;
 mod phones;
 mod proposal;
+pub(crate) mod reassigned;
 mod sample;
 mod saved;
 pub(crate) mod vocabulary;
@@ -183,6 +184,7 @@ impl Layout {
         self.require(Field::PhoneNumber, if self.kind == FileKind::Calls { "called number" } else { "phone number" })?;
         match self.kind {
             FileKind::Exemptions => exemptions::validate(self),
+            FileKind::Reassigned => reassigned::validate(self),
             FileKind::Calls if phones.len() > 1 => Err(invalid("a call has only one called number".into())),
             FileKind::Calls => self.require(Field::CalledAt, "time of the call"),
             _ => Ok(()),

@@ -118,6 +118,7 @@ impl Proposal {
         let result = match options.kind {
             FileKind::Exemptions => exemptions::detect(&mut proposal, options),
             FileKind::Calls => calls::detect(&mut proposal, options),
+            FileKind::Reassigned | FileKind::Deactivations => super::reassigned::detect(&mut proposal),
             _ => phones::detect(&mut proposal, options),
         };
         proposal.problem = result.and_then(|()| proposal.layout.validate()).err();

@@ -83,7 +83,7 @@ impl RowRules {
         // An export from dnc has only exemptions that were already accepted.
         let (is_new, is_consent) = (!layout.has(ExemptionId), layout.may_grant_consent());
         let can_object = |field| match layout.kind {
-            FileKind::ListRemoval => false,
+            FileKind::ListRemoval | FileKind::Reassigned | FileKind::Deactivations => false,
             FileKind::Calls => matches!(field, Disposition | Objection | FreeText | Subject | Direction),
             FileKind::Leads => matches!(field, Objection | Status),
             FileKind::Removals => is_text(field) || field == Approved,

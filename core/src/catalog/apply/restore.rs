@@ -247,6 +247,7 @@ impl Catalog {
     pub(super) fn confirm_restore(&mut self) -> Result<Decision, CatalogRejection> {
         let restored = self.restored.as_mut().ok_or(CatalogRejection::NotRestored)?;
         if std::mem::take(&mut restored.unconfirmed) {
+            self.note_cutover();
             self.bump_view_revision();
         }
         self.success()

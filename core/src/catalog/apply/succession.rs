@@ -57,6 +57,7 @@ impl Catalog {
             return Err(CatalogRejection::NotReplacement);
         }
         if !std::mem::replace(&mut self.predecessors.takes_over, true) {
+            self.note_cutover();
             self.bump_revision();
         }
         self.success()

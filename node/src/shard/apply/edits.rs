@@ -1,8 +1,10 @@
 //! Changes to entries that a command has decided on. Applying the command writes them, and a preview drops them.
 
 use dnc_core::exemption::Exemption;
+use dnc_core::ids::TenantId;
 use dnc_core::journal::JournalEvent;
 use dnc_core::number::PhoneNumber;
+use dnc_core::reassigned::AnswerLog;
 use dnc_core::suppression::{Removal, Suppression};
 use dnc_core::undo::UndoState;
 
@@ -18,6 +20,8 @@ pub(super) enum Edit {
     PutEnded(PhoneNumber, Exemption, Removal),
     /// Adds an audit event, for an entry whose own edit has none.
     Audit(ExemptionKey, Box<JournalEvent>),
+    /// Replaces a number's answers about its reassignment.
+    Answers(TenantId, PhoneNumber, AnswerLog, Vec<JournalEvent>),
     /// Takes back an opt-out. If it was removed `earlier`, that removal keeps its author, time and reason.
     UndoOptOut {
         key: SuppressionKey,
@@ -35,6 +39,10 @@ pub(super) fn write_all(edits: Vec<Edit>, writer: &mut EntryWriter<'_, '_>) -> R
             Edit::End(number, entry, removal) => writer.end_exemption(key_of(number, &entry), entry, removal),
             Edit::PutEnded(number, entry, removal) => {
                 writer.put_ended_exemption(key_of(number, &entry), entry, removal)
+            }
+            Edit::Answers(tenant, number, log, events) => {
+                writer.put_answers(tenant, number, &log);
+                events.into_iter().for_each(|event| writer.audit(tenant, number, None, || event));
             }
             Edit::Audit(key, event) => writer.audit(key.tenant, key.number, Some(key.id), || *event),
             Edit::UndoOptOut { key, opt_out, earlier: None, removal } => {

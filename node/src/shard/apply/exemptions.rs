@@ -61,6 +61,9 @@ impl Shard {
                 reject_withdrawn(&exemption, &existing, rules)?;
             }
         }
+        if force {
+            super::opt_outs::consumer_opt_outs(&loaded, number, tenant)?.reject_disconnected(&exemption)?;
+        }
         try_increment(&mut loaded.exemption_keys(number, tenant).len(), MAX_TENANT_ENTRIES)?;
         EntryQuota::default().reserve_entry(&loaded, number)?;
         let mut writer = self.writer(tx);

@@ -4,6 +4,7 @@
 //! An invalid command is rejected and changes nothing. An error means corruption or a bug, and stops the replica. A
 //! *barrier* command raises the minimum catalog revision that checks may use.
 
+mod attempts;
 mod claims;
 mod counters;
 mod edits;
@@ -15,6 +16,7 @@ mod lists;
 mod opt_outs;
 mod preview;
 mod prune;
+mod reassigned;
 mod refusals;
 mod replacement;
 mod restore;
@@ -32,6 +34,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_meta_client::run_blocking;
 use dnc_planted::Bug;
 
+pub(super) use self::attempts::next_attempt_sweep_ms;
 pub(super) use self::opt_outs::first_unreconciled;
 pub(super) use self::refusals::is_refusal_record;
 use super::entry_writer::EntryWriter;
@@ -122,6 +125,8 @@ impl Shard {
                 run_low_priority(|| self.revoke_many(tenant, &exemptions, &removal, rules, tx))
             }
             ShardCommand::Refuse(refusals) => run_low_priority(|| self.refuse(&refusals, tx)),
+            ShardCommand::Attempts(requests) => self.apply_attempts(&requests, tx),
+            ShardCommand::RecordAnswers(batch) => run_low_priority(|| self.record_answers(&batch, tx)),
             ShardCommand::Sweep { now_ms, limit } => run_blocking(|| self.sweep(now_ms, limit, rules, tx)),
             ShardCommand::AddCounts { request, tenant, day, counts } => {
                 self.add_counts(request, tenant, day, &counts, tx)

@@ -56,6 +56,8 @@ pub(super) struct ConsumerOptOuts {
     valid: Vec<Suppression>,
     /// The IDs of those that were undone, which affect no exemption.
     pub undone: BTreeSet<RequestId>,
+    /// A disconnection blocks earlier exemptions as an opt-out does, and no grant can be forced past it.
+    pub disconnected_since: Option<Date>,
 }
 
 // === impl ConsumerOptOuts ===
@@ -69,8 +71,15 @@ impl ConsumerOptOuts {
         }
     }
 
+    pub fn reject_disconnected(&self, exemption: &Exemption) -> Result<(), ShardRejection> {
+        self.disconnected_since
+            .filter(|day| exemption.since <= *day)
+            .map_or(Ok(()), |day| Err(ShardRejection::Disconnected(day)))
+    }
+
     /// See [`reject_if_predates_revocation`].
     pub fn reject_earlier(&self, exemption: &Exemption, existing: &[StoredExemption]) -> Result<(), ShardRejection> {
+        self.reject_disconnected(exemption)?;
         if let Some(day) = self.valid.iter().map(Suppression::day).max().filter(|day| exemption.since <= *day) {
             return Err(ShardRejection::OptedOut(day));
         }
@@ -218,7 +227,8 @@ pub(super) fn consumer_opt_outs(
     number: PhoneNumber,
     tenant: TenantId,
 ) -> Result<ConsumerOptOuts, ShardError> {
-    let mut opt_outs = ConsumerOptOuts::default();
+    let disconnected_since = crate::shard::reassigned::answers(&loaded.state, tenant, number)?.disconnected_since();
+    let mut opt_outs = ConsumerOptOuts { disconnected_since, ..Default::default() };
     for entry_key in loaded.suppression_keys(number, tenant, None) {
         opt_outs.add(read_suppression(&loaded.state, entry_key)?.ok_or(ShardError::Inconsistent)?, false);
     }
@@ -289,10 +299,15 @@ impl Shard {
         let mut ended = 0;
         for (entry_key, exemption) in page {
             let opt_outs = consumer_opt_outs(&loaded, entry_key.number, entry_key.tenant)?;
+            let is_disconnected = opt_outs.reject_disconnected(&exemption).is_err();
             let applicable = opt_outs.valid.into_iter().filter(|entry| entry.revokes_exemption_dated(exemption.since));
             let last = applicable.max_by_key(|entry| (entry.added_ms, entry.id));
             if let Some(opt_out) = last.filter(|opt_out| exemption.granted_ms <= opt_out.added_ms) {
                 let removal = opt_out_removal(&opt_out, &exemption)?;
+                writer.end_exemption(entry_key, exemption, removal);
+                ended += 1;
+            } else if is_disconnected {
+                let removal = super::reassigned::disconnection("restore", exemption.granted_ms, None);
                 writer.end_exemption(entry_key, exemption, removal);
                 ended += 1;
             }

@@ -8,7 +8,7 @@ use crate::shard::records::{EntryState, suppression_state};
 use crate::shard::{Shard, ShardError};
 
 impl Shard {
-    /// Previews `SuppressMany`, `GrantMany`, `Refuse` or `Undo`. An opt-out counts unless it was added and then removed.
+    /// An opt-out counts unless it was added and then removed.
     pub(in crate::shard) fn preview(&self, command: &ShardCommand) -> Result<ShardReply, ShardError> {
         // Unlike a command, a preview can run during a write, and briefly see the index disagree with the store.
         match self.try_preview(command).or_else(|_| self.try_preview(command)) {
@@ -41,6 +41,8 @@ impl Shard {
                 Ok(self.plan_grants(grants.clone(), !restore_withdrawn, ApplyRules::Level6)?.0)
             }
             ShardCommand::Refuse(refusals) => Ok(self.plan_refusals(refusals)?.0),
+            ShardCommand::Attempts(requests) => Ok(self.plan_attempts(requests, &self.loaded_state()?.state)?.0),
+            ShardCommand::RecordAnswers(batch) => Ok(self.plan_answers(batch)?.0),
             ShardCommand::Undo(undo) => Ok(self.plan_undo(undo)?.0),
             _ => Err(ShardRejection::InvalidDetails.into()),
         }

@@ -23,8 +23,9 @@ use crate::shard::keys::ExemptionKey;
 use crate::shard::records::{StoredExemption, exemption_details};
 use crate::shard::{Shard, limits};
 
+/// A number's disconnection counts too: both have a record of their own that blocks earlier exemptions.
 pub(super) fn is_refusal(removal: &Removal) -> bool {
-    removal.request.is_none() && removal.reason == REFUSED_REASON
+    removal.request.is_none() && [REFUSED_REASON, dnc_core::reassigned::DISCONNECTED_REASON].contains(&&*removal.reason)
 }
 
 /// Whether this is the record of a refusal, and not a consent that one ended.

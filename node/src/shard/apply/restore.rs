@@ -49,6 +49,10 @@ impl Shard {
                 Record::Exemption { number, exemption, removal } => {
                     restore_exemption(&loaded, &mut writer, number, exemption, removal)?
                 }
+                Record::Answers { tenant, number, answers } => {
+                    let mut log = crate::shard::reassigned::answers(writer.state(), tenant, number)?;
+                    log.merge(&answers).then(|| writer.put_answers(tenant, number, &log)).is_some()
+                }
                 Record::Job(job) => jobs.put(&job, &mut writer).map(|()| false)?,
                 Record::Counts { tenant, day, counts } => {
                     let key = keys::counts(day, tenant);
@@ -72,7 +76,7 @@ impl Shard {
             return Err(ShardRejection::InvalidBatchSize(u32::try_from(MAX_BATCH).expect("a small constant")));
         }
         let (mut suppressions, mut exemptions, mut days) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        let mut jobs = BTreeSet::new();
+        let (mut jobs, mut answered) = (BTreeSet::new(), BTreeSet::new());
         for record in records {
             let is_unique = match record {
                 Record::Suppression { number, registry, suppression, removal } => {
@@ -88,6 +92,10 @@ impl Shard {
                     limits::check_exemption(exemption)?;
                     removal.iter().try_for_each(limits::check_removal)?;
                     exemptions.insert((*number, exemption.tenant, exemption.id))
+                }
+                Record::Answers { tenant, number, .. } => {
+                    self.require_owned(*number)?;
+                    answered.insert((*tenant, *number))
                 }
                 Record::Job(job) => {
                     limits::check_job(job)?;

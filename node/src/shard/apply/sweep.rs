@@ -30,7 +30,7 @@ impl Shard {
             return Ok(ShardReply::Swept { ended, more: true });
         }
         let mut expired = Vec::new();
-        let mut more = false;
+        let mut more = super::attempts::sweep(now_ms, limit, tx)?;
         scan_from(tx.state(), &[keys::BY_EXPIRY], &[keys::BY_EXPIRY], |key, _| {
             let (expires_ms, entry) = EntryKey::parse_expiry_key(key)?;
             if expires_ms > now_ms {

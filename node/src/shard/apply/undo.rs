@@ -11,6 +11,7 @@ use dnc_core::exemption::Exemption;
 use dnc_core::ids::RequestId;
 use dnc_core::journal::JournalEvent;
 use dnc_core::number::PhoneNumber;
+use dnc_core::reassigned::{AnswerKind, AnswerLog};
 use dnc_core::suppression::{Removal, Suppression};
 use dnc_core::undo::{Listing, Undo, UndoCounts, UndoState, UndoTarget, restored_id};
 
@@ -66,7 +67,12 @@ impl Shard {
         for &number in &undo.numbers {
             self.require_owned(number)?;
             let mut existing = all_exemptions(loaded, (number, undo.tenant))?;
-            let opt_outs = planner.take_back_opt_outs(number, &existing)?;
+            let mut opt_outs = planner.take_back_opt_outs(number, &existing)?;
+            let answers = planner.take_back_answers(number, !existing.is_empty())?;
+            opt_outs.disconnected_since = answers.disconnected_since();
+            opt_outs
+                .undone
+                .extend(answers.0.iter().filter(|answer| answer.is_undone).filter_map(|answer| answer.import));
             let acts = if let UndoTarget::ExemptionImport(import) = undo.target {
                 planner.take_back_grants(number, import, &mut existing);
                 &BTreeSet::from([import])
@@ -85,7 +91,7 @@ impl Planner<'_> {
         match self.undo.target {
             UndoTarget::OptOut(id) => opt_out.id == id,
             UndoTarget::OptOutImport(import) => opt_out.import == Some(import),
-            UndoTarget::ExemptionImport(_) => false,
+            UndoTarget::ExemptionImport(_) | UndoTarget::AnswerImport(_) => false,
         }
     }
 
@@ -120,6 +126,26 @@ impl Planner<'_> {
         }
         self.counts.still_opted_out += u64::from(is_opted_out);
         Ok(after)
+    }
+
+    /// Takes back the target's answers about a number, and returns all as they are afterward.
+    fn take_back_answers(&mut self, number: PhoneNumber, has_exemptions: bool) -> Result<AnswerLog, ShardError> {
+        let Undo { tenant, target, ref author, .. } = *self.undo;
+        let (mut log, mut undone) =
+            (crate::shard::reassigned::answers(&self.loaded.state, tenant, number)?, Vec::new());
+        for answer in
+            log.0.iter_mut().filter(|it| !it.is_undone && it.import.map(UndoTarget::AnswerImport) == Some(target))
+        {
+            answer.is_undone = true;
+            undone.push(*answer);
+        }
+        if !undone.is_empty() {
+            self.counts.answers_undone += undone.len() as u64;
+            undone.retain(|answer| has_exemptions || answer.kind != AnswerKind::Deactivated);
+            let event = |answer| JournalEvent::Answer { answer, source: String::new(), author: author.clone() };
+            self.edits.push(Edit::Answers(tenant, number, log.clone(), undone.into_iter().map(event).collect()));
+        }
+        Ok(log)
     }
 
     /// Ends the exemptions that `import` granted, and keeps any other undo from restoring them. Takes back its refusals.

@@ -23,6 +23,10 @@
 //! | `i` tenant id | the record of a job (an import or scrub) |
 //! | `I` tenant kind started-ms id | (index of `i`, newest first) |
 //! | `K` tenant kind | the size of the records in `i` |
+//! | `R` tenant number | answers about the reassignment of a number |
+//! | `x` tenant number | recent call attempts |
+//! | `X` due-ms log index | the keys of `x` that one command wrote, for their expiry |
+//! | `Z` | the last key of `X` that was swept |
 //! | `b` registry block version | a list block that differs from the parent version |
 //! | `v` registry version | a list version's ancestry and status |
 //! | `o` registry | the version below which dropped versions have no `v` key |
@@ -43,6 +47,7 @@
 //! The part of an index key after the tenant (and hash) is the entry's *position*. It has the same form on all shards,
 //! and is unique because it ends with the number, registry and ID.
 
+pub mod attempts;
 mod bytes;
 mod jobs;
 mod lists;
@@ -106,6 +111,7 @@ pub const RECONCILE_CURSOR: u8 = b'y';
 pub const JOURNAL: u8 = b'j';
 /// The journal's start and size.
 pub const JOURNAL_EXTENT: u8 = b'J';
+const ANSWERS: u8 = b'R';
 const JOB: u8 = b'i';
 const JOB_BY_TIME: u8 = b'I';
 const JOB_BYTES: u8 = b'K';
@@ -303,6 +309,7 @@ pub fn table(table: Table) -> [u8; 1] {
         Table::Exemptions => EXEMPTION,
         Table::Counts => COUNTS,
         Table::Jobs => JOB,
+        Table::Answers => ANSWERS,
     }]
 }
 
@@ -333,6 +340,15 @@ pub fn bundles(table: u8, tenant: TenantId, hash: Option<u128>) -> Vec<u8> {
 /// Prefix of all exemptions of a tenant for a number, ended ones included.
 pub fn exemptions(tenant: TenantId, number: PhoneNumber) -> Vec<u8> {
     KeyBuilder::new(EXEMPTION).u32(tenant.0).number(number).0
+}
+
+pub fn answers(tenant: TenantId, number: PhoneNumber) -> Vec<u8> {
+    KeyBuilder::new(ANSWERS).u32(tenant.0).number(number).0
+}
+
+pub fn parse_answers(key: &[u8]) -> Result<(TenantId, PhoneNumber), ShardError> {
+    let mut reader = KeyReader::new(key, 1);
+    Ok((TenantId(reader.u32()?), reader.number()?))
 }
 
 /// The start key for scanning a tenant's exemptions from `number` upward.

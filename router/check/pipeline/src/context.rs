@@ -17,6 +17,7 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 
 use crate::admission::{Overloaded, count_rejection};
+use crate::attempts::Intent;
 use crate::evaluate::{Lookup, LookupResult, evaluate};
 use crate::{Api, AuditIds, CheckKind, Rejection, Session, Stages, Ticket, batch, telemetry};
 
@@ -129,7 +130,12 @@ impl RequestContext {
 
     /// Checks one number. Concurrent single checks from all APIs and connections share their lookups.
     pub async fn check(&self, number: PhoneNumber) -> Result<NumberResult, Rejection> {
-        self.recheck_key(self.trim(batch::single::check(self, number).await))
+        self.recheck_key(self.trim(batch::single::check(self, number, Intent::Check).await))
+    }
+
+    /// Like [`Self::check`], for a switch that calls the number if it is CLEAR. That reserves an attempt.
+    pub async fn check_call(&self, number: PhoneNumber) -> Result<NumberResult, Rejection> {
+        self.recheck_key(self.trim(batch::single::check(self, number, Intent::Call(rand::random())).await))
     }
 
     /// Removes what the client asked to omit. The audit log has the whole result.
@@ -218,6 +224,7 @@ impl RequestContext {
             invalid: &[],
             ids: &[],
             addresses: &[],
+            intents: &[],
             call_later: self.call_later,
             requests: 1,
             deadline,

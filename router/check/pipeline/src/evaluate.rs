@@ -1,4 +1,4 @@
-//! The stages of a check: lookup and verdict, policies (calling hours and consent), audit log, events and counters.
+//! The stages of a check: lookup and verdict, policies, audit log, events and counters.
 //!
 //! A view is the part of the catalog (cluster metadata) that checks use: active list versions, tenants and rules.
 //!
@@ -10,7 +10,7 @@ use dnc_core::audit::RecordingMode;
 use dnc_core::counts::Counts;
 use dnc_core::log_key::LogKey;
 use dnc_core::number::{NumberError, PhoneNumber};
-use dnc_core::policy::Address;
+use dnc_core::policy::{Address, PolicyMode};
 use dnc_core::privacy::{log_key, masked};
 use dnc_core::verdict::{Cause, Evaluation, Verdict};
 use dnc_meta_client::{CatalogSnapshot, run_blocking_future};
@@ -20,6 +20,7 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 use tracing::{Instrument, Level, Span, debug};
 
+use crate::attempts::{self, Intent};
 use crate::telemetry::Tally;
 use crate::{AuditIds, RequestContext, policy, recording};
 
@@ -52,6 +53,8 @@ pub(crate) struct Lookup<'a> {
     pub ids: &'a [AuditIds<'a>],
     /// One for each number, or none if the context's address applies to all.
     pub addresses: &'a [Address],
+    /// One for each number, or none if no call follows.
+    pub intents: &'a [Intent],
     /// The calls will be made later, so calling hours do not apply.
     pub call_later: bool,
     /// The bulk requests that share the lookup. Single checks count as one request each.
@@ -85,6 +88,10 @@ pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Op
     // reports.
     let checked_at = dnc_clock::timestamp();
     policy::apply(context, &lookup, &mut results, checked_at, snapshot.catalog.audit.log.is_some());
+    if results.view.tenant(context.scope.tenant).is_some_and(|it| it.options.policies.attempts.mode != PolicyMode::Off)
+    {
+        Box::pin(attempts::apply(context, &lookup, &mut results, checked_at)).await;
+    }
     let result = write_audit_record(context, &lookup, &snapshot, results, (started, checked_at)).await?;
     publish_events(context, &lookup, &snapshot, &result);
     update_counters(context, &lookup, &result.evaluations, started);

@@ -8,10 +8,13 @@ use dnc_core::feed::Violation;
 use dnc_core::gate::{self, GateOutcome};
 use dnc_core::ids::RequestId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::Verdict;
+use dnc_core::verdict::{CallScope, Evaluation, Verdict};
+use dnc_core::view::View;
 use dnc_proof::facts::RecordOutcome;
+use dnc_read::policy::PolicyResults;
 use dnc_read::response::NumberResult;
 
+use crate::attempts::Intent;
 use crate::{Rejection, RequestContext, batch, telemetry};
 
 /// The gate's decision about one call.
@@ -25,26 +28,33 @@ pub struct GateDecision {
 
 impl RequestContext {
     /// Allows or denies a phone call. It is allowed if the number is CLEAR, or is listed only by registries that are
-    /// being rolled out.
+    /// being rolled out. An allowed call has reserved an attempt.
     pub async fn gate(&self, number: PhoneNumber) -> Result<GateDecision, Rejection> {
-        let result = batch::single::check(self, number).await;
-        let decision = decide(self, &result);
+        let result = batch::single::check(self, number, Intent::Gate(rand::random())).await;
+        let decision = if result.verdict() == Verdict::Clear {
+            GateOutcome::Clear
+        } else {
+            // If that revision's view (registries and tenant settings) is no longer cached, no rollout applies.
+            let view = self.stages().cluster.cache().view(result.revision).unwrap_or_default();
+            decide(number, result.evaluation.evaluation(), &result.policy, &view, &self.scope)
+        };
         record(self, &result, &decision);
         self.recheck_key(GateDecision { allowed: decision != GateOutcome::Denied, result })
     }
 }
 
-fn decide(context: &RequestContext, result: &NumberResult) -> GateOutcome {
-    if result.verdict() == Verdict::Clear {
-        return GateOutcome::Clear;
-    }
-    // If that revision's view (registries and tenant settings) is no longer cached, an empty one is used, so no rollout
-    // applies.
-    let view = context.stages().cluster.cache().view(result.revision).unwrap_or_default();
-    let is_forbidden = result.evaluation.evaluation().state_rules.as_ref().is_some_and(|rules| rules.forbids_call());
-    match gate::decide_call(result.number, result.evaluation.evaluation(), &view, &context.scope, dnc_clock::now()) {
+pub(crate) fn decide(
+    number: PhoneNumber,
+    evaluation: &Evaluation,
+    policy: &PolicyResults,
+    view: &View,
+    scope: &CallScope,
+) -> GateOutcome {
+    let is_forbidden = evaluation.state_rules.as_ref().is_some_and(|result| result.forbids_call())
+        || evaluation.attempts.as_ref().is_some_and(|result| result.forbids_call());
+    match gate::decide_call(number, evaluation, view, scope, dnc_clock::now()) {
         // A rollout waives the listing, never a policy.
-        GateOutcome::AllowedByRollout(_) if is_forbidden || result.policy.forbids_call() => GateOutcome::Denied,
+        GateOutcome::AllowedByRollout(_) if is_forbidden || policy.forbids_call() => GateOutcome::Denied,
         decision => decision,
     }
 }

@@ -13,6 +13,7 @@
 //! Start at [`Pipeline::admit`], then read [`RequestContext`].
 
 mod admission;
+mod attempts;
 mod authentication;
 mod batch;
 mod context;
@@ -35,6 +36,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
+use dnc_cluster::attempts::AttemptClient;
 use dnc_core::access::ApiKey;
 
 use self::admission::{Admission, Connections};
@@ -94,6 +96,7 @@ struct Stages {
     admission: Admission,
     connections: Arc<Connections>,
     batcher: Batcher,
+    attempts: AttemptClient,
     policies: PolicyCache,
     outputs: Outputs,
 }
@@ -108,6 +111,7 @@ impl Pipeline {
             authentication: Authentication::new(auth, cluster.clone()),
             admission: Admission::new(&limits),
             batcher: Batcher::default(),
+            attempts: AttemptClient::new(cluster.clone()),
             cluster,
             limits,
             policies: PolicyCache::default(),

@@ -75,7 +75,7 @@ fn answers(result: &PackedResult, with_warnings: bool) -> (Vec<v1::PackedAnswer>
             answers.len() as u32 - 1
         };
         // The evaluation of a single number is not cached, so it has no other owner.
-        if with_warnings || Arc::strong_count(shared) == 1 {
+        if with_warnings || (Arc::strong_count(shared) == 1 && shared.evaluation().attempts.is_none()) {
             add()
         } else {
             *known.entry(shared.packed()).or_insert_with(add)
@@ -95,7 +95,9 @@ fn warnings(evaluation: &Evaluation, consent: Option<&v1::ConsentCheck>) -> Vec<
             reason!("no_consent").message(format!("the call needs {required} consent, which is not on record ({rule})"))
         }
     });
-    evaluation.state_rules.iter().flat_map(|result| result.findings.clone()).chain(consent).collect()
+    let attempts = evaluation.attempts.iter().filter(|result| result.denial.is_some());
+    let attempts = attempts.map(|result| reason!("attempt_limit").message(result.to_string()));
+    evaluation.state_rules.iter().flat_map(|result| result.findings.clone()).chain(consent).chain(attempts).collect()
 }
 
 fn verdict_byte(verdict: v1::PackedVerdict) -> u8 {

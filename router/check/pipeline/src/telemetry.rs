@@ -19,6 +19,7 @@ pub(crate) struct Tally {
     outside_hours: u64,
     no_consent: u64,
     state_rules: u64,
+    attempt_limit: u64,
     invalid: u64,
 }
 
@@ -37,12 +38,13 @@ impl Tally {
             Some(Verdict::Unknown(Cause::OutsideHours)) => &mut self.outside_hours,
             Some(Verdict::Unknown(Cause::NoConsent)) => &mut self.no_consent,
             Some(Verdict::Unknown(Cause::StateRules)) => &mut self.state_rules,
+            Some(Verdict::Unknown(Cause::AttemptLimit)) => &mut self.attempt_limit,
             None => &mut self.invalid,
         } += numbers;
     }
 
     /// The counts with their metric labels.
-    fn by_verdict(&self) -> [(&'static str, u64); 10] {
+    fn by_verdict(&self) -> [(&'static str, u64); 11] {
         [
             ("clear", self.clear),
             ("listed", self.listed),
@@ -54,6 +56,7 @@ impl Tally {
             ("outside_hours", self.outside_hours),
             ("no_consent", self.no_consent),
             ("state_rules", self.state_rules),
+            ("attempt_limit", self.attempt_limit),
             ("invalid", self.invalid),
         ]
     }

@@ -99,6 +99,19 @@ pub fn evaluate_hours(
     }
 }
 
+pub fn attempts_to_proto(result: &dnc_core::policy::AttemptsResult) -> v1::AttemptsCheck {
+    v1::AttemptsCheck {
+        allowed: result.denial.is_none(),
+        mode: result.mode.as_str().into(),
+        used: result.used,
+        max: result.rule.max,
+        window_hours: result.rule.window_hours,
+        reason: result.denial.map_or("", |denial| denial.as_str()).into(),
+        rule: result.denial.map(|_| result.to_string()).unwrap_or_default(),
+        next_allowed: result.next_allowed_ms.map(dnc_clock::format_rfc3339).unwrap_or_default(),
+    }
+}
+
 /// Evaluates whether the recorded consent is enough.
 pub fn evaluate_consent(
     rulebook: Rulebook<'_>,

@@ -148,6 +148,7 @@ pub fn shared_fields(evaluation: &SharedEvaluation) -> v1::CheckResponse {
         missing: message.missing.clone(),
         notes: message.notes.clone(),
         diagnostics: message.diagnostics.clone(),
+        attempts: evaluation.evaluation().attempts.as_deref().map(crate::policy::attempts_to_proto),
         state_rules: evaluation.evaluation().state_rules.as_ref().map(|result| v1::StateRulesCheck {
             allowed: result.compliance == Compliance::Compliant,
             mode: result.mode.as_str().into(),
@@ -201,6 +202,7 @@ fn packed_verdict(verdict: Verdict) -> v1::PackedVerdict {
         Verdict::Unknown(Cause::OutsideHours) => v1::PackedVerdict::OutsideHours,
         Verdict::Unknown(Cause::NoConsent) => v1::PackedVerdict::NoConsent,
         Verdict::Unknown(Cause::StateRules) => v1::PackedVerdict::StateRules,
+        Verdict::Unknown(Cause::AttemptLimit) => v1::PackedVerdict::AttemptLimit,
     }
 }
 
@@ -284,6 +286,7 @@ fn cause_to_proto(cause: Cause) -> v1::UnknownCause {
         Cause::OutsideHours => v1::UnknownCause::OutsideHours,
         Cause::NoConsent => v1::UnknownCause::NoConsent,
         Cause::StateRules => v1::UnknownCause::StateRules,
+        Cause::AttemptLimit => v1::UnknownCause::AttemptLimit,
     }
 }
 

@@ -268,6 +268,7 @@ impl OptOutStore {
             listed: Vec::new(),
             opt_outs: entries.map(|entry| (entry.registry, entry.suppression, entry.removal)).collect(),
             exemptions: exemptions.cloned().collect(),
+            answers: Default::default(),
         }
     }
 

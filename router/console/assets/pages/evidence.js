@@ -45,6 +45,7 @@ function eventOf({ event, verdict, details = {} }) {
     details.hours === 'broken' && 'NOT NOW',
     details.consent === 'broken' && 'NO CONSENT',
     ['broken', 'doubtful'].includes(details.state_rules) && 'STATE RULE',
+    ['broken', 'doubtful'].includes(details.attempts) && 'AT LIMIT',
   ].filter(Boolean);
   return `Checked: was ${verdict}${verdict === 'CLEAR' && warned.length ? `, with a warning: ${warned.join(', ')}` : ''}`;
 }

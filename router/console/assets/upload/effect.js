@@ -6,10 +6,27 @@ import { html, note } from '../ui.js';
 /** A file that ends this many exemptions may be the wrong one, so the console asks again. */
 const MANY_EXEMPTIONS = 10;
 
-const SUPERSEDED = 'because of a newer opt-out, revocation or exemption.';
+const SUPERSEDED = 'because of a newer opt-out, revocation, disconnection or exemption.';
 
 /** @type {Record<string, string>} */
-export const NOUNS = { opt_outs: 'opt-out', removals: 'number', exemptions: 'exemption', calls: 'call' };
+export const NOUNS = {
+  opt_outs: 'opt-out',
+  removals: 'number',
+  exemptions: 'exemption',
+  calls: 'call',
+  reassigned: 'answer',
+  deactivations: 'deactivation',
+};
+
+/** @type {Record<string, string>} */
+const ENDING_REASONS = {
+  opt_outs:
+    'This file has many of your customers or people who gave consent. Continue only if they all asked not to be called. A customer file belongs under Exemptions and consent.',
+  exemptions:
+    'Rows of this file say that these people refused or withdrew consent. Their consent ends in every source.',
+  reassigned: 'This file says that these numbers were disconnected, so they may now belong to other people.',
+  deactivations: 'Continue only if a carrier has deactivated every number in this file.',
+};
 
 /** @param {FileKind} kind */
 export const actionOf = (kind) => (kind === 'removals' ? 'Remove' : 'Import');
@@ -60,10 +77,7 @@ export function doubt(kind, { effect, valid }) {
   if (!effect || effect.exemptions_ended < MANY_EXEMPTIONS) return undefined;
   return {
     title: `End ${some(effect.exemptions_ended, 'exemption')}?`,
-    text:
-      kind === 'exemptions'
-        ? 'Rows of this file say that these people refused or withdrew consent. Their consent ends in every source.'
-        : 'This file has many of your customers or people who gave consent. Continue only if they all asked not to be called. A customer file belongs under Exemptions and consent.',
+    text: ENDING_REASONS[kind],
     action: 'Import anyway',
   };
 }

@@ -47,8 +47,9 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
     return { ...result, name };
   });
 
-  /** The checkboxes describe one file. */
-  const resetOptions = () => element.querySelectorAll('input').forEach((it) => (it.checked = false));
+  /** The checkboxes and the date describe one file. */
+  const resetOptions = () =>
+    element.querySelectorAll('input').forEach((it) => (it.name === 'date' ? (it.value = '') : (it.checked = false)));
 
   /** @param {File[]} given @param {HTMLFormElement} form */
   function take(given, form) {

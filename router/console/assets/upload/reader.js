@@ -45,7 +45,7 @@ export class Reader {
     this.inspection = { ...found, sheets: this.inspection?.sheets ?? found.sheets };
     // Some files, such as vCards, are readable although they are not tables. The dry run decides.
     const mayBeNoTable = is(found.problem ?? {}, 'column_missing') && !this.choices.fields.size;
-    const isList = this.isPlainList || (mayBeNoTable && !['exemptions', 'calls'].includes(this.kind));
+    const isList = this.isPlainList || (mayBeNoTable && !['exemptions', 'calls', 'reassigned'].includes(this.kind));
     this.problem = isList ? undefined : found.problem;
     this.page.draw();
   }

@@ -22,7 +22,7 @@ export function settings(reader) {
   const bound = (name) => [values[name] ?? '', (value) => reader.set(name, value)];
 
   const has = (/** @type {RegExp} */ field) => layout?.columns.some((it) => field.test(it.field));
-  const hasDates = kind === 'calls' || has(/(date|_at|since)$/) || values.time_format || values.time_zone;
+  const hasDates = kind === 'calls' || has(/(date|_at|_on|_asked|since)$/) || values.time_format || values.time_zone;
   const isPattern = !DATE_ORDERS.some(([it]) => it === values.time_format);
   const orders = [...DATE_ORDERS, [isPattern ? values.time_format : PATTERN, 'Another pattern']];
   // There is no default: a wrong time zone would move every call by hours.

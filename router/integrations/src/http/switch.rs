@@ -57,7 +57,7 @@ async fn check(exchange: &mut Exchange<'_>) -> Result<DialOutcome, AdapterError>
         Some(_) => return Err(AdapterError::invalid("the number is in both the path and the query")),
     };
     let number = called_number(&text, params.text("prefix"))?;
-    let result = ticket.context(call_details(|name| params.text(name)))?.check(number).await?;
+    let result = ticket.context(call_details(|name| params.text(name)))?.check_call(number).await?;
     exchange.set_reason(result.evaluation.evaluation());
     Ok(result.verdict().into())
 }

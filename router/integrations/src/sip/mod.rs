@@ -170,7 +170,7 @@ impl Server {
                 options: Some(CallOptions { channel: "voice".into(), ..CallOptions::default() }),
                 ..CallDetails::default()
             })?;
-            let result = context.check(number.map_err(AdapterError::not_a_number)?).await?;
+            let result = context.check_call(number.map_err(AdapterError::not_a_number)?).await?;
             let hours = result.policy.hours.as_ref().map(|hours| hours.message());
             let enforced = hours.filter(|hours| hours.allowed && hours.mode == PolicyMode::Enforce.as_str());
             let remaining =

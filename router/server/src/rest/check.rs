@@ -241,6 +241,10 @@ pub async fn gate(ticket: &Ticket, phone: &str, params: CheckParams) -> Result<R
             response.headers_mut().insert(name, time);
         }
     }
+    let next_ms = evaluation.attempts.as_ref().and_then(|attempts| attempts.next_allowed_ms);
+    if let Some(time) = next_ms.and_then(|ms| HeaderValue::try_from(dnc_clock::format_rfc3339(ms)).ok()) {
+        response.headers_mut().insert("dnc-next-allowed", time);
+    }
     Ok(response)
 }
 

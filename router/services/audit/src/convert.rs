@@ -40,6 +40,7 @@ pub const CONSENT_REFUSED: &str = "consent_refused";
 /// A detail of that event: the person asked not to be called.
 pub const DO_NOT_CALL: &str = "do_not_call";
 pub const REFUSAL_UNDONE: &str = "refusal_undone";
+pub const REASSIGNED_ANSWER: &str = "reassigned_answer";
 pub const VERSION_ACTIVATED: &str = "version_activated";
 pub const SYNC_ENDED: &str = "sync_ended";
 pub const GAP: &str = "gap";
@@ -128,6 +129,7 @@ pub fn check_outcome(shared: &SharedEvaluation) -> RecordOutcome {
         comma_list(proto.missing.iter().map(|list| format!("{} {}", list.registry, list.fault).trim().to_owned()));
     let outcome = outcome.with("exemption_id", exemption.id).with("ground", exemption.ground).with("missing", missing);
     let outcome = evaluation.state_rules.iter().fold(outcome, policy::with_state_rules);
+    let outcome = evaluation.attempts.as_deref().into_iter().fold(outcome, policy::with_attempts);
     outcome.with(VALID_UNTIL, or_empty(evaluation.valid_until_ms.map(format_rfc3339)))
 }
 
@@ -179,6 +181,14 @@ pub fn event_outcome(event: &JournalEvent, tenant: TenantId, catalog: &Catalog) 
                 .with("renewed_at", or_empty(renewed_ms.map(format_rfc3339)))
         }
         JournalEvent::RefusalUndone(removal) => removal_outcome(REFUSAL_UNDONE, removal),
+        JournalEvent::Answer { answer, source, author } => RecordOutcome::new(REASSIGNED_ANSWER)
+            .with("answer", answer.kind.as_str())
+            .with("since", answer.since)
+            .with("answered_on", answer.answered_on)
+            .with("import_id", or_empty(answer.import))
+            .with(UNDONE, or_empty(answer.is_undone.then_some(true)))
+            .with("source", source)
+            .with("added_by", author),
         JournalEvent::Erased => RecordOutcome::new("words_erased"),
     }
 }

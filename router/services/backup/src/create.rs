@@ -82,7 +82,7 @@ pub async fn run(
     let mut writer = BackupWriter { cluster, store, progress, name: name.to_owned(), shards, files: Vec::new() };
     writer.write_catalog(catalog).await?;
     let names = NameMap::from_catalog(catalog);
-    for table in Table::ALL.into_iter().filter(|table| *table != Table::Jobs || catalog.level >= LEVEL_6) {
+    for table in Table::ALL.into_iter().filter(|table| !table.needs_level_6() || catalog.level >= LEVEL_6) {
         writer.write_table(table, &names).await?;
     }
     for registry in catalog.registries.values() {

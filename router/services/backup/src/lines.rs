@@ -54,6 +54,13 @@ struct DailyCounts {
     counts: Counts,
 }
 
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NumberAnswers {
+    phone_number: String,
+    answers: dnc_core::reassigned::AnswerLog,
+}
+
 // === impl NameMap ===
 
 impl NameMap {
@@ -86,7 +93,7 @@ impl NameMap {
                 (*registry, suppression.tenant) = (*target.registry_ids.get(self.registries.get(registry)?)?, tenant);
             }
             Record::Exemption { exemption, .. } => exemption.tenant = tenant,
-            Record::Counts { tenant: owner, .. } => *owner = tenant,
+            Record::Counts { tenant: owner, .. } | Record::Answers { tenant: owner, .. } => *owner = tenant,
             Record::Job(job) => job.tenant = tenant,
         }
         Some(record)
@@ -115,6 +122,12 @@ impl NameMap {
             Record::Counts { tenant: _, day, counts } => {
                 to_json_line(&Line { tenant, entry: DailyCounts { day, counts: *counts }, import: None, undo })
             }
+            Record::Answers { number, answers, .. } => to_json_line(&Line {
+                tenant,
+                entry: NumberAnswers { phone_number: number.to_string(), answers },
+                import: None,
+                undo,
+            }),
             Record::Job(job) => to_json_line(&Line { tenant, entry: job, import: None, undo }),
         })
     }
@@ -138,6 +151,11 @@ impl NameMap {
                     parse_exemption(entry, self.tenant_id(&tenant)?).map_err(error_message)?;
                 let removal = removal.map(|removal| Removal { undo, ..removal });
                 Record::Exemption { number, exemption: Exemption { import, ..exemption }, removal }
+            }
+            Table::Answers => {
+                let Line { tenant, entry: NumberAnswers { phone_number, answers }, .. } = parse(line)?;
+                let number = parse_number(&phone_number).map_err(error_message)?;
+                Record::Answers { tenant: self.tenant_id(&tenant)?, number, answers }
             }
             Table::Jobs => {
                 let Line { tenant, entry, .. }: Line<Job> = parse(line)?;

@@ -259,6 +259,7 @@ pub fn table_file(table: Table) -> &'static str {
         Table::Exemptions => "exemptions.jsonl",
         Table::Counts => "counts.jsonl",
         Table::Jobs => "imports.jsonl",
+        Table::Answers => "reassigned.jsonl",
     }
 }
 

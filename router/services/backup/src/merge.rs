@@ -100,9 +100,12 @@ pub async fn run(
     })
 }
 
-/// Whether restoring the entry can only block calls: it is an active opt-out or an ended exemption.
+/// Whether restoring the entry allows no call: it is an active opt-out, an ended exemption or an answer.
 fn is_restrictive(record: &Record) -> bool {
-    matches!(record, Record::Suppression { removal: None, .. } | Record::Exemption { removal: Some(_), .. })
+    matches!(
+        record,
+        Record::Suppression { removal: None, .. } | Record::Exemption { removal: Some(_), .. } | Record::Answers { .. }
+    )
 }
 
 /// When an active exemption was granted, or an opt-out removed.

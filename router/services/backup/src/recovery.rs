@@ -47,9 +47,9 @@ impl Backups {
         let select = |record: Record| {
             let shards = catalog.shard_map.shards();
             let shard = match &record {
-                Record::Suppression { number, .. } | Record::Exemption { number, .. } => {
-                    ShardId(number.block().shard(shards))
-                }
+                Record::Suppression { number, .. }
+                | Record::Exemption { number, .. }
+                | Record::Answers { number, .. } => ShardId(number.block().shard(shards)),
                 Record::Job(job) => dnc_core::job::shard_of(job.tenant, shards),
                 Record::Counts { .. } => return None,
             };

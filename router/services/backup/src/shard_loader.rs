@@ -37,7 +37,7 @@ const MAX_CONCURRENT_WRITES: usize = 16;
 const ITEM_OVERHEAD_BYTES: usize = 256;
 
 /// The tables of opt-outs and exemptions, and of the imports that an undo must know.
-pub const ENTRY_TABLES: [Table; 4] = [Table::Active, Table::Removed, Table::Exemptions, Table::Jobs];
+pub const ENTRY_TABLES: [Table; 5] = [Table::Active, Table::Removed, Table::Exemptions, Table::Jobs, Table::Answers];
 
 /// Fills the shards of a cluster from a backup.
 pub struct ShardLoader<'a> {
@@ -62,9 +62,9 @@ pub struct ShardLoader<'a> {
 impl ShardLoader<'_> {
     /// Restores `tables` from the full backup, and then the change log. Returns the number of changes in the log.
     pub async fn load_entries(&self, tables: &[Table]) -> Result<u64, Error> {
-        // A backup from below feature level 6 has no jobs.
-        let has_jobs = self.manifest.files.iter().any(|file| file.kind == BackupFileKind::Table(Table::Jobs));
-        for table in tables.iter().filter(|table| has_jobs || **table != Table::Jobs) {
+        // A backup from below feature level 6 has no jobs or answers.
+        let has = |table| self.manifest.files.iter().any(|file| file.kind == BackupFileKind::Table(table));
+        for table in tables.iter().filter(|table| has(**table) || !table.needs_level_6()) {
             self.load_table(*table, self.manifest.file(BackupFileKind::Table(*table))?).await?;
         }
         self.replay_changes().await
@@ -122,8 +122,16 @@ impl ShardLoader<'_> {
                     continue;
                 }
                 count += 1;
+                if let Record::Answers { tenant, number, answers } = &record {
+                    if let Record::Answers { answers: all, .. } =
+                        pending.entry((None, Some((*tenant, *number)))).or_insert_with(|| record.clone())
+                    {
+                        all.merge(answers);
+                    }
+                    continue;
+                }
                 let is_removed = record.removal_mut().is_some_and(|removal| removal.is_some());
-                let existing = pending.entry(entry_key(&record)).or_insert_with(|| record.clone());
+                let existing = pending.entry((entry_key(&record), None)).or_insert_with(|| record.clone());
                 if let (Some(Some(earlier)), Some(Some(later))) = (existing.removal_mut(), record.removal_mut()) {
                     later.undo = later.undo.merge(&earlier.undo);
                 }
@@ -226,7 +234,7 @@ impl ShardLoader<'_> {
     async fn write_selected(&self, records: Vec<(Record, usize)>) -> Result<(), Error> {
         let shards = self.shards();
         let shard_of = |record: &Record| match record {
-            Record::Suppression { number, .. } | Record::Exemption { number, .. } => {
+            Record::Suppression { number, .. } | Record::Exemption { number, .. } | Record::Answers { number, .. } => {
                 ShardId(number.block().shard(shards))
             }
             Record::Counts { day, .. } => shard_of(*day, shards),

@@ -71,6 +71,7 @@ pub fn describe_reason(name: &str) -> &str {
         "restored" => "the system had been restored or recovered, and that was not confirmed yet",
         "outside_hours" => "it was outside the calling hours",
         "state_rules" => "a state's rules did not allow the call",
+        "attempt_limit" => "it had reached an attempt limit, or its count was not known",
         "no_consent" => "the consent that the call needed was not on record",
         other => other,
     }

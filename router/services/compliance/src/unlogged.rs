@@ -83,6 +83,7 @@ fn stored_events(history: &NumberHistory, options: &TenantOptions, reopened_ms: 
         let removal = removal.iter().map(|end| RemovalEvent { id, at_ms: end.removed_ms, is_undo: end.is_undone() });
         events.extend(removal.map(EventKind::Removal));
     }
+    events.extend(history.answers.0.iter().map(|answer| EventKind::Answer((u64::MAX, *answer).into())));
     for (refusal, end) in &history.exemptions {
         if end.as_ref().is_some_and(|end| end.reason == REFUSED_REASON && !end.is_undone()) {
             let entered_ms = refusal.granted_ms;

@@ -34,7 +34,7 @@ pub fn entry_events(entry: FeedEntry, catalog: &Catalog) -> Vec<Event> {
                 }));
             }
             // Only backups read the change feed.
-            FeedItem::Changes(..) | FeedItem::Job(..) => {}
+            FeedItem::Changes(..) | FeedItem::Job(..) | FeedItem::Answers(..) => {}
             FeedItem::Violation(item) => events.push(violation_event(item, catalog)),
             FeedItem::Dropped(tenant, count) => {
                 let data = json!({ "of": "violations", "cause": "dropped", "count": count });

@@ -16,6 +16,7 @@ mod advice;
 mod alerts;
 mod api;
 mod clocks;
+mod due_counts;
 mod explain;
 mod findings;
 #[cfg(test)]
@@ -55,6 +56,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::alerts::Alerts;
 pub use self::api::OperateApi;
+pub use self::due_counts::DueCounts;
 use self::forecast::{Forecast, NodeChanges, plan_moves};
 use self::snapshot::{ClusterSnapshot, ShardStatus};
 use self::zones::Zones;

@@ -204,7 +204,10 @@ impl Tenants {
     /// Changes a tenant's policies, or the rules of all tenants. When it returns, no router uses the old ones.
     pub async fn patch_policies(&self, id: TenantId, request: &v1::PoliciesPatch) -> Result<TenantSnapshot, Error> {
         let build_patch = |catalog: &Catalog, current: &Tenant| {
-            let options = crate::policies::apply(current.options.clone(), request, dnc_clock::timestamp())?;
+            let mut options = crate::policies::apply(current.options.clone(), request, dnc_clock::timestamp())?;
+            if request.accept_attempt_gap {
+                options.policies.attempts.accepted_gap = catalog.attempt_gap();
+            }
             if catalog.level < LEVEL_6 && options.has_level_6_policies() {
                 let rejection = CatalogRejection::LevelTooLow { current: catalog.level, needed: LEVEL_6 };
                 return Err(commit::ChangeError::Rejected(rejection).into());

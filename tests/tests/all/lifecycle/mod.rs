@@ -10,6 +10,7 @@ use dnc_core::suppression::REVIEW_REASON;
 use dnc_proto::v1;
 use dnc_tests::cluster::{Cluster, ClusterSize, WithAuditLog, WithBackup};
 use dnc_tests::http;
+use dnc_tests::ordinary::days_ago;
 use serde_json::Value;
 
 use self::records::PERSONAL;
@@ -22,6 +23,8 @@ use crate::events::WebhookEnv;
 const OPTED_OUT: [&str; 3] = ["2015550100", "2015550101", "2015550102"];
 const EXEMPT: [&str; 3] = ["2015550103", "2015550104", "2015550105"];
 const UNDER_REVIEW: &str = "2015550106";
+const REASSIGNED: &str = "2015550107";
+const CALLED: &str = "2015550108";
 
 /// The fields of a kind of entry, and what must become of them.
 struct EntryKind {
@@ -65,6 +68,8 @@ fn routes(table: Table) -> &'static [&'static str] {
         Table::Removed => &OPT_OUTS.routes[1..],
         Table::Exemptions => &EXEMPTIONS.routes,
         Table::Jobs => &["history"],
+        // See `verify_answers`.
+        Table::Answers => &[],
         // The change log does not have daily counters.
         Table::Counts => &[],
     }
@@ -122,6 +127,8 @@ async fn populate(cluster: &Cluster) -> Result<()> {
         }
     }
     records::add_opt_out(&admin, UNDER_REVIEW, REVIEW_REASON).await?;
+    records::add_answer(&admin, EXEMPT[0], "no").await?;
+    records::add_answer(&admin, REASSIGNED, "yes").await?;
     records::add_job(&admin).await?;
     records::add_rule_and_key(&admin).await?;
     records::add_registries(&admin).await?;
@@ -131,6 +138,33 @@ async fn populate(cluster: &Cluster) -> Result<()> {
     records::set_policies(&admin).await?;
     std::fs::write(cluster.dir().join("dialer.csv"), "Cell,Result\n92015550100,DNC\n")?;
     run(cluster, "layout save dialer dialer.csv --kind opt_outs --where Result=DNC --dial-prefix 9").await
+}
+
+/// Answers survive an erasure and a restore.
+async fn verify_answers(cluster: &Cluster) -> Result<()> {
+    run(cluster, &format!("erase {REASSIGNED} --tenant default")).await?;
+    let grant =
+        format!("exempt grant {REASSIGNED} --basis consent --since {} --granted-by web --tenant default", days_ago(10));
+    expect_cli(cluster, &grant, 2, &["disconnected"]).await?;
+    expect_cli(cluster, "reassigned export --out due --tenant default", 0, &["due for a query: 0"]).await.map(drop)
+}
+
+/// Attempts survive an erasure. A restore loses them, which blocks calls until the gap is accepted.
+async fn verify_attempts(cluster: &Cluster, is_restored: bool) -> Result<()> {
+    let dialer = client(cluster, "dialer")?;
+    let denial =
+        async || anyhow::Ok(get(cluster, &format!("check/{CALLED}"), "dialer").await?["attempts"]["reason"].clone());
+    let request = v1::CheckRequest { phone_number: CALLED.into(), ..Default::default() };
+    if is_restored {
+        assert!(!dialer.gate(request.clone()).await?.passes);
+        assert_eq!(denial().await?, "counts_lost");
+        assert!(get(cluster, "findings", "dialer").await?.to_string().contains("attempt_counts_lost"));
+        run(cluster, "policy accept-attempt-gap --tenant dialer").await?;
+    }
+    assert!(dialer.gate(request).await?.passes);
+    run(cluster, &format!("erase {CALLED} --tenant dialer")).await?;
+    assert_eq!(denial().await?, "limit_reached");
+    Ok(())
 }
 
 impl EntryKind {
@@ -181,10 +215,15 @@ async fn every_field_of_every_record_survives_unless_it_is_erased() -> Result<()
     // The only full backup is empty, so the first restore takes everything from the change log.
     cluster.wait_backed_up().await?;
     populate(&cluster).await?;
+    std::fs::write(cluster.dir().join("federal.txt"), "2015550199\n")?;
     for line in [
         "suppress export opt-outs.csv",
         "exempt export exemptions.csv",
         "tenant create copy",
+        &format!("import federal.txt --covers 201 --list-date {}", days_ago(1)),
+        "tenant create dialer --holds federal=all",
+        "policy set --attempts enforce --tenant dialer",
+        "policy add-attempts 1 --hours 24 --citation policy --tenant dialer",
         "suppress import opt-outs.csv --tenant copy",
         "exempt import exemptions.csv --tenant copy --source export --granted-by job",
     ] {
@@ -199,6 +238,9 @@ async fn every_field_of_every_record_survives_unless_it_is_erased() -> Result<()
         entries(&cluster, &format!("suppression?number={UNDER_REVIEW}"), "default").await?[0]["reason"],
         REVIEW_REASON
     );
+
+    verify_answers(&cluster).await?;
+    verify_attempts(&cluster, false).await?;
 
     let patch = v1::TenantSettingsPatch { require_tenant: Some(true), ..Default::default() };
     client(&cluster, "default")?.patch_tenant_settings(patch).await?;
@@ -215,6 +257,8 @@ async fn every_field_of_every_record_survives_unless_it_is_erased() -> Result<()
         let actual = everything(&cluster).await?;
         actual.iter().zip(&expected).for_each(|(actual, expected)| assert_eq!(actual, expected));
         assert_eq!(actual.len(), expected.len());
+        verify_answers(&cluster).await?;
+        verify_attempts(&cluster, true).await?;
     }
     cluster.passed()
 }

@@ -82,6 +82,16 @@ pub async fn add_exemptions(client: &Client, number: &str) -> Result<()> {
     Ok(())
 }
 
+pub async fn add_answer(client: &Client, number: &str, answer: &str) -> Result<()> {
+    let (answered_on, since) = (days_ago(0).to_string(), days_ago(9).to_string());
+    let items = vec![v1::ReassignedAnswer { phone_number: number.into(), answer: answer.into(), answered_on, since }];
+    let (source, recorded_by, import_id) = ("reseller".into(), "job".into(), String::new());
+    Ok(client
+        .record_reassigned(v1::RecordReassignedRequest { items, source, recorded_by, import_id, dry_run: false })
+        .await
+        .map(drop)?)
+}
+
 pub async fn add_job(client: &Client) -> Result<()> {
     let request = v1::StartImportRecordRequest {
         kind: "exemptions".into(),
@@ -144,6 +154,21 @@ pub async fn set_policies(client: &Client) -> Result<()> {
         channel: "text".into(),
         unless: "contract".into(),
     };
+    let attempts = v1::AttemptRule {
+        id: output(),
+        source: output(),
+        rule: output(),
+        confidence: output(),
+        effective: "2026-06-01".into(),
+        max: 1,
+        window_hours: 168,
+        state: "US-NJ".into(),
+        campaign: "solar".into(),
+        channel: "voice".into(),
+        purpose: "marketing".into(),
+        technology: "manual".into(),
+        citation: "company policy".into(),
+    };
     let [place, start, end, reason] = ["US-LA", "2098-12-01T00:00:00Z", EXPIRY, "storm"].map(String::from);
     let defaults = ["", "solar", "solar-co"].map(|campaign| {
         let [campaign, channel, purpose, technology] = [campaign, "voice", "marketing", "manual"].map(String::from);
@@ -153,6 +178,9 @@ pub async fn set_policies(client: &Client) -> Result<()> {
         hours: "off".into(),
         consent: "enforce".into(),
         state_rules: "enforce".into(),
+        attempts: "enforce".into(),
+        add_attempt_rules: vec![attempts],
+        accept_attempt_gap: false,
         defaults: defaults.into(),
         add_hours_rules: vec![hours],
         add_consent_rules: vec![consent],

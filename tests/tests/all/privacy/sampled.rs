@@ -71,6 +71,11 @@ fn rest_calls(number: PhoneNumber, text: &str) -> Vec<(&'static str, Value)> {
         ("DELETE dnc/exemptions/{phone}?reason={phone}&revoked_by={phone}", Value::Null),
         ("POST dnc/exemptions/bulk-revoke", json!({ "items": [unknown_exemption], "reason": text })),
         ("POST dnc/exemptions/refusals", json!({ "items": [{ "phone_number": text }], "source": text })),
+        (
+            "POST dnc/reassigned",
+            json!({ "items": [{ "phone_number": text, "answer": "no", "answered_on": "2026-01-16" }], "source": text }),
+        ),
+        ("POST dnc/calls/not-dialed", json!({ "phone_number": text, "call_id": text })),
         ("POST dnc/preview/suppressions", json!({ "items": [opt_out] })),
         ("POST dnc/suppression/bulk", json!({ "items": [opt_out] })),
         ("POST dnc/suppression/bulk-remove", json!({ "phone_numbers": [text], "reason": text })),

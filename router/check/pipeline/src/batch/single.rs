@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{Batcher, PendingCheck, can_share_lookup, enqueue};
+use crate::attempts::Intent;
 use crate::evaluate::{Lookup, LookupResult, evaluate, is_traced};
 use crate::{CheckKind, RequestContext};
 
@@ -20,19 +21,21 @@ const ATTEMPT_TIMEOUTS: RetryPolicy = RetryPolicy::without_jitter(Duration::from
 pub(super) struct SingleCheck {
     context: RequestContext,
     number: PhoneNumber,
+    intent: Intent,
     reply: oneshot::Sender<NumberResult>,
 }
 
 /// Checks one number, together with the checks that arrive at the same time.
-pub(crate) async fn check(context: &RequestContext, number: PhoneNumber) -> NumberResult {
+pub(crate) async fn check(context: &RequestContext, number: PhoneNumber, intent: Intent) -> NumberResult {
     if is_traced() {
         // Each check needs its own span, in its client's trace.
         let numbers = [number];
-        let results = Box::pin(evaluate(context, context.new_lookup(CheckKind::Single, &numbers))).await;
+        let lookup = Lookup { intents: &[intent], ..context.new_lookup(CheckKind::Single, &numbers) };
+        let results = Box::pin(evaluate(context, lookup)).await;
         return results.unwrap_or_else(|| LookupResult::unavailable(context, 1)).result_at(0, number);
     }
     let (reply, receiver) = oneshot::channel();
-    enqueue(context.stages(), SingleCheck { context: context.clone(), number, reply });
+    enqueue(context.stages(), SingleCheck { context: context.clone(), number, intent, reply });
     // The sender is dropped only by a panic or at shutdown.
     receiver.await.unwrap_or_else(|_| LookupResult::unavailable(context, 1).result_at(0, number))
 }
@@ -62,6 +65,9 @@ impl PendingCheck for SingleCheck {
             let addresses = batch.iter().map(|check| check.context.options.address);
             let addresses =
                 if addresses.clone().all(|address| address.is_empty()) { Vec::new() } else { addresses.collect() };
+            let intents = batch.iter().map(|check| check.intent);
+            let intents =
+                if intents.clone().all(|intent| intent == Intent::Check) { Vec::new() } else { intents.collect() };
             // `call_later` means that the calls are not made now, so calling hours do not block them.
             let (kind, call_later) = (CheckKind::Single, first.context.call_later);
             let lookup = Lookup {
@@ -70,6 +76,7 @@ impl PendingCheck for SingleCheck {
                 invalid: &[],
                 ids: &ids,
                 addresses: &addresses,
+                intents: &intents,
                 call_later,
                 // Ignored for single checks, which count as one request each.
                 requests: 1,

@@ -164,10 +164,12 @@ impl Evaluations {
         change: impl Fn(&Evaluation, K) -> Option<Evaluation>,
     ) {
         let (old, mut known) = (std::mem::take(&mut self.distinct), foldhash::HashMap::default());
+        let consents = std::mem::take(&mut self.policies.consents);
         let keys = keys.map(Some).chain(std::iter::repeat(None));
         for (index, key) in self.indices.iter_mut().zip(keys) {
             let shared = &old[*index as usize];
             *index = *known.entry((*index, key)).or_insert_with(|| {
+                self.policies.consents.extend(consents.get(*index as usize).cloned());
                 let changed = key.and_then(|key| change(shared.evaluation(), key));
                 append(
                     &mut self.distinct,

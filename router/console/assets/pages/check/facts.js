@@ -101,6 +101,22 @@ function stateRules({ state_rules: rules }) {
   ]);
 }
 
+/** @param {Api.Answer} answer @returns {Fact[]} */
+function attemptLimit({ attempts: it }) {
+  if (!it) return [];
+  if (it.allowed)
+    return [
+      [
+        '',
+        `Attempts in the last ${it.window_hours} hours: ${it.used ?? 0} of ${it.max}`,
+        'Looking up a number does not count as an attempt.',
+      ],
+    ];
+  return [
+    ['warn', sentence(it.rule ?? ''), it.next_allowed && ['The next attempt is allowed ', time(it.next_allowed), '.']],
+  ];
+}
+
 /** @typedef {import('../../exemption-status.js').ExemptionWithStatus} Exemption */
 
 /** The newest exemption, if none is active. @param {Exemption[]} exemptions @returns {Fact[]} */
@@ -128,6 +144,7 @@ export function facts(answer, optOuts = [], exemptions = []) {
     ...inactiveExemption(exemptions),
     ...stateRules(answer),
     ...policies(answer),
+    ...attemptLimit(answer),
   ];
   all.sort((a, b) => MARKS[a[0]][0] - MARKS[b[0]][0]);
   const line = (/** @type {Fact} */ [tone, text, detail]) =>

@@ -10,13 +10,14 @@ export const VERDICTS = {
   'NOT NOW': ['warn', 'Do not call now: outside calling hours.'],
   'NO CONSENT': ['warn', 'Do not call this way: it needs consent.'],
   'STATE RULE': ['warn', 'Do not call: state law may forbid this call.'],
+  'AT LIMIT': ['warn', 'Do not call now: another call may exceed an attempt limit.'],
   UNKNOWN: ['warn', 'Do not call: this number could not be verified.'],
   INVALID: ['warn', 'Do not call: this is not a valid phone number.'],
   EXPIRED: ['warn', 'Do not call: check again.'],
 };
 
 /** The causes of UNKNOWN for a number that the lists allow. */
-export const POLICY_CAUSES = ['outside_hours', 'no_consent', 'state_rules'];
+export const POLICY_CAUSES = ['outside_hours', 'no_consent', 'state_rules', 'attempt_limit'];
 
 /**
  * CLEAR only if every field agrees and the result is fresh. A policy that only reports still keeps the console from saying CLEAR.
@@ -31,6 +32,8 @@ export function verdictOf(answer, fresh) {
   if (answer.unknown_cause === 'outside_hours' || (answer.hours && answer.hours.allowed !== true)) return 'NOT NOW';
   if (answer.unknown_cause === 'state_rules' || (answer.state_rules && answer.state_rules.allowed !== true))
     return 'STATE RULE';
+  if (answer.unknown_cause === 'attempt_limit' || (answer.attempts && answer.attempts.allowed !== true))
+    return 'AT LIMIT';
   if (isPolicy || (answer.consent && answer.consent.allowed !== true)) return 'NO CONSENT';
   return fresh ? 'CLEAR' : 'EXPIRED';
 }
@@ -45,6 +48,7 @@ export function reasonOf(answer) {
     answer.hours?.allowed === false && 'outside_hours',
     answer.consent?.allowed === false && 'no_consent',
     answer.state_rules?.allowed === false && 'state_rules',
+    answer.attempts?.allowed === false && 'attempt_limit',
   ];
   const reasons = [...answer.reasons, ...(answer.verdict === 'LISTED' ? [] : warnings)];
   const text = (/** @type {string} */ reason) =>

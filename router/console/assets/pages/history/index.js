@@ -13,6 +13,8 @@ const KINDS = {
   opt_outs: 'Opt-outs',
   removals: 'Opt-out removals',
   exemptions: 'Exemptions',
+  reassigned: 'Reassigned numbers',
+  deactivations: 'Deactivations',
   calls: 'Call log',
   list: 'DNC list',
   scrub: 'Scrub',

@@ -6,7 +6,7 @@ import { form, hint, html, select, submit } from '../../ui.js';
 import { TECHNOLOGIES } from '../../words.js';
 
 /** @type {Choice[]} */
-const MODES = [
+export const MODES = [
   ['enforce', 'Block the call'],
   ['report', 'Only warn'],
   ['off', 'Do not check'],

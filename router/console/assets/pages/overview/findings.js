@@ -22,6 +22,8 @@ const FIXES = [
   [/^key_/, 'Go to API keys', '#/keys'],
   [/^alerts_/, 'Go to Alerts', '#/alerts'],
   [/^tenant_/, 'Go to Tenants', '#/tenants'],
+  [/^attempt_/, 'Go to Attempt limits', '#/hours/attempts'],
+  [/^reassigned_/, 'Go to Reassigned numbers', '#/exemptions/reassigned'],
   [/^closure_/, 'Go to Calling hours', '#/hours'],
   [/backup|^changes_not_restored|^replaced_cluster/, 'Go to Backups', '#/backups'],
   [/^(cluster_|certificate|archive_|audit_|recovery_)/, 'Go to Operations', '#/operations'],

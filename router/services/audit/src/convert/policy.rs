@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::policy::{CallOptions, Compliance, StateRulesResult};
+use dnc_core::policy::{AttemptDenial, AttemptsResult, CallOptions, Compliance, StateRulesResult};
 use dnc_core::tenant::TenantOptions;
 use dnc_proof::facts::RecordOutcome;
 use dnc_read::policy::PolicyResults;
@@ -28,6 +28,12 @@ pub const CONSENT_RECORDED: &str = "consent_recorded";
 pub const STATE_RULES: &str = "state_rules";
 pub const STATE_RULES_MODE: &str = "state_rules_mode";
 pub const STATE_FINDINGS: &str = "state_findings";
+/// Has the same values as [`HOURS`], and is set only for a check that has a limit.
+pub const ATTEMPTS: &str = "attempts";
+pub const ATTEMPTS_MODE: &str = "attempts_mode";
+pub const ATTEMPTS_RULE: &str = "attempts_rule";
+pub const ATTEMPTS_USED: &str = "attempts_used";
+pub const ATTEMPTS_NEXT_ALLOWED: &str = "attempts_next_allowed";
 pub const LINE_TYPE: &str = "line_type";
 pub const CALL_PROFILE: &str = "call_kind";
 /// Set if the client reported the call with an address, and with a profile (channel, purpose or technology),
@@ -60,6 +66,20 @@ pub(super) fn with_state_rules(outcome: RecordOutcome, result: &StateRulesResult
         .with(STATE_RULES, result.compliance.as_str())
         .with(STATE_RULES_MODE, result.mode.as_str())
         .with(STATE_FINDINGS, dnc_diagnostic::messages(&result.findings).join("; "))
+}
+
+pub(super) fn with_attempts(outcome: RecordOutcome, result: &AttemptsResult) -> RecordOutcome {
+    let compliance = match result.denial {
+        None => Compliance::Compliant,
+        Some(AttemptDenial::LimitReached) => Compliance::Violated,
+        Some(_) => Compliance::Indeterminate,
+    };
+    outcome
+        .with(ATTEMPTS, compliance.as_str())
+        .with(ATTEMPTS_MODE, result.mode.as_str())
+        .with(ATTEMPTS_RULE, result)
+        .with(ATTEMPTS_USED, comma_list(result.used))
+        .with(ATTEMPTS_NEXT_ALLOWED, comma_list(result.next_allowed_ms.map(dnc_clock::format_rfc3339)))
 }
 
 /// Adds the hours and consent results of a check.

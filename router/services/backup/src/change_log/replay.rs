@@ -96,7 +96,7 @@ pub fn entry_key(record: &Record) -> Option<EntryKey> {
             Some((*number, entry.tenant, Some(*registry), entry.id))
         }
         Record::Exemption { number, exemption: entry, .. } => Some((*number, entry.tenant, None, entry.id)),
-        Record::Counts { .. } | Record::Job(_) => None,
+        Record::Counts { .. } | Record::Job(_) | Record::Answers { .. } => None,
     }
 }
 

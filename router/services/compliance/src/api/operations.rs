@@ -24,6 +24,15 @@ impl ComplianceApi {
         Ok(self.compliance.evidence(tenant, request).await?)
     }
 
+    pub(crate) async fn release_attempt(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::ReleaseAttemptRequest,
+    ) -> Result<v1::ReleaseAttemptResponse> {
+        Ok(self.compliance.release_attempt(tenant, request, call.settings.write_timeout).await?)
+    }
+
     pub(crate) async fn report_calls(
         &self,
         call: &Call,

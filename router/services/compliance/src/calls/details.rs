@@ -17,6 +17,8 @@ pub const EXEMPTIONS_UNDONE: &str = "exemption_import_undone";
 pub const STOP_DISPOSITION: &str = "call_asked_to_stop";
 /// A call reached someone other than the intended person.
 pub const WRONG_NUMBER: &str = "call_wrong_number";
+/// An allowed call was not made, and its reserved attempt was freed.
+pub const NOT_DIALED: &str = "call_not_dialed";
 /// The gate records this.
 pub const ROLLOUT_PASS: &str = "call_let_pass";
 
@@ -58,6 +60,8 @@ pub const UNMATCHED_TEXT: &str = "text_unmatched";
 pub const BRAND_COLUMN: &str = "brand_column";
 /// The technology, purpose and channel that a call's other fields suggest.
 pub const POSSIBLE_KINDS: &str = "possible_kinds";
+/// The attempt limits in effect in any state, because only the call's check may have its address.
+pub const ATTEMPT_LIMITS: &str = "attempt_limits";
 pub const CASES: &str = "cases";
 
 // Details of a call, and of each of its cases.

@@ -2,6 +2,7 @@
 //! dialer's call log.
 
 mod address;
+mod attempts;
 mod corrections;
 pub mod details;
 pub mod direct;

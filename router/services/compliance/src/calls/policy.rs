@@ -17,6 +17,7 @@ use jiff::civil::Date;
 
 use super::ReportedCall;
 use super::details::*;
+use crate::findings::attempts::StoredLimit;
 use crate::findings::profiles::{ProfileSet, ProfileTable};
 
 /// The policy results of a call. A policy that was off has none, and consent also has none unless the number's state at
@@ -25,6 +26,8 @@ use crate::findings::profiles::{ProfileSet, ProfileTable};
 pub struct CallPolicyResults {
     hours: Option<HoursFacts>,
     consent: Option<ConsentFacts>,
+    /// The mode, and the value of [`ATTEMPT_LIMITS`].
+    attempts: Option<(PolicyMode, String)>,
     rules_version: String,
 }
 
@@ -102,7 +105,9 @@ impl<'a> CallPolicyEvaluator<'a> {
             let key = (profile, has_profile, evaluation.line_type, evaluation.consent_place, consents, day);
             self.consents.entry(key).or_insert_with(|| ConsentFacts::new(self.rulebook, mode, key)).clone()
         });
-        CallPolicyResults { hours, consent, rules_version: self.rules_version.clone() }
+        let attempts = effective_mode(options.policies.attempts.mode)
+            .map(|mode| (mode, StoredLimit::encode_all(&self.rulebook.attempt_rules(convert::utc_date(call.at_ms)))));
+        CallPolicyResults { hours, consent, attempts, rules_version: self.rules_version.clone() }
     }
 }
 
@@ -153,6 +158,9 @@ impl CallPolicyResults {
     /// Adds the results to the details of the call's audit record. The `*_PROVIDED` details say what the client
     /// supplied.
     pub fn add_to(&self, mut outcome: RecordOutcome) -> RecordOutcome {
+        if let Some((mode, limits)) = &self.attempts {
+            outcome = outcome.with(ATTEMPTS_MODE, mode.as_str()).with(ATTEMPT_LIMITS, limits);
+        }
         if let Some(hours) = &self.hours {
             outcome = outcome
                 .with(HOURS, hours.compliance.as_str())

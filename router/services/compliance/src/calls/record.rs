@@ -123,7 +123,7 @@ impl ComplianceService {
             call.details.extend(line.map(|line| (LINE.into(), line.to_string())));
             Ok::<_, InvalidField>(call)
         };
-        let calls: Vec<ReportedCall> = calls.into_iter().enumerate().map(parse).collect::<Result<_, _>>()?;
+        let mut calls: Vec<ReportedCall> = calls.into_iter().enumerate().map(parse).collect::<Result<_, _>>()?;
         let import = match import_id.as_str() {
             "" => None,
             id => Some(History::new(self.cluster.clone(), timeout).get(tenant, id).await?),
@@ -148,10 +148,13 @@ impl ComplianceService {
             let mut response = v1::ReportCallsResponse { unread_rows: unread_rows.len() as u64, ..Default::default() };
             unread_rows.into_iter().try_for_each(|row| batch.add_row(row))?;
             dated_requests.iter().try_for_each(|request| batch.add_dated_request(request))?;
+            history.add_hints(&mut calls);
+            let attempts = super::attempts::requests(&history.snapshot.view, tenant, &calls, batch.actor.at_ms);
             let fingerprints = batch.add_calls(calls, &history, &mut response);
-            Ok::<_, InvalidField>((response, fingerprints, batch, marker))
+            Ok::<_, InvalidField>((response, fingerprints, batch, marker, attempts))
         });
-        let (mut response, fingerprints, batch, marker) = task.await??;
+        let (mut response, fingerprints, batch, marker, attempts) = task.await??;
+        self.send_attempts(attempts, deadline).await?;
         self.compare_with_known(tenant, &fingerprints, &mut response, deadline - timeout / 2).await;
         self.write_records(tenant, batch, deadline).await?;
         marker.into_iter().for_each(|marker| self.markers.remember(tenant, marker));
@@ -238,11 +241,10 @@ impl RecordBatch {
     /// Most calls share an outcome, which is encoded only once.
     fn add_calls(
         &mut self,
-        mut calls: Vec<ReportedCall>,
+        calls: Vec<ReportedCall>,
         history: &CallHistory,
         response: &mut v1::ReportCallsResponse,
     ) -> Vec<Fingerprint> {
-        history.add_hints(&mut calls);
         // Earlier releases do not know these records.
         if history.snapshot.catalog.level >= LEVEL_6 {
             self.add_dispositions(&calls);

@@ -36,8 +36,9 @@ use crate::findings::UndeterminedCause;
 const MAX_NAMES: usize = 5;
 /// The same for the changes of a number within a call's minute.
 const MAX_CHANGES: usize = 3;
-/// The details that a case omits, because only pages show them.
-const EXPLANATIONS: [&str; 8] = [
+/// The details that a case omits, because the call has them.
+const EXPLANATIONS: [&str; 9] = [
+    ATTEMPT_LIMITS,
     policy::HOURS_RULE,
     policy::CONSENT_RULE,
     policy::STATE_FINDINGS,

@@ -170,6 +170,8 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
         "no_consent" => ", without consent",
         "state_rules" => ", against state rules",
         "possibly_state_rules" => ", possibly against state rules",
+        "attempt_limit" => ", over an attempt limit",
+        "possibly_attempt_limit" => ", possibly over an attempt limit",
         "possibly_no_consent" => ", possibly without consent",
         _ => ", possibly outside the calling hours",
     });

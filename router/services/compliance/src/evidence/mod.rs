@@ -50,7 +50,8 @@ const MAX_RECORDS_READ: usize = 100_000;
 const MAX_RECORDS_SHOWN: usize = 1_000;
 /// The change events that affect whether a number may be called, and the erasure of its personal details
 /// (`words_erased`).
-const RELEVANT_EVENTS: [&str; 10] = [
+const RELEVANT_EVENTS: [&str; 11] = [
+    convert::REASSIGNED_ANSWER,
     WRONG_NUMBER,
     STOP_DISPOSITION,
     REQUEST_DISMISSED,
@@ -175,11 +176,15 @@ impl ComplianceService {
         let [first, last] = [*period.times.start(), *period.times.end()].map(convert::utc_date);
         let (number, last, mut events, mut records) =
             (number.to_u64(), last.saturating_add(Span::new().days(1)), Vec::new(), BTreeMap::new());
+        let day_before = first.saturating_sub(Span::new().days(1));
         for (kind, days) in [
             (RecordKind::Changes, Date::MIN..=Date::MAX),
-            (RecordKind::Calls, first.saturating_sub(Span::new().days(1))..=last),
+            (RecordKind::Calls, first..=last),
+            (RecordKind::Calls, day_before..=day_before),
             (RecordKind::Checks, first.saturating_sub(Span::new().days(CHECK_VALIDITY_DAYS))..=last),
         ] {
+            // Earlier calls count toward the attempt limits that the period's calls have.
+            let days = days.start().saturating_sub(Span::new().days(reader.attempt_window_days))..=*days.end();
             // Corrections and changes of the audit policy have no phone number, so the index cannot find them.
             let scope = ScanScope {
                 number: (kind != RecordKind::Changes).then_some(number),
@@ -303,6 +308,7 @@ impl Dossier {
             needed.contains(id)
                 || RELEVANT_EVENTS.contains(&record.event.as_str())
                 || is_in_period(record, ROLLOUT_PASS)
+                || is_in_period(record, crate::calls::details::NOT_DIALED)
         };
         let count = self.records.iter().filter(|(id, record)| is_needed(id, record)).count();
         let (space, mut checks) =

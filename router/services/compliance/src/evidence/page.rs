@@ -16,6 +16,7 @@ use super::sentences::{SentenceWriter, describe_basis, detail, format_number};
 use super::{Dossier, RELEVANT_EVENTS, record_time_ms};
 use crate::calls::details::ROLLOUT_PASS;
 use crate::findings::assessment::Assessment;
+use crate::findings::reassigned::parse_answer;
 use crate::html::{DISMISSED_REQUESTS, REQUESTS_NOT_ENTERED, Summary, Table, UNREAD_NOTES, call_counts, log_coverage};
 
 #[derive(Template)]
@@ -63,7 +64,11 @@ pub fn render(dossier: &Dossier, proof: &str) -> String {
             head: &["Time", "What happened"],
             rows: unlogged,
         },
-        Table { title: "Checks", head, rows: rows(&|event| event == "check") },
+        Table {
+            title: "Checks",
+            head,
+            rows: rows(&|event| ["check", crate::calls::details::NOT_DIALED].contains(&event)),
+        },
     ];
     EvidencePage {
         dossier,
@@ -93,6 +98,8 @@ fn summary(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Summary {
         ("Calls that may have been outside the calling hours", warned("possibly_outside_hours")),
         ("Calls without the needed consent", warned("no_consent")),
         ("Calls that may have lacked the needed consent", warned("possibly_no_consent")),
+        ("Calls over an attempt limit", warned("attempt_limit")),
+        ("Calls that may have been over an attempt limit", warned("possibly_attempt_limit")),
         ("Calls that broke state rules, or may have", warned("state_rules") + warned("possibly_state_rules")),
         (
             "Calls that a rollout allowed although the number was not CLEAR",
@@ -181,6 +188,11 @@ fn unlogged_rows(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<Vec<Stri
         }
         let removal = removal.as_ref().filter(|_| !is_logged(convert::EXEMPTION_ENDED, exemption.id));
         rows.extend(removal.map(|removal| (removal.removed_ms, "An exemption was revoked or otherwise ended.".into())));
+    }
+    let logged = dossier.records.values().filter(|record| record.event == convert::REASSIGNED_ANSWER);
+    let logged = Vec::from_iter(logged.filter_map(|record| parse_answer(|name| detail(record, name))));
+    for answer in dossier.stored.answers.0.iter().filter(|answer| !logged.contains(answer)) {
+        rows.push((convert::midnight_ms(answer.answered_on), super::sentences::describe_answer(*answer)));
     }
     rows.sort();
     rows.into_iter().map(|(at_ms, description)| vec![writer.time(at_ms), description]).collect()

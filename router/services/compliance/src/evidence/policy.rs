@@ -9,6 +9,7 @@ use jiff::tz::TimeZone;
 use super::sentences::{SentenceWriter, detail};
 use crate::calls::details::CASES;
 use crate::findings::assessment::Assessment;
+use crate::findings::attempts::Excess;
 use crate::findings::facts::FactSource;
 use crate::findings::profiles::ProfileSet;
 
@@ -67,7 +68,7 @@ impl SentenceWriter<'_> {
             .filter(|sentence| !sentence.is_empty());
         let states =
             Some(self.wrap_detail(call, STATE_FINDINGS, "State rules: ", ".")).filter(|sentence| !sentence.is_empty());
-        hours.into_iter().chain(consent).chain(states).chain(version).collect()
+        hours.into_iter().chain(consent).chain(states).chain(describe_attempts(finding)).chain(version).collect()
     }
 
     /// Describes a check's hours and consent results.
@@ -84,6 +85,8 @@ impl SentenceWriter<'_> {
         until.unwrap_or_else(|_| self.wrap_detail(check, HOURS_RULE, " At that hour, ", "."))
             + &consent
             + &self.wrap_detail(check, STATE_FINDINGS, " State rules: ", ".")
+            + &self.wrap_detail(check, ATTEMPTS_RULE, " Attempts: ", ".")
+            + &self.wrap_detail(check, ATTEMPTS_USED, " Counted so far: ", ".")
     }
 
     /// Returns a detail between `before` and `after`, or an empty string if the record lacks it.
@@ -94,4 +97,23 @@ impl SentenceWriter<'_> {
             text => format!("{before}{}{after}", self.redact(text)),
         }
     }
+}
+
+fn describe_attempts(finding: &Assessment) -> Option<String> {
+    let result = match (finding.policies[3]?, finding.excess) {
+        (Compliance::Compliant, _) => "By the calls that were reported, this one was within the attempt limits".into(),
+        (_, None) => "The call's check found an attempt limit reached, but fewer earlier calls were reported".into(),
+        (compliance, Some(Excess { max, window_hours, state, earlier_calls })) => {
+            let (start, count) = if compliance == Compliance::Violated {
+                ("was OVER THE LIMIT", "")
+            } else {
+                ("may have been over the limit", "up to ")
+            };
+            let place = state.map(|state| format!(" in {state}")).unwrap_or_default();
+            format!(
+                "The call {start} of {max} in {window_hours} hours{place}. Earlier calls in that window: {count}{earlier_calls}"
+            )
+        }
+    };
+    Some(format!("{result}. Calls are counted by number, while most laws count by person."))
 }

@@ -2,6 +2,7 @@
 
 use dnc_audit::convert::{self, timestamp};
 use dnc_core::number::PhoneNumber;
+use dnc_core::reassigned::{AnswerKind, ReassignedAnswer, next_refresh};
 use dnc_proto::v1::{AuditRecord, Evidence};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -11,6 +12,7 @@ use crate::calls::details::{
     WRONG_NUMBER,
 };
 use crate::findings::events::{SCRUB_ID_PREFIX, is_lead_mark, is_review, is_undated, original_added_ms};
+use crate::findings::reassigned::parse_answer;
 use crate::findings::stored::StoredVerdict;
 use crate::html::describe_reason;
 
@@ -37,7 +39,8 @@ const CALL_FIELDS: [(&str, &str); 18] = [
 ];
 
 /// The details of a change that contain text entered by a user.
-const FREE_TEXT_DETAILS: [&str; 7] = [FILE, "call_id", "added_by", "removed_by", "granted_by", "reason", "scope"];
+const FREE_TEXT_DETAILS: [&str; 8] =
+    [FILE, "source", "call_id", "added_by", "removed_by", "granted_by", "reason", "scope"];
 
 /// Writes sentences about one consumer's number, and redacts other people's numbers.
 pub struct SentenceWriter<'a> {
@@ -57,6 +60,23 @@ pub fn describe_basis(basis: &str) -> &'static str {
         "express_consent" => "express consent",
         _ => "written consent",
     }
+}
+
+pub fn describe_answer(ReassignedAnswer { answered_on, since, kind, is_undone, .. }: ReassignedAnswer) -> String {
+    let question = format!(
+        "On {answered_on}, the Reassigned Numbers Database was asked whether the number had been disconnected since {since}."
+    );
+    let text = match kind {
+        AnswerKind::No => {
+            format!("{question} The answer was no, which is current until {}.", next_refresh(answered_on))
+        }
+        AnswerKind::NoData => format!("{question} It had no data, which gives no safe harbor."),
+        AnswerKind::Yes => format!("{question} The answer was YES, which ends exemptions up to that date."),
+        AnswerKind::Deactivated => {
+            format!("A carrier DEACTIVATED the number on {since}, which ends exemptions up to that date.")
+        }
+    };
+    if is_undone { format!("The import of this answer was UNDONE: {text}") } else { text }
 }
 
 /// Formats a North American number as `(201) 555-0100`, and any other in E.164.
@@ -264,6 +284,16 @@ impl SentenceWriter<'_> {
                     "The number was added to the internal DNC list{}, {origin}, for {scope}.{dates}",
                     by("added_by")
                 )
+            }
+            crate::calls::details::NOT_DIALED => format!(
+                "The call {} was reported as not dialed, and stopped counting as an attempt.",
+                self.redact(detail(record, "call_id"))
+            ),
+            convert::REASSIGNED_ANSWER => {
+                let answer = parse_answer(|name| detail(record, name)).map(describe_answer).unwrap_or_default();
+                let source = Some(detail(record, "source")).filter(|source| !source.is_empty());
+                let source = source.map_or(String::new(), |source| format!(" Its source: {}.", self.redact(source)));
+                format!("{answer} This was recorded{}.{source}", by("added_by"))
             }
             ROLLOUT_PASS => {
                 let reasons = Vec::from_iter(detail(record, "why").split(", ").map(describe_reason)).join(", and ");

@@ -47,8 +47,9 @@ pub struct Assessment {
     pub verdict: StoredVerdict,
     pub opt_out: OptOutStatus,
     pub federal_age: FederalAge,
-    /// The results for hours, consent and state rules, in any mode. A policy that was not evaluated has none.
-    pub policies: [Option<Compliance>; 3],
+    /// The results for hours, consent, state rules and attempts, in any mode. A policy that was not evaluated has none.
+    pub policies: [Option<Compliance>; 4],
+    pub excess: Option<super::attempts::Excess>,
     /// Whether the call relied on a consent whose withdrawal was entered only later.
     pub is_after_refusal: bool,
     /// Whether a policy's result depends on a default.
@@ -119,6 +120,7 @@ impl Assessment {
                 [one, other] if one == other || one.max(other) <= Some(Compliance::Compliant) => one.max(other),
                 _ => Some(Compliance::Indeterminate),
             }),
+            excess: self.excess.or(other.excess),
             is_after_refusal: self.is_after_refusal || other.is_after_refusal,
             is_assumed: self.is_assumed || other.is_assumed,
             assumes_area_code: self.assumes_area_code || other.assumes_area_code,
@@ -147,7 +149,7 @@ impl Assessment {
 
     /// The names of the call's policy warnings.
     pub fn warnings(&self) -> impl Iterator<Item = &'static str> {
-        let names = ["possibly_outside_hours", "possibly_no_consent", "possibly_state_rules"];
+        let names = ["possibly_outside_hours", "possibly_no_consent", "possibly_state_rules", "possibly_attempt_limit"];
         names.into_iter().zip(self.policies).filter_map(|(name, result)| match result? {
             Compliance::Compliant => None,
             Compliance::Indeterminate => Some(name),

@@ -60,6 +60,7 @@ codes! {
         NoConsent = "no_consent", "No consent", "the company enforces consent, and the consent on record was not enough for this kind of call";
         OutsideHours = "outside_hours", "Outside calling hours", "the calling hours, which the company enforces, did not allow the call";
         StateRules = "state_rules", "Against a state rule", "the company enforces state rules, and the state did not recognize the business relationship";
+        AttemptLimit = "attempt_limit", "Over an attempt limit", "the company enforces attempt limits, and the number had already been called as often as one allows";
         Unknown = "unknown", "Could not be verified", "the number could not be verified when it was checked, or at the time of the call";
         Stale = "stale", "A list or exemption had expired", "a list or exemption that was relied on had expired by the time of the call";
         Unchecked = "unchecked", "Not scrubbed before the call", "the number was not checked with this system, for the call's brand and campaign, in the 31 days before the call";
@@ -94,6 +95,8 @@ codes! {
         StateList = "state_list", "A state's list or rule was not checked", "a state's own list was not checked, or the rules of a state where the called party may be forbid the call";
         CallId = "call_id", "Call ID missing", "the number had several checks with different results, and the call has no call ID to identify its own";
         CheckAfterStart = "check_after_start", "Checked just after the call started", "a check that may be its own is dated up to a minute after the call's start, so a clock may be off, or the check ran during call setup";
+        AttemptCount = "attempt_count", "May be over an attempt limit", "the call may have exceeded an attempt limit, which depends on calls that were not reported or not read, or on a missing brand, campaign, purpose or state";
+        Reassigned = "reassigned", "The number may have changed hands", "the call relied on a consent or business relationship, and the number was later reported as disconnected, possibly before the call";
         ChecksExpired = "checks_expired", "The scrubs of that time were deleted", "checks from the 31 days before the call are past their retention period";
         CheckNotLogged = "check_not_logged", "The audit log lacks scrubs of that time", "no valid check is on record, but the audit log does not have all checks of the 31 days before the call";
     }

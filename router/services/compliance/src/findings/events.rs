@@ -50,6 +50,8 @@ pub enum EventKind {
     WrongNumber(Box<WrongNumberEvent>),
     /// A lead file that was scrubbed had the number marked as do-not-call.
     LeadMark,
+    /// An answer about the number's reassignment, and when it was entered.
+    Answer(Box<(u64, dnc_core::reassigned::ReassignedAnswer)>),
 }
 
 /// A call that reached someone other than the customer.
@@ -140,6 +142,8 @@ pub struct EventReader {
     /// The names of the federal registries. A name never changes its type.
     federal: Vec<String>,
     pub dictionary: Dictionary,
+    /// The longest window of an attempt limit, among the calls read so far.
+    pub attempt_window_days: u16,
 }
 
 /// The part of a context that events need. Calls seldom share a context, so reading the rest would dominate a report.
@@ -220,6 +224,7 @@ impl EventReader {
         EventReader {
             federal: federal.map(|registry| registry.name.clone()).collect(),
             dictionary: Dictionary::default(),
+            attempt_window_days: 0,
         }
     }
 
@@ -267,6 +272,8 @@ impl EventReader {
                 } else {
                     let read = || {
                         let stored = StoredCall::from_outcome(outcome, self.federal_list(outcome));
+                        let days = stored.attempt_limits.iter().map(|limit| limit.window_hours.div_ceil(24) as u16);
+                        self.attempt_window_days = days.fold(self.attempt_window_days, u16::max);
                         let legacy_profile = stored.has_profile.then_some(stored.defaults);
                         (
                             self.dictionary.add_call(stored, outcome.detail(FILE)),
@@ -396,6 +403,9 @@ impl EventKind {
                 }
                 .into(),
             ),
+            convert::REASSIGNED_ANSWER => {
+                Self::Answer((entered_ms, super::reassigned::parse_answer(|name| outcome.detail(name))?).into())
+            }
             convert::REFUSAL_UNDONE => Self::Removal(RemovalEvent { id, at_ms: 0, is_undo: true }),
             _ => return None,
         })

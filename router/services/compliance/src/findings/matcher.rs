@@ -1,11 +1,12 @@
 //! Consumes sorted events, groups the reports of each call, and produces its finding.
 
 use std::cmp::Reverse;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use dnc_audit::archive::name::RecordId;
 use smallvec::SmallVec;
 
+use super::attempts::CallCounter;
 use super::checks::Check;
 use super::corrections::{Corrections, UnreadRow};
 use super::dictionary::Dictionary;
@@ -45,6 +46,9 @@ pub struct Matcher<'a> {
     last_call_ms: u64,
     open: VecDeque<OpenCall>,
     withdrawn: WithdrawnReports,
+    attempts: CallCounter,
+    /// The times of the rejected rows that may be calls, by number.
+    unread_rows: BTreeMap<u64, Vec<[u64; 2]>>,
     /// Checks and calls that wait for [`Self::move_requests`].
     deferred: Vec<ReportEvent>,
     finished: Vec<Finding>,
@@ -58,7 +62,13 @@ impl<'a> Matcher<'a> {
             undone_imports: corrections.undone_exemptions.clone(),
             ..NumberRecords::default()
         };
+        let mut unread_rows = BTreeMap::<_, Vec<_>>::new();
+        for (row, _) in corrections.rows().filter(|(row, _)| row.number > 0 && row.may_be_call()) {
+            unread_rows.entry(row.number).or_default().push(row.times);
+        }
         Self {
+            unread_rows,
+            attempts: CallCounter::default(),
             dictionary,
             corrections,
             records,
@@ -77,6 +87,8 @@ impl<'a> Matcher<'a> {
         if event.number != self.records.number {
             self.finish();
             self.records.number = event.number;
+            self.attempts.clear();
+            self.unread_rows.remove(&event.number).into_iter().flatten().for_each(|times| self.attempts.add_row(times));
         }
         let has_requests = !self.withdrawn_requests.is_empty() || !self.records.wrong_numbers.is_empty();
         if event.at_ms == 0 || !has_requests || self.withdrawn.is_empty() {
@@ -185,6 +197,7 @@ impl<'a> Matcher<'a> {
             EventKind::Removal(removal) if records.removals.contains(&removal) => {}
             EventKind::Removal(removal) => records.removals.push(removal),
             EventKind::WithdrawnCall(at_ms, call) => self.withdrawn.insert(at_ms, record, *call),
+            EventKind::Answer(answer) => records.answers.push(*answer),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
             EventKind::Check(event) => {
                 records.checks.drain(..records.checks.len().saturating_sub(MAX_RECENT - 1));
@@ -220,6 +233,7 @@ impl<'a> Matcher<'a> {
         self.records.removals.clear();
         self.records.stop_requests.clear();
         self.records.checks.clear();
+        self.records.answers.clear();
         self.records.lead_marks.clear();
     }
 
@@ -353,7 +367,17 @@ impl<'a> Matcher<'a> {
             && let Some(mut call) = self.open.pop_front()
         {
             call.reports.sort_unstable_by_key(|(_, record, event)| (event.reported_ms, *record));
-            self.finished.extend(self.evaluate(&call));
+            let mut finding = self.evaluate(&call);
+            match &mut finding {
+                Some(Finding::Call(CallFinding { at_ms, record, result, .. })) => {
+                    for (_, _, main) in call.reports.iter().filter(|(_, other, _)| other == record) {
+                        self.attempts.add_call(*at_ms, self.dictionary.stored(main), &self.records, result);
+                    }
+                }
+                Some(Finding::Skipped(row)) if row.may_be_call() => self.attempts.add_row(row.times),
+                _ => {}
+            }
+            self.finished.extend(finding);
         }
     }
 

@@ -6,6 +6,7 @@
 
 mod addresses;
 pub mod assessment;
+pub mod attempts;
 mod checks;
 mod codes;
 pub mod corrections;
@@ -17,6 +18,7 @@ pub mod number_records;
 mod policy;
 pub mod profiles;
 pub mod readings;
+pub mod reassigned;
 pub mod stored;
 #[cfg(test)]
 mod tests;
@@ -145,7 +147,10 @@ impl CallFinding {
         let warnings = || result.warnings().map(String::from).collect();
         let (kind, reasons) = match result.conclusion() {
             Conclusion::Violation(
-                kind @ (ViolationKind::OutsideHours | ViolationKind::NoConsent | ViolationKind::StateRules),
+                kind @ (ViolationKind::OutsideHours
+                | ViolationKind::NoConsent
+                | ViolationKind::StateRules
+                | ViolationKind::AttemptLimit),
             ) => (kind.as_str(), warnings()),
             _ if selection == Selection::PolicyWarnings => ("policy_warning", warnings()),
             Conclusion::Violation(kind) => (kind.as_str(), result.verdict.reasons().map(String::from).collect()),

@@ -62,9 +62,11 @@ impl PolicyInputs<'_> {
         }
         let is_wrong_number =
             self.records.wrong_numbers.iter().any(|call| call.at_ms + StopRequest::MARGIN_MS < self.at_ms);
-        if is_wrong_number && self.case.is_exempt {
-            result.doubts.insert(UndeterminedCause::WrongNumber);
-        }
+        let is_reassigned = super::reassigned::may_be_reassigned(&self.records.answers, self.at_ms);
+        let other_person = is_wrong_number
+            .then_some(UndeterminedCause::WrongNumber)
+            .or(is_reassigned.then_some(UndeterminedCause::Reassigned));
+        other_person.filter(|_| self.case.is_exempt).into_iter().for_each(|cause| result.doubts.insert(cause));
         if let Some(consent) = self.case.consent {
             let other_state = elsewhere.filter(|check| self.is_in_other_state(check));
             let table_of = |consent: StoredConsent| match (other_state, self.checks[0].filter(|_| self.call.is_legacy))
@@ -80,7 +82,7 @@ impl PolicyInputs<'_> {
             if is_consent_undone && consent.recorded[0] == Consent::None {
                 table = table.violations();
             }
-            if is_refused_later || is_consent_undone || is_wrong_number {
+            if is_refused_later || is_consent_undone || other_person.is_some() {
                 let without = table_of(StoredConsent {
                     results: consent.without_consent,
                     recorded: [Consent::None; 2],
@@ -94,6 +96,7 @@ impl PolicyInputs<'_> {
                 () if result.is_after_refusal => UndeterminedCause::ConsentWithdrawn,
                 () if is_consent_undone => UndeterminedCause::ExemptionUndone,
                 () if is_wrong_number => UndeterminedCause::WrongNumber,
+                () if is_reassigned => UndeterminedCause::Reassigned,
                 () if self.call.is_legacy => UndeterminedCause::Technology,
                 () if consent.knows_line_type || other_state.is_some() || is_unreadable || self.may_lack_address => {
                     UndeterminedCause::Address

@@ -11,6 +11,7 @@ use dnc_proof::facts::{Fact, RecordOutcome};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use super::attempts::StoredLimit;
 use super::facts::{ScopeHash, TextHash};
 use super::profiles::{ProfileSet, ProfileTable};
 use super::{DAY_MS, UndeterminedCause};
@@ -65,6 +66,9 @@ pub struct StoredCall {
     pub opt_outs_across_campaigns: bool,
     pub has_other_seller: bool,
     pub hints: StoredHints,
+    /// Empty if that policy was off.
+    pub attempt_limits: Vec<StoredLimit>,
+    pub enforces_attempts: bool,
     /// Whether the user chose to ignore a column of the call's log.
     pub ignores_columns: bool,
     /// See [`COLUMNS`].
@@ -149,6 +153,8 @@ pub struct StoredCheck {
     pub consent: Option<(Compliance, Consent)>,
     pub state_rules: Option<Compliance>,
     pub enforces_state_rules: bool,
+    /// Until when an attempt limit was reached, in seconds since the Unix epoch; 0 if none was.
+    pub attempts_reached_until_s: u32,
 }
 
 impl ListDay {
@@ -249,6 +255,8 @@ impl StoredCall {
             location: location(outcome),
             rules: TextHash::new(outcome.detail(RULES_VERSION)),
             is_undeclared: UNDECLARED_NAMES.map(has),
+            attempt_limits: outcome.detail(ATTEMPT_LIMITS).lines().filter_map(StoredLimit::parse).collect(),
+            enforces_attempts: outcome.detail(ATTEMPTS_MODE) == PolicyMode::Enforce.as_str(),
             has_other_seller: has(OTHER_SELLER),
             hints: StoredHints {
                 brands: outcome
@@ -330,7 +338,8 @@ impl Case {
 
 impl StoredCheck {
     pub fn from_outcome(outcome: &RecordOutcome, federal_list: Option<ListDay>) -> Self {
-        let policies = [Cause::OutsideHours, Cause::NoConsent, Cause::StateRules].map(Cause::as_str);
+        let policies =
+            [Cause::OutsideHours, Cause::NoConsent, Cause::StateRules, Cause::AttemptLimit].map(Cause::as_str);
         let change_ms = detail_ms(outcome, HOURS_UNTIL).or_else(|| detail_ms(outcome, NEXT_ALLOWED));
         Self {
             result: match outcome.verdict.as_str() {
@@ -351,6 +360,9 @@ impl StoredCheck {
             consent: compliance(outcome, CONSENT)
                 .map(|result| (result, consent_level(outcome.detail(CONSENT_REQUIRED)))),
             state_rules: compliance(outcome, STATE_RULES),
+            attempts_reached_until_s: detail_ms(outcome, ATTEMPTS_NEXT_ALLOWED)
+                .filter(|_| compliance(outcome, ATTEMPTS) == Some(Compliance::Violated))
+                .map_or(0, |ms| u32::try_from(ms / 1_000).unwrap_or(u32::MAX)),
             enforces_state_rules: outcome.detail(STATE_RULES_MODE) == PolicyMode::Enforce.as_str(),
         }
     }

@@ -113,11 +113,14 @@ impl ComplianceService {
             // force, and any later one can be backdated. The changes say which calls are withdrawn.
             _ => vec![
                 (RecordKind::Changes, Date::MIN..=Date::MAX),
-                (RecordKind::Calls, padded(1)),
+                (RecordKind::Calls, padded(0)),
+                (RecordKind::Calls, *padded(1).start()..=*padded(1).start()),
                 (RecordKind::Checks, padded(CHECK_VALIDITY_DAYS)),
             ],
         };
-        for (kind, days) in scopes {
+        for (kind, mut days) in scopes {
+            // Earlier calls count toward the attempt limits that the period's calls have, and take facts from their checks.
+            days = days.start().saturating_sub(Span::new().days(evaluation.reader.attempt_window_days))..=*days.end();
             let mut scan = self.audit.scan(log, ScanScope::new(dir, days, Some(kind))).await?;
             while let Some((name, Some(block))) = scan.next().await? {
                 let calls = if kind == RecordKind::Calls { block.records().len() } else { 0 };
@@ -147,7 +150,7 @@ impl PeriodEvaluation {
         }
         let withdrawn = reader.withdrawn_calls((name, block), &outcomes, &period.corrections, |_| true);
         withdrawn.into_iter().try_for_each(|event| events.push(event))?;
-        let times = &period.times;
+        let (times, has_limits) = (&period.times, reader.attempt_window_days > 0);
         // A replaced call from outside the period can move a request into it.
         let margin_ms = if period.corrections.by_import.values().any(|correction| correction.is_withdrawal) {
             DAY_MS
@@ -155,7 +158,10 @@ impl PeriodEvaluation {
             MAX_SPREAD_MS
         };
         let wanted = |number: u64, at_ms: u64| match name.partition.kind {
-            RecordKind::Calls if at_ms + margin_ms < *times.start() || at_ms > times.end() + margin_ms => false,
+            RecordKind::Calls if at_ms + margin_ms < *times.start() => {
+                has_limits && called_numbers.contains_hash(mix(number))
+            }
+            RecordKind::Calls if at_ms > times.end() + margin_ms => false,
             RecordKind::Checks => at_ms <= times.end() + MAX_SPREAD_MS && called_numbers.contains_hash(mix(number)),
             // An earlier request that never became an opt-out counts even if its number was not called.
             RecordKind::Changes if !times.contains(&at_ms) => true,

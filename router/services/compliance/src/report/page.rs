@@ -79,6 +79,7 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
         ("outside_hours", "outside the calling hours"),
         ("no_consent", "without the needed consent"),
         ("state_rules", "against state rules"),
+        ("attempt_limit", "over an attempt limit (counted by number, while most laws count by person)"),
     ];
     let policies = policies.into_iter().filter_map(|(name, text)| {
         let counts = [name.into(), format!("possibly_{name}")]

@@ -231,6 +231,7 @@ fn finding_label(code: &str) -> &str {
         "possibly_outside_hours" => "Possibly outside calling hours",
         "possibly_no_consent" => "Possibly no consent",
         "possibly_state_rules" => "Possibly against a state rule",
+        "possibly_attempt_limit" => "Possibly over an attempt limit",
         _ => describe_reason(code),
     })
 }

@@ -29,6 +29,7 @@ pub struct OperateApi {
     pub backups: Backups,
     /// For findings about webhooks.
     pub webhooks: Webhooks,
+    pub due_counts: crate::DueCounts,
     pub alerts: crate::Alerts,
     pub tls: dnc_tls::Tls,
     /// Set in `dnc server`.

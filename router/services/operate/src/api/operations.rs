@@ -61,6 +61,7 @@ impl OperateApi {
         let (audit, dropped_records, backup, webhooks, alert_problems, storage) =
             tokio::join!(audit, dropped, backup, self.webhooks.list_all(), alerts, storage);
         let catalog = &cluster.snapshot().catalog;
+        let due_exemptions = &self.due_counts.get(catalog, principal.tenant).await;
         let inputs = FindingInputs {
             catalog,
             problems,
@@ -69,6 +70,7 @@ impl OperateApi {
             dropped_records,
             backup: &backup,
             webhooks: &webhooks,
+            due_exemptions,
             setup: findings::Setup {
                 storage,
                 alert_problems,

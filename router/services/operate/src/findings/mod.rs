@@ -40,6 +40,8 @@ pub struct FindingInputs<'a> {
     pub backup: &'a BackupStatus,
     /// The webhooks of all tenants, with their delivery state.
     pub webhooks: &'a [(TenantId, v1::Webhook)],
+    /// For each tenant that imports answers about reassigned numbers, its exemptions without a current one.
+    pub due_exemptions: &'a [(TenantId, Option<u64>)],
     pub setup: Setup,
     /// The cluster's date.
     pub today: Date,
@@ -78,6 +80,8 @@ pub fn list(inputs: &FindingInputs<'_>, principal: &Principal) -> v1::Findings {
     }
     findings.extend(tenants::all(inputs, principal));
     findings.extend(policies::unenforced_closures(inputs, principal.tenant));
+    findings.extend(policies::lost_attempts(inputs, principal.tenant));
+    findings.extend(policies::due_exemptions(inputs));
     findings.sort_by_key(|finding| finding.severity);
     let omitted = findings.len().saturating_sub(MAX_FINDINGS) as u64;
     let findings = findings.into_iter().take(MAX_FINDINGS).map(|finding| finding.into_proto(inputs.catalog)).collect();

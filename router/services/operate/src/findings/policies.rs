@@ -1,12 +1,13 @@
-//! Findings (issues that need attention) about calling hours and line types (wireless or landline).
+//! Findings (issues that need attention) about calling hours, attempt limits and line types (wireless or landline).
 
 use dnc_core::ids::TenantId;
-use dnc_core::policy::PolicyMode;
+use dnc_core::policy::{PolicyMode, Rulebook};
 use dnc_core::registry::{Registry, RegistryKind};
 use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
+use dnc_core::view::View;
 use dnc_diagnostic::reason;
 
-use super::Severity::Warning;
+use super::Severity::{Critical, Warning};
 use super::lists::load_command;
 use super::{Finding, FindingInputs, format_days};
 
@@ -64,4 +65,45 @@ pub fn unenforced_closures(inputs: &FindingInputs<'_>, tenant_filter: Option<Ten
         .filter(|tenant| tenant_filter.is_none_or(|id| id == tenant.id))
         .filter_map(|tenant| finding(tenant))
         .collect()
+}
+
+/// Reports tenants whose attempt limits lack the counts from before a restore or a recovery.
+pub fn lost_attempts(inputs: &FindingInputs<'_>, tenant_filter: Option<TenantId>) -> Vec<Finding> {
+    let view = View { tenants: inputs.catalog.tenants.clone(), ..View::default() };
+    let finding = |tenant: &Tenant| {
+        let settings = Some(tenant.options.policies.attempts).filter(|settings| settings.mode != PolicyMode::Off)?;
+        let rules = Rulebook::for_tenant(&view, tenant.id).attempt_rules(inputs.today);
+        let until_ms = inputs.catalog.attempts_lost_until_ms(None, settings.accepted_gap)
+            + rules.iter().map(|rule| rule.window_ms()).max()?;
+        let (until, name) = ((inputs.now_ms < until_ms).then(|| dnc_clock::format_rfc3339(until_ms))?, &tenant.name);
+        let (severity, effect) =
+            if settings.mode == PolicyMode::Enforce { (Critical, "are UNKNOWN") } else { (Warning, "get a warning") };
+        let message = format!(
+            "a restore or recovery lost the attempt counts of tenant {name}, so numbers with a limit {effect} until {until} at the latest"
+        );
+        let fix =
+            format!("wait, or import the recent call logs and run: dnc policy accept-attempt-gap --tenant {name}");
+        Some(
+            Finding::new(severity, reason!("attempt_counts_lost", until), message, fix)
+                .with_subject(Some(tenant.id), name),
+        )
+    };
+    let tenants = view.tenants.values().filter(|tenant| tenant_filter.is_none_or(|id| id == tenant.id));
+    tenants.filter_map(|tenant| finding(tenant)).collect()
+}
+
+pub fn due_exemptions(inputs: &FindingInputs<'_>) -> Vec<Finding> {
+    let finding = |&(tenant, count): &(TenantId, Option<u64>)| {
+        let name = &inputs.catalog.tenants.get(&tenant).filter(|_| count != Some(0))?.name;
+        let (reason, count) = match count {
+            Some(count) => (reason!("reassigned_query_due", count), dnc_core::digits::thousands(count)),
+            None => (reason!("reassigned_count_unknown"), "not counted yet".into()),
+        };
+        let message = format!(
+            "exemptions of tenant {name} without a current answer from the Reassigned Numbers Database: {count}"
+        );
+        let fix = format!("query the numbers, and import the answers: dnc reassigned export --out DIR --tenant {name}");
+        Some(Finding::new(Warning, reason, message, fix).with_subject(Some(tenant), name))
+    };
+    inputs.due_exemptions.iter().filter_map(finding).collect()
 }

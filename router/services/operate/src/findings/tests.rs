@@ -34,6 +34,7 @@ fn inputs<'a>(catalog: &'a Catalog, backup: &'a BackupStatus) -> FindingInputs<'
         dropped_records: None,
         backup,
         webhooks: &[],
+        due_exemptions: &[],
         setup: Default::default(),
         today,
         now_ms: NOW_MS,

@@ -77,6 +77,24 @@ impl OptOutsApi {
         Ok(self.exemptions.grant(tenant, call.with_author(request)).await?)
     }
 
+    pub(crate) async fn record_reassigned(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::RecordReassignedRequest,
+    ) -> Result<v1::RecordReassignedResponse> {
+        Ok(self.exemptions.record_reassigned(tenant, call.with_author(request)).await?)
+    }
+
+    pub(crate) async fn list_due_numbers(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::ListDueNumbersRequest,
+    ) -> Result<v1::DueNumbers> {
+        Ok(self.exemptions.list_due(tenant, &request.cursor).await?)
+    }
+
     pub(crate) async fn record_refusals(
         &self,
         _: &Call,

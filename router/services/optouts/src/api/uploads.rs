@@ -28,6 +28,7 @@ const MAX_REJECT_BYTES: usize = 1 << 20;
 /// An exemption file is kept in memory.
 const MAX_EXEMPTION_ROWS: u64 = 250_000;
 const MAX_EXEMPTION_BYTES: u64 = 128 << 20;
+const MAX_ANSWER_ROWS: usize = 1_000_000;
 
 type File = UploadedFile<SpooledFile>;
 
@@ -122,6 +123,17 @@ impl TenantUploads<'_> {
         })
     }
 
+    pub async fn record_answers(
+        &self,
+        header: v1::UploadReassignedHeader,
+        file: File,
+    ) -> Result<v1::UploadResult, Error> {
+        let mut upload = Upload::new(self, CancellationToken::new(), MAX_REJECT_BYTES);
+        let result = upload.apply_reassigned(file, &header, MAX_ANSWER_ROWS).await;
+        let (layout, valid) = result.map_err(|error| stopped(to_error(error), upload.tally.acknowledged, 0))?;
+        Ok(v1::UploadResult { valid, ..to_result(upload.tally, layout.meanings(), Vec::new()) })
+    }
+
     async fn write_once(&self, batch: Batch) -> Result<BulkWriteResult, Error> {
         let (OptOutsApi { suppressions, exemptions, .. }, tenant) = (self.api, self.tenant);
         match batch {
@@ -178,6 +190,13 @@ impl Destination for TenantUploads<'_> {
         request: v1::RecordRefusalsRequest,
     ) -> BoxFuture<'_, anyhow::Result<v1::RecordRefusalsResponse>> {
         self.api.exemptions.record_refusals(self.tenant, request).err_into().boxed()
+    }
+
+    fn record_reassigned(
+        &self,
+        request: v1::RecordReassignedRequest,
+    ) -> BoxFuture<'_, anyhow::Result<v1::RecordReassignedResponse>> {
+        self.api.exemptions.record_reassigned(self.tenant, request).err_into().boxed()
     }
 
     fn search_exemptions(

@@ -118,13 +118,24 @@ impl Exemptions {
     /// Records that a source (the system that supplies exemptions) was imported today, if it has a maximum age. The
     /// tenant's `edition` (resource version) detects concurrent changes.
     async fn record_import_date(&self, tenant: TenantId, source: &str) -> Result<(), ChangeError> {
-        let (deadline, today, mut snapshot) = (commit::deadline(), clock::today(), self.cluster.snapshot());
+        self.change_options(tenant, |options| {
+            for (_, stored) in options.exemption_sources.iter_mut().filter(|(name, _)| is_same_source(name, source)) {
+                stored.imported_on = clock::today().max(stored.imported_on);
+            }
+        })
+        .await
+    }
+
+    pub(super) async fn change_options(
+        &self,
+        tenant: TenantId,
+        change: impl Fn(&mut dnc_core::tenant::TenantOptions),
+    ) -> Result<(), ChangeError> {
+        let (deadline, mut snapshot) = (commit::deadline(), self.cluster.snapshot());
         for _ in 0..=MAX_CONFLICT_RETRIES {
             let Some(current) = snapshot.catalog.tenants.get(&tenant) else { return Ok(()) };
             let mut options = current.options.clone();
-            for (_, stored) in options.exemption_sources.iter_mut().filter(|(name, _)| is_same_source(name, source)) {
-                stored.imported_on = today.max(stored.imported_on);
-            }
+            change(&mut options);
             if options == current.options {
                 return Ok(());
             }
@@ -230,7 +241,15 @@ fn parse_revocation(item: &NamedExemption) -> ParsedItem<()> {
 /// Returns `true` if a grant was rejected because of an event later than its purchase, inquiry or consent.
 pub(super) fn is_outdated(rejection: &ShardRejection) -> bool {
     use ShardRejection::{EntryRemoved, NewerExemption, OptedOut, Revoked, Withdrawn};
-    matches!(rejection, OptedOut(_) | Revoked(_) | NewerExemption(_) | EntryRemoved | Withdrawn { .. })
+    matches!(
+        rejection,
+        OptedOut(_)
+            | Revoked(_)
+            | ShardRejection::Disconnected(_)
+            | NewerExemption(_)
+            | EntryRemoved
+            | Withdrawn { .. }
+    )
 }
 
 /// Counts the outcomes in metrics and the log. The log key `not_done` counts all unacknowledged items, including

@@ -11,6 +11,7 @@
 
 mod bulk;
 mod preview;
+pub(crate) mod reassigned;
 mod refusals;
 mod search;
 

@@ -6,6 +6,7 @@ use dnc_core::command::{Refusals, ShardCommand, ShardReply};
 use dnc_core::exemption::{Basis, Refusal};
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::ids::{RequestId, ShardId, TenantId};
+use dnc_core::number::PhoneNumber;
 use dnc_core::scope_name::DeclaredNames;
 use dnc_core::suppression::{ENTRY_OVERHEAD_BYTES, MAX_TEXT_BYTES};
 use dnc_proto::v1;
@@ -37,26 +38,38 @@ impl Exemptions {
         let batch = Refusals { tenant, items: Vec::new(), source, author, at_ms: dnc_clock::now_ms(), import };
         let command = |items| ShardCommand::Refuse(Refusals { items, ..batch.clone() });
         let items = latest_of_each(items.into_iter().flatten());
-        let replies = if dry_run {
-            history.preview_all(items, |item| item.number, command).await?
-        } else {
-            let shards = self.cluster.snapshot().catalog.shard_map.shards();
-            let shard_of = |item: &Refusal| ShardId(item.number.block().shard(shards));
-            let size_of = |item: &Refusal| ENTRY_OVERHEAD_BYTES + item.brand.len() + batch.source.len();
-            let write = |shard, items| {
-                let command = command(items);
-                async move { self.cluster.write(shard, &command, deadline).await }
-            };
-            let replies =
-                commands::write_all(&self.limiter.for_tenant(tenant), items, deadline, shard_of, size_of, write).await;
-            replies.into_iter().collect::<Result<_, _>>().map_err(|_| Error::Unconfirmed)?
-        };
+        let size_of = |item: &Refusal| ENTRY_OVERHEAD_BYTES + item.brand.len() + batch.source.len();
+        let replies =
+            self.write_or_preview((tenant, deadline, dry_run), items, |item| item.number, size_of, command).await?;
         let count = |reply| match reply {
             ShardReply::Revoked { removed } => Ok(removed),
             ShardReply::Rejected(rejection) => Err(Error::Rejected(rejection)),
             _ => Err(Error::Unexpected),
         };
         Ok(v1::RecordRefusalsResponse { consents_ended: replies.into_iter().map(count).sum::<Result<_, _>>()? })
+    }
+
+    /// Returns the reply to each command, and fails unless all were confirmed.
+    pub(super) async fn write_or_preview<T>(
+        &self,
+        (tenant, deadline, is_dry_run): (TenantId, Instant, bool),
+        items: Vec<T>,
+        number_of: fn(&T) -> PhoneNumber,
+        size_of: impl Fn(&T) -> usize,
+        command: impl Fn(Vec<T>) -> ShardCommand,
+    ) -> Result<Vec<ShardReply>, Error> {
+        if is_dry_run {
+            return self.history().preview_all(items, number_of, command).await;
+        }
+        let shards = self.cluster.snapshot().catalog.shard_map.shards();
+        let shard_of = |item: &T| ShardId(number_of(item).block().shard(shards));
+        let write = |shard, items| {
+            let command = command(items);
+            async move { self.cluster.write(shard, &command, deadline).await }
+        };
+        let replies =
+            commands::write_all(&self.limiter.for_tenant(tenant), items, deadline, shard_of, size_of, write).await;
+        replies.into_iter().collect::<Result<_, _>>().map_err(|_| Error::Unconfirmed)
     }
 }
 

@@ -17,7 +17,12 @@ const MAX_COUNTS: usize = 32;
 
 pub fn parse_kind(text: &str) -> Result<JobKind, InvalidField> {
     let kind = JobKind::PUBLIC.into_iter().find(|kind| kind.as_str() == text);
-    kind.ok_or_else(|| InvalidField::new("kind", "must be opt_outs, removals, exemptions, calls, list or scrub"))
+    kind.ok_or_else(|| {
+        InvalidField::new(
+            "kind",
+            "must be opt_outs, removals, exemptions, calls, list, scrub, reassigned or deactivations",
+        )
+    })
 }
 
 pub fn parse_id(field: &'static str, text: &str) -> Result<RequestId, InvalidField> {
@@ -103,7 +108,7 @@ pub fn undo_result(counts: UndoCounts, dry_run: bool) -> v1::UndoResult {
             thousands(count)
         )));
     }
-    if counts.opt_outs_undone + counts.exemptions_undone + counts.exemptions_uncertain > 0 {
+    if counts.opt_outs_undone + counts.answers_undone + counts.exemptions_undone + counts.exemptions_uncertain > 0 {
         diagnostics.push(reason!("undo_may_be_stricter").message(
             "an undo does not grant exemptions that were rejected or skipped as duplicates in the meantime; to get \
              those, import each source's current file afterward",
@@ -113,6 +118,7 @@ pub fn undo_result(counts: UndoCounts, dry_run: bool) -> v1::UndoResult {
         dry_run,
         opt_outs_undone: counts.opt_outs_undone,
         opt_outs_kept: counts.opt_outs_kept,
+        answers_undone: counts.answers_undone,
         still_opted_out: counts.still_opted_out,
         exemptions_undone: counts.exemptions_undone,
         exemptions_restored: counts.exemptions_restored,

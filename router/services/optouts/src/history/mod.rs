@@ -122,7 +122,9 @@ fn retention_start_ms(catalog: &Catalog, job: &Job, now_ms: u64) -> u64 {
     let days = match job.kind {
         JobKind::Scrub => policy.keep_checks,
         JobKind::Calls => policy.keep_calls,
-        JobKind::OptOuts | JobKind::Removals | JobKind::List => policy.keep_changes,
+        JobKind::OptOuts | JobKind::Removals | JobKind::List | JobKind::Reassigned | JobKind::Deactivations => {
+            policy.keep_changes
+        }
         JobKind::Exemptions | JobKind::Untracked => policy.keep_changes.max(replacements::LOOKBACK_DAYS),
     };
     now_ms.saturating_sub((u64::from(days) + 1) * DAY_MS)

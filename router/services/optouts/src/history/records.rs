@@ -237,11 +237,20 @@ impl History {
         import_id: &str,
         fits: impl FnOnce(&Job) -> bool,
     ) -> Result<Option<RequestId>, Error> {
+        self.running_import(tenant, import_id, |job| job.kind == JobKind::Exemptions && fits(job)).await
+    }
+
+    pub(crate) async fn running_import(
+        &self,
+        tenant: TenantId,
+        import_id: &str,
+        fits: impl FnOnce(&Job) -> bool,
+    ) -> Result<Option<RequestId>, Error> {
         if import_id.is_empty() {
             return Ok(None);
         }
         let job = self.get(tenant, import_id).await?;
-        let is_running = job.kind == JobKind::Exemptions && job.finished_ms.is_none() && job.undo.is_none();
+        let is_running = job.finished_ms.is_none() && job.undo.is_none();
         if is_running && fits(&job) { Ok(Some(job.id)) } else { Err(Error::ImportNotRunning) }
     }
 }

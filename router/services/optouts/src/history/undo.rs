@@ -48,6 +48,7 @@ impl History {
         let (target, tables): (_, &[Table]) = match job.kind {
             JobKind::OptOuts => (UndoTarget::OptOutImport(job.id), &[Table::Active, Table::Removed]),
             JobKind::Exemptions => (UndoTarget::ExemptionImport(job.id), &[Table::Exemptions]),
+            JobKind::Reassigned | JobKind::Deactivations => (UndoTarget::AnswerImport(job.id), &[Table::Answers]),
             kind => return Err(Error::NotUndoable(kind.as_str())),
         };
         let request = &UndoRequest { tenant, target, reason, author, dry_run };

@@ -1,6 +1,7 @@
 //! Reads and changes the calling hours and consent policies: their settings, rules and closures (periods without calls
 //! to a jurisdiction). No I/O: `Tenants` commits the result.
 
+mod attempts;
 mod patch;
 mod readiness;
 mod show;

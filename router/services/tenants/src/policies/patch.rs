@@ -35,7 +35,8 @@ pub fn apply(
             InvalidField::new("policies", "specify at least one setting, rule or closure").with_code("empty_patch")
         );
     }
-    let has_modes = [&patch.hours, &patch.consent, &patch.state_rules].iter().any(|mode| !mode.is_empty());
+    let has_modes = patch.accept_attempt_gap
+        || [&patch.hours, &patch.consent, &patch.state_rules, &patch.attempts].iter().any(|mode| !mode.is_empty());
     if patch.global
         && (has_modes || patch.defaults.len() + patch.add_state_waivers.len() + patch.remove_state_waivers.len() > 0)
     {
@@ -50,6 +51,7 @@ pub fn apply(
         ("hours", &patch.hours, &mut settings.hours),
         ("consent", &patch.consent, &mut settings.consent),
         ("state_rules", &patch.state_rules, &mut settings.state_rules),
+        ("attempts", &patch.attempts, &mut settings.attempts.mode),
     ] {
         *mode = if text.is_empty() { *mode } else { PolicyMode::parse(field, text)? };
     }
@@ -91,6 +93,7 @@ pub fn apply(
         (&mut settings.rules, MAX_TENANT_RULES)
     };
     change_rules(rules, patch, now)?;
+    super::attempts::change_rules(&mut rules.attempts, patch, now)?;
     if rules.hours.len() + rules.consent.len() + rules.closures.len() > max {
         return Err(InvalidField::new(
             "policies",
@@ -207,7 +210,7 @@ fn parse_closure(input: &v1::Closure, now: Timestamp) -> Result<Closure, Invalid
     })
 }
 
-fn parse_effective_date(text: &str, default: Date) -> Result<Date, InvalidField> {
+pub(super) fn parse_effective_date(text: &str, default: Date) -> Result<Date, InvalidField> {
     if text.is_empty() {
         Ok(default)
     } else {
@@ -216,7 +219,7 @@ fn parse_effective_date(text: &str, default: Date) -> Result<Date, InvalidField>
 }
 
 /// Validates text that will appear in results, errors and terminals: it must be one nonempty line.
-fn parse_text(field: &'static str, text: &str) -> Result<String, InvalidField> {
+pub(super) fn parse_text(field: &'static str, text: &str) -> Result<String, InvalidField> {
     InvalidField::require(field, text, MAX_TEXT_BYTES)?;
     if text.trim().chars().any(char::is_control) {
         return Err(InvalidField::new(field, "must be one line of text"));

@@ -57,6 +57,7 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
         hours: settings.hours.as_str().into(),
         consent: settings.consent.as_str().into(),
         state_rules: settings.state_rules.as_str().into(),
+        attempts: settings.attempts.mode.as_str().into(),
         state_laws: state_laws(),
         state_waivers: Vec::from_iter(
             settings
@@ -102,6 +103,7 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
             citation: rule.citation.clone(),
             confidence: or_empty(rule.confidence.map(|confidence| confidence.as_str())),
         }));
+        response.attempt_rules.extend(rules.attempts.iter().map(|rule| super::attempts::to_proto(rule, source)));
         response.closures.extend(rules.closures.iter().map(|closure| v1::Closure {
             id: content_id(closure),
             source: name.into(),
@@ -169,6 +171,18 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
                     )),
             );
         }
+    }
+    if settings.attempts.mode != PolicyMode::Off {
+        notes.push(reason!("attempts_counted").message(
+            "attempt limits count calls that pass the gate, a switch or SIP, and reported calls, from when each limit was turned \
+             on; checks and scrubs reserve nothing. Import your call log to count earlier calls",
+        ));
+    }
+    if settings.attempts.mode != PolicyMode::Enforce && !settings.rules.attempts.is_empty() {
+        notes.push(
+            reason!("attempts_not_enforced")
+                .message("your attempt limits block no call, because that policy is not enforced"),
+        );
     }
     if settings.consent == PolicyMode::Off {
         return notes;

@@ -32,6 +32,16 @@ impl OptOutsApi {
         Ok(TenantUploads { api: self, tenant }.remove(call.with_author(header), file).await?)
     }
 
+    pub(crate) async fn upload_reassigned(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        mut parts: Requests<v1::UploadReassignedRequest>,
+    ) -> Result<v1::UploadResult> {
+        let (header, file) = header_and_file!(call, parts, upload_reassigned_request);
+        Ok(TenantUploads { api: self, tenant }.record_answers(call.with_author(header), file).await?)
+    }
+
     pub(crate) async fn upload_exemptions(
         &self,
         call: &Call,

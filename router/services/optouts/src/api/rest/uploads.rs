@@ -23,6 +23,7 @@ pub fn routes() -> OpenApiRouter<Arc<OptOutsApi>> {
         .routes(routes!(upload_suppressions))
         .routes(routes!(upload_removals))
         .routes(routes!(upload_exemptions))
+        .routes(routes!(upload_reassigned))
         .routes(routes!(inspect_file))
 }
 
@@ -119,6 +120,38 @@ pub async fn upload_exemptions(
     let file = receive(&call, &header, chunks(&headers, body)?).await;
     TenantUploads { api: &api, tenant }
         .grant(call.with_author(header), file.map_err(parameter_problem)?)
+        .await
+        .map(response)
+        .map_err(Problem::in_parameters)
+}
+
+/// Records the answers about reassigned numbers in a file of up to 1,000,000 rows.
+///
+/// The body is the file: CSV or other delimited text, an Excel workbook, JSON, or one of these compressed. Invalid rows
+/// are skipped and returned.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/reassigned/upload",
+    operation_id = "upload_reassigned",
+    tag = "exemption",
+    params(v1::UploadReassignedHeader, TenantHeader),
+    request_body(content((inline(dnc_api::rest::Binary) = "application/octet-stream"))),
+    responses(
+        (status = 200, description = "The file was applied, or the result of a dry run.", body = v1::UploadResult),
+        (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),
+    )
+)]
+pub async fn upload_reassigned(
+    State(api): State<Arc<OptOutsApi>>,
+    call: Call,
+    Tenant(tenant): Tenant,
+    Params(header): Params<v1::UploadReassignedHeader>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
+    let file = receive(&call, &header, chunks(&headers, body)?).await;
+    TenantUploads { api: &api, tenant }
+        .record_answers(call.with_author(header), file.map_err(parameter_problem)?)
         .await
         .map(response)
         .map_err(Problem::in_parameters)

@@ -3,6 +3,7 @@
 
 mod exemptions;
 mod opt_outs;
+mod reassigned;
 mod refusals;
 mod tally;
 
@@ -40,6 +41,11 @@ pub trait Destination: Sync {
     /// Returns what a batch would change.
     fn preview(&self, batch: Batch) -> BoxFuture<'_, Result<v1::BulkEffect>>;
     fn record_refusals(&self, request: v1::RecordRefusalsRequest) -> BoxFuture<'_, Result<v1::RecordRefusalsResponse>>;
+    fn record_reassigned(
+        &self,
+        request: v1::RecordReassignedRequest,
+    ) -> BoxFuture<'_, Result<v1::RecordReassignedResponse>>;
+
     fn search_exemptions(
         &self,
         request: v1::SearchExemptionsRequest,

@@ -1,0 +1,88 @@
+//! Detects the columns of answers from the Reassigned Numbers Database, and of a carrier's deactivation file.
+//!
+//! A column such as `Valid` or `Safe to call` has the opposite answers, so only known names are detected.
+
+use dnc_core::reassigned::AnswerKind;
+use dnc_diagnostic::{Diagnostic, reason};
+
+use super::Field::*;
+use super::{Layout, Proposal, plain_name};
+use crate::FileKind;
+
+/// These name the answer only if its values are the database's own.
+const VAGUE_NAMES: [&str; 9] =
+    ["answer", "response", "result", "status", "rnd", "rndanswer", "rndresponse", "rndresult", "rndstatus"];
+
+/// In an inverted column, a yes means that the number was not disconnected.
+pub fn parse_answer(text: &str, is_inverted: bool) -> Option<AnswerKind> {
+    let is_disconnected = match plain_name(text).as_str() {
+        // Spreadsheets and databases use -1 for both "true" and "unknown".
+        _ if text.trim().starts_with('-') => return None,
+        "nodata" | "nodataavailable" => return Some(AnswerKind::NoData),
+        "reassigned" | "disconnected" => true,
+        "notreassigned" | "notdisconnected" => false,
+        "yes" | "y" | "true" | "1" => !is_inverted,
+        "no" | "n" | "false" | "0" => is_inverted,
+        _ => return None,
+    };
+    Some(if is_disconnected { AnswerKind::Yes } else { AnswerKind::No })
+}
+
+pub(super) fn detect(proposal: &mut Proposal) -> Result<(), Diagnostic> {
+    let (chosen, has_header) = (proposal.layout.clone(), proposal.layout.header_row > 0);
+    let is_chosen = |field| match field {
+        Reassigned | NotReassigned => chosen.has(Reassigned) || chosen.has(NotReassigned),
+        field => chosen.has(field),
+    };
+    for index in proposal.open_columns() {
+        let sample = &proposal.samples[index];
+        let is_vague = !has_header || VAGUE_NAMES.contains(&sample.name.key.as_str());
+        let is_word = |cell: &str| {
+            parse_answer(cell, false).is_some() && cell.len() > 1 && plain_name(cell).parse::<bool>().is_err()
+        };
+        let named = FileKind::Reassigned.field_named(&sample.name);
+        let is_answer = matches!(named, Some(Reassigned | NotReassigned)) || (is_vague && sample.any(is_word));
+        let has_no = || sample.any(|cell| parse_answer(cell, false).is_some_and(|kind| kind != AnswerKind::Yes));
+        if chosen.kind == FileKind::Deactivations && is_answer && chosen.filters.is_empty() && has_no() {
+            return Err(reason!("answers_in_deactivations")
+                .message("this file has answers such as no, so it is not a deactivation file; import it as answers"));
+        }
+        let field = chosen.kind.field_named(&sample.name).unwrap_or(match () {
+            () if is_answer && chosen.kind == FileKind::Reassigned => Reassigned,
+            () if sample.is_phones() && !sample.name.key.ends_with("id") => PhoneNumber,
+            () => NotPhone,
+        });
+        proposal.set(index, if is_chosen(field) { NotPhone } else { field });
+    }
+    let dates = proposal.guessed(|field, sample| field == NotPhone && sample.any(crate::TimeParser::is_date));
+    if chosen.kind == FileKind::Reassigned && !proposal.layout.has(DateAsked) {
+        match dates[..] {
+            [only] if !has_header || proposal.samples[only].name.key == "date" => proposal.set(only, DateAsked),
+            _ => proposal.ask(&dates, |_| {
+                reason!("column_missing", field = DateAsked.name()).message(
+                    "cannot tell which column has the date that was asked about; select it, or ignore the other dates",
+                )
+            })?,
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn validate(layout: &Layout) -> Result<(), Diagnostic> {
+    for (fields, description, min) in [
+        (&[PhoneNumber][..], "phone number", 1),
+        (
+            &[Reassigned, NotReassigned],
+            "answer (yes, no or no_data); a plain list must be imported as deactivations",
+            1,
+        ),
+        (&[DateAsked], "date that was asked about", 0),
+        (&[AnsweredOn], "date of the query", 0),
+    ] {
+        if !(min..=1).contains(&layout.select(|field| fields.contains(&field)).len()) {
+            return Err(reason!("column_missing", field = fields[0].name())
+                .message(format!("cannot tell which column has the {description}")));
+        }
+    }
+    Ok(())
+}

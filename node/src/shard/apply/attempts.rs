@@ -1,0 +1,105 @@
+//! Applies requests about call attempts, and deletes expired ones. Attempts are only in the store, so their memory is
+//! bounded by its cache and write buffers. `dnc_planted` injects a bug in chaos test builds only.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+
+use dnc_consensus::{ApplyTransaction, Keyspace};
+use dnc_core::attempts::{AttemptLog, AttemptRequest};
+use dnc_core::codec;
+use dnc_core::command::ShardReply;
+use dnc_core::ids::TenantId;
+use dnc_core::number::PhoneNumber;
+use dnc_planted::Bug;
+
+use super::exemptions_many::check_batch_size;
+use super::{ApplyError, ApplyResult};
+use crate::shard::keys::attempts as keys;
+use crate::shard::records::read_or_default;
+use crate::shard::{Shard, ShardError, scan_from};
+
+/// Expired attempts are kept this long, for requests from a router whose clock is behind.
+const GRACE_MS: u64 = 3_600_000;
+/// Attempts that expire within this time share an index entry.
+const EXPIRY_STEP_MS: u64 = 60_000;
+
+type LogKey = (TenantId, PhoneNumber);
+
+impl Shard {
+    pub(super) fn apply_attempts(&self, requests: &[AttemptRequest], tx: &mut ApplyTransaction<'_>) -> ApplyResult {
+        let (reply, logs) = self.plan_attempts(requests, tx.state())?;
+        let (swept_ms, mut by_expiry) = (keys::parse_due_ms(&sweep_cursor(tx.state())?)?, BTreeMap::<_, Vec<_>>::new());
+        for ((tenant, number), [_, log]) in logs.into_iter().filter(|(_, [before, after])| before != after) {
+            tx.put(&keys::log(tenant, number), &codec::encode(&log));
+            let due_ms = log.expires_ms().saturating_add(GRACE_MS + EXPIRY_STEP_MS) / EXPIRY_STEP_MS * EXPIRY_STEP_MS;
+            by_expiry.entry(due_ms.max(swept_ms)).or_default().push((tenant, number));
+        }
+        for (due_ms, logs) in by_expiry {
+            tx.put(&keys::expiry(due_ms, tx.position().index), &codec::encode(&logs));
+        }
+        tx.commit()?;
+        Ok(reply)
+    }
+
+    /// Also returns each log before and after the requests.
+    pub(super) fn plan_attempts(
+        &self,
+        requests: &[AttemptRequest],
+        state: &Keyspace,
+    ) -> Result<(ShardReply, BTreeMap<LogKey, [AttemptLog; 2]>), ApplyError> {
+        check_batch_size(requests.len())?;
+        let (mut logs, mut replies) = (BTreeMap::new(), Vec::with_capacity(requests.len()));
+        for request in requests {
+            self.require_owned(request.number)?;
+            let [before, log] = match logs.entry((request.tenant, request.number)) {
+                Entry::Occupied(entry) => entry.into_mut(),
+                Entry::Vacant(entry) => {
+                    let log: AttemptLog = read_or_default(state, &keys::log(request.tenant, request.number))?;
+                    entry.insert([log.clone(), log])
+                }
+            };
+            if dnc_planted::is_bug_enabled(Bug::ReservationsRace) {
+                log.clone_from(before);
+            }
+            replies.push(log.apply(request));
+        }
+        Ok((ShardReply::Attempts(replies), logs))
+    }
+}
+
+fn sweep_cursor(state: &Keyspace) -> Result<Vec<u8>, ShardError> {
+    Ok(state.get(&keys::SWEEP_CURSOR)?.unwrap_or_else(|| keys::expiry(0, 0)))
+}
+
+/// When the next attempts can be deleted.
+pub(in crate::shard) fn next_attempt_sweep_ms(state: &Keyspace) -> Result<Option<u64>, ShardError> {
+    let mut due_ms = None;
+    scan_from(state, &keys::BY_EXPIRY, &sweep_cursor(state)?, |key, _| {
+        due_ms = Some(keys::parse_due_ms(key)?);
+        Ok(ControlFlow::Break(()))
+    })?;
+    Ok(due_ms)
+}
+
+/// Deletes the expired attempts of about `limit` numbers. Returns whether more may be due.
+pub(super) fn sweep(now_ms: u64, limit: usize, tx: &mut ApplyTransaction<'_>) -> Result<bool, ShardError> {
+    let (mut index_keys, mut logs) = (Vec::new(), BTreeSet::new());
+    scan_from(tx.state(), &keys::BY_EXPIRY, &sweep_cursor(tx.state())?, |key, value| {
+        if logs.len().max(index_keys.len()) >= limit || keys::parse_due_ms(key)? > now_ms {
+            return Ok(ControlFlow::Break(()));
+        }
+        index_keys.push(key.to_vec());
+        logs.extend(codec::decode::<Vec<LogKey>>(value)?);
+        Ok(ControlFlow::Continue(()))
+    })?;
+    index_keys.iter().for_each(|key| tx.delete(key));
+    index_keys.last().into_iter().for_each(|key| tx.put(&keys::SWEEP_CURSOR, key));
+    let cutoff_ms = now_ms.saturating_sub(GRACE_MS);
+    for key in logs.iter().map(|(tenant, number)| keys::log(*tenant, *number)) {
+        let mut log: AttemptLog = read_or_default(tx.state(), &key)?;
+        log.remove_expired(cutoff_ms);
+        if log.expires_ms() <= cutoff_ms { tx.delete(&key) } else { tx.put(&key, &codec::encode(&log)) }
+    }
+    Ok(logs.len().max(index_keys.len()) >= limit)
+}

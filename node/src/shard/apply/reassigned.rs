@@ -1,0 +1,69 @@
+//! Stores answers about reassigned numbers. A disconnection ends the exemptions up to its date, and no opt-out.
+
+use std::collections::BTreeMap;
+
+use dnc_consensus::ApplyTransaction;
+use dnc_core::command::ShardReply;
+use dnc_core::ids::RequestId;
+use dnc_core::journal::JournalEvent;
+use dnc_core::reassigned::{AnswerBatch, AnswerKind, DISCONNECTED_REASON};
+use dnc_core::suppression::Removal;
+use dnc_core::undo::UndoState;
+
+use super::edits::{self, Edit};
+use super::exemptions::all_exemptions;
+use super::exemptions_many::check_batch_size;
+use super::{ApplyError, ApplyResult};
+use crate::shard::reassigned::answers;
+use crate::shard::{Shard, limits};
+
+pub(super) fn disconnection(author: &str, removed_ms: u64, import: Option<RequestId>) -> Removal {
+    Removal {
+        request: None,
+        reason: DISCONNECTED_REASON.into(),
+        removed_by: author.into(),
+        removed_ms,
+        undo: UndoState::after(import),
+    }
+}
+
+impl Shard {
+    pub(super) fn record_answers(&self, batch: &AnswerBatch, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
+        check_batch_size(batch.items.len())?;
+        let (reply, edits) = self.plan_answers(batch)?;
+        let mut writer = self.writer(tx);
+        edits::write_all(edits, &mut writer)?;
+        self.commit(writer)?;
+        Ok(reply)
+    }
+
+    pub(super) fn plan_answers(&self, batch: &AnswerBatch) -> Result<(ShardReply, Vec<Edit>), ApplyError> {
+        let AnswerBatch { tenant, ref items, ref source, ref author, at_ms } = *batch;
+        limits::check_removal(&disconnection(author, at_ms, None))?;
+        let (loaded, mut by_number, mut edits) = (self.loaded_state()?, BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        items.iter().for_each(|(number, answer)| by_number.entry(*number).or_default().push(*answer));
+        let (mut ended, mut kept) = (0, 0);
+        for (number, mut new) in by_number {
+            self.require_owned(number)?;
+            let mut log = answers(&loaded.state, tenant, number)?;
+            new.retain(|answer| log.insert(*answer));
+            let latest = new.iter().filter(|answer| answer.kind.ends_exemptions()).max_by_key(|answer| answer.since);
+            let exemptions = if latest.is_some() { all_exemptions(&loaded, (number, tenant))? } else { Vec::new() };
+            // Most numbers in a carrier's file mean nothing to the tenant, and would fill its audit log.
+            let audited = new.iter().filter(|answer| answer.kind != AnswerKind::Deactivated || !exemptions.is_empty());
+            let events =
+                audited.map(|&answer| JournalEvent::Answer { answer, source: source.clone(), author: author.clone() });
+            edits.extend((!new.is_empty()).then(|| Edit::Answers(tenant, number, log, events.collect())));
+            for (exemption, _) in exemptions.into_iter().filter(|(_, end)| end.is_none()) {
+                match latest.filter(|answer| exemption.since <= answer.since) {
+                    Some(answer) => {
+                        ended += 1;
+                        edits.push(Edit::End(number, exemption, disconnection(author, at_ms, answer.import)));
+                    }
+                    None => kept += 1,
+                }
+            }
+        }
+        Ok((ShardReply::AnswersRecorded { ended, kept }, edits))
+    }
+}

@@ -1,0 +1,33 @@
+//! Tests that a shard stores call attempts until their window has passed.
+
+use dnc_core::attempts::{AttemptAction, AttemptReply, AttemptRequest, Limit};
+use dnc_core::command::{ShardCommand, ShardReply};
+
+use crate::common::TestReplica;
+use crate::fixtures::{TENANT, number};
+
+const HOUR_MS: u64 = 3_600_000;
+
+fn request(action: AttemptAction, hour: u64) -> AttemptRequest {
+    let (call, tags) = Default::default();
+    let limits = vec![Limit { max: 3, window_ms: 24 * HOUR_MS, filter: tags }];
+    AttemptRequest { tenant: TENANT, number: number(1), action, id: hour, call, at_ms: hour * HOUR_MS, tags, limits }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn attempts_survive_a_restart_and_are_swept_after_their_window() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let replica = TestReplica::start(dir.path()).await;
+    for hour in [1, 10] {
+        replica.write(ShardCommand::Attempts(vec![request(AttemptAction::Reserve, hour)])).await;
+    }
+    replica.stop().await;
+    let replica = TestReplica::start(dir.path()).await;
+    for (hour, used) in [(26, 2), (27, 1), (36, 0)] {
+        replica.write(ShardCommand::Sweep { now_ms: hour * HOUR_MS, limit: 100 }).await;
+        // A read with an earlier time counts all that are still stored.
+        let reply = replica.write(ShardCommand::Attempts(vec![request(AttemptAction::Read, 11)])).await;
+        assert_eq!(reply, ShardReply::Attempts(vec![AttemptReply::Within { limit: 0, used }]), "hour {hour}");
+    }
+    replica.stop().await;
+}

@@ -1,0 +1,93 @@
+//! Attempt limits, from the gate to the report. The chaos scenario `race-for-attempts` adds faults.
+
+use anyhow::{Result, ensure};
+use dnc_tests::http;
+use dnc_tests::ordinary::days_ago;
+use jiff::{SignedDuration, Timestamp};
+
+use crate::cli_mistakes::DevCli;
+
+const FLORIDA: &str = "3055559001";
+const ILLINOIS: &str = "3125559001";
+
+async fn start(mode: &str) -> Result<DevCli> {
+    let cli = DevCli::start().await?;
+    cli.run(&format!("import federal.txt --covers 312,305 --force --confirm-unchanged --list-date {}", days_ago(1)))?;
+    cli.run("policy defaults --channel voice --purpose marketing --technology manual")?;
+    cli.run(&format!("policy set --attempts {mode} --hours off --consent off --state-rules off"))?;
+    Ok(cli)
+}
+
+/// Sends concurrent requests to the gate, and returns how many were allowed.
+async fn dial(cli: &DevCli, number: &str, query: &str, count: usize) -> Result<usize> {
+    let path = format!("/api/v1/dnc/gate/{number}?{query}");
+    let responses = futures::future::try_join_all((0..count).map(|_| http::get(cli.dev.rest_addr(), &path))).await?;
+    Ok(responses.iter().filter(|response| response.status < 300).count())
+}
+
+#[tokio::test]
+async fn the_gate_allows_three_calls_and_checks_only_read() -> Result<()> {
+    let cli = start("off").await?;
+    assert_eq!(dial(&cli, FLORIDA, "", 5).await?, 5);
+    cli.run("policy set --attempts enforce")?;
+    assert_eq!(dial(&cli, FLORIDA, "brand=North&call_id=first", 5).await?, 5);
+    cli.check(FLORIDA, "clear")?;
+    assert_eq!(dial(&cli, FLORIDA, "brand=North", 20).await?, 2);
+    ensure!(cli.check(FLORIDA, "unknown")?.contains("the next attempt is allowed at"));
+    for other in ["--brand South", "--purpose informational"] {
+        cli.check(&format!("{FLORIDA} {other}"), "clear")?;
+    }
+    cli.write("leads.csv", &format!("Phone\n{FLORIDA}\n{ILLINOIS}\n"))?;
+    cli.expect_error("scrub leads.csv --out scrubbed", "attempt limit")?;
+    assert_eq!(
+        std::fs::read_to_string(cli.directory.path().join("scrubbed/clean.csv"))?,
+        format!("Phone\n{ILLINOIS}\n")
+    );
+
+    let release = format!("calls not-dialed {FLORIDA} --call-id first");
+    cli.run(&release)?;
+    cli.expect_error(&release, "no reservation")?;
+    assert_eq!(dial(&cli, FLORIDA, "call_id=last", 1).await?, 1);
+    assert_eq!(dial(&cli, FLORIDA, "", 1).await?, 0);
+    cli.run(&format!("suppress add {FLORIDA} --reason asked --added-by agent"))?;
+    assert_eq!(dial(&cli, FLORIDA, "call_id=last", 1).await?, 0, "a reservation is no permission");
+    assert_eq!((dial(&cli, ILLINOIS, "", 5).await?, dial(&cli, ILLINOIS, "state=FL", 5).await?), (5, 3));
+    Ok(())
+}
+
+#[tokio::test]
+async fn report_mode_counts_and_a_campaign_limit_covers_calls_without_a_campaign() -> Result<()> {
+    let cli = start("report").await?;
+    cli.run("policy add-attempts 2 --hours 168 --campaign solar --citation policy")?;
+    assert_eq!(dial(&cli, ILLINOIS, "", 4).await?, 4);
+    ensure!(cli.check(ILLINOIS, "clear")?.contains("has reached its limit"));
+    cli.run("policy set --attempts enforce")?;
+    for (query, allowed) in [("campaign=Solar", 0), ("", 0), ("campaign=roofs", 1)] {
+        assert_eq!(dial(&cli, ILLINOIS, query, 1).await?, allowed, "{query}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn reported_calls_count_once_and_the_fourth_is_a_violation() -> Result<()> {
+    let cli = start("enforce").await?;
+    cli.check(FLORIDA, "clear")?;
+    let now = Timestamp::now();
+    let row = |hours| format!("{FLORIDA},{},call-{hours}\n", now - SignedDuration::from_hours(hours));
+    for (hours, verdict) in [(&[30, 9, 6][..], "clear"), (&[9, 6], "clear"), (&[6, 3, 0], "unknown")] {
+        cli.write(
+            "calls.csv",
+            &format!("phone_number,called_at,call_id\n{}", String::from_iter(hours.iter().copied().map(row))),
+        )?;
+        cli.try_run("calls import calls.csv")?;
+        cli.check(FLORIDA, verdict)?;
+    }
+    cli.try_run(&format!("calls violations found.csv --start-date {} --end-date {}", days_ago(2), days_ago(0)))?;
+    let found = std::fs::read_to_string(cli.directory.path().join("found.csv"))?;
+    let over = Vec::from_iter(found.lines().filter(|line| line.contains("attempt_limit")));
+    ensure!(over.len() == 1 && over[0].contains("call-0"), "{found}");
+    cli.run(&format!("audit evidence {FLORIDA}"))?;
+    let page = std::fs::read_to_string(cli.directory.path().join(format!("evidence-1{FLORIDA}.html")))?;
+    ensure!(page.contains("OVER THE LIMIT of 3 in 24 hours") && page.contains("most laws count by person"), "{page}");
+    Ok(())
+}
