@@ -353,6 +353,8 @@ fn restore_summary(result: &BackupResult) -> Vec<String> {
         lines.push(format!(
             "unlisted numbers are UNKNOWN. Re-enter what changed in that window:\n  \
              - opt-outs, removals, and granted or revoked exemptions\n  \
+             - answers about reassigned numbers, and deactivation files\n  \
+             - with attempt limits, the recent call logs: no count was restored (see dnc doctor)\n  \
              - list loads, and numbers added to a list, such as litigators\n  \
              - rules, registries, tenants and their settings, policies, closures and webhooks\n  \
              - rollout stages: a registry that was enforced since is back at its earlier stage\n  \

@@ -125,7 +125,9 @@ impl NotDialedArgs {
         let response = connect(&self.client_args)?.release_attempt(request).await.map_err(user_error)?;
         match (self.client_args.output, response.released) {
             (OutputFormat::Text, true) => output::line("the attempt no longer counts"),
-            (OutputFormat::Text, false) => output::line("this call has no reservation that can be freed"),
+            (OutputFormat::Text, false) => {
+                output::line("this call has no reservation: its ID is unknown, or it was freed or reported as dialed")
+            }
             _ => output::json(&response),
         }?;
         Ok(ExitCode::from(if response.released { 0 } else { EXIT_PARTIAL }))

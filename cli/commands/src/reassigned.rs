@@ -1,10 +1,10 @@
 //! `dnc reassigned`: exports the numbers to query in the Reassigned Numbers Database, and imports the answers.
 
-use std::fmt::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, ensure};
+use dnc_client::Client;
 use dnc_files::FileKind;
 use dnc_optouts::file::upload::Upload;
 use dnc_proto::v1;
@@ -84,6 +84,16 @@ pub fn run(args: ReassignedArgs) -> crate::CommandFuture {
     })
 }
 
+async fn for_each_due(client: &Client, mut on_number: impl FnMut(v1::DueNumber)) -> Result<()> {
+    let mut next = Some(String::new());
+    while let Some(cursor) = next {
+        let page = client.list_due_numbers(v1::ListDueNumbersRequest { cursor }).await.map_err(user_error)?;
+        page.numbers.into_iter().for_each(&mut on_number);
+        next = Some(page.cursor).filter(|cursor| !cursor.is_empty());
+    }
+    Ok(())
+}
+
 impl ExportArgs {
     /// Writes nothing until every shard has responded, so that a failure leaves no partial export.
     async fn run(self) -> Result<()> {
@@ -94,17 +104,14 @@ impl ExportArgs {
             !entries.any(|entry| entry.file_name().to_string_lossy().starts_with(FILE_PREFIX)),
             "{dir} has an earlier export; delete it, or choose another directory"
         );
-        let (mut texts, mut rows, mut next) = (Vec::<String>::new(), 0, Some(String::new()));
-        while let Some(cursor) = next {
-            let page = client.list_due_numbers(v1::ListDueNumbersRequest { cursor }).await.map_err(user_error)?;
-            for v1::DueNumber { phone_number, since } in page.numbers {
-                let index = usize::try_from(rows / self.max_rows)?;
-                texts.resize(index + 1, String::new());
-                writeln!(texts[index], "{},{since}", phone_number.trim_start_matches("+1"))?;
-                rows += 1;
-            }
-            next = Some(page.cursor).filter(|cursor| !cursor.is_empty());
-        }
+        let (mut texts, mut rows) = (Vec::<String>::new(), 0);
+        for_each_due(&client, |v1::DueNumber { phone_number, since }| {
+            let index = (rows / self.max_rows) as usize;
+            texts.resize(index + 1, String::new());
+            texts[index] += &format!("{},{since}\n", phone_number.trim_start_matches("+1"));
+            rows += 1;
+        })
+        .await?;
         let (today, mut files) = (jiff::Zoned::now().date(), Vec::new());
         for (part, text) in (1..).zip(texts) {
             let mut file = AtomicOutput::create(Some(self.out.join(format!("{FILE_PREFIX}{today}-part{part}.csv"))))?;
@@ -128,7 +135,7 @@ impl ImportArgs {
         reject_path.map_or(Ok(()), |path| rejects::prepare(path, std::slice::from_ref(&self.file)))?;
         let (file, client) = self.layout_flags.open(&self.file, FileKind::Reassigned, &self.client_args, false).await?;
         let stop = shutdown::on_signals()?;
-        let routers = Routers::new(client, stop.clone());
+        let routers = Routers::new(client.clone(), stop.clone());
         let mut upload = Upload::new(&routers, stop, rejects::max_bytes(reject_path));
         let (result, tally) = (upload.apply_reassigned(file, &job, usize::MAX).await, &mut upload.tally);
         if result.is_err() && !tally.import_id.is_empty() {
@@ -156,6 +163,17 @@ impl ImportArgs {
             )?;
         }
         print_undo_hint(tally);
+        if let Some(client) = client.filter(|_| !dry_run && !deactivations) {
+            let mut due = 0;
+            match for_each_due(&client, |_| due += 1).await {
+                Ok(()) if due == 0 => {}
+                Ok(()) => output::warning(format_args!(
+                    "numbers and dates that are still due for a query: {}",
+                    thousands(due)
+                )),
+                Err(error) => output::warning(format_args!("cannot count the numbers that are still due: {error:#}")),
+            }
+        }
         Ok(ExitCode::from(if rejected > 0 { EXIT_PARTIAL } else { 0 }))
     }
 }

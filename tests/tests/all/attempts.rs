@@ -73,11 +73,11 @@ async fn reported_calls_count_once_and_the_fourth_is_a_violation() -> Result<()>
     let cli = start("enforce").await?;
     cli.check(FLORIDA, "clear")?;
     let now = Timestamp::now();
-    let row = |hours| format!("{FLORIDA},{},call-{hours}\n", now - SignedDuration::from_hours(hours));
+    let row = |hours| format!("{FLORIDA},{},call-{hours},marketing\n", now - SignedDuration::from_hours(hours));
     for (hours, verdict) in [(&[30, 9, 6][..], "clear"), (&[9, 6], "clear"), (&[6, 3, 0], "unknown")] {
         cli.write(
             "calls.csv",
-            &format!("phone_number,called_at,call_id\n{}", String::from_iter(hours.iter().copied().map(row))),
+            &format!("phone_number,called_at,call_id,purpose\n{}", String::from_iter(hours.iter().copied().map(row))),
         )?;
         cli.try_run("calls import calls.csv")?;
         cli.check(FLORIDA, verdict)?;
@@ -89,5 +89,42 @@ async fn reported_calls_count_once_and_the_fourth_is_a_violation() -> Result<()>
     cli.run(&format!("audit evidence {FLORIDA}"))?;
     let page = std::fs::read_to_string(cli.directory.path().join(format!("evidence-1{FLORIDA}.html")))?;
     ensure!(page.contains("OVER THE LIMIT of 3 in 24 hours") && page.contains("most laws count by person"), "{page}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn repeated_unread_and_omitted_facts_leave_the_count_in_doubt() -> Result<()> {
+    let cli = start("enforce").await?;
+    cli.run("policy add-attempts 1 --hours 168 --campaign weekly --citation policy")?;
+    let (unread, now) = ("3125559002", Timestamp::now());
+    let import = |rows: String, flags: &str| {
+        cli.write("calls.csv", &format!("phone_number,called_at,call_id,state,campaign,purpose\n{rows}"))?;
+        Ok::<_, anyhow::Error>(cli.try_run(&format!("calls import calls.csv{flags}"))?.1)
+    };
+    let rows = |number: &str, hours: &[i64], rest: &str| {
+        String::from_iter(
+            hours
+                .iter()
+                .map(|hours| format!("{number},{},{rest},marketing\n", now - SignedDuration::from_hours(*hours))),
+        )
+    };
+    import(rows(FLORIDA, &[2, 1, 0], "dialer,,daily"), "")?;
+    import(rows(FLORIDA, &[2, 1, 0], "carrier,,daily"), "")?;
+    import(rows("3125559003", &[96], ",,daily") + &format!("{unread},garbage,,,weekly,marketing\n"), "")?;
+    import(rows(unread, &[0], ",,weekly"), "")?;
+    import(rows(ILLINOIS, &[3, 2, 1, 0], ",FL,daily"), "")?;
+    let imports = http::get(cli.dev.rest_addr(), "/api/v1/dnc/history?kind=calls").await?.json()?;
+    let id = imports["records"][0]["import_id"].as_str().unwrap_or_default();
+    import(rows(ILLINOIS, &[3, 2, 1, 0], ",,daily"), &format!(" --replace {id} --reason fix"))?;
+    for number in [FLORIDA, unread, ILLINOIS] {
+        cli.run(&format!("audit evidence {number} --from {}", days_ago(1)))?;
+        let page = std::fs::read_to_string(cli.directory.path().join(format!("evidence-1{number}.html")))?;
+        ensure!(
+            page.contains("may have been over the limit") && (number == ILLINOIS || !page.contains("OVER THE LIMIT")),
+            "{page}"
+        );
+    }
+    import(rows("3125559004", &[3, 2, 1], ",,daily"), "")?;
+    assert_eq!(dial(&cli, "3125559004", "state=FL&campaign=daily", 1).await?, 0);
     Ok(())
 }

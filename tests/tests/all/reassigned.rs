@@ -75,7 +75,18 @@ async fn an_unclear_column_must_be_mapped_and_an_invalid_row_holds_up_no_other()
     )?;
     let import = format!("reassigned import answers.csv --date {}", days_ago(0));
     cli.expect_error(&import, "which column has the answer")?;
+    cli.expect_error(&format!("{import} --column reassigned=IsValid"), "opposite meaning")?;
     cli.expect_error(&format!("{import} --column not_reassigned=IsValid"), "line 2 is NOT APPLIED")?;
     cli.check(gone, "listed")?;
     cli.check(kept, "clear").map(drop)
+}
+
+#[tokio::test]
+async fn an_old_file_does_not_become_current_and_no_row_is_dropped_silently() -> Result<()> {
+    let (cli, name, since) = (start().await?, format!("answers-{}.csv", days_ago(60)), days_ago(90));
+    cli.write(&name, &format!("tn,dateProvided,disconnected\n,{since},yes\n{},{since},no\n", NUMBERS[0]))?;
+    for expected in ["line 2 is NOT APPLIED", "the same file was imported", "still due for a query: 4"] {
+        cli.expect_error(&format!("reassigned import {name} --date {}", days_ago(0)), expected)?;
+    }
+    Ok(())
 }

@@ -132,7 +132,7 @@ impl ExemptImportArgs {
     }
 }
 
-const SUPERSEDED: &str = "an opt-out, a revocation, a withdrawal or the active exemption is newer";
+const SUPERSEDED: &str = "an opt-out, a revocation, a withdrawal, a disconnection or the active exemption is newer";
 
 fn print_dry_run(tally: &UploadTally, rows: u64, format: OutputFormat) -> Result<()> {
     if format != OutputFormat::Text {

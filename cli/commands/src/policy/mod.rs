@@ -380,11 +380,15 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
             let has_state_rules = !fetch_policies(&connect(&client_args)?).await?.state_rules.is_empty();
             ensure!(has_state_rules, "this router has no state rules or attempt limits; upgrade the cluster first");
         }
+        let accepts_gap = patch.accept_attempt_gap;
         let policies = connect(&client_args)?
             .patch_policies(patch)
             .await
             .map_err(user_error)
             .context("failed to change the policies")?;
+        if accepts_gap {
+            output::warning("lost attempts no longer block calls; they count only if you import their call logs");
+        }
         print(&client_args, &policies, show::settings)
     })
 }

@@ -366,7 +366,10 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
     warn_about_yes_or_no(proposal);
     proposal.set_all(&flags, unused);
     let addresses = proposal.columns(|field, sample| field.is_unused() && sample.is_named(&names.state_or_zip));
-    proposal.note("state lists, consent rules and calling hours follow each number's area code, not", &addresses);
+    proposal.note(
+        "attempt limits, state lists, consent rules and calling hours follow each number's area code, not",
+        &addresses,
+    );
     Ok(())
 }
 

@@ -5,7 +5,7 @@
 use dnc_core::reassigned::AnswerKind;
 use dnc_diagnostic::{Diagnostic, reason};
 
-use super::Field::*;
+use super::Field::{self, *};
 use super::{Layout, Proposal, plain_name};
 use crate::FileKind;
 
@@ -71,11 +71,6 @@ pub(super) fn detect(proposal: &mut Proposal) -> Result<(), Diagnostic> {
 pub(super) fn validate(layout: &Layout) -> Result<(), Diagnostic> {
     for (fields, description, min) in [
         (&[PhoneNumber][..], "phone number", 1),
-        (
-            &[Reassigned, NotReassigned],
-            "answer (yes, no or no_data); a plain list must be imported as deactivations",
-            1,
-        ),
         (&[DateAsked], "date that was asked about", 0),
         (&[AnsweredOn], "date of the query", 0),
     ] {
@@ -84,5 +79,28 @@ pub(super) fn validate(layout: &Layout) -> Result<(), Diagnostic> {
                 .message(format!("cannot tell which column has the {description}")));
         }
     }
-    Ok(())
+    let answers =
+        Vec::from_iter(layout.columns.iter().filter(|column| matches!(column.field, Reassigned | NotReassigned)));
+    let [column] = answers[..] else {
+        return Err(reason!("answer_column_missing").message(
+            "cannot tell which column has the answer (yes, no or no_data); is this the query instead of its result?",
+        ));
+    };
+    match meaning_of(&plain_name(&column.name)).filter(|field| *field != column.field) {
+        Some(field) => Err(reason!("answer_column_inverted", field = field.name())
+            .message("by its name, the answer column has the opposite meaning; if it does not, rename it")),
+        None => Ok(()),
+    }
+}
+
+/// What a yes means in a column with this name, if the name tells.
+fn meaning_of(name: &str) -> Option<Field> {
+    let has = |words: &[&str]| words.iter().any(|word| name.replace("validation", "").contains(word));
+    let is_kept = has(&["valid", "safe", "okto", "cancall", "maycall", "callable", "same", "good", "pass"]);
+    let is_negated = has(&["not", "invalid", "unsafe"]);
+    (is_kept || has(&["reassigned", "disconnected"])).then_some(if is_kept == is_negated {
+        Reassigned
+    } else {
+        NotReassigned
+    })
 }

@@ -229,6 +229,7 @@ impl RowRules {
             FileKind::Calls => self.select_call(cells, phones)?,
             FileKind::Leads => self.mark_leads(cells, phones),
             _ if phones.is_empty() && self.has_misplaced_number(cells) => return Err(LineError::Columns),
+            FileKind::Reassigned | FileKind::Deactivations if phones.is_empty() => return Err(LineError::Missing),
             _ if phones.is_empty() => Selection::NoNumber,
             FileKind::Exemptions | FileKind::Removals => {
                 self.select_callable(cells, phones).inspect_err(|_| phones.clear())?

@@ -42,6 +42,7 @@ export const GRID_ADVICE = {
   consent_phone_unclear: choosePhones,
   number_in_unread_column: choosePhones,
   column_missing: chooseMeaning,
+  answer_column_missing: chooseMeaning,
   header_missing: chooseMeaning,
   date_column_missing: 'Choose “Purchase date”, “Inquiry date” or “Consent date” in the menu above the dates.',
   opt_in_date_unused: 'To do so, choose “Opt-in date” in the menu above it.',

@@ -128,13 +128,19 @@ impl ComplianceService {
     }
 
     /// Call this after the last block of changes. Reads the calls that may have fixed the period's rejected rows.
-    pub(crate) async fn finish_period(&self, log: &Arc<Log>, dir: &str, mut period: Period) -> Result<Period, Error> {
+    pub(crate) async fn finish_period(
+        &self,
+        log: &Arc<Log>,
+        dir: &str,
+        mut period: Period,
+        attempt_window_days: u16,
+    ) -> Result<Period, Error> {
         let checks = period.times.start().saturating_sub(CHECK_VALIDITY_MS)..=*period.times.end();
         period.omissions.recording_off =
             period.times_without_recording().into_iter().any(|span| overlaps(span, &checks));
         period.corrections.has_unmarked_notes = !period.corrections.has_direct_confirmation()
             && (period.coverage.lacks_start() || self.has_unmarked_notes(log, dir, &period).await?);
-        for day in period.corrections.finish_changes() {
+        for day in period.corrections.finish_changes(attempt_window_days) {
             let mut scan = self.audit.scan(log, ScanScope::new(dir, day..=day, Some(RecordKind::Calls))).await?;
             while let Some((_, Some(block))) = scan.next().await? {
                 let task = tokio::task::spawn_blocking(move || {

@@ -112,7 +112,7 @@ impl ComplianceService {
             let company = snapshot.view.tenant(tenant).map(|tenant| tenant.options.company_name.clone());
             let company = company.filter(|name| !name.is_empty()).unwrap_or_else(|| format!("tenant {dir}"));
             let (period, (findings, withdrawn, rows, stored, omissions)) =
-                (self.finish_period(&log, &dir, period).await?, Default::default());
+                (self.finish_period(&log, &dir, period, reader.attempt_window_days).await?, Default::default());
             let mut dossier = Dossier {
                 number,
                 company,

@@ -68,7 +68,18 @@ impl SentenceWriter<'_> {
             .filter(|sentence| !sentence.is_empty());
         let states =
             Some(self.wrap_detail(call, STATE_FINDINGS, "State rules: ", ".")).filter(|sentence| !sentence.is_empty());
-        hours.into_iter().chain(consent).chain(states).chain(describe_attempts(finding)).chain(version).collect()
+        hours
+            .into_iter()
+            .chain(consent)
+            .chain(states)
+            .chain(describe_attempts(finding))
+            .chain(
+                finding
+                    .may_be_reassigned
+                    .then(|| "The number may have changed hands before this call: see its disconnection.".into()),
+            )
+            .chain(version)
+            .collect()
     }
 
     /// Describes a check's hours and consent results.

@@ -52,6 +52,7 @@ pub struct Assessment {
     pub excess: Option<super::attempts::Excess>,
     /// Whether the call relied on a consent whose withdrawal was entered only later.
     pub is_after_refusal: bool,
+    pub may_be_reassigned: bool,
     /// Whether a policy's result depends on a default.
     pub is_assumed: bool,
     /// Whether the calling hours are those of the number's area code, because no record has an address.
@@ -120,6 +121,7 @@ impl Assessment {
                 [one, other] if one == other || one.max(other) <= Some(Compliance::Compliant) => one.max(other),
                 _ => Some(Compliance::Indeterminate),
             }),
+            may_be_reassigned: self.may_be_reassigned || other.may_be_reassigned,
             excess: self.excess.or(other.excess),
             is_after_refusal: self.is_after_refusal || other.is_after_refusal,
             is_assumed: self.is_assumed || other.is_assumed,

@@ -1,9 +1,11 @@
 //! Finds the calls that exceeded an attempt limit. It counts the reported calls when a report is made, so the order in
 //! which they were reported does not matter.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::LazyLock;
 
+use dnc_core::attempts::DIAL_TIME_MS;
+use dnc_core::ids::RequestId;
 use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::number::PhoneNumber;
 use dnc_core::policy::{AttemptRule, Compliance, LAW};
@@ -13,8 +15,9 @@ use super::assessment::Assessment;
 use super::facts::{CallFacts, FactSource, ScopeHash, TextHash};
 use super::number_records::NumberRecords;
 use super::profiles::ProfileSet;
+use super::readings::CallReport;
 use super::stored::StoredCall;
-use super::{UndeterminedCause, ViolationKind};
+use super::{TOLERANCE_MS, UndeterminedCause, ViolationKind};
 
 const HOUR_MS: u64 = 3_600_000;
 /// Limits the calls to one number that a later one is compared with.
@@ -43,7 +46,7 @@ pub struct Excess {
 }
 
 #[derive(Clone, Copy, Default)]
-struct CountedCall {
+pub struct CountedCall {
     /// The earliest and latest start.
     times: [u64; 2],
     /// A name that is in doubt is empty.
@@ -51,11 +54,20 @@ struct CountedCall {
     profiles: ProfileSet,
     /// Whether it was a call, and for its brand or for none.
     is_certain: bool,
+    /// Whether only a withdrawn report has its state.
+    lacks_state: bool,
+    is_withdrawn: bool,
+    call_id: TextHash,
+    import: Option<RequestId>,
+    reported_ms: u64,
 }
 
 /// The calls to one number so far.
-#[derive(Default)]
 pub struct CallCounter {
+    /// The times of the unread rows of call logs, by number.
+    rows: BTreeMap<u64, Vec<[u64; 2]>>,
+    /// The earliest and the latest times of those without a number, each sorted.
+    unnumbered_rows: [Vec<u64>; 2],
     calls: VecDeque<CountedCall>,
     /// The time of the last call that did not fit.
     dropped_ms: Option<u64>,
@@ -105,10 +117,66 @@ impl StoredLimit {
     }
 }
 
+impl CountedCall {
+    pub fn new(CallReport { at_ms, event, stored, .. }: CallReport<'_>, facts: &CallFacts, is_withdrawn: bool) -> Self {
+        let is_known = |part: usize| facts.sources[3 + part] != FactSource::Conflict && !stored.is_undeclared[part];
+        Self {
+            times: [at_ms, at_ms + if stored.lacks_seconds { 59_999 } else { 0 }],
+            names: ScopeHash(
+                [0, 1].map(|part| if is_known(part) { facts.stated.names.0[part] } else { TextHash::default() }),
+            ),
+            profiles: if facts.profile.overlaps(stored.hints.kinds) { facts.profile } else { ProfileSet::ANY },
+            is_certain: is_known(0),
+            lacks_state: false,
+            is_withdrawn,
+            call_id: TextHash::new(&event.call_id),
+            import: stored.import,
+            reported_ms: event.reported_ms,
+        }
+    }
+
+    /// A replacement that only omits a fact does not correct it.
+    pub fn doubt_omitted_facts(&mut self, new: CallReport<'_>, old: CallReport<'_>) {
+        let (new, old) = (new.event.facts, old.event.facts);
+        self.lacks_state |= new.states.is_empty() && !old.states.is_empty();
+        if new.profile.overlaps(old.profile) && !self.profiles.overlaps(old.profile) {
+            self.profiles = ProfileSet::ANY;
+        }
+    }
+
+    /// A withdrawn call is compared with its own log, and with the calls that were reported before it.
+    fn is_compared_with(&self, other: &Self) -> bool {
+        if self.is_withdrawn {
+            other.import == self.import || (!other.is_withdrawn && other.reported_ms <= self.reported_ms)
+        } else {
+            !other.is_withdrawn
+        }
+    }
+
+    /// Two logs can have the same call with slightly different times, or with different IDs.
+    fn may_repeat(&self, earlier: &Self) -> bool {
+        let margin_ms = if self.call_id.matches(earlier.call_id) { DIAL_TIME_MS } else { TOLERANCE_MS };
+        earlier.is_certain
+            && self.import != earlier.import
+            && self.is_compared_with(earlier)
+            && self.times[0] < earlier.times[1] + margin_ms
+    }
+}
+
 impl CallCounter {
-    pub fn clear(&mut self) {
+    pub fn new(unread_rows: impl Iterator<Item = (u64, [u64; 2])>) -> Self {
+        let mut rows = BTreeMap::<_, Vec<_>>::new();
+        unread_rows.for_each(|(number, times)| rows.entry(number).or_default().push(times));
+        let unnumbered = rows.remove(&0).unwrap_or_default();
+        let mut unnumbered_rows = [0, 1].map(|end| Vec::from_iter(unnumbered.iter().map(|times| times[end])));
+        unnumbered_rows.iter_mut().for_each(|times| times.sort_unstable());
+        Self { rows, unnumbered_rows, calls: VecDeque::new(), dropped_ms: None }
+    }
+
+    pub fn start_number(&mut self, number: u64) {
         self.calls.clear();
         self.dropped_ms = None;
+        self.rows.remove(&number).into_iter().flatten().for_each(|times| self.add_row(times));
     }
 
     /// Adds a row of a call log that could not be read, and may be a call.
@@ -117,22 +185,24 @@ impl CallCounter {
     }
 
     /// Evaluates the next call by time, and counts it.
-    pub fn add_call(&mut self, at_ms: u64, stored: &StoredCall, records: &NumberRecords, result: &mut Assessment) {
-        let facts = result.facts;
-        let is_known = |part: usize| facts.sources[3 + part] != FactSource::Conflict && !stored.is_undeclared[part];
-        let call = CountedCall {
-            times: [at_ms, at_ms + if stored.lacks_seconds { 59_999 } else { 0 }],
-            names: ScopeHash(
-                [0, 1].map(|part| if is_known(part) { facts.stated.names.0[part] } else { TextHash::default() }),
-            ),
-            profiles: facts.profile,
-            is_certain: is_known(0),
-        };
+    pub fn add_call(
+        &mut self,
+        mut call: CountedCall,
+        stored: &StoredCall,
+        records: &NumberRecords,
+        result: &mut Assessment,
+    ) {
+        let (at_ms, facts) = (call.times[0], result.facts);
+        call.is_certain &= !self.calls.iter().any(|earlier| call.may_repeat(earlier));
         if !stored.attempt_limits.is_empty() {
             let area =
                 PhoneNumber::from_u64(records.number).map_or(&[][..], |number| Jurisdiction::for_area(number.area()));
             let test = |limit: &StoredLimit| {
-                Some(self.test(limit, &call, limit.covers(area, &facts)? & limit.selects(&call)?))
+                Some(self.test(
+                    limit,
+                    &call,
+                    limit.covers(area, &facts).or(call.lacks_state.then_some(false))? & limit.selects(&call)?,
+                ))
             };
             let (compliance, excess) = stored.attempt_limits.iter().filter_map(test).max().unzip();
             // The gate also counts attempts that were never reported.
@@ -152,9 +222,13 @@ impl CallCounter {
 
     fn test(&self, limit: &StoredLimit, call: &CountedCall, applies: bool) -> (Compliance, Excess) {
         let (window_ms, brand) = (u64::from(limit.window_hours) * HOUR_MS, call.names.0[0]);
-        let (mut possible, mut certain) = (0, 0);
-        for other in &self.calls {
-            let may_count = other.times[0] <= call.times[1] && call.times[0] < other.times[1] + window_ms;
+        let ([earliest, latest], start_ms) = (&self.unnumbered_rows, call.times[0].saturating_sub(window_ms));
+        let unnumbered = earliest
+            .partition_point(|ms| *ms <= call.times[1])
+            .saturating_sub(latest.partition_point(|ms| *ms <= start_ms));
+        let (mut possible, mut certain) = (unnumbered as u32, 0);
+        for other in self.calls.iter().filter(|other| call.is_compared_with(other)) {
+            let may_count = other.times[0] <= call.times[1] && start_ms < other.times[1];
             if let Some(is_certain) = limit.selects(other).filter(|_| may_count && brand.matches(other.names.0[0])) {
                 possible += 1;
                 certain +=

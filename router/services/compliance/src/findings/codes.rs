@@ -95,8 +95,8 @@ codes! {
         StateList = "state_list", "A state's list or rule was not checked", "a state's own list was not checked, or the rules of a state where the called party may be forbid the call";
         CallId = "call_id", "Call ID missing", "the number had several checks with different results, and the call has no call ID to identify its own";
         CheckAfterStart = "check_after_start", "Checked just after the call started", "a check that may be its own is dated up to a minute after the call's start, so a clock may be off, or the check ran during call setup";
-        AttemptCount = "attempt_count", "May be over an attempt limit", "the call may have exceeded an attempt limit, which depends on calls that were not reported or not read, or on a missing brand, campaign, purpose or state";
-        Reassigned = "reassigned", "The number may have changed hands", "the call relied on a consent or business relationship, and the number was later reported as disconnected, possibly before the call";
+        AttemptCount = "attempt_count", "May be over an attempt limit", "the call may have exceeded an attempt limit, which depends on calls that were not reported, not read or possibly reported twice, or on a missing brand, campaign, purpose or state";
+        Reassigned = "reassigned", "The number may have changed hands", "the call relied on a consent or business relationship, and an answer that was imported afterward shows that the number was, or may have been, disconnected before the call";
         ChecksExpired = "checks_expired", "The scrubs of that time were deleted", "checks from the 31 days before the call are past their retention period";
         CheckNotLogged = "check_not_logged", "The audit log lacks scrubs of that time", "no valid check is on record, but the audit log does not have all checks of the 31 days before the call";
     }

@@ -7,6 +7,7 @@ use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert::{self, detail_ms};
 use dnc_core::catalog::history::MAX_SKEW_MS;
 use dnc_core::ids::RequestId;
+use dnc_core::policy::AttemptRule;
 use dnc_proof::block::Block;
 use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use foldhash::HashMap;
@@ -24,6 +25,7 @@ use crate::calls::direct::{DIRECT_ID, MARKER_SPAN_MS};
 
 /// The most rejected rows that a report keeps in memory. Further ones are only counted, so a later import cannot fix them.
 const MAX_ROWS: usize = 200_000;
+const MAX_WINDOW_MS: u64 = AttemptRule::MAX_WINDOW_HOURS as u64 * 3_600_000;
 
 /// A row of a call log that was rejected or skipped. The first five fields identify it across imports.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,6 +82,9 @@ pub struct Corrections {
     pub files: BTreeMap<RequestId, String>,
     /// The rows that are stored among the changes: rejected ones, and skipped ones without a time. Fixed ones are `None`.
     rows: Vec<Option<UnreadRow>>,
+    /// The rows from shortly before the period, which starts at `start_ms`. They matter only to attempt limits.
+    earlier_rows: Vec<UnreadRow>,
+    start_ms: u64,
     /// The rows beyond [`MAX_ROWS`]: one for each import and kind, with their count.
     excess: BTreeMap<(Option<RequestId>, RowKind), (UnreadRow, u64)>,
     /// The indexes of the rows, by their number and by their time.
@@ -208,6 +213,7 @@ impl Corrections {
         outcomes: &[RecordOutcome],
         times: &RangeInclusive<u64>,
     ) {
+        self.start_ms = *times.start();
         let records = block.records();
         for head in records.heads() {
             for row in head.rows {
@@ -249,7 +255,10 @@ impl Corrections {
                     reported_ms,
                 };
                 match self.rows.len() {
-                    _ if first > *times.end() || last < *times.start() => {}
+                    _ if first > *times.end() || last.saturating_add(MAX_WINDOW_MS) < self.start_ms => {}
+                    _ if last < self.start_ms => {
+                        self.earlier_rows.extend((self.earlier_rows.len() < MAX_ROWS).then_some(row))
+                    }
                     ..MAX_ROWS => self.rows.push(Some(row)),
                     _ => self.excess.entry((import, kind)).or_insert((UnreadRow { number: 0, ..row }, 0)).1 += 1,
                 }
@@ -258,8 +267,13 @@ impl Corrections {
     }
 
     /// Call this after the last block of changes. Returns the days whose calls can fix a row.
-    pub fn finish_changes(&mut self) -> BTreeSet<Date> {
+    pub fn finish_changes(&mut self, attempt_window_days: u16) -> BTreeSet<Date> {
         let mut rows = Vec::from_iter(std::mem::take(&mut self.rows).into_iter().flatten());
+        rows.extend(
+            self.earlier_rows
+                .iter()
+                .filter(|row| row.times[1] + u64::from(attempt_window_days) * DAY_MS >= self.start_ms),
+        );
         rows.iter_mut().for_each(|row| row.is_dismissed = self.is_dismissed(row.import, row.reported_ms));
         // A dismissal covers the same row in other imports, but a withdrawal does not.
         let key = |row: &UnreadRow| (row.number, row.times, row.line, row.call_id, row.checksum);
@@ -333,6 +347,15 @@ impl Corrections {
         let excess = self.excess.values().map(|(row, count)| {
             (UnreadRow { is_dismissed: self.is_dismissed(row.import, row.reported_ms), ..*row }, *count)
         });
-        self.rows.iter().flatten().map(|row| (*row, 1)).chain(excess)
+        self.rows.iter().flatten().filter(|row| row.times[1] >= self.start_ms).map(|row| (*row, 1)).chain(excess)
+    }
+
+    /// The number and times of each row that may count toward an attempt limit. Rows that were not kept may be any calls.
+    pub fn possible_calls(&self) -> impl Iterator<Item = (u64, [u64; 2])> {
+        let has_excess =
+            self.excess.values().any(|(row, _)| row.may_be_call() && !self.is_dismissed(row.import, row.reported_ms));
+        let unknown = if has_excess || self.earlier_rows.len() == MAX_ROWS { AttemptRule::MAX_CALLS } else { 0 };
+        let known = self.rows.iter().flatten().filter(|row| row.may_be_call()).map(|row| (row.number, row.times));
+        known.chain((0..unknown).map(|_| (0, [0, u64::MAX])))
     }
 }

@@ -1,12 +1,12 @@
 //! Consumes sorted events, groups the reports of each call, and produces its finding.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use dnc_audit::archive::name::RecordId;
 use smallvec::SmallVec;
 
-use super::attempts::CallCounter;
+use super::attempts::{CallCounter, CountedCall};
 use super::checks::Check;
 use super::corrections::{Corrections, UnreadRow};
 use super::dictionary::Dictionary;
@@ -47,8 +47,6 @@ pub struct Matcher<'a> {
     open: VecDeque<OpenCall>,
     withdrawn: WithdrawnReports,
     attempts: CallCounter,
-    /// The times of the rejected rows that may be calls, by number.
-    unread_rows: BTreeMap<u64, Vec<[u64; 2]>>,
     /// Checks and calls that wait for [`Self::move_requests`].
     deferred: Vec<ReportEvent>,
     finished: Vec<Finding>,
@@ -62,13 +60,8 @@ impl<'a> Matcher<'a> {
             undone_imports: corrections.undone_exemptions.clone(),
             ..NumberRecords::default()
         };
-        let mut unread_rows = BTreeMap::<_, Vec<_>>::new();
-        for (row, _) in corrections.rows().filter(|(row, _)| row.number > 0 && row.may_be_call()) {
-            unread_rows.entry(row.number).or_default().push(row.times);
-        }
         Self {
-            unread_rows,
-            attempts: CallCounter::default(),
+            attempts: CallCounter::new(corrections.possible_calls()),
             dictionary,
             corrections,
             records,
@@ -87,8 +80,7 @@ impl<'a> Matcher<'a> {
         if event.number != self.records.number {
             self.finish();
             self.records.number = event.number;
-            self.attempts.clear();
-            self.unread_rows.remove(&event.number).into_iter().flatten().for_each(|times| self.attempts.add_row(times));
+            self.attempts.start_number(event.number);
         }
         let has_requests = !self.withdrawn_requests.is_empty() || !self.records.wrong_numbers.is_empty();
         if event.at_ms == 0 || !has_requests || self.withdrawn.is_empty() {
@@ -369,9 +361,16 @@ impl<'a> Matcher<'a> {
             call.reports.sort_unstable_by_key(|(_, record, event)| (event.reported_ms, *record));
             let mut finding = self.evaluate(&call);
             match &mut finding {
-                Some(Finding::Call(CallFinding { at_ms, record, result, .. })) => {
-                    for (_, _, main) in call.reports.iter().filter(|(_, other, _)| other == record) {
-                        self.attempts.add_call(*at_ms, self.dictionary.stored(main), &self.records, result);
+                Some(Finding::Call(finding) | Finding::Withdrawn(finding, _)) => {
+                    for (at_ms, record, event) in call.reports.iter().filter(|(_, record, _)| *record == finding.record)
+                    {
+                        let main =
+                            CallReport { at_ms: *at_ms, record: *record, event, stored: self.dictionary.stored(event) };
+                        let mut counted = CountedCall::new(main, &finding.result.facts, call.withdrawal.is_some());
+                        self.withdrawn
+                            .matching(self.dictionary, main)
+                            .for_each(|old| counted.doubt_omitted_facts(main, old));
+                        self.attempts.add_call(counted, main.stored, &self.records, &mut finding.result);
                     }
                 }
                 Some(Finding::Skipped(row)) if row.may_be_call() => self.attempts.add_row(row.times),

@@ -63,6 +63,7 @@ impl PolicyInputs<'_> {
         let is_wrong_number =
             self.records.wrong_numbers.iter().any(|call| call.at_ms + StopRequest::MARGIN_MS < self.at_ms);
         let is_reassigned = super::reassigned::may_be_reassigned(&self.records.answers, self.at_ms);
+        result.may_be_reassigned = is_reassigned;
         let other_person = is_wrong_number
             .then_some(UndeterminedCause::WrongNumber)
             .or(is_reassigned.then_some(UndeterminedCause::Reassigned));

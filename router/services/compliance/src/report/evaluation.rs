@@ -134,7 +134,8 @@ impl ComplianceService {
             }
             evaluation.period.add_omissions(kind, scan.omissions());
         }
-        evaluation.period = self.finish_period(log, dir, evaluation.period).await?;
+        evaluation.period =
+            self.finish_period(log, dir, evaluation.period, evaluation.reader.attempt_window_days).await?;
         Ok(evaluation)
     }
 }

@@ -54,6 +54,9 @@ impl History {
             Some(error) if error.code == "call_log_times_differ" => {
                 return Ok(v1::StartImportRecordResponse { import_id: String::new(), diagnostics: vec![error] });
             }
+            None if request.kind == JobKind::Reassigned.as_str() => {
+                self.repeated_answers(tenant, &request.sha256).await?
+            }
             None => self.source_age_warning(tenant, &request).await,
             warning => warning,
         };
@@ -65,6 +68,15 @@ impl History {
             Err(error) => return Err(error),
         };
         Ok(v1::StartImportRecordResponse { import_id, diagnostics })
+    }
+
+    /// Only a warning, because a new query can have the same result.
+    async fn repeated_answers(&self, tenant: TenantId, sha256: &str) -> Result<Option<Diagnostic>, Error> {
+        let jobs = self.latest(tenant, JobKind::Reassigned).await?;
+        Ok(jobs.iter().find(|job| job.undo.is_none() && job.details.sha256 == sha256).map(|job| {
+let (id, date) = (job.id.to_string(), &crate::suppress::format_time(job.started_ms)[..10]);
+reason!("answers_imported_before", id, date).message(format!("the same file was imported on {date}, as import {id}; if you gave old answers a new date, undo this import"))
+}))
     }
 
     /// Recognizes a call log that was imported before. Its `source` is `line N at TIME` for its first call, which shows

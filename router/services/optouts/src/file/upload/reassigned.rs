@@ -33,8 +33,11 @@ impl Upload<'_> {
         InvalidField::check_len("recorded_by", &job.recorded_by, MAX_ID_BYTES)?;
         file.read_options.kind = if job.deactivations { FileKind::Deactivations } else { FileKind::Reassigned };
         let date = (!job.date.is_empty()).then(|| parse_day("date", &job.date)).transpose()?;
-        let (date, mut tally) =
-            (date.or(date_in_name(&file.name, dnc_clock::today())), std::mem::take(&mut self.tally));
+        let (named, mut tally) = (date_in_name(&file.name, dnc_clock::today()), std::mem::take(&mut self.tally));
+        let date = date.or(named).zip(named.or(date)).map(|(one, other)| [one.min(other), one.max(other)]);
+        tally.notes.extend(date.filter(|[first, last]| first != last).map(|[first, last]| {
+reason!("answer_dates_differ").message(format!("the file's name has another date, so disconnections count as of {last}, and other answers as of {first}"))
+}));
         // An uploaded file keeps its upload slot while its rows are in memory.
         let (record, rows, layout, tally, _file) = read_blocking(move || {
             let (rows, layout) = read(&mut file, date, max_rows, &mut tally)?;
@@ -63,11 +66,8 @@ impl Upload<'_> {
             *applied += rows.len() as u64;
             *ended += response.exemptions_ended;
         }
-        self.tally.notes.extend((kept > 0).then(|| {
-            reason!("later_exemption_stays", count = kept).message(format!(
-                "exemptions of disconnected numbers that stay, because they are dated after the file's dates: {kept}"
-            ))
-        }));
+        let ended = self.tally.effect.map_or(self.tally.consents_ended, |effect| effect.exemptions_ended);
+        self.tally.notes.extend(effect_notes(&rows, ended, kept));
         if !job.dry_run {
             self.finish(false).await;
         }
@@ -78,7 +78,7 @@ impl Upload<'_> {
 /// Reads the file twice, because any row can show the order of day and month.
 fn read(
     file: &mut UploadedFile<impl SeekableContent>,
-    date: Option<Date>,
+    date: Option<[Date; 2]>,
     max_rows: usize,
     tally: &mut UploadTally,
 ) -> Result<(Vec<Row>, Layout)> {
@@ -98,6 +98,9 @@ fn read(
     tally
         .notes
         .extend(dnc_files::reading_notes(times.prefer_month_first().then(|| "dates have the month first".into())));
+    tally.notes.extend(tables.iter().any(|table| table.ends_mid_line).then(|| {
+        reason!("last_line_truncated").message("the last line has no line ending; check that the download is complete")
+    }));
     file.content.rewind()?;
     for_each_record(file, &mut |record| {
         let (answers, error) = match parse_row(&record, &times, date) {
@@ -122,13 +125,14 @@ fn read(
     Ok((rows, Layout::clone(&tables[0].layout)))
 }
 
-fn parse_row(record: &Record, times: &TimeParser, date: Option<Date>) -> Result<Vec<Row>, Diagnostic> {
+fn parse_row(record: &Record, times: &TimeParser, date: Option<[Date; 2]>) -> Result<Vec<Row>, Diagnostic> {
     let kind = match record.layout.kind {
         FileKind::Deactivations => Some(AnswerKind::Deactivated),
         _ if record.layout.has(Field::NotReassigned) => dnc_files::parse_answer(record.get(Field::NotReassigned), true),
         _ => dnc_files::parse_answer(record.get(Field::Reassigned), false),
     };
     let kind = kind.ok_or_else(|| reason!("invalid_answer").message("the answer must be yes, no or no_data"))?;
+    let date = date.map(|[first, last]| if kind.ends_exemptions() { last } else { first });
     let day = |field, default: Option<Date>| match record.get(field) {
         "" => Ok(default.map(|day| day.to_string()).unwrap_or_default()),
         text => times.day(text).map(|day| day.to_string()).map_err(|error| error.diagnostic()),
@@ -165,6 +169,16 @@ fn notes(rows: &[Row], undated: usize) -> Vec<Diagnostic> {
             .message(format!("answers from before the database's last update, whose numbers are due again: {outdated}"))
     }));
     notes
+}
+
+fn effect_notes(rows: &[Row], ended: u64, kept: u64) -> impl Iterator<Item = Diagnostic> {
+    let count = |kind| rows.iter().filter(|(_, answer)| answer.kind == kind).count() as u64;
+    let deactivated = count(AnswerKind::Deactivated);
+    [
+(kept > 0).then(|| reason!("later_exemption_stays", count = kept).message(format!("exemptions that stay because they are dated after the file's dates, but may be the previous subscriber's: {kept}"))),
+(ended + kept == 0 && count(AnswerKind::Yes) > 0).then(|| reason!("answers_match_nothing").message("no number with a yes has an active exemption; unless you imported these before, check the tenant")),
+(deactivated >= 10 && ended * 2 > deactivated).then(|| reason!("deactivations_mostly_exempt").message("most of these numbers have an exemption, which is unusual; check that this is a carrier's file")),
+].into_iter().flatten()
 }
 
 fn to_proto((number, answer): &Row) -> v1::ReassignedAnswer {
