@@ -89,8 +89,8 @@ struct ViolationsArgs {
     /// List the calls that cannot be determined, instead of the violations.
     #[arg(long)]
     undetermined: bool,
-    /// List the calls that were or may have been outside the calling hours or without consent, whether or not that is
-    /// enforced.
+    /// List the calls that were or may have been against a policy (hours, consent, state rules or attempts), whether
+    /// or not it is enforced.
     #[arg(long, conflicts_with = "undetermined")]
     policy_warnings: bool,
     /// Number of results to show, 1 to 10000.

@@ -99,8 +99,12 @@ impl Inventory {
     fn add_policies(&mut self, tenant: &str, mut policies: v1::Policies) {
         policies.hours_rules.retain(|rule| !rule.id.is_empty());
         policies.consent_rules.retain(|rule| !rule.id.is_empty());
+        policies.attempt_rules.retain(|rule| !rule.id.is_empty());
+        // A router of release 0.3 returns no mode for these, which means the default.
+        let modes = [policies.state_rules.replace("report", ""), policies.attempts.replace("off", "")];
+        let newer = (modes, policies.state_waivers, policies.attempt_rules);
         let v1::Policies { hours, consent, defaults, hours_rules, consent_rules, closures, .. } = policies;
-        self.add("policies", &tenant, &(hours, consent, defaults, hours_rules, consent_rules, closures));
+        self.add("policies", &tenant, &(hours, consent, defaults, hours_rules, consent_rules, closures, newer));
     }
 
     fn add(&mut self, kind: &'static str, identity: &impl Serialize, content: &impl Serialize) {
@@ -157,6 +161,7 @@ mod tests {
             restored.compare(&running, &running).iter().all(Comparison::matches)
         };
         assert!(!matches(v1::Policies { hours: "enforce".into(), ..Default::default() }));
+        assert!(!matches(v1::Policies { attempts: "enforce".into(), ..Default::default() }));
         assert!(!matches(v1::Policies { closures: vec![v1::Closure::default()], ..Default::default() }));
         assert!(matches(v1::Policies { hours_rules: vec![v1::HoursRule::default()], ..Default::default() }));
     }

@@ -25,6 +25,8 @@ const MAX_DIAL_DELAY_MS: u64 = 3_600_000;
 const MAX_SKEW_MS: u64 = 2_000;
 /// The most attempts that are stored for one number and tenant.
 const MAX_ATTEMPTS: usize = 200;
+/// Marks the tag of a declared name. A name from before any was declared may be a misspelling, and matches all of them.
+const DECLARED: u32 = 1 << 31;
 
 /// A call's brand, campaign, channel, purpose and technology. 0 matches every value, and a hash collision only makes a
 /// limit stricter.
@@ -143,7 +145,8 @@ impl CallTags {
     pub fn new(options: &TenantOptions, [brand, campaign]: [&str; 2], profile: CallProfile) -> Self {
         let [brand, campaign] = [(&options.brands, brand), (&options.campaigns, campaign)].map(|(declared, name)| {
             let key = (!name.is_empty()).then(|| declared.resolve(name)).flatten();
-            key.map_or(0, |key| xxh3_64(key.as_bytes()) as u32)
+            let flag = if declared.spellings().len() > 0 { DECLARED } else { 0 };
+            key.map_or(0, |key| (xxh3_64(key.as_bytes()) as u32 & !DECLARED) | flag)
         });
         let technology = profile.technology.map(|technology| technology.legal_category());
         // The values of each field have different initials.
@@ -153,7 +156,10 @@ impl CallTags {
     }
 
     pub fn overlaps(self, other: Self) -> bool {
-        self.0.into_iter().zip(other.0).all(|(own, other)| own == 0 || other == 0 || own == other)
+        self.0
+            .into_iter()
+            .zip(other.0)
+            .all(|(own, other)| own == 0 || other == 0 || own == other || (own ^ other) & DECLARED != 0)
     }
 
     pub fn with_brand_of(mut self, call: Self) -> Self {

@@ -76,6 +76,16 @@ fn an_attempt_without_a_brand_counts_for_every_brand() {
 }
 
 #[test]
+fn attempts_from_before_brands_were_declared_count_for_all_of_them() {
+    let mut options = TenantOptions::default();
+    let [sun, moon] = ["Sun", "Moon"].map(|brand| {
+        options.brands.insert(brand);
+        CallTags::new(&options, [brand, ""], CallProfile::default())
+    });
+    assert!(sun.overlaps(tags("Sunn")) && !sun.overlaps(moon));
+}
+
+#[test]
 fn a_release_frees_only_its_own_reservation() {
     let mut number = Number::default();
     for minute in [0, 10] {

@@ -77,6 +77,10 @@ async fn an_unclear_column_must_be_mapped_and_an_invalid_row_holds_up_no_other()
     cli.expect_error(&import, "which column has the answer")?;
     cli.expect_error(&format!("{import} --column reassigned=IsValid"), "opposite meaning")?;
     cli.expect_error(&format!("{import} --column not_reassigned=IsValid"), "line 2 is NOT APPLIED")?;
+    for other in ["IsValid", "Error", "Reassigned 2"] {
+        cli.write("answers.csv", &format!("Phone,Date,Reassigned,{other}\n{kept},{since},no,false\n"))?;
+        cli.expect_error(&format!("{import} --column reassigned=Reassigned"), "may have other answers")?;
+    }
     cli.check(gone, "listed")?;
     cli.check(kept, "clear").map(drop)
 }

@@ -54,6 +54,19 @@ pub(super) fn detect(proposal: &mut Proposal) -> Result<(), Diagnostic> {
         });
         proposal.set(index, if is_chosen(field) { NotPhone } else { field });
     }
+    if proposal.layout.has(Reassigned) || proposal.layout.has(NotReassigned) {
+        let others = proposal.guessed(|field, sample| {
+            let is_answer =
+                meaning_of(&sample.name.key).is_some() && sample.any(|cell| parse_answer(cell, false).is_some());
+            field == NotPhone
+                && (is_answer || ["error", "fail", "success"].iter().any(|word| sample.name.key.contains(word)))
+        });
+        proposal.ask(&others, |columns| {
+            let message =
+                format!("these columns may have other answers, or say that a query failed: {}", columns.join(", "));
+            reason!("answer_may_be_contradicted", column = columns[0]).message(message)
+        })?;
+    }
     let dates = proposal.guessed(|field, sample| field == NotPhone && sample.any(crate::TimeParser::is_date));
     if chosen.kind == FileKind::Reassigned && !proposal.layout.has(DateAsked) {
         match dates[..] {

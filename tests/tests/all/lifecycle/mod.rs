@@ -162,7 +162,7 @@ async fn verify_attempts(cluster: &Cluster, is_restored: bool) -> Result<()> {
         run(cluster, "policy accept-attempt-gap --tenant dialer").await?;
     }
     assert!(dialer.gate(request).await?.passes);
-    run(cluster, &format!("erase {CALLED} --tenant dialer")).await?;
+    expect_cli(cluster, &format!("erase {CALLED} --tenant dialer"), 0, &["call attempts"]).await?;
     assert_eq!(denial().await?, "limit_reached");
     Ok(())
 }

@@ -110,6 +110,8 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
     );
     return status('warn', 'alert', 'Finish setup before you call', why, details);
   }
+  if (findings.some((it) => is(it, 'attempt_counts_lost')))
+    return warning(`Counts of attempts were lost. Calls that have a limit ${effect(policies.attempts)}`);
   if (areasOf(needConsent).length >= NEARLY_ALL * areasOf(verified).length)
     return warning('Nearly every call needs consent');
   if (!open.length && verified.some((it) => it.verdict === 'CLEAR' && it.hours.allowed))

@@ -68,7 +68,10 @@ pub fn describe_answer(ReassignedAnswer { answered_on, since, kind, is_undone, .
     );
     let text = match kind {
         AnswerKind::No => {
-            format!("{question} The answer was no, which is current until {}.", next_refresh(answered_on))
+            format!(
+                "{question} The answer was no, which is current until {}, because a disconnected number is not reassigned for 45 days.",
+                next_refresh(answered_on)
+            )
         }
         AnswerKind::NoData => format!("{question} It had no data, which gives no safe harbor."),
         AnswerKind::Yes => format!("{question} The answer was YES, which ends exemptions up to that date."),

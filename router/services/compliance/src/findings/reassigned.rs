@@ -16,6 +16,8 @@ pub fn parse_answer<'a>(detail: impl Fn(&str) -> &'a str) -> Option<ReassignedAn
 
 /// Whether a disconnection that was first entered after a call may have preceded it, and no `no` covers the call's time.
 /// Each answer comes with the time at which it was entered.
+///
+/// A current `no` covers a call because a disconnected number is not reassigned for 45 days: 47 CFR 52.15(f)(1)(ii).
 pub fn may_be_reassigned(answers: &[(u64, ReassignedAnswer)], at_ms: u64) -> bool {
     let is_undone =
         |answer: &ReassignedAnswer| answers.iter().any(|(_, other)| other.is_undone && other.import == answer.import);

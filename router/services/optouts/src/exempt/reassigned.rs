@@ -1,5 +1,7 @@
 //! Records answers about reassigned numbers, and lists the exemptions that are due for a query.
 
+use std::time::Duration;
+
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::exemption::{Basis, RelationshipMonths};
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
@@ -16,6 +18,9 @@ use tokio::time::Instant;
 use super::{Exemptions, latest_today};
 use crate::suppress::bulk::{check_count, check_items};
 use crate::suppress::{Error, parse_number};
+
+/// After this time without a match, a page is returned empty.
+const MAX_SEARCH_TIME: Duration = Duration::from_secs(2);
 
 /// A shard, and the first number to read in it.
 type Cursor = (u32, u64);
@@ -65,7 +70,11 @@ impl Exemptions {
         if parsed.is_none() && !cursor.is_empty() {
             return Err(InvalidField::new("cursor", "is not the cursor of a previous page").into());
         }
-        let (mut due, next) = self.due_page(tenant, parsed.unwrap_or_default()).await?;
+        let (mut due, mut next, until) =
+            (Vec::new(), Some(parsed.unwrap_or_default()), Instant::now() + MAX_SEARCH_TIME);
+        while let Some(start) = next.filter(|_| due.is_empty() && Instant::now() < until) {
+            (due, next) = self.due_page(tenant, start).await?;
+        }
         due.dedup();
         let numbers = due
             .iter()

@@ -74,9 +74,12 @@ impl History {
     async fn repeated_answers(&self, tenant: TenantId, sha256: &str) -> Result<Option<Diagnostic>, Error> {
         let jobs = self.latest(tenant, JobKind::Reassigned).await?;
         Ok(jobs.iter().find(|job| job.undo.is_none() && job.details.sha256 == sha256).map(|job| {
-let (id, date) = (job.id.to_string(), &crate::suppress::format_time(job.started_ms)[..10]);
-reason!("answers_imported_before", id, date).message(format!("the same file was imported on {date}, as import {id}; if you gave old answers a new date, undo this import"))
-}))
+            let (id, date) = (job.id.to_string(), &crate::suppress::format_time(job.started_ms)[..10]);
+            reason!("answers_imported_before", id, date).message(format!(
+                "the same file was imported on {date}, as import {id}; \
+                 if you gave old answers a new date, undo this import"
+            ))
+        }))
     }
 
     /// Recognizes a call log that was imported before. Its `source` is `line N at TIME` for its first call, which shows

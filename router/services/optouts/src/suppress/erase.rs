@@ -10,6 +10,7 @@ use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::erasure::{self, ErasureCounts};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::policy::PolicyMode;
 use dnc_core::verdict::{CallScope, Cause, Evaluation, Verdict};
 use dnc_proto::v1;
 use tokio::time::Instant;
@@ -24,6 +25,8 @@ const EXEMPTION_NOTE: &str =
     "an active exemption allows calls to the number, so you must keep its proof; revoke it, then erase again";
 const HISTORY_NOTE: &str = "only the timestamps and terms (such as the brand) of removed opt-outs and ended exemptions remain, so that an older purchase or \
     a retried request cannot reinstate them";
+const DATES_NOTE: &str =
+    "any recent call attempts and answers about the number's reassignment remain, without free text";
 const UNKNOWN_LISTS_NOTE: &str =
     "not all lists could be checked in time; repeat the request as a dry run to see which lists contain the number";
 const LIST_NOTE: &str = "the list contains only the number, and no other personal data; the number stays until the list's \
@@ -71,7 +74,13 @@ impl Suppressions {
         }
         let results = self.cluster.check(&[number], &CallScope::tenant(tenant), "", deadline).await;
         let evaluation = results.evaluations.get(0).map(|evaluation| evaluation.evaluation().clone());
-        Ok(erase_response(number, request.dry_run, &erased, evaluation.as_ref(), snapshot.catalog.audit.log.is_some()))
+        let mut response =
+            erase_response(number, request.dry_run, &erased, evaluation.as_ref(), snapshot.catalog.audit.log.is_some());
+        let options = snapshot.catalog.tenants.get(&tenant).map(|tenant| &tenant.options);
+        if options.is_some_and(|it| it.has_reassigned_answers || it.policies.attempts.mode != PolicyMode::Off) {
+            response.rests.push(v1::ErasureRest { kind: "past".into(), why: DATES_NOTE.into(), ..Default::default() });
+        }
+        Ok(response)
     }
 }
 

@@ -1,8 +1,11 @@
-//! Converts attempt limits from and to API messages.
+//! Converts attempt limits from and to API messages, and warns about them.
 
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::policy::{AttemptRule, CallProfile, RuleSource, parse_state};
+use dnc_core::policy::{AttemptRule, CallProfile, PolicyMode, RuleSource, Rulebook, parse_state};
 use dnc_core::scope_name;
+use dnc_core::tenant::Tenant;
+use dnc_core::view::View;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 use jiff::civil::Date;
 use jiff::{SignedDuration, Timestamp};
@@ -82,4 +85,49 @@ pub fn to_proto(rule: &AttemptRule, source: RuleSource) -> v1::AttemptRule {
         rule: rule.to_string(),
         confidence: rule.confidence.map_or("", |confidence| confidence.as_str()).into(),
     }
+}
+
+pub fn notes(view: &View, tenant: &Tenant) -> Vec<Diagnostic> {
+    let (options, mut notes) = (&tenant.options, Vec::new());
+    let (mode, own) = (options.policies.attempts.mode, &options.policies.rules.attempts);
+    let sources = Rulebook::for_tenant(view, tenant.id).sources();
+    let from =
+        |source| sources.iter().filter(move |(other, _)| *other == source).flat_map(|(_, rules)| &rules.attempts);
+    for rule in from(RuleSource::Global) {
+        for law in from(RuleSource::BuiltIn).filter(|law| law.key() == rule.key() && law.max < rule.max) {
+            let (id, place) = (content_id(rule), rule.state.map(String::from).unwrap_or_default());
+            let message =
+                format!("WARNING: the global rule {id} replaces {law}, and allows calls that {} forbids", law.citation);
+            notes.push(reason!("rule_allows_forbidden_calls", rule = id, place).message(message));
+        }
+    }
+    for rule in
+        own.iter().filter(|rule| !rule.campaign.is_empty() && options.campaigns.resolve(&rule.campaign).is_none())
+    {
+        notes.push(
+            reason!("attempt_campaign_undeclared")
+                .message(format!("the limit of {rule} applies to all campaigns, because that one is not declared")),
+        );
+    }
+    if mode != PolicyMode::Enforce && !own.is_empty() {
+        notes.push(
+            reason!("attempts_not_enforced")
+                .message("your attempt limits block no call, because that policy is not enforced"),
+        );
+    }
+    if mode == PolicyMode::Off {
+        return notes;
+    }
+    notes.push(reason!("attempts_counted").message(
+        "attempt limits count calls that pass the gate, a switch or SIP, and reported calls, from when each limit was \
+         turned on; checks and scrubs reserve nothing. Import your call log to count earlier calls",
+    ));
+    let lacks_campaigns = options.campaigns.spellings().len() == 0 && own.iter().any(|rule| !rule.campaign.is_empty());
+    if lacks_campaigns || options.brands.spellings().len() == 0 {
+        notes.push(reason!("attempt_names_undeclared").message(
+            "if calls name a brand or campaign, declare those names; otherwise \
+             a misspelled one starts a new count of attempts",
+        ));
+    }
+    notes
 }

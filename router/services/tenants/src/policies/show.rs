@@ -172,19 +172,7 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
             );
         }
     }
-    if settings.attempts.mode != PolicyMode::Off {
-        notes.push(reason!("attempts_counted").message(
-            "attempt limits count calls that pass the gate, a switch or SIP, and reported calls, from when each limit was turned \
-             on; checks and scrubs reserve nothing. Import your call log to count earlier calls, and declare your brands and \
-             campaigns, so that a misspelled one does not start a new count",
-        ));
-    }
-    if settings.attempts.mode != PolicyMode::Enforce && !settings.rules.attempts.is_empty() {
-        notes.push(
-            reason!("attempts_not_enforced")
-                .message("your attempt limits block no call, because that policy is not enforced"),
-        );
-    }
+    notes.extend(super::attempts::notes(view, tenant));
     if settings.consent == PolicyMode::Off {
         return notes;
     }

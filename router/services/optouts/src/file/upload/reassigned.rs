@@ -36,8 +36,11 @@ impl Upload<'_> {
         let (named, mut tally) = (date_in_name(&file.name, dnc_clock::today()), std::mem::take(&mut self.tally));
         let date = date.or(named).zip(named.or(date)).map(|(one, other)| [one.min(other), one.max(other)]);
         tally.notes.extend(date.filter(|[first, last]| first != last).map(|[first, last]| {
-reason!("answer_dates_differ").message(format!("the file's name has another date, so disconnections count as of {last}, and other answers as of {first}"))
-}));
+            reason!("answer_dates_differ").message(format!(
+                "the file's name has another date, so disconnections \
+                 count as of {last}, and other answers as of {first}"
+            ))
+        }));
         // An uploaded file keeps its upload slot while its rows are in memory.
         let (record, rows, layout, tally, _file) = read_blocking(move || {
             let (rows, layout) = read(&mut file, date, max_rows, &mut tally)?;
@@ -175,10 +178,27 @@ fn effect_notes(rows: &[Row], ended: u64, kept: u64) -> impl Iterator<Item = Dia
     let count = |kind| rows.iter().filter(|(_, answer)| answer.kind == kind).count() as u64;
     let deactivated = count(AnswerKind::Deactivated);
     [
-(kept > 0).then(|| reason!("later_exemption_stays", count = kept).message(format!("exemptions that stay because they are dated after the file's dates, but may be the previous subscriber's: {kept}"))),
-(ended + kept == 0 && count(AnswerKind::Yes) > 0).then(|| reason!("answers_match_nothing").message("no number with a yes has an active exemption; unless you imported these before, check the tenant")),
-(deactivated >= 10 && ended * 2 > deactivated).then(|| reason!("deactivations_mostly_exempt").message("most of these numbers have an exemption, which is unusual; check that this is a carrier's file")),
-].into_iter().flatten()
+        (kept > 0).then(|| {
+            reason!("later_exemption_stays", count = kept).message(format!(
+                "exemptions that stay because they are dated after the file's \
+                 dates, but may be the previous subscriber's: {kept}"
+            ))
+        }),
+        (ended + kept == 0 && count(AnswerKind::Yes) > 0).then(|| {
+            reason!("answers_match_nothing").message(
+                "no number with a yes has an active exemption; unless \
+                 you imported these before, check the tenant",
+            )
+        }),
+        (deactivated >= 10 && ended * 2 > deactivated).then(|| {
+            reason!("deactivations_mostly_exempt").message(
+                "most of these numbers have an exemption, which \
+                 is unusual; check that this is a carrier's file",
+            )
+        }),
+    ]
+    .into_iter()
+    .flatten()
 }
 
 fn to_proto((number, answer): &Row) -> v1::ReassignedAnswer {
