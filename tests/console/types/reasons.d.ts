@@ -1,5 +1,7 @@
 /** The codes that the console knows. A test in `common/diagnostic` verifies that the router has each. */
 type Reason =
+  | 'answer_column_missing'
+  | 'attempt_counts_lost'
   | 'action_column'
   | 'additions_lost'
   | 'alerts_failing'
