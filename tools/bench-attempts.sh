@@ -11,6 +11,7 @@ DNC="$(realpath "${DNC:-${CARGO_TARGET_DIR:-target}/release/dnc}")" port="${PORT
 script="$(realpath "$(dirname "$0")/../tests/bench/src/wrk.lua")" work="$(mktemp -d)"
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 cd "$work"
+ulimit -n "$(ulimit -Hn)"
 export DNC_LOG=warn DNC_ROUTER="http://127.0.0.1:$port"
 "$DNC" dev --data-dir data --grpc-listen "127.0.0.1:$port" --http-listen "127.0.0.1:$((port + 1))" >log 2>&1 &
 server=$!
@@ -38,7 +39,7 @@ seq -f '%g2000000' 212 219 >list.txt
 "$DNC" import list.txt --covers "$(seq -s , 212 219)" --list-date "$(date -u +%F)" >/dev/null
 "$DNC" policy add-attempts 3 --hours 24 --citation benchmark >/dev/null 2>&1
 position=0
-for connections in 64 256; do
+for connections in 64 256 1024; do
     for _ in $(seq "${ROUNDS:-5}"); do
         usual="$(gate_rate off $connections)"
         limited="$(gate_rate enforce $connections)"

@@ -52,3 +52,11 @@ test('an answer and a deactivation each end a consent', '#/exemptions/reassigned
     assert.equal(await cluster.verdict(number), 'LISTED');
   }
 });
+
+test('the overview does not say yes while attempt counts are lost', '#/hours/attempts', async (tab) => {
+  const lost = { code: 'attempt_counts_lost', severity: 'warning', message: '', fix: '', subject: null, tenant: null };
+  await tab.route('**/dnc/findings*', (route) => route.fulfill({ json: { findings: [lost] } }));
+  await go(tab, 'Overview');
+  await sees(tab, 'Counts of attempts were lost');
+  assert.doesNotMatch(await tab.innerText('main'), /You can call right now/);
+});

@@ -73,6 +73,11 @@ impl Law {
         rows.max_by_key(|(row, _)| row.effective)
     }
 
+    /// The attempt limits of every state and date.
+    pub fn attempt_rules(&self) -> &[super::AttemptRule] {
+        &self.rules.attempts
+    }
+
     fn add(&mut self, jurisdiction: Jurisdiction, row: &[&'static str]) -> Option<()> {
         let [kind, effective, ref fields @ .., confidence, citation] = *row else { return None };
         let effective = if effective.is_empty() { None } else { Some(effective.parse().ok()?) };

@@ -1,14 +1,14 @@
 /** The codes that the console knows. A test in `common/diagnostic` verifies that the router has each. */
 type Reason =
-  | 'answer_column_missing'
-  | 'attempt_counts_lost'
   | 'action_column'
   | 'additions_lost'
   | 'alerts_failing'
   | 'ambiguous_country_code'
   | 'ambiguous_date'
+  | 'answer_column_missing'
   | 'area_codes_required'
   | 'area_codes_unconfirmed'
+  | 'attempt_counts_lost'
   | 'basis_missing'
   | 'basis_without_date_column'
   | 'brand_column_unused'

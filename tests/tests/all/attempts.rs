@@ -89,6 +89,7 @@ async fn reported_calls_count_once_and_the_fourth_is_a_violation() -> Result<()>
     cli.run(&format!("audit evidence {FLORIDA}"))?;
     let page = std::fs::read_to_string(cli.directory.path().join(format!("evidence-1{FLORIDA}.html")))?;
     ensure!(page.contains("OVER THE LIMIT of 3 in 24 hours") && page.contains("most laws count by person"), "{page}");
+    ensure!(page.contains("(Fla. Stat. 501.616(6)(b)). Earlier calls in that window: 3"), "{page}");
     Ok(())
 }
 

@@ -81,6 +81,8 @@ async fn an_unclear_column_must_be_mapped_and_an_invalid_row_holds_up_no_other()
         cli.write("answers.csv", &format!("Phone,Date,Reassigned,{other}\n{kept},{since},no,false\n"))?;
         cli.expect_error(&format!("{import} --column reassigned=Reassigned"), "may have other answers")?;
     }
+    cli.write("answers.csv", "Phone,Date,Result\n")?;
+    cli.expect_error(&import, "the file has no rows")?;
     cli.check(gone, "listed")?;
     cli.check(kept, "clear").map(drop)
 }

@@ -78,6 +78,10 @@ pub(super) fn detect(proposal: &mut Proposal) -> Result<(), Diagnostic> {
             })?,
         }
     }
+    let has_rows = proposal.samples.iter().any(|sample| sample.any(|cell| !cell.is_empty()));
+    if !has_rows && proposal.layout.validate().is_err() {
+        return Err(reason!("file_empty").message("the file has no rows; check that the download is complete"));
+    }
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 use dnc_audit::convert::policy::*;
 use dnc_audit::convert::{millis, timestamp};
-use dnc_core::policy::Compliance;
+use dnc_core::policy::{Compliance, LAW};
 use dnc_proto::v1::AuditRecord;
 use jiff::tz::TimeZone;
 
@@ -114,15 +114,19 @@ fn describe_attempts(finding: &Assessment) -> Option<String> {
     let result = match (finding.policies[3]?, finding.excess) {
         (Compliance::Compliant, _) => "By the calls that were reported, this one was within the attempt limits".into(),
         (_, None) => "The call's check found an attempt limit reached, but fewer earlier calls were reported".into(),
-        (compliance, Some(Excess { max, window_hours, state, earlier_calls })) => {
+        (compliance, Some(Excess { max, window_hours, state, is_for_campaign, law, earlier_calls })) => {
             let (start, count) = if compliance == Compliance::Violated {
                 ("was OVER THE LIMIT", "")
             } else {
                 ("may have been over the limit", "up to ")
             };
             let place = state.map(|state| format!(" in {state}")).unwrap_or_default();
+            let campaign = if is_for_campaign { " for one campaign" } else { "" };
+            let rule = law.and_then(|position| LAW.attempt_rules().get(usize::from(position)));
+            let source = rule.map_or("a configured limit", |rule| &rule.citation);
             format!(
-                "The call {start} of {max} in {window_hours} hours{place}. Earlier calls in that window: {count}{earlier_calls}"
+                "The call {start} of {max} in {window_hours} hours{place}{campaign} ({source}). \
+                 Earlier calls in that window: {count}{earlier_calls}"
             )
         }
     };

@@ -25,6 +25,7 @@ const MAX_CALLS: usize = 1_000;
 /// The addresses that are one known state.
 static STATES: LazyLock<BTreeSet<TextHash>> =
     LazyLock::new(|| Jurisdiction::all().map(|state| TextHash::new(&state.to_string())).collect());
+static LAW_LINES: LazyLock<String> = LazyLock::new(|| StoredLimit::encode_all(&Vec::from_iter(LAW.attempt_rules())));
 
 /// A limit in the record of a call.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -34,6 +35,7 @@ pub struct StoredLimit {
     state: Option<Jurisdiction>,
     profiles: ProfileSet,
     campaign: TextHash,
+    law: Option<u8>,
 }
 
 /// A limit that a call exceeded or may have, and the most calls that can have preceded it in the window.
@@ -42,6 +44,9 @@ pub struct Excess {
     pub max: u32,
     pub window_hours: u32,
     pub state: Option<Jurisdiction>,
+    pub is_for_campaign: bool,
+    /// The position of the same limit among the built-in ones.
+    pub law: Option<u8>,
     pub earlier_calls: u32,
 }
 
@@ -91,6 +96,7 @@ impl StoredLimit {
             state: fields.next()?.parse().ok(),
             profiles: ProfileSet::with_values(fields.next()?.split(' ')),
             campaign: ScopeHash::new("", fields.next()?).campaign(),
+            law: LAW_LINES.lines().position(|law| law == line).and_then(|position| position.try_into().ok()),
         })
     }
 
@@ -242,7 +248,8 @@ impl CallCounter {
             }
             () => (Compliance::Compliant, possible),
         };
-        (compliance, Excess { max: limit.max, window_hours: limit.window_hours, state: limit.state, earlier_calls })
+        let StoredLimit { max, window_hours, state, campaign, law, .. } = *limit;
+        (compliance, Excess { max, window_hours, state, is_for_campaign: !campaign.is_empty(), law, earlier_calls })
     }
 
     fn push(&mut self, call: CountedCall) {
