@@ -30,7 +30,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas debug build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-disruptions bench-scaling bench-national instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas debug build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup bench-attempts flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-disruptions bench-scaling bench-national instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -198,6 +198,10 @@ bench-scrub: build ## compare a scrub of 1 million rows with DuckDB, into docs/p
 bench-backup: build ## measure the cost of the change log, and a restore of the national list and 1 million opt-outs
 	@tools/setup.sh --bench
 	DNC=$(DNC) tools/bench-backup.sh
+
+bench-attempts: build ## measure the gate's rate with attempt limits, and the memory for 10 million numbers with an attempt
+	@tools/setup.sh --bench
+	DNC=$(DNC) tools/bench-attempts.sh
 
 flame: WORKS = packed_bulk stream unary
 flame: tools ## write flame graphs of a cluster under load to docs/; needs root. Option: WORKS=stream
