@@ -53,6 +53,9 @@ pub enum ReadDecision {
 
 /// Applies the read rule to `responses`. A node that responded twice counts once.
 pub fn decide_read(responses: &[ReplicaReadStatus]) -> ReadDecision {
+    if let [ReplicaReadStatus { leased: true, barrier, .. }] = responses {
+        return ReadDecision::Sufficient { newest: 0, barrier: *barrier };
+    }
     let barrier = responses.iter().map(|r| r.barrier).max().unwrap_or(0);
     let leased = responses.iter().enumerate().filter(|(_, r)| r.leased);
     if let Some((newest, _)) = leased.max_by_key(|(_, r)| (r.last, r.applied)) {
@@ -63,17 +66,15 @@ pub fn decide_read(responses: &[ReplicaReadStatus]) -> ReadDecision {
     else {
         return ReadDecision::NeedMore;
     };
-    let responders: BTreeSet<NodeId> = responses.iter().map(|r| r.node).collect();
-    let majority_of =
-        |voters: &BTreeSet<NodeId>| !voters.is_empty() && voters.intersection(&responders).count() * 2 > voters.len();
+    let has_responded = |node: &&NodeId| responses.iter().any(|r| r.node == **node);
+    let majority_of = |voters: &BTreeSet<NodeId>| voters.iter().filter(has_responded).count() * 2 > voters.len();
     if latest.membership.is_empty() || !latest.membership.iter().all(majority_of) {
         return ReadDecision::NeedMore;
     }
-    let voters: BTreeSet<NodeId> = latest.membership.iter().flatten().copied().collect();
     let newest = responses
         .iter()
         .enumerate()
-        .filter(|(_, r)| voters.contains(&r.node))
+        .filter(|(_, r)| latest.membership.iter().any(|voters| voters.contains(&r.node)))
         // Among equal logs, prefer the highest applied position, where an acknowledged removal is visible first.
         .max_by_key(|(_, r)| (r.last, r.applied))
         .map(|(index, _)| index)

@@ -180,7 +180,8 @@ pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &Ca
         return Evaluation::unknown(Cause::NotCovered);
     };
     let (mut missing, mut notes) = (Vec::new(), Vec::new());
-    let mut listings = opt_out_listings(findings, view, tenant, call);
+    let mut listings = Vec::with_capacity(findings.opt_outs.len() + findings.lists.len());
+    listings.extend(opt_out_listings(findings, view, tenant, call));
     listings.extend(rule_listings(number, view, call));
     for id in &findings.lists {
         match view.registry(*id) {
@@ -219,7 +220,9 @@ pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &Ca
     listings.sort_by_key(|(reason, _)| *reason);
     let mut reasons: Vec<Reason> = listings.iter().filter(|(_, e)| !e.overridden).map(|(reason, _)| *reason).collect();
     reasons.dedup();
-    let mut evidence: Vec<Evidence> = listings.into_iter().map(|(_, evidence)| evidence).collect();
+    // `collect` would shrink the buffer in place, which costs more than a new one.
+    let mut evidence = Vec::with_capacity(listings.len());
+    evidence.extend(listings.into_iter().map(|(_, evidence)| evidence));
     let base =
         Evaluation { exemption, consent, informational_consent, line_type, state_facts, ..Evaluation::unavailable() };
     let finish = |evaluation: Evaluation| evaluation.with_state_rules(StateSet::default(), view, tenant, now);
@@ -283,35 +286,34 @@ pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &Ca
 }
 
 /// Returns the tenant's opt-outs that apply to this call.
-fn opt_out_listings(findings: &Findings, view: &View, tenant: &Tenant, call: &CallScope) -> Vec<(Reason, Evidence)> {
+fn opt_out_listings(
+    findings: &Findings,
+    view: &View,
+    tenant: &Tenant,
+    call: &CallScope,
+) -> impl Iterator<Item = (Reason, Evidence)> {
     let (brand, campaign) = (call.brand.as_deref(), call.campaign.as_deref());
-    let applicable = findings
-        .opt_outs
-        .iter()
-        .filter(|e| e.tenant == call.tenant && tenant.options.opt_out_applies(&e.scope, e.origin, brand, campaign));
-    applicable
-        .map(|entry| {
-            let reason = match entry.origin {
-                Origin::Consumer => Reason::ConsumerOptOut,
-                Origin::Company => Reason::InternalSuppression,
-            };
-            // Fail safe: an opt-out still applies if its registry is retired or not in this view.
-            let name = view.registry(entry.registry).map(|registry| registry.name.clone());
-            let registry = name.unwrap_or_else(|| format!("registry {}", entry.registry));
-            (reason, Evidence { listed: true, suppression: Some(entry.id), ..Evidence::new(registry) })
-        })
-        .collect()
+    let applicable = findings.opt_outs.iter().filter(move |e| {
+        e.tenant == call.tenant && tenant.options.opt_out_applies(&e.scope, e.origin, brand, campaign)
+    });
+    applicable.map(|entry| {
+        let reason = match entry.origin {
+            Origin::Consumer => Reason::ConsumerOptOut,
+            Origin::Company => Reason::InternalSuppression,
+        };
+        // Fail safe: an opt-out still applies if its registry is retired or not in this view.
+        let name = view.registry(entry.registry).map(|registry| registry.name.clone());
+        let registry = name.unwrap_or_else(|| format!("registry {}", entry.registry));
+        (reason, Evidence { listed: true, suppression: Some(entry.id), ..Evidence::new(registry) })
+    })
 }
 
-fn rule_listings(number: PhoneNumber, view: &View, call: &CallScope) -> Vec<(Reason, Evidence)> {
+fn rule_listings(number: PhoneNumber, view: &View, call: &CallScope) -> impl Iterator<Item = (Reason, Evidence)> {
     let matching = view.rules.matching(number, call.tenant);
-    matching
-        .into_iter()
-        .map(|rule| {
-            let details = Some((rule.id, rule.description.clone()));
-            (Reason::MatchedSuppressionRule, Evidence { listed: true, rule: details, ..Evidence::new(String::new()) })
-        })
-        .collect()
+    matching.into_iter().map(|rule| {
+        let details = Some((rule.id, rule.description.clone()));
+        (Reason::MatchedSuppressionRule, Evidence { listed: true, rule: details, ..Evidence::new(String::new()) })
+    })
 }
 
 fn earlier<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {

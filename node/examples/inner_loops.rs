@@ -166,6 +166,9 @@ fn main() {
     let (scope, now) =
         (CallScope::tenant(DEFAULT_TENANT_ID), CheckTime { today: date(2026, 11, 21), ms: 1_795_000_000_000 });
 
+    // The first verdict parses the built-in tables, which is setup.
+    black_box(dnc_core::verdict::evaluate(numbers[0], &findings, &view, &scope, now));
+
     black_box(measured::parse_numbers(black_box(&texts)));
     black_box(measured::shards_of_numbers(black_box(&numbers)));
     black_box(measured::look_into_dense_blocks(black_box(&dense), black_box(&numbers)));

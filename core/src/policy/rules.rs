@@ -154,10 +154,13 @@ impl HoursRule {
 
 impl<'a> Rulebook<'a> {
     /// The rules of a tenant. The global ones are stored with the default tenant.
+    #[inline]
     pub fn for_tenant(view: &'a View, tenant: TenantId) -> Self {
+        let default = view.tenant(DEFAULT_TENANT_ID);
+        let own = if tenant == DEFAULT_TENANT_ID { default } else { view.tenant(tenant) };
         Self {
-            global: view.tenant(DEFAULT_TENANT_ID).map_or(&NO_RULES, |tenant| &tenant.options.global_rules),
-            tenant: view.tenant(tenant).map_or(&NO_RULES, |tenant| &tenant.options.policies.rules),
+            global: default.map_or(&NO_RULES, |tenant| &tenant.options.global_rules),
+            tenant: own.map_or(&NO_RULES, |tenant| &tenant.options.policies.rules),
         }
     }
 

@@ -65,7 +65,7 @@ impl StateFacts {
         relies_on_relationship: bool,
         today: Date,
     ) -> Self {
-        let mut area_states = StateSet::from_iter(Jurisdiction::for_area(number.area()).iter().copied());
+        let mut area_states = StateSet::for_area(number.area());
         if !relies_on_relationship {
             area_states = area_states & (LAW.list_states | Rulebook::for_tenant(view, tenant.id).consent_states());
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::{BitAnd, BitOr};
 use std::sync::LazyLock;
 
+use crate::area::Area;
 use crate::jurisdiction::Jurisdiction;
 
 /// Sorted. A state's index is its bit.
@@ -12,12 +13,20 @@ static STATES: LazyLock<Vec<Jurisdiction>> = LazyLock::new(|| {
     assert!(states.len() <= u128::BITS as usize, "the table of area codes has too many states");
     states.into_iter().collect()
 });
+/// Indexed by [`Area::to_u16`].
+static BY_AREA: LazyLock<Vec<StateSet>> = LazyLock::new(|| {
+    (0..Area::END).map(|code| Jurisdiction::for_area(Area::from_code(code)).iter().copied().collect()).collect()
+});
 
 /// It never contains a country.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct StateSet(u128);
 
 impl StateSet {
+    pub fn for_area(area: Area) -> Self {
+        BY_AREA[usize::from(area.to_u16())]
+    }
+
     pub fn insert(&mut self, state: Jurisdiction) {
         self.0 |= STATES.binary_search(&state).map_or(0, |index| 1 << index);
     }

@@ -26,6 +26,9 @@ pub(super) fn consent(
     tenant: &Tenant,
     now: CheckTime,
 ) -> (Consent, Option<u64>) {
+    if exemptions.is_empty() {
+        return (Consent::None, None);
+    }
     let is_valid = |exemption: &&&Exemption| {
         exemption.basis.is_consent()
             && exemption.is_informational() == is_informational
@@ -51,6 +54,9 @@ pub(super) fn apply_exemptions(
     now: CheckTime,
     notes: &mut Vec<Diagnostic>,
 ) -> (Option<(RequestId, Basis)>, Option<u64>) {
+    if exemptions.is_empty() {
+        return (None, None);
+    }
     let (mut used, mut until_ms) = (None, None);
     for (_, evidence) in listings.iter_mut().filter(|(_, evidence)| evidence.version.is_some()) {
         let Some(registry) = view.registries.iter().find(|r| r.name == evidence.registry) else {
