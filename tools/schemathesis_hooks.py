@@ -114,10 +114,11 @@ def is_told_of_bad_items(case):
 
 
 def leaves_it_out(case):
-    """An empty parameter is as one that is left out, and so is an empty date of an erasure or a refusal."""
+    """An empty parameter is as one that is left out, and so is an empty date of an erasure, a refusal or an answer."""
     days = [case.body.get(day) for day in ("first_day", "last_day")] if isinstance(case.body, dict) else []
     items = case.body.get("items") if isinstance(case.body, dict) else None
-    days += [item.get("date") for item in items if isinstance(item, dict)] if isinstance(items, list) else []
+    optional = "since" if case.operation.path.endswith("/dnc/reassigned") else "date"
+    days += [item.get(optional) for item in items if isinstance(item, dict)] if isinstance(items, list) else []
     return not is_positive(case) and ("" in days or isinstance(case.query, dict) and "" in case.query.values())
 
 
