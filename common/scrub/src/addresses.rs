@@ -1,7 +1,7 @@
 //! Finds the leads whose address is in another state than their area code.
 //!
-//! A scrub's verdicts follow the area code. These numbers get a second check with their state, so that a compliance report
-//! evaluates calls to them where the person lives.
+//! These numbers get a second check with their state, and the stricter result decides. Its record also lets a compliance
+//! report evaluate calls to them where the person lives.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -14,13 +14,14 @@ use crate::format::cells;
 /// More than there are ZIP codes.
 const MAX_KNOWN_CELLS: usize = 100_000;
 
+/// For each state, the positions in a batch of the numbers to check with it.
+pub type PositionsByState = BTreeMap<Jurisdiction, Vec<usize>>;
+
 #[derive(Default)]
 pub struct LeadAddresses {
     delimiter: Option<u8>,
     columns: Vec<usize>,
     known_cells: HashMap<Vec<u8>, Option<Jurisdiction>>,
-    /// The numbers that are not checked with their state yet.
-    pending: BTreeMap<Jurisdiction, Vec<u64>>,
 }
 
 impl LeadAddresses {
@@ -30,8 +31,9 @@ impl LeadAddresses {
         self.delimiter = table.delimiter;
     }
 
-    /// If the row has addresses in several states, its numbers are checked with each.
-    pub fn add(&mut self, row: &LeadRow<'_>) {
+    /// If the row has addresses in several states, its numbers are checked with each. `first` is the position of its first
+    /// valid number.
+    pub fn find(&mut self, row: &LeadRow<'_>, first: usize, found: &mut PositionsByState) {
         if self.columns.is_empty() {
             return;
         }
@@ -45,18 +47,13 @@ impl LeadAddresses {
         });
         let states = BTreeSet::from_iter(states);
         let numbers = row.phones.iter().filter_map(|phone| phone.number.ok());
-        for number in numbers {
+        for (position, number) in (first..).zip(numbers) {
             let is_needed =
                 |state: &&Jurisdiction| states.len() > 1 || !Jurisdiction::for_area(number.area()).contains(state);
             for state in states.iter().filter(is_needed) {
-                self.pending.entry(*state).or_default().push(number.to_u64());
+                found.entry(*state).or_default().push(position);
             }
         }
-    }
-
-    /// Removes the states that have at least `min_numbers` pending.
-    pub fn take(&mut self, min_numbers: usize) -> Vec<(Jurisdiction, Vec<u64>)> {
-        self.pending.extract_if(.., |_, numbers| numbers.len() >= min_numbers).collect()
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::addresses::LeadAddresses;
+use crate::addresses::{LeadAddresses, PositionsByState};
 use crate::checker::{BatchOutcomes, CheckError, CheckReason, Checker, RetryingChecker};
 use crate::decision::{PhoneFinding, ScrubOutcome};
 use crate::format::cells;
@@ -42,6 +42,9 @@ pub struct RowBatcher<'a> {
 struct Batch {
     text: Vec<u8>,
     phones: Vec<LeadPhone>,
+    /// The valid numbers among `phones`.
+    numbers: Vec<u64>,
+    addresses: PositionsByState,
     marked: Vec<u64>,
     rows: Vec<BatchRow>,
 }
@@ -80,15 +83,11 @@ impl<'a> RowBatcher<'a> {
     /// Starts checking the current batch, and writes the oldest batches until at most `max_in_flight` remain.
     fn submit(&mut self, max_in_flight: usize) -> Result<(), Error> {
         let (mut batch, checker) = (std::mem::take(&mut self.batch), Arc::clone(&self.checker));
-        let numbers = batch.phones.iter().filter_map(|phone| Some(phone.number.ok()?.to_u64())).collect();
-        let marked = std::mem::take(&mut batch.marked);
-        let addresses = self.addresses.take(if max_in_flight == 0 { 0 } else { MAX_BATCH_NUMBERS });
+        let (numbers, marked) = (std::mem::take(&mut batch.numbers), std::mem::take(&mut batch.marked));
+        let addresses = std::mem::take(&mut batch.addresses);
         let task = tokio::spawn(async move {
             checker.record(marked, CheckReason::Marked).await?;
-            for (state, numbers) in addresses {
-                checker.record(numbers, CheckReason::Address(state)).await?;
-            }
-            checker.check(numbers).await
+            checker.check(numbers, addresses).await
         });
         self.in_flight.push_back((batch, AbortOnDropHandle::new(task)));
         while self.in_flight.len() > max_in_flight
@@ -138,13 +137,14 @@ impl LeadSink for RowBatcher<'_> {
     }
 
     fn row(&mut self, row: LeadRow<'_>) -> Result<(), SinkError> {
-        let Batch { text, phones, marked, rows } = &mut self.batch;
+        let Batch { text, phones, numbers, addresses, marked, rows } = &mut self.batch;
         let (text_start, phones_start) = (text.len(), phones.len());
         text.extend_from_slice(row.text);
         let error = row.bad.or((row.phones.len() > MAX_BATCH_NUMBERS).then_some(LineError::TooManyDigits));
         if error.is_none() {
             phones.extend(row.phones.iter().filter(|phone| is_dialable(&row, phone, self.delimiter)));
-            self.addresses.add(&row);
+            self.addresses.find(&row, numbers.len(), addresses);
+            numbers.extend(row.phones.iter().filter_map(|phone| Some(phone.number.ok()?.to_u64())));
             marked.extend(row.marked.iter().map(|number| number.to_u64()));
         }
         rows.push(BatchRow { line: row.line, text: text_start..text.len(), phones: phones_start..phones.len(), error });

@@ -1,5 +1,6 @@
 //! Checks one batch of numbers, and retries while a router is busy or a shard elects a leader.
 
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -9,8 +10,10 @@ use dnc_files::MARKED_ID_SUFFIX;
 use dnc_proto::v1::{self, PackedVerdict};
 use dnc_retry::RetryPolicy;
 use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep};
 
+use crate::addresses::PositionsByState;
 use crate::decision::{ScrubOutcome, ScrubVerdict};
 
 const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(100), Duration::from_secs(2));
@@ -18,6 +21,8 @@ const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(100), Dur
 const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a shard may be unavailable before its numbers count as UNKNOWN.
 const SHARD_OUTAGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The concurrent requests for the addresses of one batch.
+const MAX_ADDRESS_REQUESTS: usize = 4;
 
 /// A client of the check pipeline. It records every number in the audit log under the scrub's ID.
 pub trait Checker: Send + Sync {
@@ -29,11 +34,10 @@ pub trait Checker: Send + Sync {
     ) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>>;
 }
 
-/// Only the first decides about rows. The others leave a record of the file's own facts, for compliance reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckReason {
     Verdict,
-    /// The file marks the numbers as do-not-call.
+    /// The file marks the numbers as do-not-call. This only leaves a record for compliance reports.
     Marked,
     /// The file has an address in this state for them.
     Address(Jurisdiction),
@@ -101,19 +105,31 @@ impl RetryingChecker {
         Self { checker, state: Mutex::new(RetryState { last_success: Instant::now(), outage_since: None }) }
     }
 
-    pub async fn check(&self, numbers: Vec<u64>) -> Result<BatchOutcomes, CheckError> {
+    /// A number with an address gets the strictest of its results.
+    pub async fn check(&self, numbers: Vec<u64>, mut addresses: PositionsByState) -> Result<BatchOutcomes, CheckError> {
         let mut outcomes = BatchOutcomes {
             index: vec![0; numbers.len()],
             hours_index: vec![None; numbers.len()],
             ..BatchOutcomes::default()
         };
+        let request =
+            |positions: &[usize], reason| self.request(positions.iter().map(|i| numbers[*i]).collect(), reason);
         let (mut pending, mut backoff) = (Vec::from_iter(0..numbers.len()), RETRY.backoff());
         while !pending.is_empty() {
-            outcomes.add(
-                &pending,
-                self.request(pending.iter().map(|i| numbers[*i]).collect(), CheckReason::Verdict).await?,
-            )?;
-            pending.retain(|i| outcomes.distinct[outcomes.index[*i]].is_unavailable());
+            let requests = Vec::from_iter(
+                addresses.iter().map(|(state, positions)| request(positions, CheckReason::Address(*state))),
+            );
+            let responses: Vec<_> = stream::iter(requests).buffered(MAX_ADDRESS_REQUESTS).try_collect().await?;
+            outcomes.add(&pending, request(&pending, CheckReason::Verdict).await?)?;
+            for (positions, response) in addresses.values().zip(responses) {
+                outcomes.restrict(positions, &response)?;
+            }
+            let is_unavailable = |i: &usize| outcomes.distinct[outcomes.index[*i]].is_unavailable();
+            pending.retain(is_unavailable);
+            addresses.retain(|_, positions| {
+                positions.retain(is_unavailable);
+                !positions.is_empty()
+            });
             let retry_state = self.update(|state| {
                 state.outage_since = (!pending.is_empty()).then(|| state.outage_since.unwrap_or_else(Instant::now));
             });
@@ -159,34 +175,55 @@ impl RetryingChecker {
 }
 
 impl BatchOutcomes {
-    /// Records the response to the numbers at `positions`. Fails unless it has a result for each.
-    fn add(&mut self, positions: &[usize], response: v1::PackedCheckResponse) -> Result<(), CheckError> {
+    /// Adds a response's outcomes to `distinct`, and returns the index for each of `count` numbers. Fails if one has none.
+    fn read(&mut self, count: usize, response: &v1::PackedCheckResponse) -> Result<Vec<usize>, CheckError> {
         let incomplete = || {
             let message = "the router's response does not have a result for every number".into();
             CheckError { kind: FailureKind::Internal, message, retry_after: None }
         };
-        if response.verdicts.len() != positions.len() {
+        if response.verdicts.len() != count {
             return Err(incomplete());
         }
+        self.lacks_warnings |= !response.has_warnings;
         let first = self.distinct.len();
         self.distinct.extend(response.answers.iter().cloned().map(ScrubOutcome::new));
-        for (i, position) in positions.iter().enumerate() {
-            self.index[*position] = match response.answer_index(i) {
-                Some(index) => first + index,
-                None if i32::from(response.verdicts[i]) == PackedVerdict::Invalid as i32 => {
-                    let error = response.result(i).and_then(|result| result.error).ok_or_else(incomplete)?;
-                    self.distinct.push(ScrubOutcome::without_check(ScrubVerdict::Invalid, error.message));
-                    self.distinct.len() - 1
-                }
-                None => return Err(incomplete()),
-            };
+        let index = |i| match response.answer_index(i) {
+            Some(index) => Ok(first + index),
+            None if i32::from(response.verdicts[i]) == PackedVerdict::Invalid as i32 => {
+                let error = response.result(i).and_then(|result| result.error).ok_or_else(incomplete)?;
+                self.distinct.push(ScrubOutcome::without_check(ScrubVerdict::Invalid, error.message));
+                Ok(self.distinct.len() - 1)
+            }
+            None => Err(incomplete()),
+        };
+        (0..count).map(index).collect()
+    }
+
+    /// Combines the outcomes of the numbers at `positions` with another response to them.
+    fn restrict(&mut self, positions: &[usize], response: &v1::PackedCheckResponse) -> Result<(), CheckError> {
+        let mut combined = HashMap::new();
+        for (position, other) in positions.iter().zip(self.read(positions.len(), response)?) {
+            let (own, distinct) = (self.index[*position], &mut self.distinct);
+            self.index[*position] = *combined.entry((own, other)).or_insert_with(|| {
+                distinct[own].restricted_by(&distinct[other]).map_or(own, |outcome| {
+                    distinct.push(outcome);
+                    distinct.len() - 1
+                })
+            });
+        }
+        Ok(())
+    }
+
+    /// Records the response to the numbers at `positions`.
+    fn add(&mut self, positions: &[usize], response: v1::PackedCheckResponse) -> Result<(), CheckError> {
+        for (position, index) in positions.iter().zip(self.read(positions.len(), &response)?) {
+            self.index[*position] = index;
         }
         for (position, index) in positions.iter().zip(&response.hours_index) {
             let is_valid = self.distinct[self.index[*position]].verdict != ScrubVerdict::Invalid;
             self.hours_index[*position] = is_valid.then_some(self.hours.len() + *index as usize);
         }
         self.hours.extend(response.hours.into_iter().map(|hours| [hours.time_zones.join(" "), hours.window]));
-        self.lacks_warnings |= !response.has_warnings;
         self.tenant = response.tenant;
         Ok(())
     }
@@ -227,7 +264,8 @@ mod tests {
     }
 
     async fn verdict(checker: &RetryingChecker) -> Result<ScrubVerdict, FailureKind> {
-        let outcomes = checker.check(vec![12_015_550_100]).await.map_err(|error| error.kind)?;
+        let outcomes =
+            checker.check(vec![12_015_550_100], PositionsByState::new()).await.map_err(|error| error.kind)?;
         Ok(outcomes.distinct[outcomes.index[0]].verdict)
     }
 
@@ -255,8 +293,29 @@ mod tests {
         assert_eq!(verdict(&checker(|_| Err(FailureKind::Unavailable))).await, Err(FailureKind::Unavailable));
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn the_check_with_an_address_is_retried_and_can_only_block() {
+        use PackedVerdict::{AttemptLimit, Clear, Listed, Unavailable};
+        // Each round checks with the address first.
+        for (steps, expected) in [
+            (&[AttemptLimit, Clear][..], [Clear, AttemptLimit]),
+            (&[Clear, Listed], [Listed, Listed]),
+            (&[Unavailable, Clear, Clear, Clear], [Clear, Clear]),
+            (&[Clear, Unavailable, AttemptLimit, Clear], [Clear, AttemptLimit]),
+        ] {
+            let addresses = [("US-FL".parse().unwrap(), vec![1])].into();
+            let outcomes = checker(|n| Ok(steps[n])).check(vec![12_015_550_100; 2], addresses).await.unwrap();
+            assert_eq!([0, 1].map(|i| outcomes.distinct[outcomes.index[i]].result.verdict()), expected);
+        }
+    }
+
     #[tokio::test]
     async fn a_short_response_is_an_error() {
-        assert!(checker(|_| Ok(PackedVerdict::Clear)).check(vec![12_015_550_100; 4]).await.is_err());
+        assert!(
+            checker(|_| Ok(PackedVerdict::Clear))
+                .check(vec![12_015_550_100; 4], PositionsByState::new())
+                .await
+                .is_err()
+        );
     }
 }

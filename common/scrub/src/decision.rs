@@ -136,6 +136,24 @@ impl ScrubOutcome {
         }
     }
 
+    /// Applies another check of the same number, or returns `None` if that changes nothing. The more severe verdict
+    /// counts. Two CLEARs have the earlier expiry and the warnings of both.
+    pub fn restricted_by(&self, other: &Self) -> Option<Self> {
+        if self.verdict != ScrubVerdict::Clear || other.verdict != ScrubVerdict::Clear {
+            return (other.verdict > self.verdict).then(|| other.clone());
+        }
+        let expiry = |outcome: &Self| outcome.result.valid_until.map_or(i64::MAX, |time| time.seconds);
+        let expires_sooner = expiry(other) < expiry(self);
+        let (first, second) = if expires_sooner { (other, self) } else { (self, other) };
+        let added = second.result.warnings.iter().filter(|warning| !first.result.warnings.contains(warning));
+        let added = Vec::from_iter(added.cloned());
+        (expires_sooner || !added.is_empty()).then(|| {
+            let mut outcome = first.clone();
+            outcome.result.warnings.extend(added);
+            outcome
+        })
+    }
+
     pub fn is_unavailable(&self) -> bool {
         self.result.verdict() == PackedVerdict::Unavailable
     }
