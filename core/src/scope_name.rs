@@ -126,6 +126,11 @@ impl DeclaredNames {
         key(name).filter(|key| self.0.is_empty() || self.0.contains_key(key))
     }
 
+    /// Returns the name's key only if the name is declared.
+    pub fn declared_key(&self, name: &str) -> Option<String> {
+        if self.0.is_empty() || name.is_empty() { None } else { self.resolve(name) }
+    }
+
     /// Declares a name, or replaces its spelling. Returns `false` for a placeholder.
     pub fn insert(&mut self, name: &str) -> bool {
         key(name).map(|key| self.0.insert(key, name.trim().to_owned())).is_some()

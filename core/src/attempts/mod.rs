@@ -25,8 +25,8 @@ const MAX_DIAL_DELAY_MS: u64 = 3_600_000;
 const MAX_SKEW_MS: u64 = 2_000;
 /// The most attempts that are stored for one number and tenant.
 const MAX_ATTEMPTS: usize = 200;
-/// Marks the tag of a declared name. A name from before any was declared may be a misspelling, and matches all of them.
-const DECLARED: u32 = 1 << 31;
+/// Set in the tag of every name, so that none is 0.
+const NAME_BIT: u32 = 1 << 31;
 
 /// A call's brand, campaign, channel, purpose and technology. 0 matches every value, and a hash collision only makes a
 /// limit stricter.
@@ -141,12 +141,10 @@ enum AttemptState {
 }
 
 impl CallTags {
-    /// A name that is a placeholder, or that the tenant has not declared, matches every name.
+    /// A name that the tenant has not declared may be a misspelling, so it matches every name.
     pub fn new(options: &TenantOptions, [brand, campaign]: [&str; 2], profile: CallProfile) -> Self {
         let [brand, campaign] = [(&options.brands, brand), (&options.campaigns, campaign)].map(|(declared, name)| {
-            let key = (!name.is_empty()).then(|| declared.resolve(name)).flatten();
-            let flag = if declared.spellings().len() > 0 { DECLARED } else { 0 };
-            key.map_or(0, |key| (xxh3_64(key.as_bytes()) as u32 & !DECLARED) | flag)
+            declared.declared_key(name).map_or(0, |key| xxh3_64(key.as_bytes()) as u32 | NAME_BIT)
         });
         let technology = profile.technology.map(|technology| technology.legal_category());
         // The values of each field have different initials.
@@ -156,10 +154,7 @@ impl CallTags {
     }
 
     pub fn overlaps(self, other: Self) -> bool {
-        self.0
-            .into_iter()
-            .zip(other.0)
-            .all(|(own, other)| own == 0 || other == 0 || own == other || (own ^ other) & DECLARED != 0)
+        self.0.into_iter().zip(other.0).all(|(own, other)| own == 0 || other == 0 || own == other)
     }
 
     pub fn with_brand_of(mut self, call: Self) -> Self {

@@ -12,7 +12,11 @@ struct Number {
 }
 
 fn tags(brand: &str) -> CallTags {
-    CallTags::new(&TenantOptions::default(), [brand, ""], CallProfile::default())
+    let mut options = TenantOptions::default();
+    for declared in ["Acme", "Vale", "Harbor", "Other"] {
+        options.brands.insert(declared);
+    }
+    CallTags::new(&options, [brand, ""], CallProfile::default())
 }
 
 impl Number {
@@ -76,13 +80,11 @@ fn an_attempt_without_a_brand_counts_for_every_brand() {
 }
 
 #[test]
-fn attempts_from_before_brands_were_declared_count_for_all_of_them() {
-    let mut options = TenantOptions::default();
-    let [sun, moon] = ["Sun", "Moon"].map(|brand| {
-        options.brands.insert(brand);
-        CallTags::new(&options, [brand, ""], CallProfile::default())
-    });
-    assert!(sun.overlaps(tags("Sunn")) && !sun.overlaps(moon));
+fn only_declared_names_have_separate_counts() {
+    let undeclared = |name| CallTags::new(&TenantOptions::default(), [name; 2], CallProfile::default());
+    assert!(undeclared("Acme").overlaps(undeclared("Acne")));
+    assert!(tags("Acme").overlaps(undeclared("Vale")) && tags("Acme").overlaps(tags("Acne")));
+    assert!(!tags("Acme").overlaps(tags("Vale")));
 }
 
 #[test]

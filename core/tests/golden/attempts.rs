@@ -5,6 +5,7 @@ use dnc_core::command::ShardCommand;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::policy::{AttemptRule, AttemptSettings, CallProfile};
 use dnc_core::reassigned::{AnswerBatch, AnswerKind, AnswerLog, ReassignedAnswer};
+use dnc_core::tenant::TenantOptions;
 use jiff::civil::date;
 
 use super::values;
@@ -21,7 +22,9 @@ pub fn attempts() -> (AttemptRule, AttemptSettings, ShardCommand, AttemptLog) {
         citation: "policy".into(),
         confidence: None,
     };
-    let (options, mut log) = (Default::default(), AttemptLog::default());
+    let (mut options, mut log) = (TenantOptions::default(), AttemptLog::default());
+    options.brands.insert("North");
+    options.campaigns.insert("solar");
     let (call, tags) = (CallKey::new("call-1"), CallTags::new(&options, ["North", "solar"], profile));
     let limits = Vec::from_iter(rule.limit(&options, tags));
     let request = AttemptRequest {

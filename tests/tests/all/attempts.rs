@@ -30,6 +30,7 @@ async fn the_gate_allows_three_calls_and_checks_only_read() -> Result<()> {
     let cli = start("off").await?;
     assert_eq!(dial(&cli, FLORIDA, "", 5).await?, 5);
     cli.run("policy set --attempts enforce")?;
+    cli.run("tenant update default --add-brand North --add-brand South")?;
     assert_eq!(dial(&cli, FLORIDA, "brand=North&call_id=first", 5).await?, 5);
     cli.check(FLORIDA, "clear")?;
     assert_eq!(dial(&cli, FLORIDA, "brand=North", 20).await?, 2);
@@ -62,7 +63,11 @@ async fn report_mode_counts_and_a_campaign_limit_covers_calls_without_a_campaign
     assert_eq!(dial(&cli, ILLINOIS, "", 4).await?, 4);
     ensure!(cli.check(ILLINOIS, "clear")?.contains("has reached its limit"));
     cli.run("policy set --attempts enforce")?;
-    for (query, allowed) in [("campaign=Solar", 0), ("", 0), ("campaign=roofs", 1)] {
+    assert_eq!(dial(&cli, ILLINOIS, "campaign=roofs", 1).await?, 0);
+    ensure!(cli.try_run("policy show")?.1.contains("applies to all campaigns"));
+    cli.run("tenant update default --add-campaign solar --add-campaign roofs")?;
+    ensure!(!cli.try_run("policy show")?.1.contains("applies to all campaigns"));
+    for (query, allowed) in [("campaign=Solar", 0), ("campaign=solra", 0), ("", 0), ("campaign=roofs", 1)] {
         assert_eq!(dial(&cli, ILLINOIS, query, 1).await?, allowed, "{query}");
     }
     Ok(())
@@ -96,6 +101,7 @@ async fn reported_calls_count_once_and_the_fourth_is_a_violation() -> Result<()>
 #[tokio::test]
 async fn repeated_unread_and_omitted_facts_leave_the_count_in_doubt() -> Result<()> {
     let cli = start("enforce").await?;
+    cli.run("tenant update default --add-campaign weekly --add-campaign daily")?;
     cli.run("policy add-attempts 1 --hours 168 --campaign weekly --citation policy")?;
     let (unread, now) = ("3125559002", Timestamp::now());
     let import = |rows: String, flags: &str| {
@@ -127,5 +133,43 @@ async fn repeated_unread_and_omitted_facts_leave_the_count_in_doubt() -> Result<
     }
     import(rows("3125559004", &[3, 2, 1], ",,daily"), "")?;
     assert_eq!(dial(&cli, "3125559004", "state=FL&campaign=daily", 1).await?, 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_a_declared_brand_has_its_own_count() -> Result<()> {
+    let cli = start("enforce").await?;
+    ensure!(cli.try_run("policy show")?.1.contains("all brands share one count"));
+    for (number, are_declared) in [(FLORIDA, false), ("3055559002", true)] {
+        if are_declared {
+            cli.run("tenant update default --add-brand North --add-brand Norse")?;
+        }
+        let now = Timestamp::now();
+        let rows = [(3, "North"), (2, "North"), (1, "North"), (0, "Norse")]
+            .map(|(hours, brand)| format!("{number},{},{brand},marketing\n", now - SignedDuration::from_hours(hours)));
+        cli.write("calls.csv", &format!("phone_number,called_at,brand,purpose\n{}", rows.concat()))?;
+        cli.try_run("calls import calls.csv")?;
+        assert_eq!(dial(&cli, number, "brand=Norse", 1).await?, usize::from(are_declared));
+        cli.run(&format!("audit evidence {number}"))?;
+        let page = std::fs::read_to_string(cli.directory.path().join(format!("evidence-1{number}.html")))?;
+        ensure!(page.contains("may have been over the limit") != are_declared, "{page}");
+        ensure!(!page.contains("OVER THE LIMIT"), "{page}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_scrub_applies_the_limit_of_each_leads_state() -> Result<()> {
+    let cli = start("report").await?;
+    assert_eq!(dial(&cli, ILLINOIS, "state=FL", 3).await?, 3);
+    let allowed = format!("Phone,State,ZIP\n3125559002,FL,\n{ILLINOIS},IL,\n");
+    cli.write("leads.csv", &format!("{allowed}123,FL,\n{ILLINOIS},Florida,\n{ILLINOIS},IL,33101\n"))?;
+    let read = |name| std::fs::read_to_string(cli.directory.path().join(name));
+    cli.run("scrub leads.csv --out warned")?;
+    let receipt: serde_json::Value = serde_json::from_str(&read("warned/receipt.json")?)?;
+    assert_eq!([&receipt["rows"]["clean"], &receipt["rows_with_warnings"]], [4, 2]);
+    cli.run("policy set --attempts enforce")?;
+    cli.expect_error("scrub leads.csv --out scrubbed", "attempt limit")?;
+    assert_eq!(read("scrubbed/clean.csv")?, allowed);
     Ok(())
 }

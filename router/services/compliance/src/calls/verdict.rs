@@ -11,7 +11,6 @@ use dnc_audit::convert::{self, policy};
 use dnc_core::catalog::history::{Epoch, MAX_SKEW_MS, PastView, Timeline};
 use dnc_core::exemption::Exemption;
 use dnc_core::ids::RequestId;
-use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::number_history::NumberHistory;
 use dnc_core::policy::{CallProfile, LineType, StateSet};
 use dnc_core::registry::RegistryKind;
@@ -70,6 +69,7 @@ struct MomentVerdict {
     cases: Vec<CaseVerdict>,
     defaults: CallProfile,
     states: StateSet,
+    is_declared: [bool; 2],
     is_undeclared: [bool; 2],
     opt_outs_across_campaigns: bool,
     has_address: bool,
@@ -175,6 +175,8 @@ impl CallVerdict {
             .with(DEFAULT_PROFILE, policy::format_profile(first.defaults.names()))
             .with(STATES, convert::comma_list(first.states.iter()))
             .with(policy::ADDRESS_PROVIDED, flag(first.has_address))
+            .with(DECLARED_NAMES[0], flag(first.is_declared[0]))
+            .with(DECLARED_NAMES[1], flag(first.is_declared[1]))
             .with(UNDECLARED_NAMES[0], flag(first.is_undeclared[0]))
             .with(UNDECLARED_NAMES[1], flag(first.is_undeclared[1]))
             .with(OTHER_SELLER, flag(first.hints.has_other_seller))
@@ -282,12 +284,17 @@ impl EpochEvaluator<'_> {
             }
         }
         let names = [(&call.brand, &options.brands), (&call.campaign, &options.campaigns)];
-        let area_states = || Jurisdiction::for_area(call.number.area()).iter().copied().collect();
+        let area_states = || StateSet::for_area(call.number.area());
         MomentVerdict {
             own: self.case(call, at_ms, number, None),
             cases,
             defaults: options.resolve_profile(CallProfile::default(), non_empty(&call.campaign)),
             states: Some(call.options.address.states()).filter(|states| !states.is_empty()).unwrap_or_else(area_states),
+            // A name that was declared after the call is no misspelling either.
+            is_declared: history.snapshot.catalog.tenants.get(&history.tenant).map_or([false; 2], |tenant| {
+                [(&call.brand, &tenant.options.brands), (&call.campaign, &tenant.options.campaigns)]
+                    .map(|(name, declared)| declared.declared_key(name).is_some())
+            }),
             is_undeclared: names.map(|(name, declared)| {
                 declared.spellings().len() > 0 && declared.resolve(name).is_none() && scope_name::key(name).is_some()
             }),

@@ -56,6 +56,8 @@ pub struct CountedCall {
     times: [u64; 2],
     /// A name that is in doubt is empty.
     names: ScopeHash,
+    /// Only a declared name rules out the others, because any other may be a misspelling.
+    is_declared: [bool; 2],
     profiles: ProfileSet,
     /// Whether it was a call, and for its brand or for none.
     is_certain: bool,
@@ -103,7 +105,8 @@ impl StoredLimit {
     /// `None` if the limit is about other calls, and otherwise whether it certainly is about this one.
     fn selects(&self, call: &CountedCall) -> Option<bool> {
         let campaign = call.names.campaign();
-        (call.profiles.overlaps(self.profiles) && campaign.matches(self.campaign)).then(|| {
+        let may_match = !call.is_declared[1] || campaign.matches(self.campaign);
+        (call.profiles.overlaps(self.profiles) && may_match).then(|| {
             call.is_certain
                 && call.profiles.narrow(self.profiles) == call.profiles
                 && (self.campaign.is_empty() || campaign == self.campaign)
@@ -131,6 +134,7 @@ impl CountedCall {
             names: ScopeHash(
                 [0, 1].map(|part| if is_known(part) { facts.stated.names.0[part] } else { TextHash::default() }),
             ),
+            is_declared: stored.is_declared,
             profiles: if facts.profile.overlaps(stored.hints.kinds) { facts.profile } else { ProfileSet::ANY },
             is_certain: is_known(0),
             lacks_state: false,
@@ -148,6 +152,10 @@ impl CountedCall {
         if new.profile.overlaps(old.profile) && !self.profiles.overlaps(old.profile) {
             self.profiles = ProfileSet::ANY;
         }
+    }
+
+    fn may_share_brand(&self, other: &Self) -> bool {
+        !(self.is_declared[0] && other.is_declared[0]) || self.names.0[0].matches(other.names.0[0])
     }
 
     /// A withdrawn call is compared with its own log, and with the calls that were reported before it.
@@ -235,7 +243,7 @@ impl CallCounter {
         let (mut possible, mut certain) = (unnumbered as u32, 0);
         for other in self.calls.iter().filter(|other| call.is_compared_with(other)) {
             let may_count = other.times[0] <= call.times[1] && start_ms < other.times[1];
-            if let Some(is_certain) = limit.selects(other).filter(|_| may_count && brand.matches(other.names.0[0])) {
+            if let Some(is_certain) = limit.selects(other).filter(|_| may_count && call.may_share_brand(other)) {
                 possible += 1;
                 certain +=
                     u32::from(is_certain && brand == other.names.0[0] && call.times[1] < other.times[0] + window_ms);

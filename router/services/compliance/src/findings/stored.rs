@@ -61,6 +61,8 @@ pub struct StoredCall {
     pub states: TextHash,
     pub location: TextHash,
     pub rules: TextHash,
+    /// Whether the tenant had declared the call's brand, and its campaign, when the call was reported.
+    pub is_declared: [bool; 2],
     /// Whether the tenant had declared other brands, or other campaigns, but not the call's.
     pub is_undeclared: [bool; 2],
     pub opt_outs_across_campaigns: bool,
@@ -254,6 +256,7 @@ impl StoredCall {
             states: TextHash::new(outcome.detail(STATES)),
             location: location(outcome),
             rules: TextHash::new(outcome.detail(RULES_VERSION)),
+            is_declared: DECLARED_NAMES.map(has),
             is_undeclared: UNDECLARED_NAMES.map(has),
             attempt_limits: outcome.detail(ATTEMPT_LIMITS).lines().filter_map(StoredLimit::parse).collect(),
             enforces_attempts: outcome.detail(ATTEMPTS_MODE) == PolicyMode::Enforce.as_str(),

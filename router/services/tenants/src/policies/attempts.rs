@@ -102,7 +102,7 @@ pub fn notes(view: &View, tenant: &Tenant) -> Vec<Diagnostic> {
         }
     }
     for rule in
-        own.iter().filter(|rule| !rule.campaign.is_empty() && options.campaigns.resolve(&rule.campaign).is_none())
+        own.iter().filter(|rule| !rule.campaign.is_empty() && options.campaigns.declared_key(&rule.campaign).is_none())
     {
         notes.push(
             reason!("attempt_campaign_undeclared")
@@ -122,12 +122,9 @@ pub fn notes(view: &View, tenant: &Tenant) -> Vec<Diagnostic> {
         "attempt limits count calls that pass the gate, a switch or SIP, and reported calls, from when each limit was \
          turned on; checks and scrubs reserve nothing. Import your call log to count earlier calls",
     ));
-    let lacks_campaigns = options.campaigns.spellings().len() == 0 && own.iter().any(|rule| !rule.campaign.is_empty());
-    if lacks_campaigns || options.brands.spellings().len() == 0 {
-        notes.push(reason!("attempt_names_undeclared").message(
-            "if calls name a brand or campaign, declare those names; otherwise \
-             a misspelled one starts a new count of attempts",
-        ));
+    if options.brands.spellings().len() == 0 {
+        let message = "all brands share one count of attempts, because none is declared";
+        notes.push(reason!("attempt_names_undeclared").message(message));
     }
     notes
 }
