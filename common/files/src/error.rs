@@ -90,6 +90,10 @@ pub enum LineError {
          phone columns"
     )]
     UnreadNumber,
+    #[error(
+        "the state or ZIP code cannot be read, and an enforced policy depends on it: correct it, or empty the cell"
+    )]
+    UnreadableAddress,
     #[error("the row is marked do-not-call: delete it, or ignore the column that says so")]
     MarkedDoNotCall,
     #[error("a yes/no or status column does not clearly approve this row: delete the row, or ignore that column")]

@@ -27,7 +27,7 @@ mod records;
 mod rows;
 pub mod spreadsheet;
 
-pub use cells::{AddressPart, TimeParser, is_placeholder_date, phone_numbers};
+pub use cells::{AddressPart, TimeParser, is_placeholder_date, parse_states, phone_numbers};
 pub use container::cancelable::Cancelable;
 pub use container::encoding::{Encoding, text_of, utf8};
 pub use container::isolation;

@@ -50,6 +50,7 @@ impl Diagnose for LineError {
             Self::NotAscii => reason!("not_ascii"),
             Self::OtherCountry => reason!("country_mismatch"),
             Self::UnreadNumber => reason!("number_in_unread_column"),
+            Self::UnreadableAddress => reason!("address_unreadable"),
             Self::MarkedDoNotCall | Self::NotApproved => reason!("removal_not_approved"),
         }
     }

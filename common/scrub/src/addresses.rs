@@ -3,65 +3,69 @@
 //! These numbers get a second check with their state, and the stricter result decides. Its record also lets a compliance
 //! report evaluate calls to them where the person lives.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
 use dnc_core::jurisdiction::Jurisdiction;
-use dnc_core::policy::Address;
-use dnc_files::{AddressPart, LeadRow, LeadTable, text_of};
+use dnc_core::number::PhoneNumber;
+use dnc_core::policy::StateSet;
+use dnc_files::{Field, LeadRow, LeadTable, parse_states, text_of};
 
 use crate::format::cells;
 
-/// More than there are ZIP codes.
-const MAX_KNOWN_CELLS: usize = 100_000;
+/// More than there are ZIP codes. The columns of a table share this limit.
+const MAX_KNOWN_CELLS: usize = 200_000;
+const MAX_KNOWN_BYTES: usize = 32;
 
 /// For each state, the positions in a batch of the numbers to check with it.
 pub type PositionsByState = BTreeMap<Jurisdiction, Vec<usize>>;
 
+/// Reads the address columns of one table.
 #[derive(Default)]
 pub struct LeadAddresses {
     delimiter: Option<u8>,
-    columns: Vec<usize>,
-    known_cells: HashMap<Vec<u8>, Option<Jurisdiction>>,
+    columns: Vec<AddressColumn>,
+}
+
+struct AddressColumn {
+    index: usize,
+    content: Field,
+    known_cells: HashMap<Vec<u8>, Option<StateSet>>,
 }
 
 impl LeadAddresses {
-    pub fn start_table(&mut self, table: &LeadTable) {
-        let has_address = |index: &usize| table.layout.columns[*index].may_have_address();
-        self.columns = (0..table.layout.columns.len()).filter(has_address).collect();
-        self.delimiter = table.delimiter;
+    pub fn new(table: &LeadTable) -> Self {
+        let column = |&(index, content)| AddressColumn { index, content, known_cells: HashMap::new() };
+        Self { delimiter: table.delimiter, columns: table.address_columns.iter().map(column).collect() }
     }
 
-    /// If the row has addresses in several states, its numbers are checked with each. `first` is the position of its first
-    /// valid number.
-    pub fn find(&mut self, row: &LeadRow<'_>, first: usize, found: &mut PositionsByState) {
-        if self.columns.is_empty() {
-            return;
+    /// The states in a row. `None` if it has a US number, and no address except one that cannot be read.
+    pub fn states(&mut self, row: &LeadRow<'_>) -> Option<StateSet> {
+        let (mut states, mut is_readable) = (StateSet::default(), true);
+        let Some(max_known) = MAX_KNOWN_CELLS.checked_div(self.columns.len()) else { return Some(states) };
+        let cells = cells(row.text, self.delimiter);
+        for AddressColumn { index, content, known_cells } in &mut self.columns {
+            let cell = cells.get(*index).copied().unwrap_or_default();
+            let found = known_cells.get(cell).copied().unwrap_or_else(|| {
+                let found = parse_states(&text_of(cell), *content);
+                let fits = known_cells.len() < max_known && cell.len() <= MAX_KNOWN_BYTES;
+                known_cells.extend(fits.then(|| (cell.to_vec(), found)));
+                found
+            });
+            states = states | found.unwrap_or_default();
+            is_readable &= found.is_some();
         }
-        let (cells, known) = (cells(row.text, self.delimiter), &mut self.known_cells);
-        let states = self.columns.iter().filter_map(|index| cells.get(*index)).filter_map(|cell| {
-            known.get(*cell).copied().unwrap_or_else(|| {
-                let state = parse_state(cell);
-                known.extend((known.len() < MAX_KNOWN_CELLS).then(|| (cell.to_vec(), state)));
-                state
-            })
-        });
-        let states = BTreeSet::from_iter(states);
-        let numbers = row.phones.iter().filter_map(|phone| phone.number.ok());
-        for (position, number) in (first..).zip(numbers) {
-            let is_needed =
-                |state: &&Jurisdiction| states.len() > 1 || !Jurisdiction::for_area(number.area()).contains(state);
-            for state in states.iter().filter(is_needed) {
-                found.entry(*state).or_default().push(position);
-            }
-        }
+        let has_us_number = || row.phones.iter().any(|phone| phone.number.is_ok_and(is_in_us));
+        (is_readable || !states.is_empty() || !has_us_number()).then_some(states)
     }
 }
 
-fn parse_state(cell: &[u8]) -> Option<Jurisdiction> {
-    let address = match AddressPart::parse(text_of(cell).trim().trim_matches('"'), /* expects_zone */ false)? {
-        AddressPart::State(state) => Address::parse(state, "", ""),
-        AddressPart::Zip(zip) => Address::parse("", zip, ""),
-        AddressPart::Zone(_) | AddressPart::UtcOffset(_) => return None,
-    };
-    address.ok()?.states().iter().next()
+fn is_in_us(number: PhoneNumber) -> bool {
+    let us = Jurisdiction::country_named("US");
+    Jurisdiction::for_area(number.area()).iter().any(|place| Some(place.country()) == us)
+}
+
+/// The states of a row to check a number with. If there are several, the report needs a record of each.
+pub fn states_to_check(states: StateSet, number: PhoneNumber) -> impl Iterator<Item = Jurisdiction> {
+    let is_needed = (states & StateSet::for_area(number.area())) != states || states.iter().nth(1).is_some();
+    states.iter().filter(move |_| is_needed)
 }

@@ -6,13 +6,14 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use dnc_core::policy::StateSet;
 use dnc_files::{LeadPhone, LeadRow, LeadSink, LeadTable, LineError, SinkError, text_of};
 use tempfile::NamedTempFile;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::addresses::{LeadAddresses, PositionsByState};
+use crate::addresses::{LeadAddresses, PositionsByState, states_to_check};
 use crate::checker::{BatchOutcomes, CheckError, CheckReason, Checker, RetryingChecker};
 use crate::decision::{PhoneFinding, ScrubOutcome};
 use crate::format::cells;
@@ -34,6 +35,8 @@ pub struct RowBatcher<'a> {
     cancel: &'a CancellationToken,
     delimiter: Option<u8>,
     addresses: LeadAddresses,
+    /// Looked up for the first address that cannot be read.
+    enforces_policy: Option<bool>,
     batch: Batch,
     in_flight: VecDeque<(Batch, AbortOnDropHandle<Result<BatchOutcomes, CheckError>>)>,
 }
@@ -69,6 +72,7 @@ impl<'a> RowBatcher<'a> {
             cancel,
             delimiter: None,
             addresses: LeadAddresses::default(),
+            enforces_policy: None,
             batch: Batch::default(),
             in_flight: VecDeque::new(),
         }
@@ -78,6 +82,11 @@ impl<'a> RowBatcher<'a> {
     pub fn finish(mut self) -> Result<(Vec<(String, NamedTempFile)>, Tally), Error> {
         self.submit(0)?;
         self.sorter.finish()
+    }
+
+    fn enforces_policy(&mut self) -> bool {
+        let look_up = || Handle::current().block_on(self.cancel.run_until_cancelled(self.checker.enforces_policy()));
+        *self.enforces_policy.get_or_insert_with(|| look_up().unwrap_or(true))
     }
 
     /// Starts checking the current batch, and writes the oldest batches until at most `max_in_flight` remain.
@@ -132,20 +141,31 @@ impl LeadSink for RowBatcher<'_> {
     fn table(&mut self, table: LeadTable) -> Result<(), SinkError> {
         self.submit(0)?;
         self.delimiter = table.delimiter;
-        self.addresses.start_table(&table);
+        self.addresses = LeadAddresses::new(&table);
         Ok(self.sorter.start_table(&table)?)
     }
 
     fn row(&mut self, row: LeadRow<'_>) -> Result<(), SinkError> {
-        let Batch { text, phones, numbers, addresses, marked, rows } = &mut self.batch;
+        let mut error = row.bad.or((row.phones.len() > MAX_BATCH_NUMBERS).then_some(LineError::TooManyDigits));
+        let mut states = StateSet::default();
+        if error.is_none() {
+            self.batch.marked.extend(row.marked.iter().map(|number| number.to_u64()));
+            match self.addresses.states(&row) {
+                Some(found) => states = found,
+                None if self.enforces_policy() => error = Some(LineError::UnreadableAddress),
+                None => self.sorter.tally.unreadable_addresses += 1,
+            }
+        }
+        let Batch { text, phones, numbers, addresses, rows, .. } = &mut self.batch;
         let (text_start, phones_start) = (text.len(), phones.len());
         text.extend_from_slice(row.text);
-        let error = row.bad.or((row.phones.len() > MAX_BATCH_NUMBERS).then_some(LineError::TooManyDigits));
         if error.is_none() {
             phones.extend(row.phones.iter().filter(|phone| is_dialable(&row, phone, self.delimiter)));
-            self.addresses.find(&row, numbers.len(), addresses);
-            numbers.extend(row.phones.iter().filter_map(|phone| Some(phone.number.ok()?.to_u64())));
-            marked.extend(row.marked.iter().map(|number| number.to_u64()));
+            for number in row.phones.iter().filter_map(|phone| phone.number.ok()) {
+                states_to_check(states, number)
+                    .for_each(|state| addresses.entry(state).or_default().push(numbers.len()));
+                numbers.push(number.to_u64());
+            }
         }
         rows.push(BatchRow { line: row.line, text: text_start..text.len(), phones: phones_start..phones.len(), error });
         if phones.len() >= MAX_BATCH_NUMBERS || rows.len() >= MAX_BATCH_ROWS || text.len() >= MAX_BATCH_BYTES {

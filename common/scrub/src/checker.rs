@@ -32,6 +32,11 @@ pub trait Checker: Send + Sync {
         numbers: Vec<u64>,
         reason: CheckReason,
     ) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>>;
+
+    /// Whether the tenant enforces any policy. True if that is not known.
+    fn enforces_policy(&self) -> BoxFuture<'_, bool> {
+        Box::pin(std::future::ready(true))
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,6 +144,10 @@ impl RetryingChecker {
             }
         }
         Ok(outcomes)
+    }
+
+    pub async fn enforces_policy(&self) -> bool {
+        self.checker.enforces_policy().await
     }
 
     /// Checks numbers only for the record.

@@ -152,6 +152,8 @@ pub struct Tally {
     numbers_checked: u64,
     numbers_unknown: u64,
     numbers_blanked: u64,
+    /// The rows that were checked without their address.
+    pub unreadable_addresses: u64,
     pub formulas_escaped: u64,
     /// The earliest expiry that a clean row relies on, in Unix seconds.
     valid_until: Option<i64>,
@@ -289,6 +291,11 @@ impl Tally {
     ) -> Receipt {
         self.notes.extend(dnc_files::reading_notes(notes));
         self.notes.extend((self.rows.total == 0).then(|| reason!("no_rows").message("WARNING: the file has no rows")));
+        if let count @ 1.. = self.unreadable_addresses {
+            self.notes.insert(reason!("addresses_unreadable", count).message(format!(
+                "WARNING: rows that follow their area code, because their state or ZIP code cannot be read: {count}"
+            )));
+        }
         let unknown = self.unknown_causes.into_iter().max_by_key(|(_, count)| *count).map(|(cause, _)| cause);
         if self.has_old_router {
             self.valid_until = None;

@@ -3,6 +3,7 @@
 mod address;
 pub(crate) mod digits;
 mod phone;
+mod states;
 mod time;
 pub(crate) mod time_pattern;
 
@@ -10,6 +11,7 @@ pub use self::address::AddressPart;
 pub(crate) use self::digits::PhoneParser;
 pub(crate) use self::phone::MAX_REMARK_BYTES;
 pub use self::phone::phone_numbers;
+pub use self::states::parse_states;
 pub(crate) use self::time::{Precision, is_clock_time};
 pub use self::time::{TimeParser, is_placeholder_date};
 

@@ -102,6 +102,7 @@ impl FileKind {
             Self::OptOuts => &["all", "flags", "opt_outs"],
             Self::Removals => &["all", "flags", "removals"],
             Self::Exemptions => &["exemptions", "flags", "all"],
+            Self::Leads => &["all", "flags", "leads"],
             Self::Calls => &["calls", "all"],
             Self::Reassigned => &["reassigned", "all"],
             Self::Deactivations => &["deactivations", "all"],

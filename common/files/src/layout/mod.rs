@@ -9,6 +9,7 @@ mod choices;
 mod exemptions;
 mod field;
 mod inspection;
+mod lead_addresses;
 mod phones;
 mod proposal;
 pub(crate) mod reassigned;
@@ -72,15 +73,6 @@ pub struct ValueFormats {
 }
 
 impl Column {
-    /// Whether the column's name suggests a lead's state, ZIP code or mailing address.
-    pub fn may_have_address(&self) -> bool {
-        let (name, names) = (vocabulary::Phrase::new(&self.name), &vocabulary::VOCABULARY.names);
-        let is_address = name.key.contains("state")
-            || [&names.state_or_zip, &names.zip, &names.street].into_iter().any(|terms| name.has(terms));
-        let is_other = name.key.contains("email") || name.has(&names.own_place) || name.has(&names.calling_party);
-        self.field != Field::Ignore && is_address && !is_other
-    }
-
     /// Whether the column's addresses are time zones.
     pub fn has_zones(&self) -> bool {
         self.field == Field::TimeZone

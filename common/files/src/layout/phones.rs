@@ -365,9 +365,7 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
     proposal.set_all(&flags, Ignore);
     warn_about_yes_or_no(proposal);
     proposal.set_all(&flags, unused);
-    let mut addresses = proposal.columns(|field, _| field.is_unused());
-    addresses.retain(|index| proposal.layout.columns[*index].may_have_address());
-    proposal.note("state rules and attempt limits follow each number's area code and the state in", &addresses);
+    super::lead_addresses::detect(proposal);
     Ok(())
 }
 

@@ -17,6 +17,8 @@ pub(crate) struct Proposal {
     pub warnings: Vec<Diagnostic>,
     /// What the user must settle before the table can be read.
     pub problem: Option<Diagnostic>,
+    /// See [`crate::LeadTable::address_columns`].
+    pub addresses: Vec<(usize, Field)>,
     pub(super) samples: Vec<ColumnSample>,
     /// For each column, whether the user or a saved layout set its field.
     pub(super) is_chosen: Vec<bool>,
@@ -106,6 +108,7 @@ impl Proposal {
             notes: header.notes.clone(),
             warnings: Vec::new(),
             problem: None,
+            addresses: Vec::new(),
             header,
             layout,
         };

@@ -94,8 +94,9 @@ fn automatic(head: &[u8], options: &Options, matches: Vec<(&Layout, Header)>) ->
         return Ok(Some(Proposal { problem: Some(reason.message(format!("{cause}; choose a layout"))), ..detected }));
     }
     // Opt-outs and scrubs go ahead, with only the parts of the layouts that block more calls.
-    let is_blocking =
-        |field: Field| field == Field::PhoneNumber || (field.is_flag() && options.kind == FileKind::Leads);
+    let is_blocking = |field: Field| {
+        field == Field::PhoneNumber || ((field.is_flag() || field.is_address()) && options.kind == FileKind::Leads)
+    };
     for (index, column) in saved.columns.iter_mut().enumerate() {
         let mut fields = matches.iter().map(|(layout, _)| layout.columns[index].field);
         let guess = Some(columns[index].field).filter(|field| *field == Field::PhoneNumber);
@@ -118,6 +119,7 @@ fn needs_confirmation(saved: &Layout, detected: &Proposal) -> bool {
         let (field, guess, sample) =
             (saved.columns[index].field, detected.layout.columns[index].field, &detected.samples[index]);
         match guess {
+            _ if field == Field::Ignore && detected.addresses.iter().any(|(column, _)| *column == index) => true,
             _ if field == guess => false,
             _ if field.is_flag() => saved.kind != FileKind::Leads,
             _ if matches!(field, Field::Approved | Field::Keep | Field::Direction | Field::Context) => true,

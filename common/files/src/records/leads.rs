@@ -42,6 +42,8 @@ pub struct LeadTable {
     pub names: Vec<String>,
     /// The columns that contain the phone numbers, in ascending order.
     pub phone_columns: Vec<usize>,
+    /// The columns that say where the lead lives, each with its field for [`crate::parse_states`].
+    pub address_columns: Vec<(usize, Field)>,
     /// What the user should know about the reading, such as skipped titles or a do-not-call column that was not applied.
     pub notes: Vec<Diagnostic>,
     pub layout: Layout,
@@ -133,6 +135,7 @@ fn read_table(
         has_bom: input.has_bom(),
         line_end: input.line_ending(),
         declares_delimiter: format == Format::Csv && delimiter_line(first_line).is_some(),
+        address_columns: proposal.as_ref().map(|proposal| proposal.addresses.clone()).unwrap_or_default(),
         ..LeadTable::default()
     };
     let mut table = Table::open(format, proposal, part, input, options)?;
