@@ -25,8 +25,8 @@ const MAX_DIAL_DELAY_MS: u64 = 3_600_000;
 const MAX_SKEW_MS: u64 = 2_000;
 /// The most attempts that are stored for one number and tenant.
 const MAX_ATTEMPTS: usize = 200;
-/// Set in the tag of every name, so that none is 0.
-const NAME_BIT: u32 = 1 << 31;
+/// The bits of a tag that hash a name. Those above have its generation, and names of different generations match.
+const NAME_BITS: u32 = 24;
 
 /// A call's brand, campaign, channel, purpose and technology. 0 matches every value, and a hash collision only makes a
 /// limit stricter.
@@ -143,9 +143,13 @@ enum AttemptState {
 impl CallTags {
     /// A name that the tenant has not declared may be a misspelling, so it matches every name.
     pub fn new(options: &TenantOptions, [brand, campaign]: [&str; 2], profile: CallProfile) -> Self {
-        let [brand, campaign] = [(&options.brands, brand), (&options.campaigns, campaign)].map(|(declared, name)| {
-            declared.declared_key(name).map_or(0, |key| xxh3_64(key.as_bytes()) as u32 | NAME_BIT)
-        });
+        let tag = |key: Option<String>, generation: u8| {
+            key.map_or(0, |key| {
+                u32::from(generation) << NAME_BITS | (xxh3_64(key.as_bytes()) >> (64 - NAME_BITS)) as u32
+            })
+        };
+        let brand = tag(options.brands.declared_key(brand), options.policies.attempts.brand_generation);
+        let campaign = tag(options.campaigns.declared_key(campaign), 0);
         let technology = profile.technology.map(|technology| technology.legal_category());
         // The values of each field have different initials.
         let [channel, purpose, technology] =
@@ -154,7 +158,10 @@ impl CallTags {
     }
 
     pub fn overlaps(self, other: Self) -> bool {
-        self.0.into_iter().zip(other.0).all(|(own, other)| own == 0 || other == 0 || own == other)
+        self.0
+            .into_iter()
+            .zip(other.0)
+            .all(|(own, other)| own == 0 || other == 0 || own == other || (own ^ other) >> NAME_BITS != 0)
     }
 
     pub fn with_brand_of(mut self, call: Self) -> Self {

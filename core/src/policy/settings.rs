@@ -54,12 +54,15 @@ pub struct AttemptSettings {
     pub mode: PolicyMode,
     /// The losses of counts that no longer block calls.
     pub accepted_gap: AttemptGap,
+    /// Changes when a brand is removed. It may have been renamed, so earlier attempts then count for every brand.
+    #[serde(default)]
+    pub brand_generation: u8,
 }
 
 impl Default for AttemptSettings {
     /// The policy is off, because it writes.
     fn default() -> Self {
-        Self { mode: PolicyMode::Off, accepted_gap: AttemptGap::default() }
+        Self { mode: PolicyMode::Off, accepted_gap: AttemptGap::default(), brand_generation: 0 }
     }
 }
 

@@ -155,6 +155,10 @@ async fn only_a_declared_brand_has_its_own_count() -> Result<()> {
         ensure!(page.contains("may have been over the limit") != are_declared, "{page}");
         ensure!(!page.contains("OVER THE LIMIT"), "{page}");
     }
+    cli.run("tenant update default --add-brand Northern")?;
+    cli.check("3055559002 --brand Northern", "clear")?;
+    cli.run("tenant update default --remove-brand North")?;
+    cli.check("3055559002 --brand Northern", "unknown")?;
     Ok(())
 }
 
@@ -163,13 +167,46 @@ async fn a_scrub_applies_the_limit_of_each_leads_state() -> Result<()> {
     let cli = start("report").await?;
     assert_eq!(dial(&cli, ILLINOIS, "state=FL", 3).await?, 3);
     let allowed = format!("Phone,State,ZIP\n3125559002,FL,\n{ILLINOIS},IL,\n");
-    cli.write("leads.csv", &format!("{allowed}123,FL,\n{ILLINOIS},Florida,\n{ILLINOIS},IL,33101\n"))?;
+    cli.write(
+        "leads.csv",
+        &format!("{allowed}123,FL,\n{ILLINOIS},Florida,\n{ILLINOIS},IL,33101\n{ILLINOIS},Flordia,\n"),
+    )?;
     let read = |name| std::fs::read_to_string(cli.directory.path().join(name));
     cli.run("scrub leads.csv --out warned")?;
     let receipt: serde_json::Value = serde_json::from_str(&read("warned/receipt.json")?)?;
-    assert_eq!([&receipt["rows"]["clean"], &receipt["rows_with_warnings"]], [4, 2]);
+    assert_eq!([&receipt["rows"]["clean"], &receipt["rows_with_warnings"]], [5, 2]);
+    ensure!(receipt["diagnostics"].to_string().contains("addresses_unreadable"), "{receipt}");
     cli.run("policy set --attempts enforce")?;
     cli.expect_error("scrub leads.csv --out scrubbed", "attempt limit")?;
     assert_eq!(read("scrubbed/clean.csv")?, allowed);
+    for (header, cell, flags, is_clean) in [
+        ("Phone,State\n", "Fla.", " --phone-column Phone", false),
+        ("Phone,Region\n", "FL", "", false),
+        ("", "FL", "", false),
+        ("Phone,Office\n", "FL", " --column state=Office", false),
+        ("Phone,Office\n", "FL", "", true),
+        ("Phone,State\n", "FL", " --ignore-column State", true),
+        ("Phone,Address Verified\n", "OK", "", true),
+        ("Phone,Address ID\n", "33101", "", true),
+    ] {
+        cli.write("leads.csv", &format!("{header}{ILLINOIS},{cell}\n"))?;
+        cli.try_run(&format!("scrub leads.csv --out scrubbed --overwrite{flags}"))?;
+        assert_eq!(read("scrubbed/clean.csv")?.contains(ILLINOIS), is_clean, "{header}{flags}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_report_applies_the_limit_of_an_undeclared_campaign_to_all_calls() -> Result<()> {
+    let cli = start("enforce").await?;
+    cli.run("tenant update default --add-campaign solar")?;
+    cli.run("policy add-attempts 1 --hours 24 --campaign solra --citation policy")?;
+    let rows =
+        [1, 0].map(|hours| format!("{ILLINOIS},{},solar\n", Timestamp::now() - SignedDuration::from_hours(hours)));
+    cli.write("calls.csv", &format!("phone_number,called_at,campaign\n{}", rows.concat()))?;
+    cli.try_run("calls import calls.csv")?;
+    cli.run(&format!("audit evidence {ILLINOIS}"))?;
+    let page = std::fs::read_to_string(cli.directory.path().join(format!("evidence-1{ILLINOIS}.html")))?;
+    ensure!(page.contains("OVER THE LIMIT of 1 in 24 hours"), "{page}");
     Ok(())
 }

@@ -9,6 +9,7 @@ use dnc_core::audit::{RecordingMode, TenantAuditPolicy};
 use dnc_core::catalog::{Catalog, CatalogRejection};
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::gate::RolloutStage;
+use dnc_core::policy::PolicyMode;
 use dnc_core::registry::Registry;
 use dnc_core::release::LEVEL_6;
 use dnc_core::scope_name::DeclaredNames;
@@ -131,6 +132,11 @@ fn patched_options(
         options.declines.insert(id);
     }
     update_declared_names("add_brands", &mut options.brands, &request.add_brands, &request.remove_brands)?;
+    let is_brand_removed = tenant.options.brands.spellings().any(|name| options.brands.declared_key(name).is_none());
+    let attempts = &mut options.policies.attempts;
+    if is_brand_removed && attempts.mode != PolicyMode::Off {
+        attempts.brand_generation = attempts.brand_generation.wrapping_add(1);
+    }
     update_declared_names("add_campaigns", &mut options.campaigns, &request.add_campaigns, &request.remove_campaigns)?;
     options.opt_outs_across_campaigns = request.opt_outs_across_campaigns.unwrap_or(options.opt_outs_across_campaigns);
     for (name, days) in &request.exemption_max_age_days {

@@ -48,7 +48,8 @@ pub const OTHER: &str = "other";
 pub const DEFAULT_PROFILE: &str = "call_kind_default";
 pub const STATES: &str = "states";
 pub const UNDECLARED_NAMES: [&str; 2] = ["brand_undeclared", "campaign_undeclared"];
-pub const DECLARED_NAMES: [&str; 2] = ["brand_declared", "campaign_declared"];
+pub const BRAND_GENERATION: &str = "brand_generation";
+pub const CAMPAIGN_DECLARED: &str = "campaign_declared";
 pub const ACROSS_CAMPAIGNS: &str = "opt_outs_across_campaigns";
 /// Set if the call has no brand, and its seller is neither the company nor a known brand.
 pub const OTHER_SELLER: &str = "seller_unknown";

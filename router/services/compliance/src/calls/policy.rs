@@ -105,8 +105,10 @@ impl<'a> CallPolicyEvaluator<'a> {
             let key = (profile, has_profile, evaluation.line_type, evaluation.consent_place, consents, day);
             self.consents.entry(key).or_insert_with(|| ConsentFacts::new(self.rulebook, mode, key)).clone()
         });
-        let attempts = effective_mode(options.policies.attempts.mode)
-            .map(|mode| (mode, StoredLimit::encode_all(&self.rulebook.attempt_rules(convert::utc_date(call.at_ms)))));
+        let attempts = effective_mode(options.policies.attempts.mode).map(|mode| {
+            let rules = self.rulebook.attempt_rules(convert::utc_date(call.at_ms));
+            (mode, StoredLimit::encode_all(&rules, &options.campaigns))
+        });
         CallPolicyResults { hours, consent, attempts, rules_version: self.rules_version.clone() }
     }
 }

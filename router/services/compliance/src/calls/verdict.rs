@@ -69,7 +69,8 @@ struct MomentVerdict {
     cases: Vec<CaseVerdict>,
     defaults: CallProfile,
     states: StateSet,
-    is_declared: [bool; 2],
+    brand_generation: Option<u8>,
+    is_campaign_declared: bool,
     is_undeclared: [bool; 2],
     opt_outs_across_campaigns: bool,
     has_address: bool,
@@ -175,8 +176,8 @@ impl CallVerdict {
             .with(DEFAULT_PROFILE, policy::format_profile(first.defaults.names()))
             .with(STATES, convert::comma_list(first.states.iter()))
             .with(policy::ADDRESS_PROVIDED, flag(first.has_address))
-            .with(DECLARED_NAMES[0], flag(first.is_declared[0]))
-            .with(DECLARED_NAMES[1], flag(first.is_declared[1]))
+            .with(BRAND_GENERATION, first.brand_generation.map(|number| number.to_string()).unwrap_or_default())
+            .with(CAMPAIGN_DECLARED, flag(first.is_campaign_declared))
             .with(UNDECLARED_NAMES[0], flag(first.is_undeclared[0]))
             .with(UNDECLARED_NAMES[1], flag(first.is_undeclared[1]))
             .with(OTHER_SELLER, flag(first.hints.has_other_seller))
@@ -284,17 +285,19 @@ impl EpochEvaluator<'_> {
             }
         }
         let names = [(&call.brand, &options.brands), (&call.campaign, &options.campaigns)];
+        // A name that was declared after the call is no misspelling either.
+        let current = history.snapshot.catalog.tenants.get(&history.tenant).map_or(options, |tenant| &tenant.options);
         let area_states = || StateSet::for_area(call.number.area());
         MomentVerdict {
             own: self.case(call, at_ms, number, None),
             cases,
             defaults: options.resolve_profile(CallProfile::default(), non_empty(&call.campaign)),
             states: Some(call.options.address.states()).filter(|states| !states.is_empty()).unwrap_or_else(area_states),
-            // A name that was declared after the call is no misspelling either.
-            is_declared: history.snapshot.catalog.tenants.get(&history.tenant).map_or([false; 2], |tenant| {
-                [(&call.brand, &tenant.options.brands), (&call.campaign, &tenant.options.campaigns)]
-                    .map(|(name, declared)| declared.declared_key(name).is_some())
-            }),
+            brand_generation: current
+                .brands
+                .declared_key(&call.brand)
+                .map(|_| current.policies.attempts.brand_generation),
+            is_campaign_declared: current.campaigns.declared_key(&call.campaign).is_some(),
             is_undeclared: names.map(|(name, declared)| {
                 declared.spellings().len() > 0 && declared.resolve(name).is_none() && scope_name::key(name).is_some()
             }),

@@ -9,6 +9,7 @@ use dnc_core::ids::RequestId;
 use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::number::PhoneNumber;
 use dnc_core::policy::{AttemptRule, Compliance, LAW};
+use dnc_core::scope_name::DeclaredNames;
 use serde::{Deserialize, Serialize};
 
 use super::assessment::Assessment;
@@ -25,7 +26,8 @@ const MAX_CALLS: usize = 1_000;
 /// The addresses that are one known state.
 static STATES: LazyLock<BTreeSet<TextHash>> =
     LazyLock::new(|| Jurisdiction::all().map(|state| TextHash::new(&state.to_string())).collect());
-static LAW_LINES: LazyLock<String> = LazyLock::new(|| StoredLimit::encode_all(&Vec::from_iter(LAW.attempt_rules())));
+static LAW_LINES: LazyLock<String> =
+    LazyLock::new(|| StoredLimit::encode_all(&Vec::from_iter(LAW.attempt_rules()), &DeclaredNames::default()));
 
 /// A limit in the record of a call.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -57,7 +59,8 @@ pub struct CountedCall {
     /// A name that is in doubt is empty.
     names: ScopeHash,
     /// Only a declared name rules out the others, because any other may be a misspelling.
-    is_declared: [bool; 2],
+    brand_generation: Option<u8>,
+    is_campaign_declared: bool,
     profiles: ProfileSet,
     /// Whether it was a call, and for its brand or for none.
     is_certain: bool,
@@ -82,9 +85,11 @@ pub struct CallCounter {
 
 impl StoredLimit {
     /// A line for each rule: the most attempts, the hours, the state, the kind of call and the campaign, separated by `|`.
-    pub fn encode_all(rules: &[&AttemptRule]) -> String {
+    /// A limit for an undeclared campaign applies to all.
+    pub fn encode_all(rules: &[&AttemptRule], campaigns: &DeclaredNames) -> String {
         let line = |AttemptRule { max, window_hours, state, profile, campaign, .. }: &&AttemptRule| {
             let (state, kind) = (state.map(String::from).unwrap_or_default(), profile.names().join(" "));
+            let campaign = campaigns.declared_key(campaign).map_or("", |_| campaign);
             format!("{max}|{window_hours}|{state}|{}|{campaign}", kind.trim())
         };
         Vec::from_iter(rules.iter().map(line)).join("\n")
@@ -105,7 +110,7 @@ impl StoredLimit {
     /// `None` if the limit is about other calls, and otherwise whether it certainly is about this one.
     fn selects(&self, call: &CountedCall) -> Option<bool> {
         let campaign = call.names.campaign();
-        let may_match = !call.is_declared[1] || campaign.matches(self.campaign);
+        let may_match = !call.is_campaign_declared || campaign.matches(self.campaign);
         (call.profiles.overlaps(self.profiles) && may_match).then(|| {
             call.is_certain
                 && call.profiles.narrow(self.profiles) == call.profiles
@@ -134,7 +139,8 @@ impl CountedCall {
             names: ScopeHash(
                 [0, 1].map(|part| if is_known(part) { facts.stated.names.0[part] } else { TextHash::default() }),
             ),
-            is_declared: stored.is_declared,
+            brand_generation: stored.brand_generation,
+            is_campaign_declared: stored.is_campaign_declared,
             profiles: if facts.profile.overlaps(stored.hints.kinds) { facts.profile } else { ProfileSet::ANY },
             is_certain: is_known(0),
             lacks_state: false,
@@ -155,7 +161,9 @@ impl CountedCall {
     }
 
     fn may_share_brand(&self, other: &Self) -> bool {
-        !(self.is_declared[0] && other.is_declared[0]) || self.names.0[0].matches(other.names.0[0])
+        self.brand_generation.is_none()
+            || self.brand_generation != other.brand_generation
+            || self.names.0[0].matches(other.names.0[0])
     }
 
     /// A withdrawn call is compared with its own log, and with the calls that were reported before it.

@@ -61,8 +61,9 @@ pub struct StoredCall {
     pub states: TextHash,
     pub location: TextHash,
     pub rules: TextHash,
-    /// Whether the tenant had declared the call's brand, and its campaign, when the call was reported.
-    pub is_declared: [bool; 2],
+    /// Set if the call's brand was declared when the call was reported.
+    pub brand_generation: Option<u8>,
+    pub is_campaign_declared: bool,
     /// Whether the tenant had declared other brands, or other campaigns, but not the call's.
     pub is_undeclared: [bool; 2],
     pub opt_outs_across_campaigns: bool,
@@ -256,7 +257,8 @@ impl StoredCall {
             states: TextHash::new(outcome.detail(STATES)),
             location: location(outcome),
             rules: TextHash::new(outcome.detail(RULES_VERSION)),
-            is_declared: DECLARED_NAMES.map(has),
+            brand_generation: outcome.detail(BRAND_GENERATION).parse().ok(),
+            is_campaign_declared: has(CAMPAIGN_DECLARED),
             is_undeclared: UNDECLARED_NAMES.map(has),
             attempt_limits: outcome.detail(ATTEMPT_LIMITS).lines().filter_map(StoredLimit::parse).collect(),
             enforces_attempts: outcome.detail(ATTEMPTS_MODE) == PolicyMode::Enforce.as_str(),
