@@ -6,25 +6,38 @@ use dnc_core::policy::{Address, StateSet};
 use crate::Field;
 use crate::layout::vocabulary::VOCABULARY;
 
-/// The traditional abbreviations that differ from the postal ones.
-const ABBREVIATIONS: &str = "ALala AZariz ARark CAcal CAcalif COcolo CTconn DEdel FLfla ILill INind KSkan KSkans MAmass \
-    MImich MNminn MSmiss MTmont NEneb NEnebr NVnev NMnmex NDndak OKokla ORore ORoreg PApenn PApenna SDsdak TNtenn TXtex \
-    WAwash WVwva WIwis WIwisc WYwyo";
+/// The traditional abbreviations that differ from the postal codes, each after its code.
+const ABBREVIATIONS: &[&str] = &[
+    "ALala", "AZariz", "ARark", "CAcal", "CAcalif", "COcolo", "CTconn", "DEdel", "FLfla", "ILill", "INind", "KSkan",
+    "KSkans", "MAmass", "MImich", "MNminn", "MSmiss", "MTmont", "NEneb", "NEnebr", "NVnev", "NMnmex", "NDndak",
+    "OKokla", "ORore", "ORoreg", "PApenn", "PApenna", "SDsdak", "TNtenn", "TXtex", "WAwash", "WVwva", "WIwis",
+    "WIwisc", "WYwyo",
+];
 const COUNTRIES: [&[&str]; 5] =
     [&["united", "states", "of", "america"], &["united", "states"], &["usa"], &["us"], &["canada"]];
-const STREET_TYPES: &str = "st street ave avenue rd road dr drive blvd boulevard ln lane way ct court pl place cir circle \
-    ter terrace pkwy parkway hwy highway trl trail box";
+#[rustfmt::skip]
+const STREET_TYPES: &[&str] = &[
+    "st", "street", "ave", "avenue", "rd", "road", "dr", "drive", "blvd", "boulevard", "ln", "lane", "way", "ct",
+    "court", "pl", "place", "cir", "circle", "ter", "terrace", "pkwy", "parkway", "hwy", "highway", "trl", "trail",
+    "box",
+];
 /// A number after one of these is not a ZIP code.
-const UNITS: &str = "box pmb apt apartment suite ste unit room lot no route";
+const UNITS: &[&str] = &["box", "pmb", "apt", "apartment", "suite", "ste", "unit", "room", "lot", "no", "route"];
+const FLOORS: &[&str] =
+    &["ground", "top", "main", "upper", "lower", "bottom", "first", "second", "third", "fourth", "fifth"];
+/// State codes that also end a street address: alley, court, lane, northeast and way.
+const STREET_CODES: &[&str] = &["al", "ct", "la", "ne", "wy"];
 
 /// The states that a cell names. `field` is `State`, `Zip`, or `PossibleAddress` for text that may have neither.
-/// Returns `None` if a state or ZIP code cannot be read.
+/// `FreeText` is for a city, which can have the name of a state. Returns `None` if a state or ZIP code cannot be read.
 pub fn parse_states(cell: &str, field: Field) -> Option<StateSet> {
     let cell = cell.trim_matches(|c: char| !c.is_alphanumeric());
     let plain = cell.replace('.', "");
     let words = words_of(&plain);
-    if field == Field::PossibleAddress {
-        return Some(in_text(&plain, &words).unwrap_or_default());
+    match field {
+        Field::FreeText if state(&words).is_some() => return Some(StateSet::default()),
+        Field::FreeText | Field::PossibleAddress => return Some(in_text(&plain, &words).unwrap_or_default()),
+        _ => {}
     }
     let listed = || {
         let parts =
@@ -54,8 +67,8 @@ fn words_of(text: &str) -> Vec<&str> {
     words
 }
 
-fn is_one_of(list: &str, word: &str) -> bool {
-    list.split(' ').any(|known| known.eq_ignore_ascii_case(word))
+fn is_one_of(list: &[&str], word: &str) -> bool {
+    list.iter().any(|known| known.eq_ignore_ascii_case(word))
 }
 
 fn is_number(word: &str) -> bool {
@@ -63,8 +76,12 @@ fn is_number(word: &str) -> bool {
 }
 
 fn state(words: &[&str]) -> Option<StateSet> {
+    // Most calls are for the words of a street, so rule them out before allocating.
+    if words.iter().any(|word| is_number(word) || (word.len() > 2 && is_one_of(STREET_TYPES, word))) {
+        return None;
+    }
     let name = words.concat();
-    let abbreviated = || ABBREVIATIONS.split(' ').find(|row| row[2..].eq_ignore_ascii_case(&name));
+    let abbreviated = || ABBREVIATIONS.iter().find(|row| row[2..].eq_ignore_ascii_case(&name));
     let found = match name.len() {
         2 => Jurisdiction::state(&name),
         _ => Jurisdiction::state_named(&name).or_else(|| Jurisdiction::state(&abbreviated()?[..2])),
@@ -88,31 +105,61 @@ fn last_state<'a>(words: &'a [&'a str]) -> Option<(StateSet, &'a [&'a str])> {
     (words.len().saturating_sub(3)..words.len()).find_map(|start| Some((state(&words[start..])?, &words[..start])))
 }
 
-/// A state counts only where it cannot be part of a street, as in `12 Oak Ct`, `3rd FL` or `5 N Washington`.
 fn in_text(text: &str, words: &[&str]) -> Option<StateSet> {
-    let follows_city = |before: &[&str]| {
-        before.split_last().is_some_and(|(city, street)| {
-            !is_number(city)
-                && !is_one_of(UNITS, city)
-                && !is_one_of(STREET_TYPES, city)
-                && street.iter().any(|word| is_one_of(STREET_TYPES, word))
-        })
-    };
-    let by_zip = (1..words.len()).rev().filter(|index| is_number(words[*index])).find_map(|index| {
+    let without_remark = text.split('(').next().unwrap_or(text);
+    by_zip(words).or_else(|| after_comma(without_remark)).or_else(|| at_end(without_remark))
+}
+
+/// Whether the words are a street and a city. In `12 St James`, the type is part of the street's name.
+fn has_city(words: &[&str]) -> bool {
+    let [street @ .., city] = words else { return false };
+    let name_words = if street.first().is_some_and(|word| is_number(word)) { 2 } else { 1 };
+    may_be_city(city) && street.iter().skip(name_words).any(|word| is_one_of(STREET_TYPES, word))
+}
+
+fn may_be_city(word: &str) -> bool {
+    !is_number(word) && ![UNITS, STREET_TYPES, FLOORS].iter().any(|list| is_one_of(list, word))
+}
+
+/// A ZIP code after a state or a city.
+fn by_zip(words: &[&str]) -> Option<StateSet> {
+    (1..words.len()).rev().filter(|index| words[*index].len() > 3).find_map(|index| {
         let (before, word) = (&words[..index], words[index]);
+        if !is_number(word) {
+            let (code, digits) = word.split_at_checked(2)?;
+            return zip(digits).filter(|zip| Some(*zip) == state(&[code]));
+        }
         match (last_state(before), zip(word)) {
             (Some(_), Some(states)) => Some(states),
             (Some((state, rest)), None) => numeric_zip(word).filter(|zip| *zip == state && !rest.is_empty()),
-            (None, states) => states.filter(|_| follows_city(before) && words.len() - index <= 2),
+            (None, states) => states.filter(|_| has_city(before) && words.len() - index <= 2),
         }
-    });
-    let after_comma = || text.split(',').skip(1).map(words_of).filter(|part| !part.is_empty()).last();
-    by_zip.or_else(|| state(&after_comma()?)).or_else(|| {
-        let (state, before) = last_state(words)?;
-        let is_code = words.last().is_some_and(|word| word.len() == 2 && word.bytes().all(|b| b.is_ascii_uppercase()));
-        let is_city = is_code && !before.iter().any(|word| is_number(word) || is_one_of(STREET_TYPES, word));
-        (before.is_empty() || is_city || follows_city(before)).then_some(state)
     })
+}
+
+/// The last state between commas. A unit or a damaged ZIP code may follow it, but `FL 3` is a floor.
+fn after_comma(text: &str) -> Option<StateSet> {
+    let is_extra = |word: &&str| {
+        is_one_of(UNITS, word) || word.eq_ignore_ascii_case("area") || (is_number(word) && word.len() > 3)
+    };
+    let mut parts = text.split_once(',')?.1.rsplit(',').map(words_of);
+    let last = parts.find(|part| part.first().is_some_and(|word| !is_extra(word)))?;
+    state(last.split(is_extra).next()?)
+}
+
+/// A state at the end, unless it may be part of a street, as in `12 Oak Ct`, `3rd FL` or `5 N Washington`.
+fn at_end(text: &str) -> Option<StateSet> {
+    let words = words_of(text);
+    let (state, before) = last_state(&words)?;
+    let (Some(city), Some(last)) = (before.last(), words.last()) else { return Some(state) };
+    let is_code = last.len() == 2 && last.bytes().all(|byte| byte.is_ascii_uppercase());
+    let has_lowercase = text.bytes().any(|byte| byte.is_ascii_lowercase());
+    let is_clear_code = is_code && (!is_one_of(STREET_CODES, last) || (has_lowercase && *last != "NE"));
+    let fits = match before.iter().any(|word| is_number(word)) {
+        true => is_clear_code && before.len() > 2,
+        false => is_code,
+    };
+    (has_city(before) || (fits && may_be_city(city))).then_some(state)
 }
 
 #[cfg(test)]
@@ -129,19 +176,28 @@ mod tests {
             (Field::State, "|N/A|--|unknown|USA|0", Some("")),
             (Field::State, "Flordia|12", None),
             (Field::Zip, "6103|6103.0|6103-1234|61031234|'06103|=\"06103\"|06103-|6,103", Some("US-CT")),
+            (
+                Field::PossibleAddress,
+                "100 Broadway New Haven CT|100 Route 6 Andover CT|1 ELM ST AVON CT",
+                Some("US-CT"),
+            ),
+            (Field::FreeText, "Dallas, TX|Dallas TX", Some("US-TX")),
+            (Field::FreeText, "Washington|New York|Port Washington", Some("")),
             (Field::Zip, "00000|99999", Some("")),
             (Field::Zip, "331011|3310x", None),
             (
                 Field::PossibleAddress,
                 "1 Main St, Miami, FL 33101, United States of America|1 Main St Miami FL|1 Main St Miami Florida|\
-                 1 Main St, Miami 33101|Miami, Fla. 33101|Miami, FL 33101-1234 Apt 4|Miami FL|Miami, fl, USA",
+                 1 Main St, Miami 33101|Miami, Fla. 33101|Miami, FL 33101-1234 Apt 4|Miami FL|Miami, fl, USA|\
+                 12 BROADWAY MIAMI FL|Miami, FL Apt 4|Miami, FL 3310|Miami FL33101|Miami, FL (rental)|Miami, Florida Area",
                 Some("US-FL"),
             ),
             (Field::PossibleAddress, "Charleston, West Virginia|1 Elm St Charleston West Virginia", Some("US-WV")),
             (
                 Field::PossibleAddress,
                 "12 OAK CT|1 Main St 3rd FL|1 Main St, FL 3|5 N Washington|9 Elm St NE|PO Box 33101|33101 Oak Rd|\
-                 1 Main St Suite 33101|33101|Fort Washington",
+                 1 Main St Suite 33101|33101|Fort Washington|12 St James Ct|12 TRAIL RIDGE CT|1 Main St, Ground Fl|\
+                 1 MAIN ST SECOND FL|12 San Mateo NE|1 Main St, Kansas City",
                 Some(""),
             ),
         ] {

@@ -29,7 +29,7 @@ pub(super) fn detect(proposal: &mut Proposal) {
             unread.push(index);
         }
         // Otherwise a saved layout would ignore it.
-        if *field == Ignore {
+        if *field == Ignore && content.is_address() {
             *field = content;
         }
         proposal.addresses.push((index, content));
@@ -55,7 +55,9 @@ fn named_part(sample: &ColumnSample) -> Option<Field> {
 fn guess(sample: &ColumnSample, has_header: bool) -> Option<Field> {
     let names = &VOCABULARY.names;
     let is_extension = sample.is_named(&names.zip_extension) && !sample.any(|cell| cell.len() > 4);
-    if is_extension || sample.is_named(&names.own_place) || sample.is_named(&names.calling_party) {
+    if is_extension
+        || [&names.own_place, &names.calling_party, &names.other_place].iter().any(|terms| sample.is_named(terms))
+    {
         return None;
     }
     let read = |field| {
@@ -70,6 +72,9 @@ fn guess(sample: &ColumnSample, has_header: bool) -> Option<Field> {
     }
     if !is_about_address && (sample.is_named(&names.street) || sample.is_named(&names.address_line)) {
         return Some(PossibleAddress);
+    }
+    if sample.is_named(&names.city) {
+        return Some(FreeText);
     }
     let found = read(PossibleAddress);
     let clear =

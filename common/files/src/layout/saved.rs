@@ -119,7 +119,11 @@ fn needs_confirmation(saved: &Layout, detected: &Proposal) -> bool {
         let (field, guess, sample) =
             (saved.columns[index].field, detected.layout.columns[index].field, &detected.samples[index]);
         match guess {
-            _ if field == Field::Ignore && detected.addresses.iter().any(|(column, _)| *column == index) => true,
+            _ if field == Field::Ignore
+                && detected.addresses.iter().any(|(column, content)| *column == index && content.is_address()) =>
+            {
+                true
+            }
             _ if field == guess => false,
             _ if field.is_flag() => saved.kind != FileKind::Leads,
             _ if matches!(field, Field::Approved | Field::Keep | Field::Direction | Field::Context) => true,

@@ -50,7 +50,7 @@ term_lists! { Names:
     callable_sheet harmless company restricting consent withdrawal revocation own_do_not_call scrub_output address_state address
     voice_channel not_an_answer modified message remark reason request customer_data person call_outcome
     blocked_sheet order_status direction duration payment called_address own_place street zone zip maybe_brand dialed dial_mode text_log
-    address_line region about_address not_state zip_extension
+    address_line city other_place region about_address not_state zip_extension
     scrub_result
 }
 term_lists! { Values:
