@@ -8,6 +8,7 @@ use dnc_cluster::commit;
 use dnc_core::catalog::{CatalogRejection, Change};
 use dnc_core::failure::InvalidField;
 use dnc_core::ids::TenantId;
+use dnc_core::registry::check_name;
 use dnc_core::release::LEVEL_6;
 use dnc_files::{Field, Inspection, NO_SAVED_LAYOUT};
 use dnc_proto::v1;
@@ -74,6 +75,7 @@ impl OptOutsApi {
 }
 
 async fn set_layout(call: &Call, tenant: TenantId, name: String, layout: Option<String>) -> Result<()> {
+    check_name(&name).map_err(|error| InvalidField::new("name", error.to_string()).with_code("invalid_name"))?;
     // A voter of an earlier release cannot decode the change.
     if !call.cluster.wait_for_level(LEVEL_6).await {
         let current = call.cluster.snapshot().catalog.level;
