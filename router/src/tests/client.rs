@@ -69,6 +69,17 @@ async fn general_server_and_shortcut_return_the_same_responses() {
     assert_eq!(responses[0].0.verdict(), v1::Verdict::Clear);
 }
 
+/// Whether a call raced with a graceful close, so that the server never saw it. The gRPC protocol has clients send such
+/// a call again, but a plain tonic channel does not.
+fn was_never_started(status: &Status) -> bool {
+    std::iter::successors(std::error::Error::source(status), |error| error.source()).any(|error| {
+        error.downcast_ref().is_some_and(hyper::Error::is_canceled)
+            || error.downcast_ref().is_some_and(|error: &h2::Error| {
+                error.is_go_away() && error.is_remote() && error.reason() == Some(h2::Reason::NO_ERROR)
+            })
+    })
+}
+
 #[tokio::test]
 async fn expired_connection_is_replaced_without_failed_calls() {
     let fake = FakeCluster::bootstrapped();
@@ -83,11 +94,18 @@ async fn expired_connection_is_replaced_without_failed_calls() {
             async move { TcpStream::connect(address).await.map(TokioIo::new) }
         });
         let channel = Endpoint::from_static("http://router").connect_with_connector_lazy(connect);
-        let mut client = CheckServiceClient::new(channel);
-        while opened.load(Ordering::Relaxed) < 3 {
-            let response = client.check(check_request("2015550101")).await.expect("no call fails").into_inner();
-            assert_eq!(response.verdict(), v1::Verdict::Clear);
-        }
+        let call_repeatedly = async |_| {
+            let mut client = CheckServiceClient::new(channel.clone());
+            while opened.load(Ordering::Relaxed) < 3 {
+                let response = match client.check(check_request("2015550101")).await {
+                    Err(status) if was_never_started(&status) => client.check(check_request("2015550101")).await,
+                    response => response,
+                };
+                assert_eq!(response.expect("no call fails").get_ref().verdict(), v1::Verdict::Clear);
+            }
+        };
+        // With several callers, some calls are in flight when the connection expires.
+        futures::future::join_all((0..8).map(call_repeatedly)).await;
     }
 }
 
