@@ -36,7 +36,7 @@ use dnc_proto::v1;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 
-use super::change_log::RestoreTarget;
+use super::change_log::{RemovedOptOuts, RestoreTarget};
 use super::error::Error;
 use super::plan::RestorePlan;
 use super::progress::Progress;
@@ -304,13 +304,15 @@ async fn load_data(
     let (manifest, replay, names) = (&plan.manifest, &plan.replay, &plan.catalog.names());
     progress.start_phase(manifest.total_bytes());
     let is_in_use = cluster.snapshot().catalog.restored.is_some();
+    // A cluster in use can return CLEAR, so it gets every opt-out as early as possible.
+    let removed = if is_in_use { RemovedOptOuts::default() } else { RemovedOptOuts::read(replay).await? };
     let loader = ShardLoader {
         cluster,
         store,
         manifest,
         replay,
         names,
-        select: &Some,
+        select: &|record| (!removed.supersedes(&record)).then_some(record),
         is_in_use,
         progress,
         new_entries: 0.into(),

@@ -15,6 +15,7 @@
 mod coverage;
 mod lists;
 mod marks;
+mod removals;
 mod replay;
 #[cfg(test)]
 pub mod testing;
@@ -33,6 +34,7 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 pub use self::marks::Mark;
+pub use self::removals::RemovedOptOuts;
 pub use self::replay::{LogCorruption, Replay, RestoreTarget, entry_key};
 pub use self::writer::ChangeLogWriter;
 use super::catalog::CatalogBackup;

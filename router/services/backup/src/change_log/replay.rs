@@ -31,7 +31,7 @@ pub enum RestoreTarget {
 }
 
 /// Identifies an opt-out or an exemption. The registry is `None` for an exemption.
-type EntryKey = (PhoneNumber, TenantId, Option<RegistryId>, RequestId);
+pub(super) type EntryKey = (PhoneNumber, TenantId, Option<RegistryId>, RequestId);
 
 /// The entries whose personal details were erased, as they were after the last erasure.
 #[derive(Default)]

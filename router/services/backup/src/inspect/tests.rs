@@ -11,7 +11,7 @@ use dnc_core::ids::{RegistryId, RequestId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::record::{Record, Table};
 use dnc_core::registry::{ContentSummary, Coverage, RegistryKind};
-use dnc_core::suppression::{Origin, Scope, Suppression};
+use dnc_core::suppression::{Origin, Removal, Scope, Suppression};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_proto::v1;
 use dnc_remote::SyncOptions;
@@ -22,7 +22,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::catalog::{CATALOG_FILE, CatalogBackup};
-use crate::change_log::{Checkpoint, FeedPosition};
+use crate::change_log::{Checkpoint, FeedPosition, RemovedOptOuts};
 use crate::manifest::{BackupFile, MANIFEST_FILE, table_file};
 use crate::plan::RestorePlan;
 use crate::{BackupOptions, blocks, create, manifest};
@@ -240,6 +240,24 @@ async fn after_any_file_is_damaged_either_the_restore_is_whole_or_the_damage_is_
         }
     }
     assert!(broken > 50 && harmless > 50, "{broken} broken, {harmless} harmless");
+}
+
+#[tokio::test]
+async fn a_logged_removal_supersedes_only_the_opt_out_that_it_knew() {
+    let mut location = Location::new(/* is_encrypted */ false).await;
+    location.back_up().await;
+    location.log_opt_outs(2).await;
+    let (mut record, at_ms) = (location.opt_out(0), location.now_ms);
+    let (reason, removed_by, undo) = Default::default();
+    *record.removal_mut().expect("an entry") =
+        Some(Removal { request: None, reason, removed_by, removed_ms: at_ms, undo });
+    let change = EntryChange { at_ms, kind: ChangeKind::Ended, record: record.clone() };
+    location.log().append_for_test(&mut location.checkpoint, vec![change], None, at_ms).await;
+    let removed = RemovedOptOuts::read(&location.plan().await.expect("a plan").replay).await.expect("a log");
+    assert!(removed.supersedes(&location.opt_out(0)));
+    assert!(!removed.supersedes(&location.opt_out(1)) && !removed.supersedes(&record));
+    location.now_ms += 1;
+    assert!(!removed.supersedes(&location.opt_out(0)));
 }
 
 #[tokio::test]
