@@ -30,7 +30,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas debug build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup bench-attempts flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-disruptions bench-scaling bench-national instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas debug build-tests build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup bench-attempts flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-disruptions bench-scaling bench-national instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -42,6 +42,10 @@ setup:       ## install the build dependencies (clang, libclang) and build Rocks
 # Naming a test target turns on the features of dev-dependencies, so that the tests reuse this build.
 debug: setup ## build the unoptimized binary, for the demo and the tests
 	cargo build --workspace --bin dnc --test cli
+
+build-tests: setup ## build the tests and install what they need, without running them
+	@tools/setup.sh --tests
+	cargo test --workspace --no-run
 
 build: setup ## build the optimized binary, for production and benchmarks
 	cargo build --release --workspace --bin dnc
