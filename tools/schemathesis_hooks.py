@@ -385,6 +385,10 @@ def on_loopback(path: str, fields: dict[str, object]) -> dict[str, object]:
     return fields
 
 
+# The IDs of the cases that were invalid when they were generated.
+GENERATED_INVALID: set[str] = set()
+
+
 @schemathesis.hook
 def map_case(ctx, case):
     has_key = any(name.lower() == "idempotency-key" for name in case.headers or {})
@@ -393,6 +397,8 @@ def map_case(ctx, case):
         path = ctx.operation.path
         asked = query(path, asked) if isinstance(asked, dict) else asked
         sent = body(path, sent) if isinstance(sent, dict) else sent
+    else:
+        GENERATED_INVALID.add(case.id)
     sent = on_loopback(ctx.operation.path, sent) if isinstance(sent, dict) else sent
     # What is set anew is looked at anew, and bytes are no text by any schema.
     if repr(asked) != repr(case.query):
@@ -405,4 +411,11 @@ def map_case(ctx, case):
 @schemathesis.hook
 def before_add_examples(ctx, examples):
     for case in examples:
+        map_case(ctx, case)
+
+
+@schemathesis.hook
+def before_call(ctx: schemathesis.HookContext, case: schemathesis.Case, kwargs: dict[str, Any]) -> None:
+    """Values from an earlier response can make an invalid case valid. It then needs the same changes as any valid one."""
+    if case.id in GENERATED_INVALID and is_positive(case):
         map_case(ctx, case)
