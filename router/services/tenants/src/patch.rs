@@ -9,7 +9,6 @@ use dnc_core::audit::{RecordingMode, TenantAuditPolicy};
 use dnc_core::catalog::{Catalog, CatalogRejection};
 use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::gate::RolloutStage;
-use dnc_core::policy::PolicyMode;
 use dnc_core::registry::Registry;
 use dnc_core::release::LEVEL_6;
 use dnc_core::scope_name::DeclaredNames;
@@ -134,7 +133,8 @@ fn patched_options(
     update_declared_names("add_brands", &mut options.brands, &request.add_brands, &request.remove_brands)?;
     let is_brand_removed = tenant.options.brands.spellings().any(|name| options.brands.declared_key(name).is_none());
     let attempts = &mut options.policies.attempts;
-    if is_brand_removed && attempts.mode != PolicyMode::Off {
+    // Counts remain while the policy is off, so its mode does not matter.
+    if is_brand_removed && catalog.level >= LEVEL_6 {
         attempts.brand_generation = attempts.brand_generation.wrapping_add(1);
     }
     update_declared_names("add_campaigns", &mut options.campaigns, &request.add_campaigns, &request.remove_campaigns)?;

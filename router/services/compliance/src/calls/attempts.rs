@@ -41,10 +41,6 @@ pub(super) fn requests(view: &View, tenant: TenantId, calls: &[ReportedCall], no
         }
         let brand = if call.hints.possible.is_empty() { call.brand.as_str() } else { "" };
         let tags = CallTags::new(options, [brand, &call.campaign], profile);
-        // A later call's address can be in any state that this report leaves open.
-        let states = call.options.address.states();
-        let own =
-            rules.iter().filter(|rule| states.is_empty() || is_other("state") || rule.covers(call.number, states));
         // Without seconds, only their order tells the calls of one minute apart.
         let ordinal =
             repeats.entry((call.number, call.at_ms, call.id.clone())).and_modify(|count| *count += 1).or_insert(0);
@@ -56,7 +52,8 @@ pub(super) fn requests(view: &View, tenant: TenantId, calls: &[ReportedCall], no
             call: CallKey::new(&call.id),
             at_ms: call.at_ms,
             tags,
-            limits: own.filter_map(|rule| rule.limit(options, tags)).collect(),
+            // The address may be corrected before the next call, so this one counts in every state.
+            limits: rules.iter().filter_map(|rule| rule.limit(options, tags)).collect(),
         };
         (!request.limits.is_empty() && call.end_ms() + request.longest_window_ms() > now_ms).then_some(request)
     };

@@ -64,6 +64,8 @@ pub struct CountedCall {
     profiles: ProfileSet,
     /// Whether it was a call, and for its brand or for none.
     is_certain: bool,
+    /// The states of its address.
+    states: TextHash,
     /// Whether only a withdrawn report has its state.
     lacks_state: bool,
     is_withdrawn: bool,
@@ -143,6 +145,7 @@ impl CountedCall {
             is_campaign_declared: stored.is_campaign_declared,
             profiles: if facts.profile.overlaps(stored.hints.kinds) { facts.profile } else { ProfileSet::ANY },
             is_certain: is_known(0),
+            states: facts.stated.states,
             lacks_state: false,
             is_withdrawn,
             call_id: TextHash::new(&event.call_id),
@@ -220,11 +223,8 @@ impl CallCounter {
             let area =
                 PhoneNumber::from_u64(records.number).map_or(&[][..], |number| Jurisdiction::for_area(number.area()));
             let test = |limit: &StoredLimit| {
-                Some(self.test(
-                    limit,
-                    &call,
-                    limit.covers(area, &facts).or(call.lacks_state.then_some(false))? & limit.selects(&call)?,
-                ))
+                let may_cover = || (call.lacks_state || self.was_in_state(limit, &call)).then_some(false);
+                Some(self.test(limit, &call, limit.covers(area, &facts).or_else(may_cover)? & limit.selects(&call)?))
             };
             let (compliance, excess) = stored.attempt_limits.iter().filter_map(test).max().unzip();
             // The gate also counts attempts that were never reported.
@@ -240,6 +240,19 @@ impl CallCounter {
             }
         }
         self.push(call);
+    }
+
+    /// Whether an earlier call in the limit's window had an address that is, or may be, in the limit's state.
+    fn was_in_state(&self, limit: &StoredLimit, call: &CountedCall) -> bool {
+        let start_ms = call.times[0].saturating_sub(u64::from(limit.window_hours) * HOUR_MS);
+        let mut earlier = self
+            .calls
+            .iter()
+            .filter(|other| !other.states.is_empty() && start_ms < other.times[1] && call.is_compared_with(other))
+            .peekable();
+        let Some(state) = earlier.peek().and(limit.state) else { return false };
+        let state = TextHash::new(&state.to_string());
+        earlier.any(|other| other.states == state || (call.states.is_empty() && !STATES.contains(&other.states)))
     }
 
     fn test(&self, limit: &StoredLimit, call: &CountedCall, applies: bool) -> (Compliance, Excess) {

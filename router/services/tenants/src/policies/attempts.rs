@@ -120,7 +120,8 @@ pub fn notes(view: &View, tenant: &Tenant) -> Vec<Diagnostic> {
     }
     notes.push(reason!("attempts_counted").message(
         "attempt limits count calls that pass the gate, a switch or SIP, and reported calls, from when each limit was \
-         turned on; checks and scrubs reserve nothing. Import your call log to count earlier calls",
+         turned on; checks and scrubs reserve nothing. Import your call log to count earlier calls, even if \
+         you imported it before",
     ));
     if options.brands.spellings().len() == 0 {
         let message = "all brands share one count of attempts, because none is declared";
