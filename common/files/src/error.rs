@@ -91,7 +91,7 @@ pub enum LineError {
     )]
     UnreadNumber,
     #[error(
-        "the state or ZIP code cannot be read, and an enforced policy depends on it: correct it, or empty the cell"
+        "the state or ZIP code cannot be read, so policies cannot be enforced: correct it, or ignore a column that is not an address"
     )]
     UnreadableAddress,
     #[error("the row is marked do-not-call: delete it, or ignore the column that says so")]

@@ -35,8 +35,6 @@ pub struct RowBatcher<'a> {
     cancel: &'a CancellationToken,
     delimiter: Option<u8>,
     addresses: LeadAddresses,
-    /// Looked up for the first address that cannot be read.
-    enforces_policy: Option<bool>,
     batch: Batch,
     in_flight: VecDeque<(Batch, AbortOnDropHandle<Result<BatchOutcomes, CheckError>>)>,
 }
@@ -57,6 +55,7 @@ struct BatchRow {
     text: Range<usize>,
     phones: Range<usize>,
     error: Option<LineError>,
+    has_unreadable_address: bool,
 }
 
 impl<'a> RowBatcher<'a> {
@@ -72,7 +71,6 @@ impl<'a> RowBatcher<'a> {
             cancel,
             delimiter: None,
             addresses: LeadAddresses::default(),
-            enforces_policy: None,
             batch: Batch::default(),
             in_flight: VecDeque::new(),
         }
@@ -82,11 +80,6 @@ impl<'a> RowBatcher<'a> {
     pub fn finish(mut self) -> Result<(Vec<(String, NamedTempFile)>, Tally), Error> {
         self.submit(0)?;
         self.sorter.finish()
-    }
-
-    fn enforces_policy(&mut self) -> bool {
-        let look_up = || Handle::current().block_on(self.cancel.run_until_cancelled(self.checker.enforces_policy()));
-        *self.enforces_policy.get_or_insert_with(|| look_up().unwrap_or(true))
     }
 
     /// Starts checking the current batch, and writes the oldest batches until at most `max_in_flight` remain.
@@ -130,8 +123,14 @@ impl<'a> RowBatcher<'a> {
         let findings: Vec<PhoneFinding<'_>> = batch.phones.iter().map(finding).collect();
         self.sorter.tally.add_batch(outcomes);
         for row in &batch.rows {
-            let (text, findings) = (&batch.text[row.text.clone()], &findings[row.phones.clone()]);
-            self.sorter.write_row(&CheckedRow { line: row.line, text, error: row.error, findings })?;
+            let (error, findings) = if row.has_unreadable_address && outcomes.may_enforce_policy {
+                (Some(LineError::UnreadableAddress), &[][..])
+            } else {
+                self.sorter.tally.unreadable_addresses += u64::from(row.has_unreadable_address);
+                (row.error, &findings[row.phones.clone()])
+            };
+            let text = &batch.text[row.text.clone()];
+            self.sorter.write_row(&CheckedRow { line: row.line, text, error, findings })?;
         }
         Ok(())
     }
@@ -146,15 +145,11 @@ impl LeadSink for RowBatcher<'_> {
     }
 
     fn row(&mut self, row: LeadRow<'_>) -> Result<(), SinkError> {
-        let mut error = row.bad.or((row.phones.len() > MAX_BATCH_NUMBERS).then_some(LineError::TooManyDigits));
-        let mut states = StateSet::default();
+        let error = row.bad.or((row.phones.len() > MAX_BATCH_NUMBERS).then_some(LineError::TooManyDigits));
+        let mut states = Some(StateSet::default());
         if error.is_none() {
             self.batch.marked.extend(row.marked.iter().map(|number| number.to_u64()));
-            match self.addresses.states(&row) {
-                Some(found) => states = found,
-                None if self.enforces_policy() => error = Some(LineError::UnreadableAddress),
-                None => self.sorter.tally.unreadable_addresses += 1,
-            }
+            states = self.addresses.states(&row);
         }
         let Batch { text, phones, numbers, addresses, rows, .. } = &mut self.batch;
         let (text_start, phones_start) = (text.len(), phones.len());
@@ -162,12 +157,18 @@ impl LeadSink for RowBatcher<'_> {
         if error.is_none() {
             phones.extend(row.phones.iter().filter(|phone| is_dialable(&row, phone, self.delimiter)));
             for number in row.phones.iter().filter_map(|phone| phone.number.ok()) {
-                states_to_check(states, number)
+                states_to_check(states.unwrap_or_default(), number)
                     .for_each(|state| addresses.entry(state).or_default().push(numbers.len()));
                 numbers.push(number.to_u64());
             }
         }
-        rows.push(BatchRow { line: row.line, text: text_start..text.len(), phones: phones_start..phones.len(), error });
+        rows.push(BatchRow {
+            line: row.line,
+            text: text_start..text.len(),
+            phones: phones_start..phones.len(),
+            error,
+            has_unreadable_address: states.is_none(),
+        });
         if phones.len() >= MAX_BATCH_NUMBERS || rows.len() >= MAX_BATCH_ROWS || text.len() >= MAX_BATCH_BYTES {
             self.submit(MAX_BATCHES_IN_FLIGHT - 1)?;
         }

@@ -32,11 +32,6 @@ pub trait Checker: Send + Sync {
         numbers: Vec<u64>,
         reason: CheckReason,
     ) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>>;
-
-    /// Whether the tenant enforces any policy. True if that is not known.
-    fn enforces_policy(&self) -> BoxFuture<'_, bool> {
-        Box::pin(std::future::ready(true))
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,6 +85,8 @@ pub struct BatchOutcomes {
     pub tenant: String,
     /// Whether a router responded that is too old to report policy warnings.
     pub lacks_warnings: bool,
+    /// Whether the tenant enforces a policy, or a router is too old to say.
+    pub may_enforce_policy: bool,
 }
 
 /// A checker with the retry state that all batches of a scrub share.
@@ -146,10 +143,6 @@ impl RetryingChecker {
         Ok(outcomes)
     }
 
-    pub async fn enforces_policy(&self) -> bool {
-        self.checker.enforces_policy().await
-    }
-
     /// Checks numbers only for the record.
     pub async fn record(&self, numbers: Vec<u64>, reason: CheckReason) -> Result<(), CheckError> {
         for numbers in numbers.chunks(crate::batcher::MAX_BATCH_NUMBERS) {
@@ -194,6 +187,7 @@ impl BatchOutcomes {
             return Err(incomplete());
         }
         self.lacks_warnings |= !response.has_warnings;
+        self.may_enforce_policy |= !response.no_policy_enforced;
         let first = self.distinct.len();
         self.distinct.extend(response.answers.iter().cloned().map(ScrubOutcome::new));
         let index = |i| match response.answer_index(i) {

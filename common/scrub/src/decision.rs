@@ -158,3 +158,23 @@ impl ScrubOutcome {
         self.result.verdict() == PackedVerdict::Unavailable
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_clear_results_expire_with_the_earlier_one() {
+        let clear = |expiry: Option<i64>| {
+            let mut result = v1::PackedAnswer { verdict: PackedVerdict::Clear.into(), ..Default::default() };
+            if let Some(seconds) = expiry {
+                result.valid_until.get_or_insert_default().seconds = seconds;
+            }
+            ScrubOutcome::new(result)
+        };
+        for (own, other) in [(Some(1), Some(2)), (Some(2), Some(1)), (None, Some(1)), (Some(1), None)] {
+            let combined = clear(own).restricted_by(&clear(other)).unwrap_or_else(|| clear(own));
+            assert_eq!(combined.result.valid_until.map(|time| time.seconds), Some(1));
+        }
+    }
+}

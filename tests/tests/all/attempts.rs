@@ -123,7 +123,9 @@ async fn repeated_unread_and_omitted_facts_leave_the_count_in_doubt() -> Result<
     let imports = http::get(cli.dev.rest_addr(), "/api/v1/dnc/history?kind=calls").await?.json()?;
     let id = imports["records"][0]["import_id"].as_str().unwrap_or_default();
     import(rows(ILLINOIS, &[3, 2, 1, 0], ",,daily"), &format!(" --replace {id} --reason fix"))?;
-    for number in [FLORIDA, unread, ILLINOIS] {
+    let blank_state = "3125559005";
+    import(rows(blank_state, &[3, 2, 1], ",FL,daily") + &rows(blank_state, &[0], ",,daily"), "")?;
+    for number in [FLORIDA, unread, ILLINOIS, blank_state] {
         cli.run(&format!("audit evidence {number} --from {}", days_ago(1)))?;
         let page = std::fs::read_to_string(cli.directory.path().join(format!("evidence-1{number}.html")))?;
         ensure!(
@@ -131,7 +133,7 @@ async fn repeated_unread_and_omitted_facts_leave_the_count_in_doubt() -> Result<
             "{page}"
         );
     }
-    import(rows("3125559004", &[3, 2, 1], ",,daily"), "")?;
+    import(rows("3125559004", &[3, 2], ",,daily") + &rows("3125559004", &[1], ",IL,daily"), "")?;
     assert_eq!(dial(&cli, "3125559004", "state=FL&campaign=daily", 1).await?, 0);
     Ok(())
 }
@@ -157,8 +159,17 @@ async fn only_a_declared_brand_has_its_own_count() -> Result<()> {
     }
     cli.run("tenant update default --add-brand Northern")?;
     cli.check("3055559002 --brand Northern", "clear")?;
+    cli.run("policy set --attempts off")?;
     cli.run("tenant update default --remove-brand North")?;
+    cli.run("policy set --attempts enforce")?;
     cli.check("3055559002 --brand Northern", "unknown")?;
+    let row = format!("3055559002,{},Northern,marketing", Timestamp::now());
+    cli.write("calls.csv", &format!("phone_number,called_at,brand,purpose\n{row}\n"))?;
+    cli.try_run("calls import calls.csv")?;
+    let page = cli.directory.path().join("evidence-13055559002.html");
+    std::fs::remove_file(&page)?;
+    cli.run("audit evidence 3055559002")?;
+    ensure!(std::fs::read_to_string(page)?.contains("may have been over the limit"));
     Ok(())
 }
 
@@ -179,7 +190,25 @@ async fn a_scrub_applies_the_limit_of_each_leads_state() -> Result<()> {
     cli.run("policy set --attempts enforce")?;
     cli.expect_error("scrub leads.csv --out scrubbed", "attempt limit")?;
     assert_eq!(read("scrubbed/clean.csv")?, allowed);
+    cli.write("leads.csv", &format!("Phone,Market\n{ILLINOIS},FL\n"))?;
+    cli.run("layout save markets leads.csv --kind leads --column state=Market")?;
     for (header, cell, flags, is_clean) in [
+        ("Phone,Market\n", "FL", " --phone-column Phone", false),
+        ("Phone,Market\n", "FL", " --ignore-column Market", true),
+        ("Phone,Score,Market\n", "7,FL", "", false),
+        ("Phone,Ship to\n", "\"Miami, FL 33101\"", "", false),
+        ("Phone,Doctor\n", "\"Ann Lee, MD\"", "", true),
+        ("Phone,Location\n3125559002,Peoria IL\n", "Miami area", "", false),
+        ("Phone,Region\n3125559002,West\n3125559003,East\n", "Florida", "", false),
+        ("Phone,State\n", "Flordia", "", false),
+        ("Phone,Property State\n", "12", "", false),
+        ("Phone,State\n", "open", "", true),
+        ("Phone,Verified ZIP\n", "33101", "", false),
+        ("Phone,ZIP Verified\n", "yes", "", true),
+        ("Phone,ZIP Population\n", "33101", "", true),
+        ("Phone,Postal Address\n", "12 Oak Rd", "", true),
+        ("Phone,Verified Address\n", "1 Main St Miami FL 60601", "", false),
+        ("Phone,Address\n3125559002,1 Elm St Peoria IL\n", "12 MAIN AVON CT", "", false),
         ("Phone,State\n", "Fla.", " --phone-column Phone", false),
         ("Phone,Region\n", "FL", "", false),
         ("", "FL", "", false),
@@ -191,7 +220,14 @@ async fn a_scrub_applies_the_limit_of_each_leads_state() -> Result<()> {
     ] {
         cli.write("leads.csv", &format!("{header}{ILLINOIS},{cell}\n"))?;
         cli.try_run(&format!("scrub leads.csv --out scrubbed --overwrite{flags}"))?;
-        assert_eq!(read("scrubbed/clean.csv")?.contains(ILLINOIS), is_clean, "{header}{flags}");
+        assert_eq!(read("scrubbed/clean.csv")?.contains(ILLINOIS), is_clean, "{header}{cell}{flags}");
+    }
+    cli.write("leads.csv", &format!("Phone,Name,Area\n{ILLINOIS},Ann,FL\n"))?;
+    cli.run("layout save areas leads.csv --kind leads --column state=Area")?;
+    for (header, cell, note) in [("Phone,Name,Place\n", "FL", "layout_mismatch"), ("", "33101", "may name states")] {
+        cli.write("leads.csv", &format!("{header}{ILLINOIS},Ann,{cell}\n"))?;
+        cli.try_run("scrub leads.csv --out scrubbed --overwrite")?;
+        ensure!(read("scrubbed/receipt.json")?.contains(note), "{note}");
     }
     Ok(())
 }

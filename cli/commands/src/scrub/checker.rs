@@ -4,7 +4,6 @@
 
 use dnc_client::Client;
 use dnc_core::failure::FailureKind;
-use dnc_core::policy::PolicyMode;
 use dnc_proto::v1;
 use dnc_scrub::{CheckError, Checker, Scrub};
 use futures::FutureExt;
@@ -45,13 +44,6 @@ impl Checker for RouterChecker {
         let options = self.request.options.clone().map(|options| reason.options(options));
         let request = v1::PackedCheckRequest { numbers, call_id, options, ..self.request.clone() };
         self.client.packed_check(request).map(|response| response.map_err(check_error)).boxed()
-    }
-
-    fn enforces_policy(&self) -> BoxFuture<'_, bool> {
-        let enforces = |v1::Policies { hours, consent, state_rules, attempts, .. }| {
-            [hours, consent, state_rules, attempts].iter().any(|mode| mode == PolicyMode::Enforce.as_str())
-        };
-        self.client.get_policies().map(move |policies| policies.map_or(true, enforces)).boxed()
     }
 }
 

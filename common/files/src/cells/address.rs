@@ -2,6 +2,9 @@
 
 use dnc_core::policy::Address;
 
+use super::parse_states;
+use crate::Field;
+
 /// The hours from UTC of the US zones in winter, by the start of their names and abbreviations.
 const US_ZONES: [(&str, &str, i32); 7] = [
     ("atlantic", "a", -4),
@@ -51,6 +54,9 @@ fn parse_zip(text: &str) -> Option<AddressPart<'_>> {
 }
 
 /// Reads the end of `Fresno, CA` or `12 Main St Fresno CA 93701`. Without a comma or a ZIP code, `CT` may be a court.
+///
+/// This accepts fewer forms than [`parse_states`]: a call's address replaces its area code, so a wrong guess could hide a
+/// violation, while a lead's only adds a check.
 fn parse_mailing_address(text: &str) -> Option<AddressPart<'_>> {
     let is_separator = |c: char| c == ',' || c.is_whitespace();
     let without_country = COUNTRIES.iter().find_map(|name| text.strip_suffix(name)?.strip_suffix(is_separator));
@@ -58,7 +64,9 @@ fn parse_mailing_address(text: &str) -> Option<AddressPart<'_>> {
     let (rest, last) = text.rsplit_once(is_separator)?;
     let after_comma = |text| parse_state(str::rsplit_once(text, ',')?.1.trim());
     let (rest, Some(zip)) = (rest.trim_end_matches(is_separator), parse_zip(last)) else { return after_comma(text) };
-    after_comma(rest).or_else(|| parse_state(rest.rsplit(is_separator).next()?)).and(Some(zip))
+    after_comma(rest).or_else(|| parse_state(rest.rsplit(is_separator).next()?))?;
+    let by_zip = parse_states(last, Field::Zip)?;
+    (parse_states(text, Field::PossibleAddress)? | by_zip == by_zip).then_some(zip)
 }
 
 /// Parses `PST`, `PT`, `Pacific` or `Pacific Standard Time`.
@@ -97,6 +105,7 @@ mod tests {
             ("12 Main St Fresno CA 93701-1234", Some(Zip("93701-1234"))),
             ("1 Elm St, Albany, New York 12207, USA", Some(Zip("12207"))),
             ("12 MAIN CT", None),
+            ("1 Main St, Miami, FL 93701", None),
             ("Order 93701", None),
             ("America/Denver", Some(Zone("America/Denver"))),
             ("PDT", Some(UtcOffset(-480))),

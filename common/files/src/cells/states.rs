@@ -25,6 +25,7 @@ const STREET_TYPES: &[&str] = &[
 const UNITS: &[&str] = &["box", "pmb", "apt", "apartment", "suite", "ste", "unit", "room", "lot", "no", "route"];
 const FLOORS: &[&str] =
     &["ground", "top", "main", "upper", "lower", "bottom", "first", "second", "third", "fourth", "fifth"];
+const CITY_PREFIXES: &[&str] = &["fort", "ft", "port", "mount", "mt", "new"];
 /// State codes that also end a street address: alley, court, lane, northeast and way.
 const STREET_CODES: &[&str] = &["al", "ct", "la", "ne", "wy"];
 
@@ -48,10 +49,17 @@ pub fn parse_states(cell: &str, field: Field) -> Option<StateSet> {
         words.iter().all(|word| *word == "99999" || word.bytes().all(|byte| byte == b'0'))
             || VOCABULARY.values.placeholder.matches(cell)
     };
+    // In `Washington, PA`, the comma does not separate states.
+    let is_address = || {
+        let has_city =
+            plain.split_once(',').is_some_and(|(city, code)| city.trim().len() > 2 && code.trim().len() == 2);
+        has_city || words.iter().any(|word| is_number(word))
+    };
     let exact = Jurisdiction::state(cell).map(|state| StateSet::from_iter([state]));
     exact
+        .or_else(|| is_address().then(|| in_text(&plain, &words)).flatten())
         .or_else(|| is_placeholder().then(StateSet::default))
-        .or_else(|| if field == Field::Zip { numeric_zip(cell) } else { zip(cell) })
+        .or_else(|| if field == Field::Zip && !is_street(&words) { numeric_zip(cell) } else { zip(cell) })
         .or_else(|| state(&words))
         .or_else(listed)
         .or_else(|| in_text(&plain, &words))
@@ -73,6 +81,10 @@ fn is_one_of(list: &[&str], word: &str) -> bool {
 
 fn is_number(word: &str) -> bool {
     word.starts_with(|c: char| c.is_ascii_digit())
+}
+
+fn is_street(words: &[&str]) -> bool {
+    words.iter().skip(1).any(|word| !is_number(word)) && words.len() > 2
 }
 
 fn state(words: &[&str]) -> Option<StateSet> {
@@ -105,9 +117,12 @@ fn last_state<'a>(words: &'a [&'a str]) -> Option<(StateSet, &'a [&'a str])> {
     (words.len().saturating_sub(3)..words.len()).find_map(|start| Some((state(&words[start..])?, &words[..start])))
 }
 
+/// If the state and the ZIP code disagree, either may be right.
 fn in_text(text: &str, words: &[&str]) -> Option<StateSet> {
-    let without_remark = text.split('(').next().unwrap_or(text);
-    by_zip(words).or_else(|| after_comma(without_remark)).or_else(|| at_end(without_remark))
+    let text = text.split('(').next().unwrap_or(text);
+    let Some(states) = by_zip(words) else { return after_comma(text).or_else(|| at_end(text, &words_of(text))) };
+    let end = words.iter().rposition(|word| word.len() > 4 && is_number(word)).unwrap_or(words.len());
+    Some(states | at_end(text, &words[..end]).or_else(|| after_comma(text)).unwrap_or_default())
 }
 
 /// Whether the words are a street and a city. In `12 St James`, the type is part of the street's name.
@@ -132,7 +147,7 @@ fn by_zip(words: &[&str]) -> Option<StateSet> {
         match (last_state(before), zip(word)) {
             (Some(_), Some(states)) => Some(states),
             (Some((state, rest)), None) => numeric_zip(word).filter(|zip| *zip == state && !rest.is_empty()),
-            (None, states) => states.filter(|_| has_city(before) && words.len() - index <= 2),
+            (None, states) => states.filter(|_| words.len() - index <= 2 && has_city(before)),
         }
     })
 }
@@ -140,7 +155,9 @@ fn by_zip(words: &[&str]) -> Option<StateSet> {
 /// The last state between commas. A unit or a damaged ZIP code may follow it, but `FL 3` is a floor.
 fn after_comma(text: &str) -> Option<StateSet> {
     let is_extra = |word: &&str| {
-        is_one_of(UNITS, word) || word.eq_ignore_ascii_case("area") || (is_number(word) && word.len() > 3)
+        is_one_of(UNITS, word)
+            || is_one_of(&["area", "metro", "metropolitan"], word)
+            || (is_number(word) && word.len() > 3)
     };
     let mut parts = text.split_once(',')?.1.rsplit(',').map(words_of);
     let last = parts.find(|part| part.first().is_some_and(|word| !is_extra(word)))?;
@@ -148,10 +165,13 @@ fn after_comma(text: &str) -> Option<StateSet> {
 }
 
 /// A state at the end, unless it may be part of a street, as in `12 Oak Ct`, `3rd FL` or `5 N Washington`.
-fn at_end(text: &str) -> Option<StateSet> {
-    let words = words_of(text);
-    let (state, before) = last_state(&words)?;
+fn at_end(text: &str, words: &[&str]) -> Option<StateSet> {
+    let (state, before) = last_state(words)?;
     let (Some(city), Some(last)) = (before.last(), words.last()) else { return Some(state) };
+    // `Fort Washington` is a city, and `Dade Co` is a county.
+    if *last == "Co" || (last.len() > 2 && is_one_of(CITY_PREFIXES, city)) {
+        return None;
+    }
     let is_code = last.len() == 2 && last.bytes().all(|byte| byte.is_ascii_uppercase());
     let has_lowercase = text.bytes().any(|byte| byte.is_ascii_lowercase());
     let is_clear_code = is_code && (!is_one_of(STREET_CODES, last) || (has_lowercase && *last != "NE"));
@@ -170,11 +190,20 @@ mod tests {
     fn usual_spellings_are_read_and_parts_of_a_street_are_not() {
         for (field, cells, expected) in [
             (Field::State, "fl|Fla.|F.L.|FL - Florida|Florida (FL)|Florida, USA|US_FL|US-FL|33101", Some("US-FL")),
-            (Field::State, "FL/NY", Some("US-FL US-NY")),
+            (Field::State, "FL/NY|Miami, FL 10001|1 Main St Miami FL 10001-1234", Some("US-FL US-NY")),
+            (
+                Field::State,
+                "Washington, PA|1 Elm St, Washington, PA|12 Oak Ct 15301|1 Main St 3rd FL 15301",
+                Some("US-PA"),
+            ),
             (Field::State, "CA-ON|Ontario", Some("CA-ON")),
             (Field::State, "Washington, D.C.", Some("US-DC")),
             (Field::State, "|N/A|--|unknown|USA|0", Some("")),
-            (Field::State, "Flordia|12", None),
+            (
+                Field::State,
+                "Flordia|12|12 MAIN AVON CT|33101 Oak Rd|9 Oak Rd, Fort Washington|1 Bay Rd, Miami, Dade Co",
+                None,
+            ),
             (Field::Zip, "6103|6103.0|6103-1234|61031234|'06103|=\"06103\"|06103-|6,103", Some("US-CT")),
             (
                 Field::PossibleAddress,
@@ -184,7 +213,7 @@ mod tests {
             (Field::FreeText, "Dallas, TX|Dallas TX", Some("US-TX")),
             (Field::FreeText, "Washington|New York|Port Washington", Some("")),
             (Field::Zip, "00000|99999", Some("")),
-            (Field::Zip, "331011|3310x", None),
+            (Field::Zip, "331011|3310x|6103 Oak Rd", None),
             (
                 Field::PossibleAddress,
                 "1 Main St, Miami, FL 33101, United States of America|1 Main St Miami FL|1 Main St Miami Florida|\

@@ -6,7 +6,7 @@ use super::Field::{self, *};
 use super::sample::ColumnSample;
 use super::vocabulary::{Phrase, VOCABULARY, is_stop_disposition};
 use super::{Proposal, phones};
-use crate::cells::{AddressPart, TimeParser, count_digits, is_clock_time};
+use crate::cells::{AddressPart, TimeParser, count_digits, is_clock_time, parse_states};
 use crate::name::some_of;
 use crate::{CallKind, FileKind, Options};
 
@@ -130,7 +130,11 @@ fn address_part(sample: &ColumnSample) -> Option<Field> {
             (is_zone || cell.contains(char::is_alphabetic)).then_some(TimeZone)
         }
     };
-    let fields = Vec::from_iter(sample.cells.iter().filter_map(field_of));
+    // Its calls become undetermined, instead of following the area code.
+    let unclear_address =
+        |cell: &String| (count_digits(cell) > 0 && !parse_states(cell, PossibleAddress)?.is_empty()).then_some(State);
+    let fields =
+        Vec::from_iter(sample.cells.iter().filter_map(|cell| field_of(cell).or_else(|| unclear_address(cell))));
     let count = |field: &Field| fields.iter().filter(|other| *other == field).count();
     [State, Zip, TimeZone].into_iter().find(|field| count(field) * 2 >= sample.cells.len().max(1))
 }

@@ -3,7 +3,7 @@
 use dnc_diagnostic::{Diagnostic, reason};
 
 use super::proposal::base_layout;
-use super::{Field, Layout, Proposal, plain_name};
+use super::{Column, Field, Layout, Proposal, plain_name};
 use crate::cells::has_many_digits;
 use crate::header::{self, Header};
 use crate::name::some_of;
@@ -17,8 +17,15 @@ pub(super) fn propose(head: &[u8], options: &Options) -> Result<Option<Proposal>
     let mut saved = options.layout.saved.iter().filter(|layout| layout.kind == options.kind);
     match options.layout.name.as_str() {
         NO_SAVED_LAYOUT => Ok(None),
-        "" if options.chosen_columns().next().is_some() || options.layout.header_row.is_some() => Ok(None),
-        "" => automatic(head, options, saved.filter_map(|layout| Some((layout, find_header(head, layout)?))).collect()),
+        "" => {
+            let matches = Vec::from_iter(saved.filter_map(|layout| Some((layout, find_header(head, layout)?))));
+            let has_choices = options.chosen_columns().next().is_some() || options.layout.header_row.is_some();
+            if has_choices || matches.is_empty() {
+                safeguards_only(head, options)
+            } else {
+                automatic(head, options, matches)
+            }
+        }
         name => match saved.find(|layout| layout.name == name) {
             Some(layout) => named(head, options, layout),
             None => Err(reason!("layout_not_found").message("no layout of this name is saved for this kind of file")),
@@ -60,6 +67,49 @@ fn named(head: &[u8], options: &Options, layout: &Layout) -> Result<Option<Propo
         difference("missing", &old, &new),
         difference("new", &new, &old)
     )))
+}
+
+/// If the user chose columns or the header has changed, a scrub still reads the address and do-not-call columns of any
+/// saved layout that has most of its columns in the file.
+fn safeguards_only(head: &[u8], options: &Options) -> Result<Option<Proposal>, Diagnostic> {
+    if options.kind != FileKind::Leads {
+        return Ok(None);
+    }
+    let parser = base_layout(options, &Layout::default()).phone_parser(options)?;
+    let Some(header) = header::find(head, options, parser).filter(Header::is_present) else { return Ok(None) };
+    let names = Vec::from_iter(header.names.iter().map(|name| plain_name(name)));
+    let is_similar = |layout: &&Layout| {
+        let shared = layout.columns.iter().filter(|column| names.contains(&plain_name(&column.name)));
+        layout.kind == FileKind::Leads && shared.count() * 2 > layout.columns.len()
+    };
+    let similar = Vec::from_iter(options.layout.saved.iter().filter(is_similar));
+    let is_safeguard =
+        |column: &&Column| !column.name.is_empty() && (column.field.is_flag() || column.field.is_address());
+    let safeguards = Vec::from_iter(similar.iter().flat_map(|layout| &layout.columns).filter(is_safeguard));
+    let detected = Proposal::new(head, header.clone(), options, None)?;
+    let (mut columns, mut added) = (detected.layout.columns.clone(), Vec::new());
+    for (index, column) in columns.iter_mut().enumerate() {
+        let is_open = !detected.is_chosen[index] && !column.field.is_flag() && column.field != Field::PhoneNumber;
+        let saved = safeguards.iter().find(|saved| is_open && plain_name(&saved.name) == names[index]);
+        added.extend(saved.map(|_| index));
+        let otherwise = if column.name == crate::REASON_COLUMN { Field::Ignore } else { Field::Undecided };
+        (column.field, column.phone_column) = (saved.map_or(otherwise, |saved| saved.field), None);
+    }
+    let layout = Layout { columns, ..Layout::default() };
+    let mut proposal = if added.is_empty() { detected } else { Proposal::new(head, header, options, Some(&layout))? };
+    for layout in similar {
+        let safeguards = layout.columns.iter().filter(is_safeguard).map(|column| column.name.clone());
+        let missing = Vec::from_iter(safeguards.filter(|name| !names.contains(&plain_name(name))));
+        proposal.warnings.extend((!missing.is_empty()).then(|| {
+            reason!("layout_mismatch", layout = layout.name).message(format!(
+                "the file resembles the saved layout {:?}, but lacks these address or do-not-call columns: {}",
+                layout.name,
+                some_of(&missing)
+            ))
+        }));
+    }
+    proposal.note("read as in a saved layout", &added);
+    Ok(Some(proposal))
 }
 
 fn automatic(head: &[u8], options: &Options, matches: Vec<(&Layout, Header)>) -> Result<Option<Proposal>, Diagnostic> {

@@ -50,14 +50,14 @@ term_lists! { Names:
     callable_sheet harmless company restricting consent withdrawal revocation own_do_not_call scrub_output address_state address
     voice_channel not_an_answer modified message remark reason request customer_data person call_outcome
     blocked_sheet order_status direction duration payment called_address own_place street zone zip maybe_brand dialed dial_mode text_log
-    address_line city other_place region about_address not_state zip_extension
+    address_line city other_place region about_address not_address not_state zip_extension
     scrub_result
 }
 term_lists! { Values:
     yes no blocks allows never_opted_out objection no_consent approval keep denial adds deletes placeholder phone_label total
     outbound inbound inbound_context negative unanswered not_a_refusal opt_in_keyword complaint restriction contact disclosure
     unwilling calling removal_reason renewed_objection stop_disposition not_a_stop_request incidental automated
-    other_opt_out routine_note settled_order recording lead_progress dialer wrong_number not_inbound
+    other_opt_out routine_note settled_order recording lead_progress lifecycle dialer wrong_number not_inbound
     possibly_recording possibly_dialer marketing informational text voice not_a_call public_list
 }
 

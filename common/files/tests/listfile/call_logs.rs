@@ -112,6 +112,8 @@ fn the_called_partys_address_is_found_under_its_usual_names() {
         ("Customer Name", "Virginia", Unused),
         ("Address", "12 North Main Street Chicago IL 60601", State),
         ("Service Territory", "IL", PossibleAddress),
+        ("Address", "1 Main St Miami FL", State),
+        ("Address", "1 Main St Miami FL 93701", State),
         ("gmt_offset_now", "-6.00", PossibleAddress),
         ("Office", "Illinois", Unused),
         ("Balance", "-6.00", Unused),

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use dnc_core::number::NumberError;
+use dnc_core::policy::{PolicyMode, PolicySettings};
 use dnc_core::verdict::{Evaluation, Verdict};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
@@ -23,6 +24,7 @@ pub fn packed_response(context: &RequestContext, count: usize, result: &PackedRe
         verdicts: Vec::with_capacity(count),
         answers,
         has_warnings: context.call_later,
+        no_policy_enforced: context.call_later && !enforces_policy(context),
         errors: result.errors.iter().map(|(position, error)| packed_error(*position, *error)).collect(),
         revision: result.revision,
         tenant: context.tenant_name().into(),
@@ -61,6 +63,13 @@ pub fn packed_response(context: &RequestContext, count: usize, result: &PackedRe
         }
     }
     response
+}
+
+fn enforces_policy(context: &RequestContext) -> bool {
+    context.stages().cluster.snapshot().catalog.tenants.get(&context.scope.tenant).is_none_or(|tenant| {
+        let PolicySettings { hours, consent, state_rules, attempts, .. } = tenant.options.policies;
+        [hours, consent, state_rules, attempts.mode].contains(&PolicyMode::Enforce)
+    })
 }
 
 /// Returns the distinct results, and the index among them of each distinct evaluation. Evaluations that differ only in their

@@ -12,7 +12,6 @@ use dnc_api::upload::{self, SpooledFile};
 use dnc_api::{Call, Result};
 use dnc_cluster::shares::Permit;
 use dnc_core::failure::{Failure, InvalidField};
-use dnc_core::policy::{PolicyMode, PolicySettings};
 use dnc_pipeline::CallDetails;
 use dnc_proto::v1;
 use dnc_scrub::{CheckError, Checker, Preview, Scrub, ScrubMode, ScrubResults};
@@ -46,7 +45,6 @@ pub struct ScrubOutput<T> {
 struct PipelineChecker {
     ticket: dnc_pipeline::Ticket,
     details: CallDetails,
-    enforces_policy: bool,
 }
 
 impl Upload {
@@ -77,11 +75,7 @@ impl Upload {
         let key_name = Arc::from(context.audit_ids().key);
         let recorder = ScrubRecorder::start(call, key_name, store).await?;
         let file = upload::spool(call, chunks).await?;
-        let enforces_policy = call.cluster.snapshot().catalog.tenants.get(&call.tenant()?).is_none_or(|tenant| {
-            let PolicySettings { hours, consent, state_rules, attempts, .. } = tenant.options.policies;
-            [hours, consent, state_rules, attempts.mode].contains(&PolicyMode::Enforce)
-        });
-        let checker = PipelineChecker { ticket: call.ticket.clone(), details, enforces_policy };
+        let checker = PipelineChecker { ticket: call.ticket.clone(), details };
         Ok(Self { router: Arc::clone(&call.context), scrub, checker, file, recorder })
     }
 
@@ -184,9 +178,5 @@ impl Checker for PipelineChecker {
             retry_after: error.retry_after(),
         };
         check.map(move |result| result.map_err(convert)).boxed()
-    }
-
-    fn enforces_policy(&self) -> BoxFuture<'_, bool> {
-        std::future::ready(self.enforces_policy).boxed()
     }
 }
