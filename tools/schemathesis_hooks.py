@@ -395,6 +395,9 @@ def map_case(ctx, case):
     asked, sent = named_once(case.query, has_key), named_once(whole(case.body), has_key)
     if is_positive(case):
         path = ctx.operation.path
+        if path.endswith("/ftc") and case.method == "PUT":
+            # Only a federal registry has an FTC account.
+            case.path_parameters = {**case.path_parameters, "id": "federal"}
         asked = query(path, asked) if isinstance(asked, dict) else asked
         sent = body(path, sent) if isinstance(sent, dict) else sent
     else:
