@@ -12,7 +12,7 @@ use crate::container::encoding::text_of;
 use crate::container::input::{Input, Line};
 use crate::header::DELIMITERS;
 use crate::rows::split::{Splitter, is_blank};
-use crate::{Action, LineError, ListChange, ListFileError, Options};
+use crate::{Action, LineError, ListChange, ListFileError, Options, ReadAs};
 
 /// The columns of a reject file.
 const COLUMNS: [&str; 3] = ["phone_number", "changed_at", "action"];
@@ -42,11 +42,12 @@ struct Fields<'a> {
 
 pub(crate) fn read(input: &mut Input<'_, '_>, options: &Options, tally: &mut Tally<'_>) -> Result<(), ListFileError> {
     let mut form = Form::of(input.whole_lines(), PhoneParser::new(options)?);
-    let mut previous_length = 0;
+    let (mut previous_length, mut titles) = (0, 0);
     while let Some(Line { bytes, offset, end }) = input.line(tally.line())? {
         let line = bytes.trim_ascii();
-        let is_title = previous_length == 0 && count_digits(line) < NUMBER_DIGITS;
-        if !is_blank(line) && !is_title {
+        if previous_length == 0 && is_title(line) {
+            titles += u64::from(!is_blank(line));
+        } else if !is_blank(line) {
             match form.change(line) {
                 Ok((change, form)) => tally.accept_change(change, form, offset)?,
                 // The action is last, so a truncated line has none.
@@ -60,7 +61,16 @@ pub(crate) fn read(input: &mut Input<'_, '_>, options: &Options, tally: &mut Tal
         }
         tally.next_lines(1);
     }
+    if titles > 0 {
+        tally.read_as(&ReadAs { blank: titles, ..ReadAs::default() });
+    }
     Ok(())
+}
+
+/// Whether a line before the first change is a title or a header. One with an action is a change that lost its number.
+fn is_title(line: &[u8]) -> bool {
+    let mut cells = line.split(|byte| DELIMITERS.contains(byte) || *byte == b'"').map(<[u8]>::trim_ascii);
+    count_digits(line) < NUMBER_DIGITS && !cells.any(|cell| matches!(cell, b"A" | b"a" | b"D" | b"d"))
 }
 
 /// Whether a line looks like a change, valid or not: a number, then a time or an action.

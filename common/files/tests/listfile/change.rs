@@ -72,6 +72,19 @@ fn changes_that_are_invalid_are_returned_and_load_once_they_are_corrected() {
 }
 
 #[test]
+fn a_first_line_that_lost_its_start_is_not_skipped_as_a_title() {
+    let line = "2015550100,2026-08-29T08:00:00,A\n";
+    for format in [None, Some(Format::Change)] {
+        let read =
+            |first: &str| entries("list.txt", format!("{first}{line}"), &Options { format, ..Options::default() });
+        for start in 1..line.len() - 1 {
+            assert!(read(&line[start..]).is_err(), "{format:?}: {:?}", &line[start..]);
+        }
+        assert_eq!(read("Changes of 2026\n").unwrap().0.files[0].read_as.blank, 1);
+    }
+}
+
+#[test]
 fn changes_come_in_file_order_and_their_times_are_summed_up() {
     let content =
         "2015550100,2026-08-29T08:00:00,A\n2015550100,2026-08-27T08:00:00,D\n2015550100,2026-08-28T08:00:00,A\n";
