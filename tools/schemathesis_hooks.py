@@ -254,6 +254,9 @@ def registry(fields):
     fields = without(fields, "sync_adds", "jurisdiction")
     if not isinstance(fields.get("url"), str) or fields.get("type") == "internal":
         fields = without(fields, "url", "lookup_url", "api_key", "schedule")
+    else:
+        # A stored key does not move to a new location.
+        fields = {"api_key": None, **fields}
     if fields.get("owner"):
         fields = {**fields, "owner": "default"}
     if (fields.get("reading") or {}).get("mapping") is not None:
@@ -291,6 +294,9 @@ def plan(fields):
 def body(path, fields):
     if path.endswith("/cluster/plan"):
         return plan(fields)
+    if path.endswith("/registries/{id}") and (fields.get("reading") or {}).get("default_country"):
+        # The country sets a federal registry's jurisdiction, which cannot change once it has a list.
+        fields = {**fields, "reading": {**fields["reading"], "default_country": 1, "national_digits": 10}}
     if path.endswith(("/registries", "/registries/{id}")):
         return registry(fields)
     if path.endswith(("/tenants", "/tenants/{name}")):
