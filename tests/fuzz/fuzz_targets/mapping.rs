@@ -7,7 +7,7 @@ use dnc_core::codec;
 use dnc_files::{Action, Entry, ListFileError, ListKind, Mapping, Options};
 use dnc_fuzz::content::Row;
 use dnc_fuzz::mapping::{ArbitraryMapping, write_rows};
-use dnc_fuzz::{assert_no_line_lost, read_twice, verify_net_changes, verify_preview};
+use dnc_fuzz::{assert_no_line_lost, is_archive, read_twice, verify_net_changes, verify_preview};
 use jiff::civil::date;
 use libfuzzer_sys::fuzz_target;
 
@@ -60,8 +60,7 @@ fuzz_target!(|input: Input<'_>| {
             }
         }
         (Err(error), Err(_)) => {
-            let is_archive = input.content.starts_with(b"PK");
-            assert!(is_archive || matches!(error, ListFileError::Mapping(_)), "{error}");
+            assert!(is_archive(input.content) || matches!(error, ListFileError::Mapping(_)), "{error}");
         }
         (Err(_), Ok(())) => {}
         (Ok(_), Err(mapping_error)) => panic!("an invalid mapping was accepted: {mapping_error}"),

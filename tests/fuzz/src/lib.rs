@@ -152,7 +152,9 @@ fn verify_summary(summary: &Summary, entries: &[Entry], options: &Options) {
             _ => panic!("an entry does not match the list kind"),
         }
     }
-    let range = times.iter().min().zip(times.iter().max());
+    // Changes without a time column get the list's date, which is not reported as their time span.
+    let has_times = options.mapping.as_ref().is_none_or(|mapping| mapping.columns.time.is_some());
+    let range = times.iter().min().zip(times.iter().max()).filter(|_| has_times);
     assert_eq!(summary.times.as_ref().map(|times| (&times.earliest, &times.latest)), range);
 }
 
@@ -167,6 +169,7 @@ fn assert_no_number_leaked(error: &ListFileError, content: &[u8]) {
     assert!(!has_digits, "the error may contain a phone number");
 }
 
-fn is_archive(content: &[u8]) -> bool {
-    content.starts_with(b"PK")
+/// Whether the content starts like a ZIP or gzip file.
+pub fn is_archive(content: &[u8]) -> bool {
+    content.starts_with(b"PK") || content.starts_with(b"\x1f\x8b")
 }
