@@ -231,7 +231,15 @@ impl Tenants {
         loop {
             // Omitted settings keep their current values, which this router may not have seen yet.
             let (_, snapshot) = commit::propose(&self.cluster, &Change::Read, deadline).await?;
-            let patch = build_patch(&snapshot.catalog, snapshot.catalog.tenants.get(&id).ok_or(Error::NotFound)?)?;
+            let current = snapshot.catalog.tenants.get(&id).ok_or(Error::NotFound)?;
+            let patch = match build_patch(&snapshot.catalog, current) {
+                Err(Error::Change(ChangeError::Rejected(CatalogRejection::LevelTooLow { needed, .. })))
+                    if self.cluster.wait_for_level(needed).await =>
+                {
+                    continue;
+                }
+                result => result?,
+            };
             let change = match patch.to_legacy_change() {
                 _ if snapshot.catalog.level >= LEVEL_5 => Change::PatchTenant(patch.into()),
                 Some(change) => change,

@@ -225,3 +225,19 @@ async fn a_legal_hold_rejects_shorter_retention_and_turning_recording_off() {
         set(request).await.expect("allowed without a hold");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_change_waits_for_the_feature_level_of_a_new_cluster() {
+    let (mut catalog, fake) = (FakeCluster::at_latest_level().snapshot().catalog.clone(), FakeCluster::empty());
+    catalog.level = LEVEL_5;
+    fake.set_catalog(catalog);
+    let tenants = Tenants::new(fake.shared());
+    let request = v1::PoliciesPatch { attempts: "enforce".into(), ..Default::default() };
+    let error = tenants.patch_policies(DEFAULT_TENANT_ID, &request).await.expect_err("the level does not rise");
+    assert!(matches!(error, Error::Change(ChangeError::Rejected(CatalogRejection::LevelTooLow { .. }))), "{error}");
+
+    let mut change = std::pin::pin!(tenants.patch_policies(DEFAULT_TENANT_ID, &request));
+    tokio::time::timeout(std::time::Duration::from_secs(1), &mut change).await.expect_err("the change should wait");
+    fake.change(Change::RaiseLevel { to: LEVEL_6 });
+    change.await.expect("the level has risen");
+}
