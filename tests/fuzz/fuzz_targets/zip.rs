@@ -5,7 +5,7 @@
 use std::io::{Cursor, Write};
 
 use arbitrary::Arbitrary;
-use dnc_files::Options;
+use dnc_files::{Action, Entry, Format, ListFileError, Options};
 use dnc_fuzz::content::Content;
 use dnc_fuzz::{read_twice, verify_preview};
 use libfuzzer_sys::fuzz_target;
@@ -46,12 +46,20 @@ fuzz_target!(|input: Input<'_>| {
             if let (true, Ok((summary, entries))) = (is_intact, result) {
                 // An archive must yield the same entries as its files read in order.
                 let mut expected = Vec::new();
+                let has_addition =
+                    entries.iter().any(|entry| matches!(entry, Entry::Change(change) if change.action == Action::Add));
                 for file in &summary.files {
                     let content = files.iter().find(|(name, ..)| file_name(*name) == file.name);
                     let (.., content) = content.expect("the file should be in the archive");
-                    let (_, entries) =
-                        read_twice(&file.name, content, &options).expect("the file should also parse on its own");
-                    expected.extend(entries);
+                    let alone = match read_twice(&file.name, content, &options) {
+                        // An A in another file of the archive shows that D means "delete".
+                        Err(ListFileError::OnlyDeletions { .. }) if has_addition => {
+                            let declared = Options { format: Some(Format::Change), ..options.clone() };
+                            read_twice(&file.name, content, &declared)
+                        }
+                        result => result,
+                    };
+                    expected.extend(alone.expect("the file should also parse on its own").1);
                 }
                 assert_eq!(entries, expected);
             }
