@@ -158,10 +158,10 @@ fn verify_summary(summary: &Summary, entries: &[Entry], options: &Options) {
     assert_eq!(summary.times.as_ref().map(|times| (&times.earliest, &times.latest)), range);
 }
 
-/// Asserts that the error leaks no phone number from the file. Archives are skipped, because their file names may
+/// Asserts that the error leaks no phone number from the file. ZIP files are skipped, because their file names may
 /// contain digits.
 fn assert_no_number_leaked(error: &ListFileError, content: &[u8]) {
-    if is_archive(content) {
+    if is_zip(content) {
         return;
     }
     let message = error.to_string();
@@ -171,5 +171,9 @@ fn assert_no_number_leaked(error: &ListFileError, content: &[u8]) {
 
 /// Whether the content starts like a ZIP or gzip file.
 pub fn is_archive(content: &[u8]) -> bool {
-    content.starts_with(b"PK") || content.starts_with(b"\x1f\x8b")
+    is_zip(content) || content.starts_with(b"\x1f\x8b")
+}
+
+fn is_zip(content: &[u8]) -> bool {
+    content.starts_with(b"PK")
 }
