@@ -28,7 +28,7 @@ flags=(
 )
 version="$(sed -n '/^name = "librocksdb-sys"$/{n;s/^version = "\(.*\)"$/\1/p}' Cargo.lock)"
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
-folder="$target/rocksdb-${version#*+}-$(sha256sum <<<"$version ${flags[*]}" | cut -c1-8)"
+folder="$target/rocksdb-${version#*+}-$(cat - tools/rocksdb_crc32c.cc <<<"$version ${flags[*]}" | sha256sum | cut -c1-8)"
 
 # The folder of a crate's sources, which cargo downloads if need be.
 sources() {
@@ -44,9 +44,9 @@ build() {
     rm -rf "$part"
     mkdir "$part"
     # The crate brings a build_version.cc of its own, which nothing else can be compiled with.
-    sed -n '/build_version/d; s/..*/#include "&"/p' "$crate/rocksdb_lib_sources.txt" >"$part/all"
+    sed -n '/build_version/d; /crc32c\.cc/d; s/..*/#include "&"/p' "$crate/rocksdb_lib_sources.txt" >"$part/all"
     split --number=l/12 --additional-suffix=.cc "$part/all" "$part/part-"
-    cp "$crate/build_version.cc" "$part/"
+    cp "$crate/build_version.cc" tools/rocksdb_crc32c.cc "$part/"
     (cd "$part" && printf '%s\n' *.cc) | xargs -P "$(nproc)" -I{} \
         "${CXX:-clang++}" "${flags[@]}" -I"$crate/rocksdb/include" -I"$crate/rocksdb" -I"$crate" -I"$lz4/liblz4/lib" -c "$part/{}" -o "$part/{}.o"
     ar crs "$part/librocksdb.a" "$part"/*.o
