@@ -54,7 +54,13 @@ pub enum FeedItem {
     Job(TenantId, RequestId),
     /// The answers about this number's reassignment have changed. Needs feature level 6.
     Answers(TenantId, PhoneNumber),
+    /// A violation, and the following ones that have the same tenant and result. Needs feature level 6.
+    Violations(Violation, Vec<SimilarViolation>),
 }
+
+/// The event ID, number, time and call ID that distinguish a [`Violation`] from an earlier one. A tuple is stored
+/// without field names.
+pub type SimilarViolation = (RequestId, PhoneNumber, u64, String);
 
 /// A change to an opt-out. It has no personal details, so it never needs to be erased.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,6 +148,7 @@ impl FeedEntry {
     pub fn event_count(&self) -> u64 {
         let count = |item: &FeedItem| match item {
             FeedItem::OptOuts(_, entries) | FeedItem::Changes(_, entries) => entries.len() as u64,
+            FeedItem::Violations(_, others) => 1 + others.len() as u64,
             FeedItem::Violation(_) | FeedItem::Dropped(..) | FeedItem::Job(..) | FeedItem::Answers(..) => 1,
         };
         self.items.iter().map(count).sum()
@@ -152,6 +159,20 @@ impl FeedEntry {
         match self.items.last_mut() {
             Some(FeedItem::OptOuts(last, entries)) if *last == change => entries.push((number, id)),
             _ => self.items.push(FeedItem::OptOuts(change, vec![(number, id)])),
+        }
+    }
+
+    /// Appends a violation. Needs feature level 6.
+    pub fn add_violation(&mut self, violation: &Violation) {
+        let Violation { id, tenant, number, at_ms, stopped, verdict, reasons, registries, call_id } = violation;
+        match self.items.last_mut() {
+            Some(FeedItem::Violations(first, others))
+                if (&first.tenant, &first.stopped, &first.verdict, &first.reasons, &first.registries)
+                    == (tenant, stopped, verdict, reasons, registries) =>
+            {
+                others.push((*id, *number, *at_ms, call_id.clone()));
+            }
+            _ => self.items.push(FeedItem::Violations(violation.clone(), Vec::new())),
         }
     }
 

@@ -46,7 +46,7 @@ pub const LEVEL_5: u32 = 5;
 /// key tracking, replaying the change log after a shard recovery, generic inbound webhooks, suspending a tenant
 /// without a resource version, records of imports and scrubs ([`crate::job`]), previews, [`crate::undo`], saved layouts,
 /// the objections to lists that were cut, the settings of state rules, open contracts, refusals of consent,
-/// [`crate::attempts`] and [`crate::reassigned`].
+/// grouped violation events, [`crate::attempts`] and [`crate::reassigned`].
 pub const LEVEL_6: u32 = 6;
 
 /// The release that a process runs. A process that reports none runs release 0.1.

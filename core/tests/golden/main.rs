@@ -51,6 +51,7 @@ fn all_cases() -> BTreeMap<String, Golden> {
         ("refusal".into(), golden(state_law::refusal())),
         ("attempts".into(), golden_since_level_6(attempts::attempts())),
         ("answers".into(), golden_since_level_6(attempts::answers())),
+        ("violations".into(), golden_since_level_6(values::grouped_violations())),
         ("suppression".into(), golden(entries::suppression())),
         ("trace".into(), golden((entries::suppression(), commands::removal()))),
         ("exemption".into(), golden(entries::exemption())),

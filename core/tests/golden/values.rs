@@ -361,6 +361,11 @@ pub fn feed_entry(number: PhoneNumber) -> FeedEntry {
     }
 }
 
+pub fn grouped_violations() -> FeedItem {
+    let FeedItem::Violation(first) = feed_entry(number()).items.remove(1) else { panic!("not a violation") };
+    FeedItem::Violations(first, vec![(RequestId(9), number(), 6, "d".into())])
+}
+
 pub fn actor() -> Actor {
     Actor { key: "ops 9".into(), router: "r:7400".into(), at_ms: 5 }
 }

@@ -36,6 +36,12 @@ pub fn entry_events(entry: FeedEntry, catalog: &Catalog) -> Vec<Event> {
             // Only backups read the change feed.
             FeedItem::Changes(..) | FeedItem::Job(..) | FeedItem::Answers(..) => {}
             FeedItem::Violation(item) => events.push(violation_event(item, catalog)),
+            FeedItem::Violations(first, others) => {
+                events.push(violation_event(first.clone(), catalog));
+                events.extend(others.into_iter().map(|(id, number, at_ms, call_id)| {
+                    violation_event(Violation { id, number, at_ms, call_id, ..first.clone() }, catalog)
+                }));
+            }
             FeedItem::Dropped(tenant, count) => {
                 let data = json!({ "of": "violations", "cause": "dropped", "count": count });
                 let (kind, severity, at_ms) = (EventKind::Gap, Severity::Medium, entry.at_ms);
@@ -177,4 +183,37 @@ fn providers(names: &[String], catalog: &Catalog) -> Vec<(String, RegistryKind)>
         .filter(|registry| !registry.kind.is_internal())
         .map(|registry| (registry.name.clone(), registry.kind))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_core::codec;
+    use dnc_core::ids::RequestId;
+
+    use super::*;
+
+    #[test]
+    fn grouped_violations_give_the_same_events_as_separate_ones() {
+        // Each of the 5 shared fields changes at a different index.
+        let violation = |index: u64| Violation {
+            id: RequestId(index.into()),
+            number: PhoneNumber::from_u64(12_015_550_100 + index).unwrap(),
+            at_ms: index,
+            call_id: index.to_string(),
+            tenant: TenantId((index > 2).into()),
+            stopped: index > 3,
+            verdict: (index > 6).to_string(),
+            reasons: vec![(index > 9).to_string()],
+            registries: vec![(index > 12).to_string()],
+        };
+        let separate = FeedEntry { at_ms: 1, items: (0..16).map(violation).map(FeedItem::Violation).collect() };
+        let mut grouped = FeedEntry { at_ms: 1, items: Vec::new() };
+        (0..16).for_each(|index| grouped.add_violation(&violation(index)));
+        assert_eq!((grouped.items.len(), grouped.event_count()), (6, 16));
+        let events = |entry: FeedEntry| {
+            let events = entry_events(codec::decode(&codec::encode(&entry)).unwrap(), &Catalog::default());
+            Vec::from_iter(events.iter().map(|event| (event.number, format!("{event:?}"))))
+        };
+        assert_eq!(events(grouped), events(separate));
+    }
 }

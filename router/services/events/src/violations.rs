@@ -14,6 +14,7 @@ use dnc_cluster::shares::{Account, FairSemaphore, Permit};
 use dnc_core::command::{MAX_BATCH, ShardCommand};
 use dnc_core::feed::{EVENTS_LEVEL, FeedEntry, FeedItem, VIOLATIONS_SHARD, Violation};
 use dnc_core::ids::TenantId;
+use dnc_core::release::LEVEL_6;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -84,7 +85,9 @@ impl ViolationQueue {
     /// Writes the violations that are queued now. Returns false on an error or at the deadline. Must not be called concurrently.
     pub async fn flush(&self, deadline: Instant) -> bool {
         loop {
-            let items: Vec<FeedItem> = {
+            let mut entry = FeedEntry { at_ms: now_ms(), items: Vec::new() };
+            let can_group = self.cluster.snapshot().catalog.level >= LEVEL_6;
+            {
                 let QueueState { items, dropped } = &mut *self.queue.lock();
                 if items.len() < MAX_QUEUED {
                     items.extend(
@@ -93,13 +96,18 @@ impl ViolationQueue {
                             .map(|(tenant, count)| (FeedItem::Dropped(tenant, count), None)),
                     );
                 }
-                items.iter().take(MAX_BATCH).map(|(item, _)| item.clone()).collect()
-            };
-            let count = items.len();
+                for (item, _) in items.iter().take(MAX_BATCH) {
+                    match item {
+                        FeedItem::Violation(violation) if can_group => entry.add_violation(violation),
+                        _ => entry.items.push(item.clone()),
+                    }
+                }
+            }
+            let count = entry.event_count() as usize;
             if count == 0 {
                 return true;
             }
-            let command = ShardCommand::Publish(FeedEntry { at_ms: now_ms(), items });
+            let command = ShardCommand::Publish(entry);
             // A write with almost no time remaining would be sent, time out, and then be sent again.
             if Instant::now() + BATCH_DELAY > deadline
                 || self.cluster.write(VIOLATIONS_SHARD, &command, deadline).await.is_err()
