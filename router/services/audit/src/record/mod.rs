@@ -80,8 +80,9 @@ impl Recorder {
         if dnc_planted::is_bug_enabled(Bug::RespondBeforeRecord) {
             return true;
         }
-        self.inner.wake.notify_one();
+        // Subscribe first, because the sender holds back a partial batch that nothing waits for.
         let mut replicated = self.inner.replicated.subscribe();
+        self.inner.wake.notify_one();
         timeout_at(deadline, replicated.wait_for(|replicated| *replicated >= count)).await.is_ok()
     }
 

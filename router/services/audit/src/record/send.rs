@@ -64,18 +64,23 @@ impl Sender {
         }
     }
 
-    /// Sends all full batches and the open one. If `is_final`, marks the last one as the end of the run.
+    /// Sends all full batches, and the open one if it is due. If `is_final`, marks the last one as the end of the run.
     pub async fn send_all(&mut self, inner: &Inner, is_final: bool) {
         loop {
             let mut took_open_batch = false;
             while self.encoding.len() < MAX_ENCODING_BATCHES && !took_open_batch {
                 let is_log_open = self.cluster.snapshot().catalog.audit.log.is_some();
-                let is_heartbeat_due = self.last_sent.is_none_or(|last| last.elapsed() >= HEARTBEAT_INTERVAL);
+                let is_heartbeat_due = self.is_idle_for(HEARTBEAT_INTERVAL);
+                let is_flush_due =
+                    is_final || inner.replicated.receiver_count() > 0 || self.is_idle_for(FLUSH_INTERVAL);
                 let mut queue = inner.queue.lock();
                 if !queue.has_full_batch() && (self.sending.is_some() || !self.encoding.is_empty()) {
                     break;
                 }
                 took_open_batch = !queue.has_full_batch();
+                if took_open_batch && !is_flush_due {
+                    return;
+                }
                 let Some(builder) = queue.pop_batch(is_log_open && (is_final || is_heartbeat_due)) else { return };
                 let (run, is_last) = (self.run, is_final && took_open_batch);
                 self.encoding.push_back(tokio::task::spawn_blocking(move || {
@@ -100,6 +105,10 @@ impl Sender {
                 return;
             }
         }
+    }
+
+    fn is_idle_for(&self, time: Duration) -> bool {
+        self.last_sent.is_none_or(|last| last.elapsed() >= time)
     }
 
     /// Tries the shards round-robin until one stores the batch.
@@ -129,5 +138,35 @@ impl Sender {
             }
             sleep(if attempt < shards.into() { backoff.peek() } else { backoff.next_delay() }).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_cluster::testing::FakeCluster;
+    use dnc_proof::records::Record;
+
+    use super::*;
+    use crate::record::Recorder;
+
+    #[tokio::test(start_paused = true)]
+    async fn records_after_a_full_batch_wait_for_the_flush_interval_unless_a_request_needs_them() {
+        let recorder = Recorder::new(FakeCluster::at_latest_level().shared(), u64::MAX);
+        let (inner, mut sender) = (&recorder.inner, recorder.inner.sender.lock().await);
+        let mut unsent_after_one_more = async |is_final| {
+            recorder.record_action(None, &Record::default());
+            sender.send_all(inner, is_final).await;
+            inner.queue.lock().count() - *inner.replicated.borrow()
+        };
+        while !inner.queue.lock().has_full_batch() {
+            recorder.record_action(None, &Record::default());
+        }
+        assert_eq!(unsent_after_one_more(false).await, 1);
+        tokio::time::advance(FLUSH_INTERVAL).await;
+        assert_eq!(unsent_after_one_more(false).await, 0);
+        let request = inner.replicated.subscribe();
+        assert_eq!(unsent_after_one_more(false).await, 0);
+        drop(request);
+        assert_eq!([unsent_after_one_more(false).await, unsent_after_one_more(true).await], [1, 0]);
     }
 }
