@@ -158,8 +158,8 @@ pub fn serve_http(listener: TcpListener, tls: Tls, app: HttpApp, state: State) -
                 .timer(TokioTimer::new())
                 .header_read_timeout(header_timeout)
                 .max_buf_size(MAX_HTTP_BUFFER_BYTES)
-                // Most responses are small, and one buffer is cheaper to send than two.
-                .writev(false)
+                // Most responses are small, and one buffer is cheaper to send than two. TLS joins them as it encrypts.
+                .writev(connection.socket.is_secured())
                 .serve_connection(TokioIo::new(connection), service)
                 .with_upgrades()
         };
