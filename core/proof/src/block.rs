@@ -58,6 +58,13 @@ pub struct Block {
     key: BlockKey,
 }
 
+/// The part of a block that the phone number index needs.
+pub struct BlockNumbers {
+    /// The phone number of each record that has one and is not erased.
+    pub numbers: Vec<u64>,
+    pub erased_count: usize,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenBlockError {
     /// The file was modified, or the key belongs to another block.
@@ -113,21 +120,32 @@ impl BlockKey {
 
     /// Decrypts and decodes a block file. Returns `None` if `number` is given and no record has that phone number.
     pub fn open(self, mut file: Vec<u8>, number: Option<u64>) -> Result<Option<Block>, OpenBlockError> {
-        let records = match &self.0 {
-            KeyMaterial::Secret(_) if !file.starts_with(MAGIC) => return Err(OpenBlockError::Decryption),
+        let Some(records) = Records::decode_if_contains(self.plaintext(&mut file)?, number)? else { return Ok(None) };
+        if matches!(&self.0, KeyMaterial::Redacted { salts, .. } if salts.len() != records.len() * size_of::<Salt>()) {
+            return Err(DecodeRecordsError.into());
+        }
+        Ok(Some(Block { records, key: self }))
+    }
+
+    /// Decrypts a block file, and decodes only its phone numbers.
+    pub fn open_numbers(self, mut file: Vec<u8>) -> Result<BlockNumbers, OpenBlockError> {
+        let mut numbers = Records::decode_numbers(self.plaintext(&mut file)?)?;
+        numbers.retain(|number| *number != 0);
+        let erased_count = if let KeyMaterial::Redacted { erased, .. } = &self.0 { erased.len() } else { 0 };
+        Ok(BlockNumbers { numbers, erased_count })
+    }
+
+    /// Returns the encoded records.
+    fn plaintext<'a>(&'a self, file: &'a mut [u8]) -> Result<&'a [u8], OpenBlockError> {
+        match &self.0 {
+            KeyMaterial::Secret(_) if !file.starts_with(MAGIC) => Err(OpenBlockError::Decryption),
             KeyMaterial::Secret(secret) => {
                 let nonce = Nonce::assume_unique_for_key(RECORDS_NONCE);
                 let plaintext = cipher(secret).open_in_place(nonce, Aad::from(MAGIC), &mut file[MAGIC.len()..]);
-                Records::decode_if_contains(plaintext.map_err(|_| OpenBlockError::Decryption)?, number)?
+                Ok(plaintext.map_err(|_| OpenBlockError::Decryption)?)
             }
-            KeyMaterial::Redacted { records, salts, .. } => match Records::decode_if_contains(records, number)? {
-                Some(records) if salts.len() != records.len() * size_of::<Salt>() => {
-                    return Err(DecodeRecordsError.into());
-                }
-                records => records,
-            },
-        };
-        Ok(records.map(|records| Block { records, key: self }))
+            KeyMaterial::Redacted { records, .. } => Ok(records),
+        }
     }
 }
 
@@ -230,6 +248,9 @@ mod tests {
             }
             let block = open_block(&key, &file);
             prop_assert_eq!(block.tree(), tree);
+            let BlockNumbers { numbers, erased_count } = key.open_numbers(file).unwrap();
+            let expected = block.records().iter().map(|record| record.number).filter(|number| *number != 0);
+            prop_assert_eq!((numbers, erased_count), (expected.collect(), block.erased_count()));
             for (row, original) in records.iter().enumerate() {
                 let disclosed = block.disclose(row);
                 prop_assert_eq!(disclosed.is_none(), erased_numbers.contains(&original.number));

@@ -84,6 +84,12 @@ impl Records {
         Ok(Records::decode_if_contains(bytes, None)?.expect("no number filter was given"))
     }
 
+    /// Decodes only each record's phone number, which needs no decompression.
+    pub(crate) fn decode_numbers(bytes: &[u8]) -> Result<Vec<u64>, DecodeRecordsError> {
+        let columns: Columns = rmp_serde::from_slice(bytes).map_err(|_| DecodeRecordsError)?;
+        Ok(columns.numbers.values(columns.records)?.collect())
+    }
+
     /// Like [`Self::decode`], but returns `None` if `number` is given and no record has it. That case skips
     /// decompression, so it is much cheaper.
     pub fn decode_if_contains(bytes: &[u8], number: Option<u64>) -> Result<Option<Records>, DecodeRecordsError> {

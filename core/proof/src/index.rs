@@ -61,8 +61,11 @@ impl SegmentBuilder {
         let Self { mut key, pages } = self;
         let (cipher, mut file) = (cipher(&key.secret), Vec::new());
         for (page_index, mut page) in pages.into_iter().enumerate() {
-            page.sort_unstable();
-            page.dedup();
+            // Lookups need no order. Only a number that is checked very often makes a page this large.
+            if page.len() as u64 > PAGE_ENTRIES * 5 / 4 {
+                page.sort_unstable();
+                page.dedup();
+            }
             let mut bytes: Vec<u8> = page.into_iter().flat_map(u32::to_be_bytes).collect();
             cipher.seal_in_place_append_tag(nonce(page_index), Aad::from(AAD), &mut bytes).expect("a page is small");
             file.extend(bytes);
@@ -123,6 +126,14 @@ fn nonce(page: usize) -> Nonce {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_number_that_is_checked_repeatedly_does_not_enlarge_its_page() {
+        let mut builder = SegmentBuilder::new(20_000, [7; 32]);
+        builder.add(0, std::iter::repeat_n(5, 20_000));
+        let page = builder.finish().1.page_range(5);
+        assert!(page.end - page.start < 100, "{page:?}");
+    }
 
     #[test]
     fn lookup_has_no_false_negatives_and_few_false_positives() {

@@ -1,7 +1,7 @@
 //! SHA-256 of many short messages at a time, one in each SIMD lane. The `sha2` crate hashes only one message, and every
 //! audit record needs two hashes.
 
-use pulp::bytemuck::{cast_slice, cast_slice_mut};
+use pulp::bytemuck::cast_slice;
 use pulp::{Arch, Simd, WithSimd};
 
 use crate::merkle::Hash;
@@ -26,6 +26,8 @@ const ROUND_CONSTANTS: [u32; 64] = [
 
 /// The same 32-bit word of every message.
 type Words = [u32; MAX_LANES];
+/// One hash in each lane.
+type Hashes = [Words; 8];
 
 /// Hashes padded messages in order. Consecutive ones of the same length are hashed together.
 pub struct BatchHasher {
@@ -45,6 +47,12 @@ impl BatchHasher {
 
     #[inline]
     pub fn push(&mut self, padded: &[u8]) {
+        self.push_similar(padded, 0);
+    }
+
+    /// Adds a message that differs from the `similar` messages before it only in its first block.
+    #[inline]
+    pub fn push_similar(&mut self, padded: &[u8], similar: usize) {
         if !self.uses_lanes {
             return self.hashes.push(padded::sha256(padded));
         }
@@ -54,10 +62,10 @@ impl BatchHasher {
             self.blocks.resize(blocks.len(), Default::default());
         }
         let lane = self.pending % MAX_LANES;
-        for (transposed, block) in self.blocks.iter_mut().zip(blocks) {
-            for (words, bytes) in transposed.iter_mut().zip(block.as_chunks().0) {
-                words[lane] = u32::from_be_bytes(*bytes);
-            }
+        // The lane still has the other blocks of its previous message.
+        let changed = if similar >= MAX_LANES { &blocks[..1] } else { blocks };
+        for (transposed, block) in self.blocks.iter_mut().zip(changed) {
+            set_lane(transposed, lane, block);
         }
         self.pending += 1;
     }
@@ -70,12 +78,37 @@ impl BatchHasher {
     fn flush(&mut self) {
         let messages = std::mem::take(&mut self.pending);
         let state = Arch::new().dispatch(Batch { blocks: &self.blocks, messages });
-        self.hashes.extend((0..messages.min(MAX_LANES)).map(|lane| {
-            let mut hash = Hash::default();
-            hash.as_chunks_mut().0.iter_mut().zip(&state).for_each(|(bytes, words)| *bytes = words[lane].to_be_bytes());
-            hash
-        }));
+        self.hashes.extend((0..messages.min(MAX_LANES)).map(|lane| hash_in_lane(&state, lane)));
     }
+}
+
+#[inline]
+fn set_lane(transposed: &mut [Words], lane: usize, bytes: &[u8]) {
+    transposed.iter_mut().zip(bytes.as_chunks().0).for_each(|(words, bytes)| words[lane] = u32::from_be_bytes(*bytes));
+}
+
+#[inline]
+fn hash_in_lane(hashes: &Hashes, lane: usize) -> Hash {
+    let mut hash = Hash::default();
+    hash.as_chunks_mut().0.iter_mut().zip(hashes).for_each(|(bytes, words)| *bytes = words[lane].to_be_bytes());
+    hash
+}
+
+/// Splits a Merkle tree into one subtree for each lane, and returns their roots. Inner nodes then need no transposing.
+/// Returns `None` unless the tree is complete and large enough.
+pub fn subtree_roots(leaves: &[Hash]) -> Option<[Hash; MAX_LANES]> {
+    if !leaves.len().is_power_of_two() || leaves.len() <= MAX_LANES || !are_lanes_faster() {
+        return None;
+    }
+    let stride = leaves.len() / MAX_LANES;
+    let mut level = vec![Hashes::default(); stride];
+    for (index, hashes) in level.iter_mut().enumerate() {
+        for lane in 0..MAX_LANES {
+            set_lane(hashes, lane, &leaves[lane * stride + index]);
+        }
+    }
+    Arch::new().dispatch(Subtrees(&mut level));
+    Some(std::array::from_fn(|lane| hash_in_lane(&level[0], lane)))
 }
 
 /// The hash of each text. Those of similar length are hashed together.
@@ -96,10 +129,10 @@ pub fn hash_texts(texts: &[String]) -> Vec<Hash> {
     hashes
 }
 
-/// On a CPU with SHA instructions, `sha2` uses those.
+/// The SHA instructions, which `sha2` uses, are faster than 8 lanes and slower than 16.
 fn are_lanes_faster() -> bool {
     #[cfg(target_arch = "x86_64")]
-    return is_x86_feature_detected!("avx2") && !is_x86_feature_detected!("sha");
+    return is_x86_feature_detected!("avx512f") || is_x86_feature_detected!("avx2") && !is_x86_feature_detected!("sha");
     #[cfg(not(target_arch = "x86_64"))]
     false
 }
@@ -109,53 +142,117 @@ struct Batch<'a> {
     messages: usize,
 }
 
-impl WithSimd for Batch<'_> {
-    type Output = [Words; 8];
+/// The leaves of one tree in each lane. The roots replace the first leaves.
+struct Subtrees<'a>(&'a mut [Hashes]);
 
-    /// FIPS 180-4, section 6.2.2.
+impl WithSimd for Batch<'_> {
+    type Output = Hashes;
+
     #[inline(always)]
-    fn with_simd<S: Simd>(self, simd: S) -> [Words; 8] {
-        let (mut hashes, mut schedule) = ([Words::default(); 8], [simd.splat_u32s(0); 64]);
+    fn with_simd<S: Simd>(self, simd: S) -> Hashes {
+        let mut hashes = Hashes::default();
         for first in (0..self.messages).step_by(S::U32_LANES) {
-            let mut state = [simd.splat_u32s(0); 8];
-            for (vector, initial) in state.iter_mut().zip(INITIAL_STATE) {
-                *vector = simd.splat_u32s(initial);
-            }
+            let mut state = initial_state(simd);
             for block in self.blocks {
-                for (vector, words) in cast_slice_mut(&mut schedule).chunks_exact_mut(S::U32_LANES).zip(block) {
-                    vector.copy_from_slice(&words[first..][..S::U32_LANES]);
-                }
-                compress(simd, &mut state, &mut schedule);
+                compress(simd, &mut state, load(simd, block, first));
             }
-            for (words, vector) in hashes.iter_mut().zip(cast_slice(&state).chunks_exact(S::U32_LANES)) {
-                words[first..][..S::U32_LANES].copy_from_slice(vector);
-            }
+            store::<S>(&mut hashes, first, state);
         }
         hashes
     }
 }
 
-/// `schedule` starts with the 16 words of a block. A closure here might be compiled without the CPU's features.
+impl WithSimd for Subtrees<'_> {
+    type Output = ();
+
+    #[inline(always)]
+    fn with_simd<S: Simd>(self, simd: S) {
+        for height in (0..self.0.len().ilog2()).rev() {
+            for parent in 0..1 << height {
+                for first in (0..MAX_LANES).step_by(S::U32_LANES) {
+                    // The prefix byte 1 shifts the children by 8 bits. The padding follows them.
+                    let mut block: [_; 16] = load(simd, self.0[2 * parent..][..2].as_flattened(), first);
+                    let (mut state, mut last) = (initial_state(simd), [simd.splat_u32s(0); 16]);
+                    let mut carry = simd.splat_u32s(1 << 24);
+                    for words in &mut block {
+                        let lowest_byte = simd.wrapping_dyn_shl_u32s(*words, simd.splat_u32s(24));
+                        (*words, carry) = (simd.or_u32s(carry, shift(simd, *words, 8)), lowest_byte);
+                    }
+                    (last[0], last[15]) = (simd.or_u32s(carry, simd.splat_u32s(0x80 << 16)), simd.splat_u32s(65 * 8));
+                    compress(simd, &mut state, block);
+                    compress(simd, &mut state, last);
+                    store::<S>(&mut self.0[parent], first, state);
+                }
+            }
+        }
+    }
+}
+
+// The functions below use no closures, which might be compiled without the CPU's features.
+
 #[inline(always)]
-fn compress<S: Simd>(simd: S, state: &mut [S::u32s; 8], schedule: &mut [S::u32s; 64]) {
-    for t in 16..64 {
-        let (x, y) = (schedule[t - 15], schedule[t - 2]);
-        let sigma0 = xor(simd, rotate(simd, x, 7), rotate(simd, x, 18), shift(simd, x, 3));
-        let sigma1 = xor(simd, rotate(simd, y, 17), rotate(simd, y, 19), shift(simd, y, 10));
-        schedule[t] = simd.add_u32s(add(simd, sigma0, schedule[t - 16], schedule[t - 7]), sigma1);
+fn initial_state<S: Simd>(simd: S) -> [S::u32s; 8] {
+    let mut state = [simd.splat_u32s(0); 8];
+    for (vector, initial) in state.iter_mut().zip(INITIAL_STATE) {
+        *vector = simd.splat_u32s(initial);
     }
-    let [mut a, mut b, mut c, mut d, mut e, mut f, mut g, mut h] = *state;
-    for (words, constant) in schedule.iter().zip(&ROUND_CONSTANTS) {
-        let sum1 = xor(simd, rotate(simd, e, 6), rotate(simd, e, 11), rotate(simd, e, 25));
-        let choice = simd.xor_u32s(g, simd.and_u32s(e, simd.xor_u32s(f, g)));
-        let t1 = add(simd, add(simd, h, *words, simd.splat_u32s(*constant)), choice, sum1);
-        let sum0 = xor(simd, rotate(simd, a, 2), rotate(simd, a, 13), rotate(simd, a, 22));
-        let majority = simd.xor_u32s(simd.and_u32s(a, simd.xor_u32s(b, c)), simd.and_u32s(b, c));
-        (a, b, c, d, e, f, g, h) = (add(simd, sum0, majority, t1), a, b, c, simd.add_u32s(d, t1), e, f, g);
+    state
+}
+
+/// Loads as many lanes as a vector has, starting at `first`.
+#[inline(always)]
+fn load<S: Simd>(simd: S, block: &[Words], first: usize) -> [S::u32s; 16] {
+    let mut vectors = [simd.splat_u32s(0); 16];
+    for (vector, words) in vectors.iter_mut().zip(block) {
+        *vector = cast_slice(&words[first..][..S::U32_LANES])[0];
     }
-    for (words, new) in state.iter_mut().zip([a, b, c, d, e, f, g, h]) {
+    vectors
+}
+
+#[inline(always)]
+fn store<S: Simd>(hashes: &mut Hashes, first: usize, state: [S::u32s; 8]) {
+    for (words, vector) in hashes.iter_mut().zip(state) {
+        words[first..][..S::U32_LANES].copy_from_slice(cast_slice(&[vector]));
+    }
+}
+
+/// FIPS 180-4, section 6.2.2. Only the last 16 words of the message schedule are kept, and the rounds are unrolled, so
+/// that they stay in registers. Vectors in memory are unaligned, which is slow.
+#[inline(always)]
+fn compress<S: Simd>(simd: S, state: &mut [S::u32s; 8], mut schedule: [S::u32s; 16]) {
+    let mut variables = *state;
+    for (pass, constants) in ROUND_CONSTANTS.as_chunks::<16>().0.iter().enumerate() {
+        macro_rules! rounds {
+            ($($t:literal)*) => {
+                if pass > 0 {
+                    $(schedule[$t] = next_word(simd, &schedule, $t);)*
+                }
+                $(variables = round(simd, variables, simd.add_u32s(schedule[$t], simd.splat_u32s(constants[$t])));)*
+            };
+        }
+        rounds!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15);
+    }
+    for (words, new) in state.iter_mut().zip(variables) {
         *words = simd.add_u32s(*words, new);
     }
+}
+
+#[inline(always)]
+fn next_word<S: Simd>(simd: S, schedule: &[S::u32s; 16], t: usize) -> S::u32s {
+    let (x, y) = (schedule[(t + 1) % 16], schedule[(t + 14) % 16]);
+    let sigma0 = xor(simd, rotate(simd, x, 7), rotate(simd, x, 18), shift(simd, x, 3));
+    let sigma1 = xor(simd, rotate(simd, y, 17), rotate(simd, y, 19), shift(simd, y, 10));
+    simd.add_u32s(add(simd, sigma0, schedule[t], schedule[(t + 9) % 16]), sigma1)
+}
+
+#[inline(always)]
+fn round<S: Simd>(simd: S, [a, b, c, d, e, f, g, h]: [S::u32s; 8], input: S::u32s) -> [S::u32s; 8] {
+    let sum1 = xor(simd, rotate(simd, e, 6), rotate(simd, e, 11), rotate(simd, e, 25));
+    let choice = simd.xor_u32s(g, simd.and_u32s(e, simd.xor_u32s(f, g)));
+    let t1 = add(simd, simd.add_u32s(h, input), choice, sum1);
+    let sum0 = xor(simd, rotate(simd, a, 2), rotate(simd, a, 13), rotate(simd, a, 22));
+    let majority = simd.xor_u32s(simd.and_u32s(a, simd.xor_u32s(b, c)), simd.and_u32s(b, c));
+    [add(simd, sum0, majority, t1), a, b, c, simd.add_u32s(d, t1), e, f, g]
 }
 
 #[inline(always)]

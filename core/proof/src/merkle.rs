@@ -9,7 +9,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::lanes::BatchHasher;
+use crate::lanes::{BatchHasher, subtree_roots};
 use crate::padded;
 
 /// A SHA-256 digest.
@@ -56,6 +56,7 @@ pub fn root(hashes: &[Hash]) -> Hash {
         [] => sha256(&[]),
         [only] => *only,
         _ if hashes.len() > SUBTREE_LEAVES => root(&Vec::from_iter(hashes.chunks(SUBTREE_LEAVES).map(root))),
+        _ if let Some(roots) = subtree_roots(hashes) => root(&roots),
         _ => {
             // Level by level, with an odd node moved up unchanged, gives the same tree as splitting at powers of two.
             let (pairs, odd) = hashes.as_chunks();

@@ -3,8 +3,6 @@
 
 use std::ops::Range;
 
-use foldhash::HashMap;
-
 pub use crate::columns::DecodeRecordsError;
 use crate::lanes::{BatchHasher, hash_texts};
 use crate::merkle::{self, Hash};
@@ -67,12 +65,14 @@ pub(crate) struct StoredHead {
     pub first_row: usize,
 }
 
+type TextSet = indexmap::IndexSet<String, foldhash::fast::RandomState>;
+
 /// Builds [`Records`], deduplicating contexts and outcomes.
 #[derive(Default)]
 pub struct RecordsBuilder {
     records: Records,
-    contexts: HashMap<String, u32>,
-    outcomes: HashMap<String, u32>,
+    contexts: TextSet,
+    outcomes: TextSet,
     text_bytes: usize,
 }
 
@@ -170,9 +170,9 @@ impl Records {
         let (mut leaves, mut leaf) = (BatchHasher::with_capacity(self.len()), LeafBuffer::default());
         for head in self.heads() {
             leaf.set_head(&head, &contexts[head.context]);
-            for row in head.rows {
+            for (earlier, row) in head.rows.enumerate() {
                 let (number, outcome) = self.row(row);
-                leaves.push(leaf.message(&salts[row], number, &outcomes[outcome]));
+                leaves.push_similar(leaf.message(&salts[row], number, &outcomes[outcome]), earlier);
             }
         }
         leaves.finish()
@@ -235,8 +235,8 @@ impl RecordsBuilder {
     }
 
     pub fn push(&mut self, record: &Record<'_>) {
-        let context = intern(&mut self.contexts, &mut self.records.contexts, &mut self.text_bytes, record.context);
-        let outcome = intern(&mut self.outcomes, &mut self.records.outcomes, &mut self.text_bytes, record.outcome);
+        let context = intern(&mut self.contexts, &mut self.text_bytes, record.context);
+        let outcome = intern(&mut self.outcomes, &mut self.text_bytes, record.outcome);
         self.records.start_head(record.at_ms, record.micros, context, record.id);
         self.records.push(record.number, outcome);
     }
@@ -246,11 +246,11 @@ impl RecordsBuilder {
         let RecordsBuilder { records, contexts, outcomes, text_bytes } = self;
         let (mut context_map, mut outcome_map) = (vec![None; source.contexts.len()], vec![None; source.outcomes.len()]);
         for head in heads {
-            let context = || intern(contexts, &mut records.contexts, text_bytes, &source.contexts[head.context]);
+            let context = || intern(contexts, text_bytes, &source.contexts[head.context]);
             let context = *context_map[head.context].get_or_insert_with(context);
             records.start_head(head.at_ms, head.micros, context, head.id);
             for (number, source_index) in head.rows.map(|row| source.row(row)) {
-                let outcome = || intern(outcomes, &mut records.outcomes, text_bytes, &source.outcomes[source_index]);
+                let outcome = || intern(outcomes, text_bytes, &source.outcomes[source_index]);
                 let outcome = *outcome_map[source_index].get_or_insert_with(outcome);
                 records.push(number, outcome);
             }
@@ -258,7 +258,7 @@ impl RecordsBuilder {
     }
 
     pub fn finish(self) -> Records {
-        self.records
+        Records { contexts: Vec::from_iter(self.contexts), outcomes: Vec::from_iter(self.outcomes), ..self.records }
     }
 }
 
@@ -270,14 +270,12 @@ impl<'a> FromIterator<Record<'a>> for Records {
     }
 }
 
-fn intern(indexes: &mut HashMap<String, u32>, texts: &mut Vec<String>, bytes: &mut usize, text: &str) -> u32 {
-    if let Some(index) = indexes.get(text) {
-        return *index;
-    }
-    *bytes += text.len();
-    let index = append(texts, text.into());
-    indexes.insert(text.into(), index);
-    index
+fn intern(texts: &mut TextSet, bytes: &mut usize, text: &str) -> u32 {
+    let index = texts.get_index_of(text).unwrap_or_else(|| {
+        *bytes += text.len();
+        texts.insert_full(text.into()).0
+    });
+    u32::try_from(index).expect("there is at most one string per record")
 }
 
 #[cfg(test)]
@@ -294,6 +292,19 @@ pub(crate) mod tests {
             |(at_ms, micros, number, id, context, outcome)| Record { at_ms, micros, number, id, context, outcome },
         );
         proptest::collection::vec(record, 0..40).prop_map(Records::from_iter)
+    }
+
+    #[test]
+    fn requests_of_any_size_get_the_leaves_of_their_own_records() {
+        let ids = ["", "a", "an ID that needs a third block of the hash"];
+        let request = |size: u64| {
+            let id = ids[size as usize / 2 % ids.len()];
+            (0..size).map(move |number| Record { at_ms: size, number, id, ..Record::default() })
+        };
+        let records = Records::from_iter((1..50).flat_map(request));
+        let salts = Vec::from_iter((0..records.len()).map(|row| [row as u8; 16]));
+        let expected = records.iter().zip(&salts).map(|(record, salt)| record.leaf(salt));
+        assert_eq!(records.leaves(&salts), Vec::from_iter(expected));
     }
 
     proptest! {

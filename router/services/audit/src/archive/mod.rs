@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::failure::InvalidField;
 use dnc_keyring::Keyring;
-use dnc_proof::block::Block;
+use dnc_proof::block::{Block, BlockKey, OpenBlockError};
 use dnc_remote::SyncOptions;
 use jiff::civil::Date;
 
@@ -101,9 +101,18 @@ impl Archive {
         generation: u32,
         number: Option<u64>,
     ) -> Result<Option<Block>, Error> {
+        self.read_block(name, generation, move |key, file| key.open(file, number)).await
+    }
+
+    async fn read_block<T: Send + 'static>(
+        &self,
+        name: &BlockName,
+        generation: u32,
+        open: impl FnOnce(BlockKey, Vec<u8>) -> Result<T, OpenBlockError> + Send + 'static,
+    ) -> Result<T, Error> {
         let path = name.path();
         let (key, file) = tokio::try_join!(self.keys.block_key(name, generation), self.storage.read_required(&path))?;
-        tokio::task::spawn_blocking(move || key.open(file, number)).await?.map_err(|error| Error::corrupt(path, error))
+        tokio::task::spawn_blocking(move || open(key, file)).await?.map_err(|error| Error::corrupt(path, error))
     }
 
     /// Deletes a block, keys first, because deleting the keys is what makes it unreadable.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use dnc_proof::block::Block;
+use dnc_proof::block::{Block, BlockKey, BlockNumbers, OpenBlockError};
 use dnc_proof::entry::RecordKind;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -36,13 +36,38 @@ pub struct ScanScope {
     pub from_index: u64,
 }
 
-/// A block's name and contents. The contents are `None` if the block does not contain the scope's phone number.
-pub type ScannedBlock = (BlockName, Option<Block>);
+/// The part of each block that a scan decodes.
+pub trait BlockContents: Sized + Send + 'static {
+    fn open(key: BlockKey, file: Vec<u8>, number: Option<u64>) -> Result<Self, OpenBlockError>;
 
-type OpenResult = (BlockName, Result<Option<Block>, Error>);
+    /// The size of the decoded contexts and outcomes.
+    fn text_bytes(&self) -> usize;
+}
+
+/// `None` if the block does not contain the scope's phone number.
+impl BlockContents for Option<Block> {
+    fn open(key: BlockKey, file: Vec<u8>, number: Option<u64>) -> Result<Self, OpenBlockError> {
+        key.open(file, number)
+    }
+
+    fn text_bytes(&self) -> usize {
+        let texts = self.iter().flat_map(|block| block.records().contexts().iter().chain(block.records().outcomes()));
+        texts.map(String::len).sum()
+    }
+}
+
+impl BlockContents for BlockNumbers {
+    fn open(key: BlockKey, file: Vec<u8>, _number: Option<u64>) -> Result<Self, OpenBlockError> {
+        key.open_numbers(file)
+    }
+
+    fn text_bytes(&self) -> usize {
+        0
+    }
+}
 
 /// An async iterator over the log's blocks in a [`ScanScope`].
-pub struct BlockScan {
+pub struct BlockScan<T = Option<Block>> {
     archiver: Arc<Archiver>,
     log: Arc<Log>,
     scope: ScanScope,
@@ -53,7 +78,7 @@ pub struct BlockScan {
     queued: VecDeque<(BlockName, u32)>,
     /// The current limit on `in_flight`.
     window: usize,
-    in_flight: FuturesOrdered<BoxFuture<'static, OpenResult>>,
+    in_flight: FuturesOrdered<BoxFuture<'static, (BlockName, Result<T, Error>)>>,
 }
 
 // === impl ScanScope ===
@@ -67,9 +92,9 @@ impl ScanScope {
 
 // === impl BlockScan ===
 
-impl BlockScan {
+impl<T: BlockContents> BlockScan<T> {
     /// Starts at the first block that the log has in the scope.
-    pub async fn new(archiver: &Arc<Archiver>, log: &Arc<Log>, scope: ScanScope) -> Result<BlockScan, Error> {
+    pub async fn new(archiver: &Arc<Archiver>, log: &Arc<Log>, scope: ScanScope) -> Result<Self, Error> {
         let (days, omissions) = {
             let inventory = archiver.inventory(log).await?;
             (inventory.days(&scope).into(), inventory.omissions(&scope, log.size()))
@@ -94,16 +119,13 @@ impl BlockScan {
 
     /// Returns the next block, or `None` at the end. A missing block or key is an error, unless the log records its
     /// expiry.
-    pub async fn next(&mut self) -> Result<Option<ScannedBlock>, Error> {
+    pub async fn next(&mut self) -> Result<Option<(BlockName, T)>, Error> {
         loop {
             self.read_ahead().await?;
             match self.in_flight.next().await {
                 None => return Ok(None),
                 Some((name, Ok(block))) => {
-                    let texts = block
-                        .iter()
-                        .flat_map(|block| block.records().contexts().iter().chain(block.records().outcomes()));
-                    let fitting = READ_AHEAD_TEXT_BYTES / texts.map(String::len).sum::<usize>().max(1);
+                    let fitting = READ_AHEAD_TEXT_BYTES / block.text_bytes().max(1);
                     self.window = fitting.min(self.window + 1).clamp(MIN_READ_AHEAD_BLOCKS, READ_AHEAD_BLOCKS);
                     return Ok(Some((name, block)));
                 }
@@ -132,7 +154,10 @@ impl BlockScan {
             if let Some((name, generation)) = self.queued.pop_front() {
                 let (archiver, number) = (Arc::clone(&self.archiver), self.scope.number);
                 self.in_flight.push_back(Box::pin(async move {
-                    let block = archiver.archive.open_block(&name, generation, number).await;
+                    let block = archiver
+                        .archive
+                        .read_block(&name, generation, move |key, file| T::open(key, file, number))
+                        .await;
                     (name, block)
                 }));
             } else if let Some(day) = self.days.pop_front() {

@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use dnc_clock as clock;
+use dnc_proof::block::BlockNumbers;
 use dnc_proof::index::{MAX_BLOCKS, SegmentBuilder};
 use dnc_proto::v1::AuditIndex;
 use futures::{StreamExt, stream};
@@ -14,6 +15,7 @@ use jiff::civil::Date;
 use tokio::time::sleep;
 
 use super::Archiver;
+use super::gather::FULL_BLOCK_RECORDS;
 use super::head::LogHead;
 use crate::Error;
 use crate::archive::index::{SegmentName, checksum};
@@ -23,7 +25,8 @@ use crate::archive::{BlockInfo, BlockScan, Inventory, Log, ScanScope};
 const MAX_CHUNK_RECORDS: u64 = 4 << 20;
 const MAX_CONCURRENT_LOOKUPS: usize = 32;
 /// Today's last chunk is still growing. It is indexed again once it has grown by 25%, and by at least this many blocks.
-const MIN_GROWTH_BLOCKS: usize = 8;
+/// That many full blocks fill a chunk, so a busy tenant's records are indexed only once.
+const MIN_GROWTH_BLOCKS: usize = MAX_CHUNK_RECORDS as usize / FULL_BLOCK_RECORDS;
 
 /// Blocks of one day that share a segment.
 struct Chunk {
@@ -157,21 +160,20 @@ impl Archiver {
     async fn build_segment(self: &Arc<Self>, log: &Arc<Log>, tenant: &str, chunk: &Chunk) -> Result<(), Error> {
         let (first, last) = (chunk.blocks[0].index, chunk.blocks[chunk.blocks.len() - 1].index);
         let scope = ScanScope { from_index: first, ..ScanScope::new(tenant, chunk.day..=chunk.day, None) };
-        let (mut scan, mut erased) = (BlockScan::new(self, log, scope).await?, 0);
+        let (mut scan, mut erased) = (BlockScan::<BlockNumbers>::new(self, log, scope).await?, 0);
         let mut builder = SegmentBuilder::new(chunk.records(), rand::random());
         for wanted in &chunk.blocks {
             let block = loop {
                 match scan.next().await? {
                     Some((name, _)) if name.index < wanted.index => {}
-                    Some((name, Some(block))) if name.index == wanted.index => break block,
+                    Some((name, block)) if name.index == wanted.index => break block,
                     _ => return Err(Error::Conflict),
                 }
             };
             let index = wanted.index;
             let task = self.priority.run_blocking(move || {
-                let records = block.records();
-                builder.add(index, (0..records.len()).map(|row| records.row(row).0).filter(|number| *number != 0));
-                (builder, erased + block.erased_count() as u64)
+                builder.add(index, block.numbers.into_iter());
+                (builder, erased + block.erased_count as u64)
             });
             (builder, erased) = task.await?;
         }
