@@ -5,15 +5,19 @@ use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
 use std::path::Path;
 
+use dnc_priority::CpuShare;
 use jiff::civil::Date;
 use prost::bytes::Bytes;
-use sha2::{Digest, Sha256};
+use ring::digest;
+
+/// A smaller chunk is hashed at normal priority, because starting a low-priority thread would take as long.
+const MIN_LOW_PRIORITY_BYTES: usize = 32 << 10;
 
 /// A temporary file that is still being written.
-#[derive(Debug)]
 pub struct Spool {
     file: File,
-    hash: Sha256,
+    /// Unlike `sha2`, `ring` has vector code for CPUs without SHA instructions.
+    hash: digest::Context,
     bytes: u64,
 }
 
@@ -37,14 +41,19 @@ pub struct SpooledList {
 impl Spool {
     /// Creates an empty file in `dir`.
     pub fn create(dir: &Path) -> io::Result<Self> {
-        Ok(Self { file: tempfile::tempfile_in(dir)?, hash: Sha256::new(), bytes: 0 })
+        Ok(Self { file: tempfile::tempfile_in(dir)?, hash: digest::Context::new(&digest::SHA256), bytes: 0 })
     }
 
     pub async fn write(mut self, chunk: Bytes) -> io::Result<Self> {
         // Files are large and disks can be slow, so keep this off the threads that serve checks.
         let written = tokio::task::spawn_blocking(move || {
             self.file.write_all(&chunk)?;
-            self.hash.update(&chunk);
+            let mut hash = || self.hash.update(&chunk);
+            if chunk.len() < MIN_LOW_PRIORITY_BYTES {
+                hash()
+            } else {
+                CpuShare::Quarter.run(hash)
+            }
             self.bytes += chunk.len() as u64;
             Ok(self)
         });
@@ -59,7 +68,7 @@ impl Spool {
     /// Finalizes the hash and rewinds the file for reading.
     pub fn finish(mut self, name: String) -> io::Result<SpooledList> {
         self.file.seek(SeekFrom::Start(0))?;
-        let sha256 = self.hash.finalize().into();
+        let sha256 = self.hash.finish().as_ref().try_into().expect("a digest has 32 bytes");
         Ok(SpooledList { name, file: self.file, bytes: self.bytes, sha256, list_date: None })
     }
 }
@@ -77,18 +86,22 @@ impl SpooledList {
 mod tests {
     use std::io::Read;
 
+    use sha2::{Digest, Sha256};
+
     use super::*;
 
     #[tokio::test]
     async fn finished_file_is_hashed_and_rewound() {
         let mut spool = Spool::create(&std::env::temp_dir()).expect("spool file created");
-        for chunk in ["a", "bc"] {
-            spool = spool.write(Bytes::from_static(chunk.as_bytes())).await.expect("written");
+        let chunks = ["a".into(), "b".repeat(MIN_LOW_PRIORITY_BYTES), "c".into()];
+        let content = chunks.concat();
+        for chunk in chunks {
+            spool = spool.write(Bytes::from(chunk)).await.expect("written");
         }
         let mut spooled = spool.finish("x".into()).expect("finished");
-        assert_eq!((spooled.bytes, spooled.sha256), (3, Sha256::digest(b"abc").into()));
+        assert_eq!((spooled.bytes, spooled.sha256), (content.len() as u64, Sha256::digest(&content).into()));
         let mut text = String::new();
         spooled.file.read_to_string(&mut text).expect("readable");
-        assert_eq!(text, "abc");
+        assert_eq!(text, content);
     }
 }
