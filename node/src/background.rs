@@ -1,4 +1,5 @@
-//! Low-priority thread pools, with one thread per core, that apply the commands of bulk writes and list imports.
+//! Low-priority thread pools, with one thread per core, that load shards and apply the commands of bulk writes and
+//! list imports.
 //!
 //! A bulk write has a command in flight in every shard. With a thread per command, a check would wait for a CPU behind
 //! all of them.
@@ -11,10 +12,11 @@ use rayon_core::{ThreadPool, ThreadPoolBuilder};
 
 static ENTRY_POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| start_pool("bulk-apply"));
 static LIST_POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| start_pool("list-apply"));
+static LOAD_POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| start_pool("shard-load"));
 
 fn start_pool(name: &'static str) -> Option<ThreadPool> {
     let pool = ThreadPoolBuilder::new().thread_name(move |_| name.into()).start_handler(|_| CpuShare::Quarter.apply());
-    pool.build().inspect_err(|error| tracing::warn!(%error, "failed to start the threads for bulk writes")).ok()
+    pool.build().inspect_err(|error| tracing::warn!(%error, "failed to start the low-priority threads")).ok()
 }
 
 /// Runs `work` on a pool and waits for it. It should take only a few milliseconds, or it delays the commands of other
@@ -28,6 +30,11 @@ pub fn run_import_step<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     run_on(LIST_POOL.as_ref(), work)
 }
 
+/// The same for loading a shard into memory. A node that starts loads all of its shards together, for seconds each.
+pub fn run_shard_load<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    run_on(LOAD_POOL.as_ref(), work)
+}
+
 fn run_on<T: Send>(pool: Option<&ThreadPool>, work: impl FnOnce() -> T + Send) -> T {
     run_blocking(|| match pool {
         Some(pool) => pool.install(work),
@@ -37,7 +44,9 @@ fn run_on<T: Send>(pool: Option<&ThreadPool>, work: impl FnOnce() -> T + Send) -
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use std::collections::HashSet;
     use std::panic::catch_unwind;
+    use std::thread;
 
     use super::*;
 
@@ -50,6 +59,14 @@ mod tests {
         let original = niceness();
         assert_eq!(run_low_priority(niceness), (original + CpuShare::Quarter as i32).min(19));
         assert_eq!(niceness(), original);
+    }
+
+    #[test]
+    fn shard_loads_share_one_thread_for_each_core_and_leave_the_other_pools_free() {
+        let load = || run_shard_load(|| (thread::current().id(), run_import_step(|| thread::current().id())));
+        let (loads, imports): (HashSet<_>, HashSet<_>) =
+            [(); 128].map(|()| thread::spawn(load)).into_iter().map(|thread| thread.join().unwrap()).unzip();
+        assert!(loads.len() <= thread::available_parallelism().unwrap().get() && loads.is_disjoint(&imports));
     }
 
     #[test]

@@ -25,10 +25,11 @@ use super::loaded::LoadedState;
 use super::overlay::PendingEffect;
 use super::requests::RecentRequests;
 use super::{Shard, ShardError, keys, records, scan};
+use crate::background::run_shard_load;
 
 impl StateMachine for Shard {
     fn load(&self, state: &Keyspace) -> Result<(), MachineError> {
-        catch_panic(|| Ok(self.load_all(state)?))
+        catch_panic(|| Ok(run_shard_load(|| self.load_all(state))?))
     }
 
     fn apply(&self, command: &[u8], tx: &mut ApplyTransaction<'_>) -> Result<Vec<u8>, MachineError> {
