@@ -84,14 +84,24 @@ impl QuotientTable {
             bucket_count,
             buckets: (0..=bucket_count).map(|bucket| Bucket::empty(bucket, bucket_count)).collect(),
         };
+        let mut hashes = Vec::new();
         for (BlockId(id), block) in blocks {
-            for line in block.iter() {
-                let hash = scatter((id - first) * u64::from(LINES) + u64::from(line));
-                let bucket = table.bucket_index(hash);
-                table.buckets[bucket].insert(hash);
+            hashes.extend(block.iter().map(|line| scatter((id - first) * u64::from(LINES) + u64::from(line))));
+            if hashes.len() >= CHUNK_LEN {
+                table.insert_all(&mut hashes);
             }
         }
+        table.insert_all(&mut hashes);
         Some(table)
+    }
+
+    /// Moves `hashes` into the table. Their buckets are prefetched first, so that the cache misses overlap.
+    fn insert_all(&mut self, hashes: &mut Vec<u64>) {
+        hashes.iter().for_each(|hash| prefetch::to_l1(&self.buckets, self.bucket_index(*hash)));
+        for hash in hashes.drain(..) {
+            let bucket = self.bucket_index(hash);
+            self.buckets[bucket].insert(hash);
+        }
     }
 
     /// Appends a probe for each number and prefetches its bucket.
