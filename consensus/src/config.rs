@@ -71,7 +71,7 @@ pub struct HostOptions {
     pub snapshot_progress_ms: u64,
     /// The timeout for a peer to install a snapshot that it has fully received.
     pub snapshot_install_ms: u64,
-    /// The interval between keepalive pings on an idle connection, and the timeout for each ping.
+    /// The interval between keepalive pings on an idle outgoing connection, and the timeout for each ping.
     pub keepalive_ms: u64,
     /// The maximum number of requests in flight on one append stream.
     pub append_inflight_max: usize,
@@ -118,7 +118,7 @@ impl Default for HostOptions {
     fn default() -> Self {
         Self {
             worker_threads: 2,
-            heartbeat_ms: 200,
+            heartbeat_ms: 250,
             election_ms_min: 500,
             election_ms_max: 1_000,
             min_follower_lease_ms: 1_000,
@@ -147,8 +147,13 @@ impl HostOptions {
         if self.worker_threads == 0 {
             return reject("worker_threads must be at least 1");
         }
-        if self.heartbeat_ms == 0 || self.heartbeat_ms * 2 > self.election_ms_min {
-            return reject("heartbeat_ms must be at least 1 and at most half of election_ms_min");
+        // A follower campaigns after its lease and an election timeout, which must span more than 4 heartbeats.
+        let max_heartbeat_ms = self.election_ms_min.saturating_add(self.election_ms_max).saturating_sub(1) / 4;
+        if !(1..=max_heartbeat_ms).contains(&self.heartbeat_ms) || self.heartbeat_ms >= self.election_ms_min {
+            return reject(
+                "heartbeat_ms must be at least 1, less than election_ms_min, \
+                 and less than a quarter of election_ms_min plus election_ms_max",
+            );
         }
         if self.election_ms_min >= self.election_ms_max {
             return reject("election_ms_min must be less than election_ms_max");
@@ -238,6 +243,17 @@ mod tests {
         let options = HostOptions::default();
         options.validate().expect("defaults");
         options.raft_config("test".to_owned()).expect("raft settings");
+    }
+
+    #[test]
+    fn an_election_needs_more_than_four_missed_heartbeats() {
+        let is_valid = |heartbeat_ms, election_ms_min| {
+            let options = HostOptions { heartbeat_ms, election_ms_min, ..HostOptions::default() };
+            options.validate().is_ok() && options.raft_config("test".to_owned()).is_ok()
+        };
+        assert!(is_valid(374, 500) && !is_valid(375, 500) && !is_valid(0, 500) && !is_valid(250, 250));
+        // The lowest election_ms_min that released versions accept with their default heartbeat.
+        assert!(is_valid(HostOptions::default().heartbeat_ms, 400));
     }
 
     #[test]

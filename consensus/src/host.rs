@@ -53,6 +53,10 @@ struct Inner {
 /// The maximum number of HTTP/2 streams per connection, far more than a process has groups.
 const STREAMS_MAX: u32 = 65_536;
 
+/// The server pings this many times less often than its clients. Their pings detect failures, and its own only free
+/// the streams of a dead peer.
+const INCOMING_KEEPALIVE_FACTOR: u32 = 10;
+
 // === impl Host ===
 
 impl Host {
@@ -123,7 +127,7 @@ impl Host {
                     tokio::net::TcpListener::from_std(listener).map_err(|error| serve_error(error.into()))?;
                 let keepalive = Duration::from_millis(options.keepalive_ms);
                 let server = Server::builder()
-                    .http2_keepalive_interval(Some(keepalive))
+                    .http2_keepalive_interval(Some(keepalive.saturating_mul(INCOMING_KEEPALIVE_FACTOR)))
                     .http2_keepalive_timeout(Some(keepalive))
                     .initial_stream_window_size(STREAM_WINDOW_BYTES)
                     .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
