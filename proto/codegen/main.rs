@@ -138,6 +138,7 @@ fn generate_check_server(out_dir: PathBuf) -> Result<()> {
         .out_dir(out_dir)
         .extern_path(".dnc.v1", "crate::v1")
         .extern_path(".dnc.v1.CheckResponse", "crate::PreparedResponse")
+        .extern_path(".dnc.v1.BulkCheckResponse", "crate::PreparedBulkResponse")
         .extern_path(".dnc.v1.PackedCheckRequest", "crate::PackedRequest")
         .compile_fds(checks)?;
     Ok(())

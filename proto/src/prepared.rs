@@ -1,5 +1,7 @@
 //! Prepared check responses: messages that are encoded before they are passed to tonic.
 
+use std::marker::PhantomData;
+
 use prost::bytes::{Buf, BufMut};
 use prost::encoding::{self, DecodeContext, WireType};
 use prost::{DecodeError, Message};
@@ -7,9 +9,11 @@ use prost_types::Timestamp;
 
 use crate::v1;
 
-/// A [`v1::CheckResponse`] that is already encoded.
+/// A message that is already encoded.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct PreparedResponse(Vec<u8>);
+pub struct PreparedResponse<M = v1::CheckResponse>(Vec<u8>, PhantomData<M>);
+
+pub type PreparedBulkResponse = PreparedResponse<v1::BulkCheckResponse>;
 
 /// Encodes the responses for numbers that were evaluated together. Their shared fields are encoded only once, which
 /// matters for stream throughput.
@@ -51,21 +55,36 @@ impl CheckResponseEncoder {
 
 // === impl PreparedResponse ===
 
-impl PreparedResponse {
+impl<M: Message + Default> PreparedResponse<M> {
     /// Decodes the response, for use within the process.
-    pub fn into_message(self) -> Result<v1::CheckResponse, DecodeError> {
-        v1::CheckResponse::decode(&*self.0)
+    pub fn into_message(self) -> Result<M, DecodeError> {
+        M::decode(&*self.0)
+    }
+}
+
+impl PreparedBulkResponse {
+    /// Appends an encoded [`v1::CheckResponse`] to `results` (field 1).
+    pub fn push_result(&mut self, result: &[u8]) {
+        encoding::encode_key(1, WireType::LengthDelimited, &mut self.0);
+        encoding::encode_varint(result.len() as u64, &mut self.0);
+        self.0.extend_from_slice(result);
+    }
+
+    /// Adds the fields other than `results`.
+    pub fn finish(mut self, summary: &v1::BulkCheckResponse) -> Self {
+        summary.encode_raw(&mut self.0);
+        self
     }
 }
 
 /// Wraps the bytes of an encoded response.
-impl From<Vec<u8>> for PreparedResponse {
+impl<M> From<Vec<u8>> for PreparedResponse<M> {
     fn from(encoded: Vec<u8>) -> Self {
-        Self(encoded)
+        Self(encoded, PhantomData)
     }
 }
 
-impl Message for PreparedResponse {
+impl<M: Message + Default> Message for PreparedResponse<M> {
     fn encode_raw(&self, buffer: &mut impl BufMut) {
         buffer.put_slice(&self.0);
     }
@@ -81,7 +100,7 @@ impl Message for PreparedResponse {
         buffer: &mut impl Buf,
         context: DecodeContext,
     ) -> Result<(), DecodeError> {
-        let mut field = v1::CheckResponse::default();
+        let mut field = M::default();
         field.merge_field(tag, wire_type, buffer, context)?;
         self.0.extend(field.encode_to_vec());
         Ok(())
@@ -117,7 +136,7 @@ mod tests {
                 };
                 let mut encoded = Vec::new();
                 encoder.write(&evaluation.encode_to_vec(), "+12015550100", correlation_id, &mut encoded);
-                let prepared = PreparedResponse::from(encoded);
+                let prepared: PreparedResponse = encoded.into();
                 let sent = prepared.encode_to_vec();
                 assert_eq!(sent.len(), prepared.encoded_len());
                 assert_eq!(v1::CheckResponse::decode(&*sent), Ok(expected.clone()));
@@ -135,7 +154,7 @@ mod tests {
             revision: 7,
             ..v1::CheckResponse::default()
         };
-        let decoded = PreparedResponse::decode(&*message.encode_to_vec()).expect("the response should decode");
+        let decoded = <PreparedResponse>::decode(&*message.encode_to_vec()).expect("the response should decode");
         assert_eq!(decoded.into_message(), Ok(message));
     }
 }

@@ -91,23 +91,14 @@ impl NumberResult {
 
     /// Converts the result to a protobuf message.
     pub fn into_message(self, correlation_id: String) -> v1::CheckResponse {
-        let base = v1::CheckResponse {
-            hours: self.policy.hours.as_ref().map(|hours| hours.message().clone()),
-            consent: self.policy.consent.as_ref().map(|consent| consent.message().clone()),
-            ..shared_fields(&self.evaluation)
-        };
-        self.complete_message(correlation_id, base)
-    }
-
-    /// Adds the number, revision, time and correlation ID to `base`, for callers that convert the evaluation
-    /// themselves.
-    pub fn complete_message(&self, correlation_id: String, base: v1::CheckResponse) -> v1::CheckResponse {
         v1::CheckResponse {
             phone_number: self.number.to_string(),
             revision: self.revision,
             checked_at: Some(timestamp_to_proto(self.checked_at)),
             correlation_id,
-            ..base
+            hours: self.policy.hours.as_ref().map(|hours| hours.message().clone()),
+            consent: self.policy.consent.as_ref().map(|consent| consent.message().clone()),
+            ..shared_fields(&self.evaluation)
         }
     }
 

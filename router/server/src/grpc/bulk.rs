@@ -7,23 +7,23 @@ use std::sync::Arc;
 
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::number::NumberError;
+use dnc_core::verdict::Verdict;
+use dnc_meta_client::run_blocking_bounded;
 use dnc_pipeline::{BulkResult, CallDetails, Rejection, Ticket};
-use dnc_proto::v1;
+use dnc_proto::{CheckResponseEncoder, PreparedBulkResponse, v1};
 use dnc_read::evaluation::SharedEvaluation;
 use dnc_read::policy::{PolicyMessage, SharedResult};
-use dnc_read::response::{self, NumberResult};
+use dnc_read::response::{self, NumberResult, TYPICAL_RESPONSE_BYTES};
 use foldhash::fast::FixedState;
+use prost::Message;
 
 use super::check::correlation_id_too_long;
 
-/// The deduplicated parts of a response's results.
-#[derive(Default)]
-struct SharedParts {
-    evidence: Interner<v1::Evidence>,
-    missing: Interner<v1::MissingList>,
-    /// The result fields of each distinct evaluation, keyed by its address.
-    templates: HashMap<*const SharedEvaluation, v1::CheckResponse, FixedState>,
-}
+/// The response to a larger request takes milliseconds to build, so it is built off the threads that serve checks.
+const MAX_INLINE_ITEMS: usize = 1_000;
+
+/// The encoded result fields of each distinct evaluation, keyed by its address.
+type Templates = HashMap<*const SharedEvaluation, Vec<u8>, FixedState>;
 
 /// Assigns an index to each distinct value.
 struct Interner<T> {
@@ -32,70 +32,102 @@ struct Interner<T> {
 }
 
 /// Handles `BulkCheck`.
-pub async fn check(ticket: &Ticket, request: v1::BulkCheckRequest) -> Result<v1::BulkCheckResponse, Rejection> {
+pub async fn check(ticket: &Ticket, request: v1::BulkCheckRequest) -> Result<PreparedBulkResponse, Rejection> {
     let v1::BulkCheckRequest { items, call_id, checked_by, brand, campaign, shared_evidence, options, call_later } =
         request;
     let context =
         ticket.context(CallDetails { call_id, checked_by, brand, campaign, options, call_later, with_hours: false })?;
     let result = context.check_bulk("items", items.iter().map(|item| item.phone_number.as_str())).await?;
-    Ok(response(items, result, shared_evidence))
+    let is_small = items.len() <= MAX_INLINE_ITEMS;
+    let build = move || response(&items, &result, shared_evidence);
+    Ok(if is_small { build() } else { run_blocking_bounded(build) })
 }
 
 /// Builds the response by pairing each request item with its result.
-fn response(items: Vec<v1::BulkItem>, bulk_result: BulkResult, share_evidence: bool) -> v1::BulkCheckResponse {
-    let shared = share_evidence.then(|| SharedParts::new(&bulk_result.items));
-    let mut response = v1::BulkCheckResponse {
-        results: Vec::with_capacity(items.len()),
+fn response(items: &[v1::BulkItem], bulk_result: &BulkResult, share_evidence: bool) -> PreparedBulkResponse {
+    let BulkResult { revision, checked_at, items: results } = bulk_result;
+    let timestamp = response::timestamp_to_proto(*checked_at);
+    let mut summary = v1::BulkCheckResponse {
         total_checked: u32::try_from(items.len()).expect("limited by max_bulk_grpc"),
-        revision: bulk_result.revision,
-        checked_at: Some(response::timestamp_to_proto(bulk_result.checked_at)),
+        revision: *revision,
+        checked_at: Some(timestamp),
         ..v1::BulkCheckResponse::default()
     };
-    let malformed = |text: &str, error, correlation_id| {
-        response::invalid_input_response(text, error, correlation_id, bulk_result.revision, bulk_result.checked_at)
-    };
-    let (mut hours, mut consents) = Default::default();
-    for (item, item_result) in items.into_iter().zip(bulk_result.items) {
-        let result = match item_result {
-            _ if item.correlation_id.len() > MAX_ID_BYTES => {
-                malformed(&item.phone_number, correlation_id_too_long(), String::new())
-            }
-            Ok(check_result) => {
-                let mut template = match &shared {
-                    Some(shared) => shared.templates[&Arc::as_ptr(&check_result.evaluation)].clone(),
-                    None => response::shared_fields(&check_result.evaluation),
-                };
-                // Policy results are always shared by index. Repeating them in each result would push
-                // responses past the size that existing clients accept.
-                template.shared_state_rules = template.state_rules.take().map(|result| {
-                    let all = &mut response.state_rules;
-                    let index = all.iter().position(|known| *known == result).unwrap_or(all.len());
-                    all.extend((index == all.len()).then_some(result));
-                    index as u32
-                });
-                let shared_hours =
-                    check_result.policy.hours.as_ref().map(|result| index_of(result, &mut hours, &mut response.hours));
-                let shared_consent = check_result
-                    .policy
-                    .consent
-                    .as_ref()
-                    .map(|result| index_of(result, &mut consents, &mut response.consents));
-                check_result.complete_message(
-                    item.correlation_id,
-                    v1::CheckResponse { shared_hours, shared_consent, ..template },
-                )
-            }
-            Err(error) => malformed(&item.phone_number, response::invalid_number(error), item.correlation_id),
+    let templates = encode_templates(results, share_evidence, &mut summary);
+    let encoder = CheckResponseEncoder::new(*revision, timestamp);
+    let mut prepared = PreparedBulkResponse::from(Vec::with_capacity(items.len() * TYPICAL_RESPONSE_BYTES));
+    let (mut hours, mut consents, mut encoded) = (Indexes::default(), Indexes::default(), Vec::new());
+    for (item, result) in items.iter().zip(results) {
+        let (result, correlation_id) = if item.correlation_id.len() > MAX_ID_BYTES {
+            (Err(correlation_id_too_long()), "")
+        } else {
+            (result.as_ref().map_err(|error| response::invalid_number(*error)), item.correlation_id.as_str())
         };
-        response.total_on_list += u32::from(!result.may_call);
-        response.total_unknown += u32::from(result.verdict() == v1::Verdict::Unknown);
-        response.total_errors += u32::from(result.error.is_some());
-        response.results.push(result);
+        let verdict = result.as_ref().ok().map(|result| result.verdict());
+        summary.total_on_list += u32::from(verdict != Some(Verdict::Clear));
+        summary.total_unknown += u32::from(matches!(verdict, Some(Verdict::Unknown(_))));
+        summary.total_errors += u32::from(verdict.is_none());
+        encoded.clear();
+        let own_fields = match result {
+            Ok(NumberResult { number, evaluation, policy, .. }) => {
+                let template = &templates[&Arc::as_ptr(evaluation)];
+                encoder.write(template, number.text().as_bytes(), correlation_id, &mut encoded);
+                // Policy results are always shared by index. Repeating them in each result would push responses past
+                // the size that existing clients accept.
+                v1::CheckResponse {
+                    shared_hours: policy.hours.as_ref().map(|it| index_of(it, &mut hours, &mut summary.hours)),
+                    shared_consent: policy
+                        .consent
+                        .as_ref()
+                        .map(|it| index_of(it, &mut consents, &mut summary.consents)),
+                    ..v1::CheckResponse::default()
+                }
+            }
+            Err(error) => response::invalid_input_response(
+                &item.phone_number,
+                error,
+                correlation_id.into(),
+                *revision,
+                *checked_at,
+            ),
+        };
+        own_fields.encode(&mut encoded).expect("a Vec grows as needed");
+        prepared.push_result(&encoded);
     }
-    if let Some(shared) = shared {
-        (response.evidence, response.missing) = (shared.evidence.values, shared.missing.values);
+    prepared.finish(&summary)
+}
+
+/// Encodes each distinct evaluation once, and adds the parts that it refers to by index to `summary`.
+fn encode_templates(
+    results: &[Result<NumberResult, NumberError>],
+    share_evidence: bool,
+    summary: &mut v1::BulkCheckResponse,
+) -> Templates {
+    let mut templates = Templates::default();
+    let evaluations = results.iter().flatten().map(|result| &result.evaluation);
+    let distinct = Vec::from_iter(evaluations.filter(|it| templates.insert(Arc::as_ptr(it), Vec::new()).is_none()));
+    let (mut evidence, mut missing) = (Interner::default(), Interner::default());
+    if share_evidence {
+        // Intern list evidence before the opt-outs of individual numbers: an index below 128 encodes in 1 byte.
+        let all = distinct.iter().flat_map(|evaluation| &evaluation.as_proto().evidence);
+        all.filter(|item| item.suppression_id.is_empty()).for_each(|item| _ = evidence.intern(item));
     }
-    response
+    for evaluation in distinct {
+        let mut template = response::shared_fields(evaluation);
+        if share_evidence {
+            template.shared_evidence = template.evidence.drain(..).map(|item| evidence.intern(&item)).collect();
+            template.shared_missing = template.missing.drain(..).map(|item| missing.intern(&item)).collect();
+        }
+        template.shared_state_rules = template.state_rules.take().map(|result| {
+            let all = &mut summary.state_rules;
+            let index = all.iter().position(|known| *known == result).unwrap_or(all.len());
+            all.extend((index == all.len()).then_some(result));
+            index as u32
+        });
+        templates.insert(Arc::as_ptr(evaluation), template.encode_to_vec());
+    }
+    (summary.evidence, summary.missing) = (evidence.values, missing.values);
+    templates
 }
 
 /// The index of a policy result in `messages`, to which it is added if it is new. `indexes` keeps each result alive, so
@@ -113,31 +145,6 @@ fn index_of<M: PolicyMessage + Clone>(
 }
 
 type Indexes<M> = HashMap<*const SharedResult<M>, (u32, Arc<SharedResult<M>>), FixedState>;
-
-// === impl SharedParts ===
-
-impl SharedParts {
-    fn new(items: &[Result<NumberResult, NumberError>]) -> Self {
-        let mut shared = Self::default();
-        let mut distinct = Vec::new();
-        for NumberResult { evaluation, .. } in items.iter().flatten() {
-            shared.templates.entry(Arc::as_ptr(evaluation)).or_insert_with(|| {
-                distinct.push(evaluation);
-                v1::CheckResponse::default()
-            });
-        }
-        // Intern list evidence before the opt-outs of individual numbers: an index below 128 encodes in 1 byte.
-        let evidence = distinct.iter().flat_map(|evaluation| &evaluation.as_proto().evidence);
-        evidence.filter(|item| item.suppression_id.is_empty()).for_each(|item| _ = shared.evidence.intern(item));
-        for evaluation in distinct {
-            let mut template = response::shared_fields(evaluation);
-            template.shared_evidence = template.evidence.drain(..).map(|item| shared.evidence.intern(&item)).collect();
-            template.shared_missing = template.missing.drain(..).map(|item| shared.missing.intern(&item)).collect();
-            shared.templates.insert(Arc::as_ptr(evaluation), template);
-        }
-        shared
-    }
-}
 
 // === impl Interner ===
 
@@ -170,7 +177,6 @@ mod tests {
     use dnc_core::verdict::{Cause, Evaluation, Evidence, ListFault, MissingList, Reason, Verdict};
     use jiff::Timestamp;
     use jiff::civil::date;
-    use prost::Message;
 
     use super::*;
 
@@ -228,7 +234,7 @@ mod tests {
         count: usize,
         scenario: impl Fn(usize) -> Result<Evaluation, NumberError>,
         share_evidence: bool,
-    ) -> v1::BulkCheckResponse {
+    ) -> (v1::BulkCheckResponse, BulkResult) {
         let (revision, checked_at) = (1 << 40, Timestamp::new(1_795_000_000, 999_999_999).expect("a time"));
         let (mut items, mut results) = (Vec::new(), Vec::new());
         for index in 0..count {
@@ -244,25 +250,40 @@ mod tests {
                 policy: Default::default(),
             }));
         }
-        response(items, BulkResult { revision, checked_at, items: results }, share_evidence)
+        let bulk_result = BulkResult { revision, checked_at, items: results };
+        let message = response(&items, &bulk_result, share_evidence).into_message().expect("a valid message");
+        (message, bulk_result)
     }
 
     #[test]
     fn largest_response_fits_client_limit_with_shared_evidence() {
         for scenario in SCENARIOS {
             // Extrapolate: the size is linear in the count, and the full count would need 500 MB of memory here.
-            let [small, large] = [1_000, 2_000].map(|count| sample_response(count, scenario, true).encoded_len());
+            let [small, large] = [1_000, 2_000].map(|count| sample_response(count, scenario, true).0.encoded_len());
             let extrapolated = large + (large - small) * (MAX_NUMBERS - 2_000) / 1_000;
             assert!(extrapolated < CLIENT_LIMIT_BYTES, "{extrapolated} bytes");
         }
-        let unshared = sample_response(100, SCENARIOS[0], false).encoded_len() * MAX_NUMBERS / 100;
+        let unshared = sample_response(100, SCENARIOS[0], false).0.encoded_len() * MAX_NUMBERS / 100;
         assert!(unshared > 10 * CLIENT_LIMIT_BYTES, "unshared evidence should far exceed the limit: {unshared} bytes");
+    }
+
+    #[test]
+    fn results_equal_those_of_single_checks_and_add_up_to_the_totals() {
+        let (response, expected) = sample_response(50, |index| SCENARIOS[index % SCENARIOS.len()](index), false);
+        let totals = (response.total_checked, response.total_on_list, response.total_unknown, response.total_errors);
+        assert_eq!((response.results.len(), totals), (50, (50, 40, 10, 10)));
+        for (index, (result, expected)) in response.results.into_iter().zip(expected.items).enumerate() {
+            match expected {
+                Ok(expected) => assert_eq!(result, expected.into_message(format!("{index:0MAX_ID_BYTES$}"))),
+                Err(_) => assert!(result.error.is_some() && !result.may_call),
+            }
+        }
     }
 
     #[test]
     fn shared_evidence_expands_to_the_plain_response() {
         let mixed = |index: usize| SCENARIOS[index % SCENARIOS.len()](index);
-        let [shared, plain] = [true, false].map(|share_evidence| sample_response(50, mixed, share_evidence));
+        let [shared, plain] = [true, false].map(|share_evidence| sample_response(50, mixed, share_evidence).0);
         assert!(shared.results.iter().all(|result| result.evidence.is_empty() && result.missing.is_empty()));
         assert!(plain.evidence.is_empty() && plain.missing.is_empty());
         assert_eq!(shared.spelled_out(), plain);

@@ -8,7 +8,7 @@ use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
 use dnc_pipeline::{CallDetails, GateDecision, Rejection, RequestContext, Ticket};
 use dnc_proto::served::check_service_server::CheckService;
-use dnc_proto::{PackedRequest, PreparedResponse, v1};
+use dnc_proto::{PackedRequest, PreparedBulkResponse, PreparedResponse, v1};
 use dnc_read::response;
 use tonic::{Request, Response, Status};
 
@@ -27,7 +27,7 @@ impl CheckService for Service {
     async fn bulk_check(
         &self,
         request: Request<v1::BulkCheckRequest>,
-    ) -> Result<Response<v1::BulkCheckResponse>, Status> {
+    ) -> Result<Response<PreparedBulkResponse>, Status> {
         let (ticket, request) = split_request(request);
         respond(bulk::check(&ticket, request).await)
     }
@@ -167,7 +167,8 @@ mod tests {
         fake.set_evaluation(number("2015550101"), clear_evaluation("federal"));
         let mut request = bulk_request(&["2015550101", "x", "2015550100", "2015550100"]);
         request.items[0].correlation_id = "x".repeat(MAX_ID_BYTES + 1);
-        let response = Service.bulk_check(admit(&fake, request)).await.expect("a response").into_inner();
+        let response = Service.bulk_check(admit(&fake, request)).await.expect("a response");
+        let response = response.into_inner().into_message().expect("a valid message");
         let summaries: Vec<_> = response
             .results
             .iter()

@@ -86,6 +86,7 @@ mod tests {
                 let packed = Service.packed_check(admit(&fake, packed_request(&numbers))).await.expect("a response").into_inner();
                 (packed, Service.bulk_check(admit(&fake, bulk)).await.expect("a response").into_inner())
             });
+            let bulk = bulk.into_message().expect("a valid message");
             prop_assert_eq!(packed.verdicts.len(), numbers.len());
             prop_assert!(packed.answer.is_empty() || packed.answer.len() == numbers.len());
             prop_assert_eq!(packed.revision, bulk.revision);
