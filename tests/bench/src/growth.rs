@@ -16,11 +16,12 @@ use crate::report::{Column, column_table, describe_run, log, print, replace_sect
 use crate::wrk::Endpoint;
 
 const SEED: u64 = 1;
-const WORKLOADS: [(&str, CheckMode); 5] = [
+const WORKLOADS: [(&str, CheckMode); 6] = [
     ("REST check: router, nodes", CheckMode::Wrk(Endpoint::Check)),
     ("`Check`: router, nodes", CheckMode::RawHttp2(Rpc::Check, 16)),
     ("`CheckStream`: router, nodes", CheckMode::Stream(256)),
     ("REST bulk: router, nodes", CheckMode::RestBulk(1_000)),
+    ("`BulkCheck`: router, nodes", CheckMode::Bulk(1_000)),
     ("`PackedCheck`: router, nodes", CheckMode::Packed(1_000)),
 ];
 

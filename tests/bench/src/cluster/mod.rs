@@ -48,6 +48,8 @@ const DEFAULT_ARCHIVE_INTERVAL_S: u32 = 30;
 /// The API and concurrency that the load generator uses for checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CheckMode {
+    /// `BulkCheck`, with this many numbers per request.
+    Bulk(usize),
     /// `PackedCheck`, with this many numbers per request.
     Packed(usize),
     /// `CheckStream`, with this many numbers in flight per stream.
@@ -220,6 +222,7 @@ impl BenchCluster {
     pub async fn measure(&self, mode: CheckMode, pool: &mut QueryPool, window: Duration) -> Result<Rate> {
         let routers: Vec<_> = self.cluster.routers.iter().map(|router| router.http).collect();
         let (connections, concurrency, method) = match mode {
+            CheckMode::Bulk(size) => (CONNECTIONS, BATCHES_IN_FLIGHT, CheckMethod::Bulk(size)),
             CheckMode::Packed(size) => (CONNECTIONS, BATCHES_IN_FLIGHT, CheckMethod::Packed(size)),
             CheckMode::Stream(in_flight) => (STREAMS, 1, CheckMethod::Stream(in_flight)),
             CheckMode::Unary(concurrency) => (CONNECTIONS, concurrency, CheckMethod::Unary),
