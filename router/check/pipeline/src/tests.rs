@@ -96,6 +96,18 @@ async fn concurrent_single_checks_share_one_lookup_and_each_gets_its_own_verdict
     assert_eq!(fake.checks(), [[CLEAR, LISTED, LISTED].map(number)]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_sole_tenant_with_a_full_bulk_window_still_gets_single_checks() {
+    let pipeline = pipeline(&cluster());
+    let queues = context(&pipeline).ticket.queues().expect("a tenant has queues");
+    let window = queues.reserve_bulk(usize::MAX).await;
+    assert_eq!(verdict(context(&pipeline), LISTED).await, Verdict::Listed);
+    let rejection = context(&pipeline).check_bulk("items", [CLEAR].into_iter()).await.expect_err("the window is full");
+    assert_eq!(rejection.retry_after(), Some(Duration::from_secs(30)));
+    drop(window);
+    assert_eq!(bulk_verdicts(&pipeline, &[CLEAR]).await, [Ok(Verdict::Clear)]);
+}
+
 #[tokio::test]
 async fn concurrent_packed_checks_share_lookups_but_not_results() {
     let fake = cluster();

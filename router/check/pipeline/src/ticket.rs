@@ -182,14 +182,14 @@ impl Ticket {
 
     /// Runs CPU-intensive work. With several tenants, all such work of one tenant uses one core at most.
     pub async fn run_cpu_limited<F: Future>(&self, work: F) -> F::Output {
-        match self.queues() {
+        match self.queues().filter(|_| self.0.stages.cluster.snapshot().catalog.tenants.len() > 1) {
             Some(queues) => queues.on_one_core(work).await,
             None => work.await,
         }
     }
 
     pub(crate) fn queues(&self) -> Option<Arc<TenantQueues>> {
-        self.0.stages.admission.queues(self.0.account, &self.0.stages.cluster.snapshot().catalog)
+        self.0.stages.admission.queues(self.0.account)
     }
 
     /// The client's session, if the request was authenticated.

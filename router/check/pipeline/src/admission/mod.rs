@@ -111,10 +111,10 @@ impl Admission {
             .map_err(|shortfall| reject(account, shortfall, "request memory (max_request_memory_bytes)", ["memory"; 2]))
     }
 
-    /// Returns the account's work queues, or `None` unless it is one of several tenants.
-    pub fn queues(&self, account: Account, catalog: &Catalog) -> Option<Arc<TenantQueues>> {
+    /// Returns the account's work queues, or `None` if it is not a tenant.
+    pub fn queues(&self, account: Account) -> Option<Arc<TenantQueues>> {
         let Account::Tenant(tenant) = account else { return None };
-        (catalog.tenants.len() > 1).then(|| Arc::clone(self.queues.lock().entry(tenant).or_default()))
+        Some(Arc::clone(self.queues.lock().entry(tenant).or_default()))
     }
 }
 

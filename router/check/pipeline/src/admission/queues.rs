@@ -1,4 +1,4 @@
-//! Per-tenant queues for expensive work, so that other tenants' checks do not wait behind it for the CPU.
+//! Per-tenant queues for expensive work, so that single checks and other tenants do not wait behind it for the CPU.
 
 use std::num::NonZero;
 use std::pin::pin;
