@@ -169,15 +169,18 @@ impl Telemetry {
 }
 
 /// Applies the filter's directives for `dnc_router` to each of the router's crates. The original filter comes last, so
-/// an explicit directive for one of those crates wins.
+/// an explicit directive for one of those crates, or for openraft, wins.
 fn expand_filter(filter: &str) -> String {
     let expand = |alias: &str, crates: &[&str]| -> String {
         let levels = filter.split(',').filter_map(|part| part.trim().strip_prefix(alias));
         let levels = levels.filter(|level| level.is_empty() || level.starts_with('='));
         levels.flat_map(|level| crates.iter().map(move |name| format!("{name}{level},"))).collect()
     };
+    // At `info`, openraft logs every heartbeat of every shard.
+    let is_info = filter.split(',').any(|part| part.trim().eq_ignore_ascii_case("info"));
     // Filters written for earlier releases can name crates that have since been split.
-    expand("dnc_router", &ROUTER_CRATES)
+    String::from(if is_info { "openraft=warn," } else { "" })
+        + &expand("dnc_router", &ROUTER_CRATES)
         + &expand("dnc_admin", &["dnc_backup", "dnc_operate", "dnc_reports", "dnc_tenants"])
         + &expand("dnc_audit", &["dnc_compliance"])
         + filter
@@ -192,7 +195,7 @@ mod tests {
 
     #[test]
     fn router_filter_applies_to_all_router_crates() {
-        assert_eq!(expand_filter("info,dnc_node=debug"), "info,dnc_node=debug");
+        assert_eq!(expand_filter("warn,dnc_node=debug"), "warn,dnc_node=debug");
         let expanded = expand_filter("info, dnc_router=debug");
         assert!(expanded.ends_with(",info, dnc_router=debug"), "{expanded}");
         let router = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../router");
@@ -204,6 +207,14 @@ mod tests {
         }
         assert!(expand_filter("dnc_admin=debug").contains("dnc_backup=debug,"));
         assert_eq!(expand_filter("dnc_router::api=debug"), "dnc_router::api=debug");
+    }
+
+    #[test]
+    fn info_level_excludes_raft_heartbeats_unless_openraft_is_named() {
+        let parsed = |filter| EnvFilter::new(expand_filter(filter)).to_string();
+        assert_eq!(parsed("info"), "openraft=warn,info");
+        assert_eq!(parsed("info,openraft=info"), "openraft=info,info");
+        assert_eq!(parsed("debug"), "debug");
     }
 
     #[test]

@@ -17,7 +17,8 @@ Generated from the code and the example files in `deploy/` by `make reference`.
 Set a key in the TOML file that `--config` names, or as an environment variable: `DNC_` and the key in uppercase, with `__` for the dot \
 (`tls.cert` is `DNC_TLS__CERT`). Flags override environment variables, which override the file. An unknown key in the file is an error.
 
-`DNC_LOG` sets the log level: a level, or comma-separated `target=level` pairs such as `info,dnc_router=debug`.
+`DNC_LOG` sets the log level: a level, or comma-separated `target=level` pairs such as `info,dnc_router=debug`. \
+`info` includes only the warnings of the Raft library; `openraft=info` adds the rest.
 ";
 
 /// Consecutive lines of an example file that share a comment.
