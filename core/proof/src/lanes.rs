@@ -1,14 +1,15 @@
 //! SHA-256 of many short messages at a time, one in each SIMD lane. The `sha2` crate hashes only one message, and every
 //! audit record needs two hashes.
 
-use pulp::bytemuck::cast_slice;
+use pulp::bytemuck::{cast, cast_slice};
 use pulp::{Arch, Simd, WithSimd};
+use sha2::block_api::compress256;
 
 use crate::merkle::Hash;
 use crate::padded::{self, INITIAL_STATE};
 
 const MAX_LANES: usize = 16;
-/// With fewer messages, hashing them one by one is faster.
+/// With fewer messages, lanes are slower than scalar code.
 const MIN_MESSAGES: usize = 4;
 
 /// FIPS 180-4, section 4.2.2.
@@ -33,7 +34,7 @@ type Hashes = [Words; 8];
 pub struct BatchHasher {
     uses_lanes: bool,
     /// The blocks of the pending messages. They are transposed outside the vectorized code, where the compiler would
-    /// use gather instructions that take as long as the hash itself.
+    /// use gather instructions that take as long as the hash itself. Without lanes, each row has the bytes of one block.
     blocks: Vec<[Words; 16]>,
     pending: usize,
     hashes: Vec<Hash>,
@@ -53,9 +54,6 @@ impl BatchHasher {
     /// Adds a message that differs from the `similar` messages before it only in its first block.
     #[inline]
     pub fn push_similar(&mut self, padded: &[u8], similar: usize) {
-        if !self.uses_lanes {
-            return self.hashes.push(padded::sha256(padded));
-        }
         let (blocks, _) = padded.as_chunks::<64>();
         if blocks.len() != self.blocks.len() || self.pending == MAX_LANES {
             self.flush();
@@ -64,8 +62,12 @@ impl BatchHasher {
         let lane = self.pending % MAX_LANES;
         // The lane still has the other blocks of its previous message.
         let changed = if similar >= MAX_LANES { &blocks[..1] } else { blocks };
-        for (transposed, block) in self.blocks.iter_mut().zip(changed) {
-            set_lane(transposed, lane, block);
+        for (group, block) in self.blocks.iter_mut().zip(changed) {
+            if self.uses_lanes {
+                set_lane(group, lane, block);
+            } else {
+                group[lane] = cast(*block);
+            }
         }
         self.pending += 1;
     }
@@ -77,6 +79,14 @@ impl BatchHasher {
 
     fn flush(&mut self) {
         let messages = std::mem::take(&mut self.pending);
+        if !self.uses_lanes {
+            // Each SHA instruction waits for the previous one of its message, but the CPU can overlap two messages.
+            let states = &mut [INITIAL_STATE; MAX_LANES][..messages];
+            for group in &self.blocks {
+                states.iter_mut().zip(group).for_each(|(state, block)| compress256(state, cast_slice(block)));
+            }
+            return self.hashes.extend(states.iter().map(|state| cast::<_, Hash>(state.map(u32::to_be))));
+        }
         let state = Arch::new().dispatch(Batch { blocks: &self.blocks, messages });
         self.hashes.extend((0..messages.min(MAX_LANES)).map(|lane| hash_in_lane(&state, lane)));
     }
@@ -284,6 +294,21 @@ mod tests {
     fn texts_of_mixed_lengths_get_their_own_hashes() {
         let texts = Vec::from_iter((0..300).map(|index| index.to_string().repeat(index * 7 % 90)));
         assert_eq!(hash_texts(&texts), Vec::from_iter(texts.iter().map(|text| sha256(text.as_bytes()))));
+    }
+
+    #[test]
+    fn similar_messages_do_not_get_the_last_block_of_an_earlier_run() {
+        for uses_lanes in [true, false] {
+            let (mut hasher, mut expected) = (BatchHasher { uses_lanes, ..BatchHasher::with_capacity(0) }, Vec::new());
+            for (run, index) in [40, 3, 17, 33].into_iter().flat_map(|run| (0..run).map(move |index| (run, index))) {
+                let mut message = [0; 128];
+                (message[0], message[64]) = (index, run);
+                expected.push(sha256(&message[..65]));
+                padded::pad(&mut message, 65);
+                hasher.push_similar(&message, index.into());
+            }
+            assert_eq!(hasher.finish(), expected);
+        }
     }
 
     #[test]
