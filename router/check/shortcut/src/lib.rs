@@ -121,13 +121,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin, P: Send + Unpin + 'static> Shortcut<S, P
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.outgoing.flush(&mut self.streams);
         while !self.outgoing.ready.pending().is_empty() {
-            let sent = ready!(Pin::new(&mut self.socket).poll_write(context, self.outgoing.ready.pending()))?;
+            let write = Pin::new(&mut self.socket).poll_write(context, self.outgoing.ready.pending());
+            let sent = ready!(self.run_calls_while(write, context))?;
             if sent == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
             self.outgoing.ready.consume(sent);
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Keeps the calls running while a write is pending, because the server may not read until it completes. A call
+    /// that is not polled would keep its place in queues that other connections share.
+    fn run_calls_while<T>(&mut self, write: Poll<T>, context: &mut Context<'_>) -> Poll<T> {
+        if write.is_pending() {
+            let _: Poll<()> = self.poll_responses(context);
+        }
+        write
     }
 
     /// Ready when the held DATA frames have waited long enough and were released to the server.
@@ -225,7 +235,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin, P: Send + Unpin + 'static> AsyncWrite fo
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_send(context))?;
-        Pin::new(&mut self.socket).poll_flush(context)
+        let flush = Pin::new(&mut self.socket).poll_flush(context);
+        self.run_calls_while(flush, context)
     }
 
     /// Completes the fast-path calls that are still in flight, and then closes the socket.

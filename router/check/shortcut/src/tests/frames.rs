@@ -248,6 +248,23 @@ async fn received_streams(client: &mut DuplexStream, kind: u8) -> Vec<u32> {
 }
 
 #[tokio::test]
+async fn calls_keep_running_while_the_client_does_not_read() {
+    let (socket, mut client) = duplex(1_024);
+    let permits = Arc::new(Semaphore::new(0));
+    let mut connection = Shortcut::new(socket, Arc::new(DelayedHandler(Arc::clone(&permits))));
+    let (mut input, mut output) = (handshake(), Vec::new());
+    write_check(&mut input, 1, "2015550100", 1);
+    client.write_all(&input).await.expect("the write succeeds");
+    connection.read_exact(&mut handshake()).await.expect("read");
+    (0..200).for_each(|_| write_frame(&mut output, kind::SETTINGS, 0, 0, &[]));
+    connection.write_all(&output).await.expect("the frames are buffered");
+    assert_eq!(connection.streams.in_flight, 1);
+    permits.add_permits(1);
+    assert!(futures::poll!(std::pin::pin!(connection.flush())).is_pending());
+    assert_eq!(connection.streams.in_flight, 0);
+}
+
+#[tokio::test]
 async fn in_flight_calls_complete_after_server_shutdown() {
     let (socket, mut client) = duplex(1 << 16);
     let permits = Arc::new(Semaphore::new(0));
