@@ -61,6 +61,7 @@ struct ReplicaResponse {
     /// `None` if the replica does not have the view's list versions.
     listed: Option<ListedSlice>,
     opt_outs: Vec<(usize, OptOutFinding)>,
+    /// Sorted by index.
     exemptions: Vec<(usize, Exemption)>,
 }
 
@@ -299,7 +300,8 @@ impl ShardFindings<'_> {
 
 impl ReplicaResponse {
     fn has_exemption(&self, index: usize, exemption: &Exemption) -> bool {
-        self.exemptions.iter().any(|(hit_index, hit)| *hit_index == index && hit.id == exemption.id)
+        let hits = &self.exemptions[self.exemptions.partition_point(|(hit_index, _)| *hit_index < index)..];
+        hits.iter().take_while(|(hit_index, _)| *hit_index == index).any(|(_, hit)| hit.id == exemption.id)
     }
 }
 
@@ -345,7 +347,7 @@ fn parse_response(
             Ok((checked_index(hit.at)?, finding))
         })
         .collect::<Result<Vec<_>, ReplicaError>>()?;
-    let exemptions = response
+    let mut exemptions = response
         .exempt_hits
         .iter()
         .map(|hit| {
@@ -354,6 +356,7 @@ fn parse_response(
             Ok((checked_index(hit.at)?, exemption))
         })
         .collect::<Result<Vec<_>, ReplicaError>>()?;
+    exemptions.sort_by_key(|(index, _)| *index);
     let log_position = |p: wire::LogPosition| Position { term: p.term, index: p.index };
     let membership: Vec<BTreeSet<NodeId>> =
         status.membership.into_iter().map(|voters| voters.nodes.into_iter().collect()).collect();

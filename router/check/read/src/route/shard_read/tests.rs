@@ -205,3 +205,18 @@ fn rejects_bitmap_of_wrong_length() {
     assert!(ListBitmaps::parse(listed(vec![0, 0]), 3).is_err());
     assert!(ListBitmaps::parse(listed(vec![0b111]), 3).is_ok());
 }
+
+#[test]
+fn exemptions_are_matched_by_number_in_any_order() {
+    let numbers = numbers();
+    for (positions, expected) in [(&[1, 0][..], &[0, 1][..]), (&[1], &[1]), (&[0], &[0])] {
+        let mut read = new_read(&numbers);
+        for (node, last, positions) in [(1, 9, &[1, 0][..]), (2, 8, positions)] {
+            let mut message = exemption_response(last, 8, true);
+            let hit = message.exempt_hits.remove(0);
+            message.exempt_hits.extend(positions.iter().map(|at| wire::ExemptHit { at: *at, ..hit.clone() }));
+            read.add(node, message, listed()).expect("a valid response");
+        }
+        assert_eq!(Vec::from_iter(read.findings().expect("a quorum responded").per_number.into_keys()), expected);
+    }
+}
