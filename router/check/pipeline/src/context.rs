@@ -67,6 +67,8 @@ pub struct BulkResult {
     pub checked_at: Timestamp,
     /// One for each input, in order.
     pub items: Vec<Result<NumberResult, NumberError>>,
+    /// The count of distinct evaluations, which is most of the cost of encoding the results.
+    pub distinct: usize,
 }
 
 /// A compact [`BulkResult`] that takes a few bytes per number.
@@ -253,7 +255,8 @@ impl RequestContext {
         let mut positions = 0..;
         let mut next_result = |number| self.trim(results.result_at(positions.next().unwrap_or_default(), number));
         let items = numbers.into_iter().map(|number| number.map(&mut next_result)).collect();
-        self.recheck_key(BulkResult { revision: results.revision, checked_at: results.checked_at, items })
+        let distinct = results.evaluations.distinct().len();
+        self.recheck_key(BulkResult { revision: results.revision, checked_at: results.checked_at, items, distinct })
     }
 
     /// Evaluates many numbers once the tenant's bulk queue admits them. A stream waits indefinitely; a request is
@@ -264,7 +267,7 @@ impl RequestContext {
         result_bytes: usize,
     ) -> Result<LookupResult, Overloaded> {
         let Some(queues) = self.ticket.queues() else { return self.evaluate_bulk(lookup).await };
-        let (permit, budget) = (queues.reserve_bulk(lookup.numbers.len() * result_bytes), self.ticket.0.check_timeout);
+        let (permit, budget) = (queues.reserve_bulk(lookup.numbers.len(), result_bytes), self.ticket.0.check_timeout);
         let permit = if lookup.kind == CheckKind::Stream {
             let permit = permit.await;
             lookup.deadline = Instant::now() + budget;

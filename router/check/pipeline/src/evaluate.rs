@@ -84,6 +84,11 @@ pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Op
     let key = log_key(&snapshot.catalog);
     let span = span(context, lookup.kind, key);
     let mut results = look_up(context, &lookup, &snapshot).instrument(span.clone()).await;
+    if lookup.kind != CheckKind::Single
+        && let Some(queues) = context.ticket.queues()
+    {
+        queues.observe_bulk(lookup.numbers.len(), results.evaluations.distinct().len());
+    }
     // Policies and the result use the same time, so that `checked_at` is within the calling window that the result
     // reports.
     let checked_at = dnc_clock::timestamp();

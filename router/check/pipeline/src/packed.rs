@@ -3,13 +3,13 @@
 //! In the protobuf message, `answers` holds the distinct results, and `answer` holds each number's index into them.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use dnc_core::number::NumberError;
 use dnc_core::policy::{PolicyMode, PolicySettings};
 use dnc_core::verdict::{Evaluation, Verdict};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
+use dnc_read::evaluation::{is_unique, offload_if_many};
 use dnc_read::response;
 use foldhash::fast::RandomState;
 
@@ -18,8 +18,9 @@ use crate::{PackedResult, RequestContext};
 /// Builds the response to a packed check of `count` inputs, including the invalid ones.
 pub fn packed_response(context: &RequestContext, count: usize, result: &PackedResult) -> v1::PackedCheckResponse {
     let distinct = result.evaluations.distinct();
-    let verdicts: Vec<u8> = distinct.iter().map(|result| verdict_byte(result.as_proto().verdict())).collect();
-    let (answers, answer_indices) = answers(result, context.call_later);
+    let verdicts: Vec<u8> =
+        distinct.iter().map(|result| verdict_byte(response::packed_verdict(result.verdict()))).collect();
+    let (answers, answer_indices) = offload_if_many(distinct.len(), || answers(result, context.call_later));
     let mut response = v1::PackedCheckResponse {
         verdicts: Vec::with_capacity(count),
         answers,
@@ -80,11 +81,10 @@ fn answers(result: &PackedResult, with_warnings: bool) -> (Vec<v1::PackedAnswer>
         let mut add = || {
             let consent = result.evaluations.policies().consent(index).map(|consent| consent.message());
             let warnings = if with_warnings { warnings(shared.evaluation(), consent) } else { Vec::new() };
-            answers.push(v1::PackedAnswer { warnings, ..shared.as_proto().clone() });
+            answers.push(v1::PackedAnswer { warnings, ..shared.to_proto() });
             answers.len() as u32 - 1
         };
-        // The evaluation of a single number is not cached, so it has no other owner.
-        if with_warnings || (Arc::strong_count(shared) == 1 && shared.evaluation().attempts.is_none()) {
+        if with_warnings || is_unique(shared.evaluation()) {
             add()
         } else {
             *known.entry(shared.packed()).or_insert_with(add)

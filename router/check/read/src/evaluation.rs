@@ -4,11 +4,15 @@
 use std::sync::{Arc, OnceLock};
 
 use dnc_core::verdict::{Cause, Evaluation, Verdict};
+use dnc_meta_client::run_blocking_bounded;
 use dnc_proto::v1;
 use prost::Message;
 
 use crate::policy::PolicyKind;
 use crate::response;
+
+/// Computing or encoding more evaluations than this takes over a millisecond.
+pub const MAX_INLINE_EVALUATIONS: usize = 500;
 
 /// An evaluation that one or more numbers share, with its cached encodings.
 #[derive(Debug)]
@@ -20,6 +24,11 @@ pub struct SharedEvaluation {
     json: OnceLock<String>,
     /// The UNKNOWN copies of this evaluation, indexed by the [`PolicyKind`] that forbids the call.
     blocked: [OnceLock<Arc<SharedEvaluation>>; 3],
+}
+
+/// Runs `work` on `count` distinct evaluations: off the threads that serve single checks, if there are many.
+pub fn offload_if_many<T>(count: usize, work: impl FnOnce() -> T) -> T {
+    if count > MAX_INLINE_EVALUATIONS { run_blocking_bounded(work) } else { work() }
 }
 
 // === impl SharedEvaluation ===
@@ -37,6 +46,11 @@ impl SharedEvaluation {
     /// The evaluation as a protobuf message.
     pub fn as_proto(&self) -> &v1::PackedAnswer {
         self.proto.get_or_init(|| response::evaluation_to_proto(&self.evaluation))
+    }
+
+    /// An owned [`Self::as_proto`]. It caches nothing, which saves a copy of an evaluation that only one number has.
+    pub fn to_proto(&self) -> v1::PackedAnswer {
+        self.proto.get().cloned().unwrap_or_else(|| response::evaluation_to_proto(&self.evaluation))
     }
 
     /// The encoded form of [`Self::as_proto`].
@@ -69,9 +83,29 @@ impl SharedEvaluation {
     }
 }
 
+/// Whether the evaluation has the ID of an opt-out or an exemption, so that no other number has an equal one.
+pub fn is_unique(evaluation: &Evaluation) -> bool {
+    evaluation.exemption.is_some() || evaluation.evidence.iter().any(|evidence| evidence.suppression.is_some())
+}
+
 impl From<Evaluation> for SharedEvaluation {
     fn from(evaluation: Evaluation) -> SharedEvaluation {
         let (proto, packed, encoded, json, blocked) = Default::default();
         SharedEvaluation { evaluation, proto, packed, encoded, json, blocked }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn other_tasks_run_during_work_on_many_evaluations() {
+        let request = tokio::spawn(async {
+            let (sender, receiver) = std::sync::mpsc::sync_channel(1);
+            tokio::spawn(async move { sender.send(()) });
+            offload_if_many(MAX_INLINE_EVALUATIONS + 1, || receiver.recv_timeout(std::time::Duration::from_secs(10)))
+        });
+        assert_eq!(request.await.expect("no panic"), Ok(()));
     }
 }

@@ -122,7 +122,7 @@ impl NumberResult {
 
 /// Returns a response with only the fields that depend on the evaluation.
 pub fn shared_fields(evaluation: &SharedEvaluation) -> v1::CheckResponse {
-    let (message, verdict) = (evaluation.as_proto(), evaluation.verdict());
+    let (message, verdict) = (evaluation.to_proto(), evaluation.verdict());
     let cause = match verdict {
         Verdict::Unknown(cause) => cause_to_proto(cause),
         Verdict::Clear | Verdict::Listed => v1::UnknownCause::Unspecified,
@@ -133,12 +133,12 @@ pub fn shared_fields(evaluation: &SharedEvaluation) -> v1::CheckResponse {
         unknown_cause: cause.into(),
         // Only CLEAR may be called.
         may_call: verdict == Verdict::Clear,
-        reasons: message.reasons.clone(),
-        evidence: message.evidence.clone(),
-        exemption: message.exemption.clone(),
-        missing: message.missing.clone(),
-        notes: message.notes.clone(),
-        diagnostics: message.diagnostics.clone(),
+        reasons: message.reasons,
+        evidence: message.evidence,
+        exemption: message.exemption,
+        missing: message.missing,
+        notes: message.notes,
+        diagnostics: message.diagnostics,
         attempts: evaluation.evaluation().attempts.as_deref().map(crate::policy::attempts_to_proto),
         state_rules: evaluation.evaluation().state_rules.as_ref().map(|result| v1::StateRulesCheck {
             allowed: result.compliance == Compliance::Compliant,
@@ -182,7 +182,7 @@ fn missing_to_proto(missing: &MissingList) -> v1::MissingList {
 }
 
 /// Combines a verdict and its cause into one byte-sized value.
-fn packed_verdict(verdict: Verdict) -> v1::PackedVerdict {
+pub fn packed_verdict(verdict: Verdict) -> v1::PackedVerdict {
     match verdict {
         Verdict::Clear => v1::PackedVerdict::Clear,
         Verdict::Listed => v1::PackedVerdict::Listed,

@@ -11,7 +11,7 @@ use dnc_core::verdict::Verdict;
 use dnc_meta_client::run_blocking_bounded;
 use dnc_pipeline::{BulkResult, CallDetails, Rejection, Ticket};
 use dnc_proto::{CheckResponseEncoder, PreparedBulkResponse, v1};
-use dnc_read::evaluation::SharedEvaluation;
+use dnc_read::evaluation::{MAX_INLINE_EVALUATIONS, SharedEvaluation};
 use dnc_read::policy::{PolicyMessage, SharedResult};
 use dnc_read::response::{self, NumberResult, TYPICAL_RESPONSE_BYTES};
 use foldhash::fast::FixedState;
@@ -38,14 +38,14 @@ pub async fn check(ticket: &Ticket, request: v1::BulkCheckRequest) -> Result<Pre
     let context =
         ticket.context(CallDetails { call_id, checked_by, brand, campaign, options, call_later, with_hours: false })?;
     let result = context.check_bulk("items", items.iter().map(|item| item.phone_number.as_str())).await?;
-    let is_small = items.len() <= MAX_INLINE_ITEMS;
+    let is_small = items.len() <= MAX_INLINE_ITEMS && result.distinct <= MAX_INLINE_EVALUATIONS;
     let build = move || response(&items, &result, shared_evidence);
     Ok(if is_small { build() } else { run_blocking_bounded(build) })
 }
 
 /// Builds the response by pairing each request item with its result.
 fn response(items: &[v1::BulkItem], bulk_result: &BulkResult, share_evidence: bool) -> PreparedBulkResponse {
-    let BulkResult { revision, checked_at, items: results } = bulk_result;
+    let BulkResult { revision, checked_at, items: results, .. } = bulk_result;
     let timestamp = response::timestamp_to_proto(*checked_at);
     let mut summary = v1::BulkCheckResponse {
         total_checked: u32::try_from(items.len()).expect("limited by max_bulk_grpc"),
@@ -250,7 +250,7 @@ mod tests {
                 policy: Default::default(),
             }));
         }
-        let bulk_result = BulkResult { revision, checked_at, items: results };
+        let bulk_result = BulkResult { revision, checked_at, distinct: results.len(), items: results };
         let message = response(&items, &bulk_result, share_evidence).into_message().expect("a valid message");
         (message, bulk_result)
     }

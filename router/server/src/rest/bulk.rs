@@ -102,7 +102,12 @@ mod tests {
                 policy: Default::default(),
             }),
         };
-        let results = BulkResult { revision, checked_at, items: inputs.iter().enumerate().map(item).collect() };
+        let results = BulkResult {
+            revision,
+            checked_at,
+            distinct: inputs.len(),
+            items: inputs.iter().enumerate().map(item).collect(),
+        };
         let messages: Vec<_> = results
             .items
             .iter()

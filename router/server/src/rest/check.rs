@@ -13,6 +13,7 @@ use dnc_core::verdict::Verdict;
 use dnc_pipeline::{CallDetails, GateDecision, RequestContext, Ticket};
 use dnc_proto::json::CheckAnswer;
 use dnc_proto::v1;
+use dnc_read::evaluation::offload_if_many;
 use dnc_read::response::{JsonWriter, invalid_number};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
@@ -185,7 +186,8 @@ async fn check_bulk(Call { ticket, .. }: Call, Body(mut body): Body<BulkBody>) -
     let (phone_numbers, call_later) = (std::mem::take(&mut body.phone_numbers), body.call_later);
     let context = ticket.context(CallDetails { call_later, ..body.into() }).map_err(Problem::in_body)?;
     let result = context.check_bulk("phone_numbers", phone_numbers.iter().map(String::as_str)).await;
-    Ok(json(bulk::write(&result.map_err(Problem::in_body)?, &phone_numbers, context.call_id())))
+    let result = result.map_err(Problem::in_body)?;
+    Ok(json(offload_if_many(result.distinct, move || bulk::write(&result, &phone_numbers, context.call_id()))))
 }
 
 /// Allows or denies a call. Only a 204 response allows it.

@@ -100,8 +100,8 @@ pub fn actor_context(actor: &Actor) -> RecordContext {
 
 /// Describes a check's verdict and evidence.
 pub fn check_outcome(shared: &SharedEvaluation) -> RecordOutcome {
-    let (evaluation, proto) = (shared.evaluation(), shared.as_proto());
-    let evidence = |proto: &v1::Evidence| {
+    let (evaluation, proto) = (shared.evaluation(), shared.to_proto());
+    let evidence = |proto: v1::Evidence| {
         let v1::Evidence {
             registry,
             listed,
@@ -114,15 +114,15 @@ pub fn check_outcome(shared: &SharedEvaluation) -> RecordOutcome {
             // The `rule_added` record already has the description.
             rule: _,
             lifted: overridden,
-        } = proto.clone();
+        } = proto;
         RecordEvidence { registry, listed, version, list_date, file, file_sha256, suppression_id, rule_id, overridden }
     };
-    let exemption = proto.exemption.clone().unwrap_or_default();
+    let exemption = proto.exemption.unwrap_or_default();
     let outcome = RecordOutcome {
         verdict: evaluation.verdict.to_string(),
         cause: if let Verdict::Unknown(cause) = evaluation.verdict { cause.as_str().into() } else { String::new() },
         reasons: evaluation.reasons.iter().map(|reason| reason.as_str().into()).collect(),
-        evidence: proto.evidence.iter().map(evidence).collect(),
+        evidence: proto.evidence.into_iter().map(evidence).collect(),
         ..RecordOutcome::new("check")
     };
     let missing =

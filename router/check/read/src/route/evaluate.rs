@@ -8,7 +8,7 @@
 
 mod cache;
 
-use std::hash::Hash;
+use std::hash::{BuildHasher, Hash};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub use self::cache::EvaluationCache;
 use self::cache::{CacheEntries, CacheKey, CacheReader, NO_ENTRY};
 use super::node_response::RegistryBitmap;
 use super::shard_read::{ShardFindings, ShardRead};
-use crate::evaluation::SharedEvaluation;
+use crate::evaluation::{SharedEvaluation, is_unique, offload_if_many};
 use crate::policy::{PolicyColumns, PolicyKind, PolicyResults};
 
 /// A cache key has one bit for each of the view's first 64 registries.
@@ -53,6 +53,8 @@ struct EvaluationsBuilder {
     distinct: Vec<Arc<SharedEvaluation>>,
     /// Maps a cache index to an index in `distinct`, or to [`NO_ENTRY`].
     by_cache_index: Vec<u32>,
+    /// Maps the hash of an uncached evaluation to its index in `distinct`.
+    by_hash: foldhash::HashMap<u64, u32>,
 }
 
 /// Evaluates the `count` numbers of a check. A number whose shard read has too few responses is unavailable.
@@ -64,11 +66,12 @@ pub fn evaluate_all(
     now: CheckTime,
 ) -> Evaluations {
     let (mut builder, mut indices) = (EvaluationsBuilder::default(), vec![NO_ENTRY; count]);
-    let shard_findings: Vec<(&ShardRead<'_>, ShardFindings<'_>)> =
+    let mut shard_findings: Vec<(&ShardRead<'_>, ShardFindings<'_>)> =
         reads.iter().filter_map(|read| Some((read, read.findings()?))).collect();
-    for miss in builder.fill_from_cache(&shard_findings, scope.tenant, cache, &mut indices) {
-        let shard_findings = &shard_findings[miss.read_index].1;
-        let mut findings = shard_findings.per_number.get(&miss.offset).cloned().unwrap_or_default();
+    let misses = builder.fill_from_cache(&shard_findings, scope.tenant, cache, &mut indices);
+    let evaluate_miss = |miss: &CacheMiss| {
+        let shard_findings = &mut shard_findings[miss.read_index].1;
+        let mut findings = shard_findings.per_number.remove(&miss.offset).unwrap_or_default();
         findings.lists = shard_findings.registries_listing(miss.offset);
         let evaluation = evaluate(miss.number, &findings, cache.view(), scope, now);
         let inserted = match miss.key {
@@ -79,7 +82,8 @@ pub fn evaluate_all(
             Ok(index) => builder.index_for(&cache.entries.read(), index),
             Err(evaluation) => builder.push(evaluation),
         };
-    }
+    };
+    offload_if_many(misses.len(), || misses.iter().for_each(evaluate_miss));
     if indices.contains(&NO_ENTRY) {
         let unavailable = builder.push(Evaluation::unavailable());
         indices.iter_mut().filter(|index| **index == NO_ENTRY).for_each(|index| *index = unavailable);
@@ -313,9 +317,18 @@ impl EvaluationsBuilder {
         self.by_cache_index[cache_index]
     }
 
-    /// Adds an uncached evaluation, and returns its index.
+    /// Adds an uncached evaluation, unless an equal one exists, and returns its index. Unlisted numbers with consent, and
+    /// numbers that match the same rule, are then encoded and recorded once.
     fn push(&mut self, evaluation: Evaluation) -> u32 {
-        append(&mut self.distinct, Arc::new(evaluation.into()))
+        let hash = (!is_unique(&evaluation)).then(|| self.by_hash.hasher().hash_one(&evaluation));
+        if let Some(&index) = hash.and_then(|hash| self.by_hash.get(&hash))
+            && *self.distinct[index as usize].evaluation() == evaluation
+        {
+            return index;
+        }
+        let index = append(&mut self.distinct, Arc::new(evaluation.into()));
+        self.by_hash.extend(hash.map(|hash| (hash, index)));
+        index
     }
 }
 

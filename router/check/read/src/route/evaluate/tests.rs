@@ -243,3 +243,17 @@ fn areas_of_one_list_share_an_evaluation_despite_entries_of_other_tenants() {
     assert_eq!(verdicts, [Verdict::Clear, Verdict::Listed]);
     assert_eq!((0..4).map(|index| result.index_of(index)).collect::<Vec<_>>(), [Some(0), Some(1), Some(0), Some(1)]);
 }
+
+#[test]
+fn unlisted_numbers_with_consent_share_an_evaluation_but_not_with_those_that_have_none() {
+    let cases = [0, 1, 2, 3].map(|line| NumberCase {
+        number: PhoneNumber::from_u64(12_015_550_100 + line).expect("a number"),
+        lists: vec![false; 4],
+        opted_out: None,
+        exempt: (line != 2).then_some(DEFAULT_TENANT_ID),
+    });
+    let (shard, cache) = (ShardNumbers::new(&cases, 0), EvaluationCache::new(view(), TODAY));
+    let (scope, now) = (CallScope::tenant(DEFAULT_TENANT_ID), CheckTime { today: TODAY, ms: 5 });
+    let result = evaluate_all(cases.len(), &scope, &cache, &[shard.completed_read()], now);
+    assert_eq!(Vec::from_iter(result.indices()), [0, 0, 1, 0]);
+}
