@@ -16,6 +16,7 @@ use dnc_read::route::Evaluations;
 use jiff::Timestamp;
 use tokio::time::Instant;
 
+use crate::admission::bulk_queue::WaitLimit;
 use crate::admission::{Overloaded, count_rejection};
 use crate::attempts::Intent;
 use crate::evaluate::{Lookup, LookupResult, evaluate};
@@ -259,23 +260,24 @@ impl RequestContext {
         self.recheck_key(BulkResult { revision: results.revision, checked_at: results.checked_at, items, distinct })
     }
 
-    /// Evaluates many numbers once the tenant's bulk queue admits them. A stream waits indefinitely; a request is
-    /// rejected after half of its time budget.
+    /// Evaluates many numbers once the tenant's bulk queue admits them. A stream waits for its turn; a request is
+    /// rejected within half of its time budget.
     pub(crate) async fn evaluate_queued(
         &self,
         mut lookup: Lookup<'_>,
         result_bytes: usize,
     ) -> Result<LookupResult, Overloaded> {
         let Some(queues) = self.ticket.queues() else { return self.evaluate_bulk(lookup).await };
-        let (permit, budget) = (queues.reserve_bulk(lookup.numbers.len(), result_bytes), self.ticket.0.check_timeout);
-        let permit = if lookup.kind == CheckKind::Stream {
-            let permit = permit.await;
-            lookup.deadline = Instant::now() + budget;
-            permit
-        } else {
-            let permit = tokio::time::timeout(budget / 2, permit).await.inspect_err(|_| count_rejection("share"));
-            permit.map_err(|_| Overloaded::Tenant("bulk checks in progress", budget / 2))?
+        let (budget, is_stream) = (self.ticket.0.check_timeout, lookup.kind == CheckKind::Stream);
+        let limit =
+            if is_stream { WaitLimit::NONE } else { WaitLimit::for_request(budget, self.stages().limits.deadline) };
+        let Some(permit) = queues.bulk.reserve(lookup.numbers.len(), result_bytes, limit).await else {
+            count_rejection("share");
+            return Err(Overloaded::Tenant("bulk checks in progress", budget / 2));
         };
+        if is_stream {
+            lookup.deadline = Instant::now() + budget;
+        }
         permit.run(Box::pin(self.evaluate_bulk(lookup))).await
     }
 

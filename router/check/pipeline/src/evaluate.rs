@@ -87,7 +87,7 @@ pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Op
     if lookup.kind != CheckKind::Single
         && let Some(queues) = context.ticket.queues()
     {
-        queues.observe_bulk(lookup.numbers.len(), results.evaluations.distinct().len());
+        queues.bulk.observe(lookup.numbers.len(), results.evaluations.distinct().len());
     }
     // Policies and the result use the same time, so that `checked_at` is within the calling window that the result
     // reports.

@@ -100,7 +100,7 @@ async fn concurrent_single_checks_share_one_lookup_and_each_gets_its_own_verdict
 async fn a_sole_tenant_with_a_full_bulk_window_still_gets_single_checks() {
     let pipeline = pipeline(&cluster());
     let queues = context(&pipeline).ticket.queues().expect("a tenant has queues");
-    let window = queues.reserve_bulk(usize::MAX, 1).await;
+    let window = queues.bulk.reserve(1, usize::MAX, admission::bulk_queue::WaitLimit::NONE).await;
     assert_eq!(verdict(context(&pipeline), LISTED).await, Verdict::Listed);
     let rejection = context(&pipeline).check_bulk("items", [CLEAR].into_iter()).await.expect_err("the window is full");
     assert_eq!(rejection.retry_after(), Some(Duration::from_secs(30)));

@@ -4,6 +4,7 @@
 //! anonymous client's IP address), which may use only a share of each limit. Anonymous clients have a small, separate
 //! pool. Health probes are never rejected, so that a busy router is not mistaken for a dead one.
 
+pub(crate) mod bulk_queue;
 mod connections;
 mod queues;
 
