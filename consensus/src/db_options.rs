@@ -15,6 +15,12 @@ use crate::db::Family;
 const L0_COMPACTION_TRIGGER: i32 = 10;
 /// The number of level-0 files at which RocksDB slows down all writes.
 pub(crate) const L0_SLOWDOWN_TRIGGER: i32 = 40;
+/// Values of this size are stored in blob files, which compactions do not rewrite. Most are short-lived, such as batches
+/// of audit records. In tables, they would fill level 0 and cause constant rewrites of all other data.
+const MIN_BLOB_BYTES: u64 = 64 << 10;
+/// A blob file is deleted with its last value. A small one has few keys, which are adjacent and usually deleted together.
+/// So RocksDB's garbage collection stays off: it would copy the oldest log entries in every compaction.
+const BLOB_FILE_BYTES: u64 = 2 << 20;
 
 /// Starts the process's compaction threads at a low priority. RocksDB's own setting would give them 1% of a contended CPU,
 /// and writes would stall on a busy node.
@@ -78,8 +84,77 @@ pub(crate) fn family_options(options: &StoreOptions, cache: &Cache, family: Fami
     if family == Family::Data {
         result.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
     }
+    result.set_enable_blob_files(matches!(family, Family::Log | Family::Data));
+    result.set_min_blob_size(MIN_BLOB_BYTES);
+    result.set_blob_file_size(BLOB_FILE_BYTES);
     // A write stall would delay heartbeats, so the thresholds are high.
     result.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_TRIGGER);
     result.set_level_zero_stop_writes_trigger(2 * L0_SLOWDOWN_TRIGGER);
     Ok(result)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::{Path, PathBuf};
+
+    use rocksdb::WaitForCompactOptions;
+
+    use super::*;
+    use crate::store::Store;
+    use crate::testing::random_bytes;
+
+    fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
+        let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+        paths.filter(|path| path.extension().is_some_and(|it| it == extension)).collect()
+    }
+
+    #[test]
+    fn short_lived_large_values_free_their_space_without_rewriting_other_data() {
+        for family in [Family::Log, Family::Data] {
+            let dir = tempfile::tempdir().unwrap();
+            let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+            let (db, handle) = (store.db().raw(), store.db().family(family));
+            (0..=255).for_each(|key| db.put_cf(handle, [key], random_bytes(key.into(), 40_000)).unwrap());
+            db.compact_range_cf(handle, None::<&[u8]>, None::<&[u8]>);
+            let (tables, value) = (files(dir.path(), "sst"), random_bytes(0, 200_000));
+            for index in 1..=30 {
+                db.put_cf(handle, [100, index], &value).unwrap();
+                match family {
+                    Family::Log => db.delete_range_cf(handle, [100, 0], [100, index]).unwrap(),
+                    _ => db.delete_cf(handle, [100, index - 1]).unwrap(),
+                }
+                db.flush_cf(handle).unwrap();
+                db.wait_for_compact(&WaitForCompactOptions::default()).unwrap();
+            }
+            assert!(db.get_cf(handle, [100, 30]).unwrap() == Some(value));
+            assert!(tables.iter().all(|table| table.exists()), "{family:?}");
+            assert!(files(dir.path(), "blob").len() <= L0_COMPACTION_TRIGGER as usize, "{family:?}");
+        }
+    }
+
+    #[test]
+    fn a_changed_truncated_or_missing_blob_file_is_corruption() {
+        let damages: [fn(&Path, Vec<u8>); 3] = [
+            |path, mut bytes| {
+                bytes[1_000] ^= 1;
+                fs::write(path, bytes).unwrap();
+            },
+            |path, bytes| fs::write(path, &bytes[..1_000]).unwrap(),
+            |path, _| fs::remove_file(path).unwrap(),
+        ];
+        for damage in damages {
+            let dir = tempfile::tempdir().unwrap();
+            let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+            let (db, handle) = (store.db().raw(), store.db().family(Family::Log));
+            db.put_cf(handle, [1], random_bytes(0, 200_000)).unwrap();
+            db.flush_cf(handle).unwrap();
+            drop(store);
+            let blob = &files(dir.path(), "blob")[0];
+            damage(blob, fs::read(blob).unwrap());
+            let scrub =
+                Store::open(dir.path(), StoreOptions::default()).and_then(|store| store.scrub(1 << 40, || false));
+            assert!(scrub.as_ref().is_err_and(|error| error.is_corruption()), "{scrub:?}");
+        }
+    }
 }
