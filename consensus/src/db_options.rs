@@ -115,7 +115,8 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
             let (db, handle) = (store.db().raw(), store.db().family(family));
-            (0..=255).for_each(|key| db.put_cf(handle, [key], random_bytes(key.into(), 40_000)).unwrap());
+            // Small, like opt-outs. RocksDB expects each deletion to free an average value.
+            (0..20_000_u64).for_each(|key| db.put_cf(handle, key.to_le_bytes(), random_bytes(key, 200)).unwrap());
             db.compact_range_cf(handle, None::<&[u8]>, None::<&[u8]>);
             let (tables, value) = (files(dir.path(), "sst"), random_bytes(0, 200_000));
             for index in 1..=30 {
