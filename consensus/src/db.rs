@@ -3,7 +3,7 @@
 //! | family | key | value |
 //! | --- | --- | --- |
 //! | raft_log | group, index | a log entry |
-//! | raft_state | group, one letter | vote, committed, purged, applied, membership, floor, generation |
+//! | raft_state | group, one letter | vote, committed, purged, applied, membership, floor, generation, log growth |
 //! | data | group, epoch, the state machine's key | the state machine's value |
 //! | local | the caller's key | the caller's value, which is not replicated |
 //!
@@ -47,6 +47,7 @@ pub(crate) enum Record {
     Membership,
     Floor,
     Generation,
+    LogGrowth,
 }
 
 pub(crate) struct Db {
@@ -85,6 +86,7 @@ impl Record {
             Self::Membership => b'm',
             Self::Floor => b'f',
             Self::Generation => b'g',
+            Self::LogGrowth => b'l',
         }
     }
 
@@ -97,6 +99,7 @@ impl Record {
             Self::Membership => "the applied membership of a group",
             Self::Floor => "the floor of a group",
             Self::Generation => "the generation of a group",
+            Self::LogGrowth => "the log growth of a group",
         }
     }
 

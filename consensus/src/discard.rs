@@ -29,7 +29,7 @@ impl Store {
         batch.delete_range_cf(db.family(Family::Log), log::key(group, 0), log::end_key(group));
         let prefix = group.0.to_be_bytes();
         batch.delete_range_cf(db.family(Family::Data), prefix.to_vec(), prefix_end(&prefix));
-        for record in [Record::Committed, Record::Purged, Record::Membership] {
+        for record in [Record::Committed, Record::Purged, Record::Membership, Record::LogGrowth] {
             batch.delete_cf(db.family(Family::State), record.key(group));
         }
         // Use a new epoch (key prefix), so that readers of the old keyspace never see the new state.

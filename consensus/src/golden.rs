@@ -20,7 +20,7 @@ use crate::messages::MissingField;
 use crate::raft_types::{
     Command, Entry, LogId, Payload, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, Vote, log_id,
 };
-use crate::replica::AppliedState;
+use crate::replica::{AppliedState, LogGrowth};
 use crate::types::LogPosition;
 use crate::wire;
 
@@ -124,6 +124,7 @@ fn stored_values_match_golden_bytes() {
     check::<Option<LogPosition>>(g, "floor", Some(at(0, 0)));
     check::<Option<LogPosition>>(g, "floor_none", None);
     check::<u64>(g, "generation", 2);
+    check(g, "log_growth", LogGrowth { bytes: 300 });
     golden.finish();
 }
 

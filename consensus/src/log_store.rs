@@ -25,7 +25,7 @@ use crate::db::{Family, Record};
 use crate::error::StoreError;
 use crate::log;
 use crate::raft_types::{Entry, LogId, TypeConfig, Vote, membership, position};
-use crate::replica::Replica;
+use crate::replica::{LogGrowth, Replica};
 
 /// The log and vote of one group. Clones refer to the same log.
 #[derive(Clone)]
@@ -74,8 +74,9 @@ impl LogStore {
             }
             last = Some(at);
         }
+        let growth = LogGrowth { bytes: log_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes };
+        store.db().put_record(&mut batch, *group, Record::LogGrowth, &growth);
         store.db().write(batch)?;
-        log_bytes.fetch_add(bytes, Ordering::Relaxed);
         if let Some(last) = last {
             tail.appended(last, memberships);
         }

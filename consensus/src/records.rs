@@ -7,7 +7,7 @@ use crate::codec::StoredValue;
 use crate::first_format as v1;
 use crate::messages::{self, MissingField, required};
 use crate::raft_types::{Command, Entry, LogId, Payload, RaftMembership, StoredMembership, Vote, log_id};
-use crate::replica::AppliedState;
+use crate::replica::{AppliedState, LogGrowth};
 use crate::types::LogPosition;
 use crate::wire;
 
@@ -169,5 +169,23 @@ impl StoredValue for u64 {
 
     fn from_v1(generation: u64) -> Result<Self, MissingField> {
         Ok(generation)
+    }
+}
+
+impl StoredValue for LogGrowth {
+    type Message = wire::LogGrowthRecord;
+    /// Release 0.1 never wrote this record.
+    type V1<'a> = u64;
+
+    fn to_message(&self) -> wire::LogGrowthRecord {
+        wire::LogGrowthRecord { bytes: self.bytes }
+    }
+
+    fn from_message(message: wire::LogGrowthRecord) -> Result<Self, MissingField> {
+        Ok(Self { bytes: message.bytes })
+    }
+
+    fn from_v1(bytes: u64) -> Result<Self, MissingField> {
+        Ok(Self { bytes })
     }
 }

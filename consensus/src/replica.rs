@@ -46,6 +46,13 @@ pub(crate) struct AppliedState {
     pub(crate) at: Option<LogPosition>,
 }
 
+/// The stored copy of [`Replica::log_bytes`]. Without it, the log of a replica that restarts often would never reach its
+/// size limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct LogGrowth {
+    pub(crate) bytes: u64,
+}
+
 // === impl Replica ===
 
 impl Replica {
@@ -57,6 +64,8 @@ impl Replica {
         let state = store.epochs().open(group, applied.epoch).map_err(store_error)?;
         let floor = store.floor(group).map_err(store_error)?;
         let generation = store.generation(group).map_err(store_error)?;
+        let growth: LogGrowth =
+            store.db().get_record(group, Record::LogGrowth).map_err(store_error)?.unwrap_or_default();
         machine.load(&state).map_err(|source| HostError::Machine { group, source })?;
         if let Some(at) = applied.at {
             machine.applied(at);
@@ -67,7 +76,7 @@ impl Replica {
             machine,
             tail: LogTailTracker::default(),
             state: RwLock::new(state),
-            log_bytes: AtomicU64::new(0),
+            log_bytes: AtomicU64::new(growth.bytes),
             snapshot_bytes_received: AtomicU64::new(0),
             floor,
             generation,

@@ -126,6 +126,26 @@ async fn log_with_few_large_entries_is_compacted_by_size() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn log_growth_before_a_restart_counts_toward_the_size_limit() {
+    let mut cluster = Cluster::start_with(HostOptions { log_mib_max: 4, ..HostOptions::default() }).await;
+    let command = format!("key={}", "v".repeat(64 << 10));
+    let write_3_mib = async |cluster: &Cluster| {
+        for _ in 0..48 {
+            let (at, _) = cluster.write(&command).await;
+            cluster.wait_applied(at).await;
+        }
+    };
+    write_3_mib(&cluster).await;
+    let leader = cluster.leader().await;
+    let follower = *cluster.nodes.keys().find(|id| **id != leader).expect("a follower");
+    cluster.stop_node(follower).await;
+    assert_eq!(cluster.start_node(follower).await.group.status().purged, None);
+    write_3_mib(&cluster).await;
+    wait_until("the log is compacted", || cluster.nodes[&follower].group.status().purged.is_some()).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_writes_survive_leader_failover() {
     let mut cluster = Cluster::start().await;
     for number in 0..20 {
