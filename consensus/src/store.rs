@@ -73,12 +73,6 @@ pub struct StoreStats {
     pub memtable_bytes: u64,
     /// The memory used by the block cache.
     pub block_cache_bytes: u64,
-    /// The size of all SST files.
-    pub sst_bytes: u64,
-    /// The estimated bytes that pending compactions have to rewrite.
-    pub pending_compaction_bytes: u64,
-    /// Whether RocksDB is delaying or stopping writes.
-    pub writes_stalled: bool,
     /// The counters of the write-ahead log sync thread.
     pub sync: SyncCounters,
 }
@@ -165,8 +159,6 @@ impl Store {
             let read = |family| self.inner.db.raw().property_int_value_cf(self.inner.db.family(family), property);
             Family::ALL.into_iter().filter_map(|family| read(family).ok().flatten()).sum()
         };
-        let db_property =
-            |property: &str| self.inner.db.raw().property_int_value(property).ok().flatten().unwrap_or_default();
         StoreStats {
             memtable_bytes: sum("rocksdb.cur-size-all-mem-tables"),
             // All families share one cache.
@@ -178,10 +170,6 @@ impl Store {
                 .ok()
                 .flatten()
                 .unwrap_or_default(),
-            sst_bytes: sum("rocksdb.total-sst-files-size"),
-            pending_compaction_bytes: sum("rocksdb.estimate-pending-compaction-bytes"),
-            writes_stalled: db_property("rocksdb.is-write-stopped") > 0
-                || db_property("rocksdb.actual-delayed-write-rate") > 0,
             sync: self.inner.wal.counters(),
         }
     }
