@@ -180,6 +180,8 @@ async fn full_crash_keeps_strict_check_and_opt_out_records_and_reports_gap() -> 
         Ok(Some(expect_cli(&cluster, "audit verify", 0, &[]).await?).filter(|text| text.contains(&gap_message)))
     });
     ensure!(verified.await?.contains("is intact"));
+    let finding = crate::continuous_backup::wait_for_finding(&cluster, "audit_records_missing").await?;
+    ensure!(finding["severity"] == "warning", "{finding}");
 
     // A closed log cannot record checks, so a tenant with strict recording gets UNKNOWN instead of CLEAR.
     for router in &mut cluster.routers {

@@ -8,6 +8,7 @@ use dnc_diagnostic::Diagnose;
 use dnc_proto::v1;
 use futures::future::BoxFuture;
 
+use crate::archive::GapCounts;
 use crate::archiver::head::LogHead;
 use crate::{Audit, Error};
 
@@ -43,12 +44,12 @@ impl Audit {
         })
     }
 
-    /// The records that routers have dropped since a time, as far as they are archived. Cancel safe.
-    pub fn dropped_records(&self, since_ms: u64) -> BoxFuture<'_, Result<u64, Error>> {
+    /// Counts the gaps since a time, as far as they are archived. Cancel safe.
+    pub fn gap_counts(&self, since_ms: u64) -> BoxFuture<'_, Result<GapCounts, Error>> {
         Box::pin(async move {
             let is_open = self.cluster.snapshot().catalog.audit.log.is_some();
             let archiver = self.archiver.as_ref().filter(|_| is_open).ok_or(Error::NotReady)?;
-            Ok(archiver.inventory(&*archiver.read_log().await?).await?.dropped_records(since_ms))
+            Ok(archiver.inventory(&*archiver.read_log().await?).await?.gap_counts(since_ms))
         })
     }
 

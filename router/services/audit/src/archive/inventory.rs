@@ -57,6 +57,15 @@ pub struct BlockInfo {
     kind: RecordKind,
 }
 
+/// A summary of the gaps in a period.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct GapCounts {
+    /// The records that routers dropped because their queues were full.
+    pub dropped_records: u64,
+    /// The gaps with any other cause, such as a crash. The log seldom knows how many records they cover.
+    pub other_gaps: u64,
+}
+
 // === impl Inventory ===
 
 impl Inventory {
@@ -203,10 +212,16 @@ impl Inventory {
         self.erased.get(&block).copied().unwrap_or_default()
     }
 
-    /// The records that routers have dropped since a time.
-    pub fn dropped_records(&self, since_ms: u64) -> u64 {
-        let recent = self.gaps.iter().filter(|(_, until)| until.as_millisecond().unsigned_abs() >= since_ms);
-        recent.filter(|(gap, _)| gap.cause == GapCause::Dropped).map(|(gap, _)| gap.records.unwrap_or(1)).sum()
+    /// Counts the gaps that reach into the period from `since_ms` on.
+    pub fn gap_counts(&self, since_ms: u64) -> GapCounts {
+        let mut counts = GapCounts::default();
+        for (gap, _) in self.gaps.iter().filter(|(_, until)| until.as_millisecond().unsigned_abs() >= since_ms) {
+            match gap.cause {
+                GapCause::Dropped => counts.dropped_records += gap.records.unwrap_or(1),
+                GapCause::Silent | GapCause::Lost => counts.other_gaps += 1,
+            }
+        }
+        counts
     }
 
     /// The gaps that overlap the days of a scope.

@@ -28,7 +28,7 @@ use dnc_proof::block::{Block, BlockKey, OpenBlockError};
 use dnc_remote::SyncOptions;
 use jiff::civil::Date;
 
-pub use self::inventory::{BlockInfo, Inventory, LogOpening};
+pub use self::inventory::{BlockInfo, GapCounts, Inventory, LogOpening};
 use self::keys::KeyStore;
 pub use self::log::Log;
 use self::name::{BLOCKS_DIR, BlockName, day_dir};

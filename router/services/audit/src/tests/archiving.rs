@@ -84,8 +84,9 @@ async fn dropped_records_are_counted_in_a_gap() {
     let gaps = fixture.verify(&[]).await.gaps;
     assert!(gaps.iter().all(|gap| gap.cause == "dropped"), "{gaps:?}");
     assert_eq!(gaps.iter().filter_map(|gap| gap.records).sum::<u64>(), dropped);
-    assert_eq!(fixture.audit.dropped_records(0).await.expect("readable"), dropped);
-    assert_eq!(fixture.audit.dropped_records(now_ms() + 1).await.expect("readable"), 0);
+    let counts = fixture.audit.gap_counts(0).await.expect("readable");
+    assert_eq!((counts.dropped_records, counts.other_gaps), (dropped, 0));
+    assert_eq!(fixture.audit.gap_counts(now_ms() + 1).await.expect("readable").dropped_records, 0);
 }
 
 #[tokio::test]

@@ -52,14 +52,14 @@ impl OperateApi {
         // The audit log is not open until the router is ready, and that should not be reported as a finding.
         let audit =
             async { if is_cluster_wide && is_ready { self.audit.status(DEFAULT_TENANT_ID).await.ok() } else { None } };
-        let dropped = async {
-            let count = is_cluster_wide.then(|| self.audit.dropped_records(dnc_clock::now_ms() - findings::DAY_MS))?;
+        let gaps = async {
+            let count = is_cluster_wide.then(|| self.audit.gap_counts(dnc_clock::now_ms() - findings::DAY_MS))?;
             tokio::time::timeout(std::time::Duration::from_secs(1), count).await.ok()?.ok()
         };
         let alerts = async { if is_cluster_wide { self.alerts.problems(cluster).await } else { Vec::new() } };
         let storage = async { Some(self.server.as_ref().filter(|_| is_cluster_wide)?.storage().await) };
-        let (audit, dropped_records, backup, webhooks, alert_problems, storage) =
-            tokio::join!(audit, dropped, backup, self.webhooks.list_all(), alerts, storage);
+        let (audit, audit_gaps, backup, webhooks, alert_problems, storage) =
+            tokio::join!(audit, gaps, backup, self.webhooks.list_all(), alerts, storage);
         let catalog = &cluster.snapshot().catalog;
         let due_exemptions = &self.due_counts.get(catalog, principal.tenant).await;
         let inputs = FindingInputs {
@@ -67,7 +67,7 @@ impl OperateApi {
             problems,
             members,
             audit: audit.as_ref(),
-            dropped_records,
+            audit_gaps,
             backup: &backup,
             webhooks: &webhooks,
             due_exemptions,

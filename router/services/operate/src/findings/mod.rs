@@ -10,6 +10,7 @@ mod tenants;
 #[cfg(test)]
 mod tests;
 
+use dnc_audit::archive::GapCounts;
 use dnc_backup::BackupStatus;
 use dnc_core::access::Principal;
 use dnc_core::catalog::Catalog;
@@ -34,8 +35,8 @@ pub struct FindingInputs<'a> {
     pub members: &'a [v1::ClusterMember],
     /// The audit log's status, if it is known.
     pub audit: Option<&'a v1::AuditStatus>,
-    /// The audit records that were dropped in the last 24 hours, if the archive could be read.
-    pub dropped_records: Option<u64>,
+    /// The audit log's gaps in the last 24 hours, if the archive could be read.
+    pub audit_gaps: Option<GapCounts>,
     /// The state of this router's backup location.
     pub backup: &'a BackupStatus,
     /// The webhooks of all tenants, with their delivery state.

@@ -1,6 +1,7 @@
 //! Findings (issues that need attention) about the cluster, its certificates and the audit archive, whose storage location
 //! is the setting `audit.place`. Only cluster-wide keys see the details.
 
+use dnc_audit::archive::GapCounts;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
@@ -25,7 +26,7 @@ pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
         backups::search_obstacle(inputs.backup).into_iter().chain(inputs.problems.iter().map(problem)).collect();
     findings.extend(inputs.members.iter().filter_map(|member| certificate_expiry(member, inputs.now_ms)));
     findings.extend(inputs.audit.and_then(|status| archive_finding(status, inputs.now_ms)));
-    findings.extend(dropped_records(inputs));
+    findings.extend(gap_findings(inputs));
     findings.extend(backups::all(inputs));
     findings.retain_mut(|finding| inputs.setup.adapt(finding, inputs.catalog));
     findings.extend(inputs.setup.findings());
@@ -88,18 +89,25 @@ fn archive_finding(status: &v1::AuditStatus, now_ms: u64) -> Option<Finding> {
     Some(Finding::new(Critical, reason!("archive_failing", cause), message, fix))
 }
 
-fn dropped_records(inputs: &FindingInputs<'_>) -> Option<Finding> {
-    let Some(records) = inputs.dropped_records else {
-        inputs.audit.filter(|status| status.entries > 0 && status.problem.is_empty())?;
-        let message = "this router could not check the audit log for dropped records";
+fn gap_findings(inputs: &FindingInputs<'_>) -> Vec<Finding> {
+    let Some(GapCounts { dropped_records: records, other_gaps: gaps }) = inputs.audit_gaps else {
+        let has_log = inputs.audit.is_some_and(|status| status.entries > 0 && status.problem.is_empty());
+        let message = "this router could not check the audit log for gaps";
         let fix = "run dnc audit verify against a router that has the archive";
-        return Some(Finding::new(Info, reason!("audit_gaps_unknown"), message, fix));
+        return Vec::from_iter(has_log.then(|| Finding::new(Info, reason!("audit_gaps_unknown"), message, fix)));
     };
-    (records > 0).then(|| {
+    let dropped = (records > 0).then(|| {
         let message =
             format!("{records} audit records were dropped in the last 24 hours, so those checks have no evidence");
         let fix =
             "find the times with dnc audit verify, and scrub those leads again; add capacity, or use strict recording";
         Finding::new(Warning, reason!("audit_records_dropped", records), message, fix)
-    })
+    });
+    let missing = (gaps > 0).then(|| {
+        let message = "a crash, outage or restore left a gap in the audit log in the last 24 hours, \
+            so some checks may have no evidence";
+        let fix = "find the times with dnc audit verify, and scrub those leads again";
+        Finding::new(Warning, reason!("audit_records_missing", gaps), message, fix)
+    });
+    dropped.into_iter().chain(missing).collect()
 }

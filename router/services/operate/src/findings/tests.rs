@@ -31,7 +31,7 @@ fn inputs<'a>(catalog: &'a Catalog, backup: &'a BackupStatus) -> FindingInputs<'
         problems: &[],
         members: &[],
         audit: None,
-        dropped_records: None,
+        audit_gaps: None,
         backup,
         webhooks: &[],
         due_exemptions: &[],
@@ -238,16 +238,17 @@ fn later_message_does_not_hide_a_crms_rejected_request() {
 }
 
 #[test]
-fn dropped_audit_records_are_reported_and_so_is_not_knowing() {
+fn audit_gaps_of_every_cause_are_reported_and_so_is_not_knowing() {
     let (catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
     let audit = v1::AuditStatus { open: true, entries: 1, ..Default::default() };
-    for (dropped_records, expected) in
-        [(Some(0), None), (Some(7), Some("warning audit_records_dropped")), (None, Some("info audit_gaps_unknown"))]
-    {
-        let inputs = FindingInputs { audit: Some(&audit), dropped_records, ..inputs(&catalog, &backup) };
-        assert_eq!(
-            codes(&inputs, None, Role::Admin).into_iter().find(|code| code.contains("audit")).as_deref(),
-            expected
-        );
-    }
+    let found = |audit_gaps| {
+        let inputs = FindingInputs { audit: Some(&audit), audit_gaps, ..inputs(&catalog, &backup) };
+        Vec::from_iter(codes(&inputs, None, Role::Admin).into_iter().filter(|code| code.contains("audit")))
+    };
+    let gaps = |dropped_records, other_gaps| Some(GapCounts { dropped_records, other_gaps });
+    assert!(found(gaps(0, 0)).is_empty());
+    assert_eq!(found(gaps(7, 0)), ["warning audit_records_dropped"]);
+    assert_eq!(found(gaps(0, 1)), ["warning audit_records_missing"]);
+    assert_eq!(found(gaps(7, 1)).len(), 2);
+    assert_eq!(found(None), ["info audit_gaps_unknown"]);
 }
