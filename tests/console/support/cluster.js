@@ -25,18 +25,20 @@ export async function until(what, ask) {
   }
 }
 
-/** A free port below those that the system hands out, so that no connection takes it meanwhile. */
-const given = new Set();
+/** Below the ephemeral range, so that no outgoing connection takes a port before its server binds it. */
+const unusedPorts = Array.from({ length: 1000 }, (_, offset) => 17410 + offset);
+
+/** Returns a free loopback address, and never the same one twice. */
 export async function freeAddress() {
-  for (;;) {
-    const port = randomInt(17410, 17480);
-    if (given.has(port)) continue;
+  while (unusedPorts.length > 0) {
+    // Removed before the first `await`, so that a concurrent call cannot pick it.
+    const [port] = unusedPorts.splice(randomInt(unusedPorts.length), 1);
     const server = createServer().listen(port, '127.0.0.1');
     if (!(await once(server, 'listening').catch(() => false))) continue;
     await new Promise((closed) => server.close(closed));
-    given.add(port);
     return `127.0.0.1:${port}`;
   }
+  throw new Error('no free port');
 }
 
 const running = new Set();
