@@ -196,7 +196,7 @@ impl fmt::Display for Gap {
             GapCause::Silent => write!(
                 f,
                 "router {router} stopped reporting: its {records_before} records up to {from} are in the log, and any \
-                 later ones are missing"
+                 later ones from the same process are missing (records after a restart are not affected)"
             ),
             GapCause::Dropped => write!(
                 f,
