@@ -10,7 +10,7 @@ target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
 pinned="$(sha256sum "$requirements" | cut -c1-12)"
 environment="$target/python-$pinned"
 if [ ! -x "$environment/bin/python" ]; then
-    tools/setup.sh python >&2
+    tools/setup.sh --python >&2
     mkdir -p "$target"
     rm -rf "$environment.part"
     python3 -m venv "$environment.part"

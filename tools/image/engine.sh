@@ -10,6 +10,9 @@
 #   engine_start FOLDER FLAG...        there: starts the engine with these flags, and sets DOCKER_HOST and engine_compose
 #   engine_base NAME                   there: makes an image of this name with what the binary needs and no more: no shell either
 
+# shellcheck source=tools/apt.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../apt.sh"
+
 engine_pid=""
 engine_folder=""
 # How Compose is called.
@@ -27,11 +30,7 @@ engine_prepare() {
     for package in docker.io mmdebstrap iproute2 iptables "$@"; do
         dpkg-query --show --showformat='${Status}' "$package" 2>/dev/null | grep -q ' installed$' || missing+=("$package")
     done
-    if [ ${#missing[@]} -gt 0 ]; then
-        echo "installing: ${missing[*]}"
-        apt-get update -q
-        DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${missing[@]}"
-    fi
+    if [ ${#missing[@]} -gt 0 ]; then apt_install "${missing[@]}"; fi
     engine_fetch_compose
     if [ ! -f "$engine_folder/base.tar" ]; then
         mmdebstrap --quiet --variant=extract --include=libc6,libgcc-s1,libstdc++6,ca-certificates bookworm \
