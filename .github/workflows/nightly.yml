@@ -18,7 +18,7 @@ jobs:
       matrix:
         part: [tests, interfaces, packages, faults]
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.95.0-bookworm
       # For network namespaces and nested containers.
       options: --init --privileged
     steps:

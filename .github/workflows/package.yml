@@ -12,7 +12,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.95.0-bookworm
       options: --init
     steps:
       - uses: actions/checkout@v4

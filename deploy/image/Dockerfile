@@ -6,7 +6,7 @@
 #
 # BASE needs a C and C++ runtime at least as new as the build's (Debian 12 or later), and CA certificates for HTTPS list sources.
 ARG BASE=gcr.io/distroless/cc-debian12:nonroot
-ARG BUILDER=rust:1.95-bookworm
+ARG BUILDER=rust:1.95.0-bookworm
 
 FROM ${BASE} AS runtime
 # A named volume inherits the owner of its mount point. The image has no shell for mkdir, so the directories are copied.
