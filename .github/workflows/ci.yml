@@ -16,6 +16,6 @@ jobs:
       image: rust:1.95.0-bookworm
       options: --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
       - run: make ci

@@ -22,7 +22,7 @@ jobs:
       # For network namespaces and nested containers.
       options: --init --privileged
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The upgrade tests build earlier releases.
           fetch-depth: 0

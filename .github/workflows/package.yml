@@ -15,10 +15,10 @@ jobs:
       image: rust:1.95.0-bookworm
       options: --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
       - run: make deb clients
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dnc-${{ github.ref_name }}
           if-no-files-found: error

@@ -3,7 +3,7 @@ description: Installs the tools that the Makefile does not, in a Debian 12 conta
 runs:
   using: composite
   steps:
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v7
       with:
         node-version: 20
     - uses: taiki-e/install-action@v2
@@ -12,6 +12,6 @@ runs:
     - name: Trust the checkout, which another user owns
       shell: bash
       run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
