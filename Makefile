@@ -175,8 +175,13 @@ lint-workflows: ## lint the GitHub Actions workflows; needs actionlint
 reference: setup ## regenerate docs/reference/ from the code; `make test` fails when it is out of date
 	UPDATE_EXPECT=1 cargo test --workspace --lib --bins reference_is_current
 
+CARGO_DENY = "$$(dirname "$$(tools/python.sh tools/cargo-deny.txt)")/cargo-deny"
+.PHONY: advisories
 deny:        ## check the licenses and sources of all dependencies against deny.toml
-	"$$(dirname "$$(tools/python.sh tools/cargo-deny.txt)")/cargo-deny" check bans licenses sources
+	$(CARGO_DENY) check bans licenses sources
+
+advisories:  ## check all dependencies for security advisories and yanked versions; downloads the RustSec database from GitHub
+	$(CARGO_DENY) check advisories
 
 areas:       ## check the area code and time zone tables against their sources. ARGS=--write regenerates them
 	"$$(tools/python.sh tools/areas.txt)" tools/areas.py core/src/jurisdiction/areas.txt $(ARGS)

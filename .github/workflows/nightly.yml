@@ -28,3 +28,13 @@ jobs:
           fetch-depth: 0
       - uses: ./.github/actions/setup
       - run: make nightly NIGHTLY=${{ matrix.part }}
+
+  advisories:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    container:
+      image: rust:1.95.0-bookworm
+      options: --init
+    steps:
+      - uses: actions/checkout@v7
+      - run: make advisories
