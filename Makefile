@@ -184,7 +184,7 @@ advisories:  ## check all dependencies for security advisories and yanked versio
 	$(CARGO_DENY) check advisories
 
 areas:       ## check the area code and time zone tables against their sources. ARGS=--write regenerates them
-	"$$(tools/python.sh tools/areas.txt)" tools/areas.py core/src/jurisdiction/areas.txt $(ARGS)
+	"$$(tools/python.sh tools/areas.txt)" tools/areas.py core/src/number/jurisdiction/areas.txt $(ARGS)
 	"$$(tools/python.sh tools/areas.txt)" tools/zones.py core/src/policy/zones.txt $(ARGS)
 
 bench: build ## run the microbenchmarks, then load-test a single-process cluster

@@ -20,7 +20,7 @@ from pathlib import Path
 import zipcodes
 from phonenumbers.tzdata import TIMEZONE_DATA
 
-AREAS = Path(__file__).resolve().parent.parent / "core/src/jurisdiction/areas.txt"
+AREAS = Path(__file__).resolve().parent.parent / "core/src/number/jurisdiction/areas.txt"
 
 HEAD = """\
 # Time zones of area codes and country codes, exchanges that differ from their area code, states, and ZIP codes.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use dnc_client::Client;
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
 use dnc_proto::v1::{DrainNodeRequest, PlanProgress, ReplaceNodeRequest};
 use dnc_tests::cluster::{Cluster, ClusterId, RouterEndpoint};
 use dnc_tests::wait::until;

@@ -10,8 +10,8 @@ use anyhow::{Context, Result};
 use clap::ValueEnum;
 use dnc_commands::args::OutputFormat;
 use dnc_commands::output;
-use dnc_core::generate::{NationalList, ftc_line};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::generate::{NationalList, ftc_line};
 use serde::Serialize;
 
 const WRITE_BUFFER_BYTES: usize = 1 << 20;

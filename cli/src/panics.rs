@@ -5,7 +5,7 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write};
 use std::{panic, thread};
 
-use dnc_core::privacy::masked;
+use dnc_core::number::privacy::masked;
 
 /// Installs a panic hook that prints the usual report with runs of digits masked.
 pub fn mask_numbers() {

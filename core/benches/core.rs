@@ -6,10 +6,10 @@
 use std::hint::black_box;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use dnc_core::block::{Block, BlockBuilder, BlockSetBuilder};
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::rule::{Pattern, Rule, RuleSet};
+use dnc_core::number::block::{Block, BlockBuilder, BlockSetBuilder};
+use dnc_core::registry::rule::{Pattern, Rule, RuleSet};
 
 /// A fixed-seed xorshift generator, so that every run measures the same numbers.
 fn pseudo_random(count: usize) -> impl Iterator<Item = u64> {

@@ -10,15 +10,15 @@ use std::collections::BTreeSet;
 use std::hint::black_box;
 use std::sync::Arc;
 
-use dnc_core::block::{Block, BlockBuilder, BlockId};
-use dnc_core::ids::{Position, RegistryId, RequestId, TenantId, VersionId};
+use dnc_core::base::ids::{Position, RegistryId, RequestId, TenantId, VersionId};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, Tenant};
+use dnc_core::catalog::view::{ActiveVersion, View, ViewRegistry};
 use dnc_core::number::PhoneNumber;
-use dnc_core::read_rule::ReplicaReadStatus;
+use dnc_core::number::block::{Block, BlockBuilder, BlockId};
+use dnc_core::registry::rule::{Pattern, Rule, RuleSet};
 use dnc_core::registry::{Coverage, RegistryKind, Settings, SourceFile};
-use dnc_core::rule::{Pattern, Rule, RuleSet};
-use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms, Tenant};
+use dnc_core::verdict::read_rule::ReplicaReadStatus;
 use dnc_core::verdict::{CallScope, CheckTime, Findings};
-use dnc_core::view::{ActiveVersion, View, ViewRegistry};
 use dnc_node::shard::ResidentVersion;
 use jiff::civil::date;
 
@@ -28,8 +28,8 @@ const BLOCKS: u64 = 500;
 
 mod measured {
     use super::*;
-    use dnc_core::read_rule::decide_read;
     use dnc_core::verdict::evaluate;
+    use dnc_core::verdict::read_rule::decide_read;
 
     #[inline(never)]
     pub fn parse_numbers(texts: &[String]) -> usize {
@@ -62,7 +62,9 @@ mod measured {
     pub fn settle_majorities(responses: &[[ReplicaReadStatus; 2]]) -> usize {
         responses
             .iter()
-            .filter(|majority| matches!(decide_read(*majority), dnc_core::read_rule::ReadDecision::Sufficient { .. }))
+            .filter(|majority| {
+                matches!(decide_read(*majority), dnc_core::verdict::read_rule::ReadDecision::Sufficient { .. })
+            })
             .count()
     }
 
@@ -70,7 +72,9 @@ mod measured {
     pub fn settle_leases(responses: &[[ReplicaReadStatus; 1]]) -> usize {
         responses
             .iter()
-            .filter(|leader| matches!(decide_read(*leader), dnc_core::read_rule::ReadDecision::Sufficient { .. }))
+            .filter(|leader| {
+                matches!(decide_read(*leader), dnc_core::verdict::read_rule::ReadDecision::Sufficient { .. })
+            })
             .count()
     }
 

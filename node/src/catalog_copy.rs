@@ -59,8 +59,8 @@ mod tests {
     use std::net::TcpListener;
 
     use dnc_consensus::{DiskMonitor, StoreOptions};
+    use dnc_core::base::release::{MAX_FEATURE_LEVEL, ReleaseTooOldError};
     use dnc_core::catalog::Catalog;
-    use dnc_core::release::{MAX_FEATURE_LEVEL, ReleaseTooOldError};
     use dnc_tls::Tls;
     use tokio::sync::watch;
 

@@ -1,7 +1,7 @@
 //! Fatal node errors.
 
-use dnc_core::ids::NodeId;
-use dnc_core::release::ReleaseTooOldError;
+use dnc_core::base::ids::NodeId;
+use dnc_core::base::release::ReleaseTooOldError;
 
 /// An error that prevents a node from starting or continuing.
 #[derive(Debug, thiserror::Error)]

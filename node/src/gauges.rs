@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dnc_consensus::{Store, StoreStats};
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
 use dnc_meta_client::CatalogCache;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;

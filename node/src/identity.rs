@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use dnc_consensus::Store;
+use dnc_core::base::ids::NodeId;
+use dnc_core::base::release::{Release, ReleaseTooOldError};
 use dnc_core::catalog::{CatalogRejection, Change, Decision, NodeAddresses};
 use dnc_core::codec;
-use dnc_core::ids::NodeId;
-use dnc_core::release::{Release, ReleaseTooOldError};
 use dnc_data_dir::NODE_IDENTITY as IDENTITY_KEY;
 pub use dnc_data_dir::NodeIdentity as Identity;
 use dnc_meta_client::{CatalogCache, MetaClient, ProposeError};

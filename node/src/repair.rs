@@ -9,8 +9,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use dnc_consensus::Host;
+use dnc_core::base::ids::NodeId;
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision, RepairState};
-use dnc_core::ids::NodeId;
 use dnc_meta_client::{CatalogCache, MetaClient, ProposeError};
 use jiff::Timestamp;
 use tokio::sync::watch;

@@ -7,8 +7,8 @@ mod builder;
 use std::collections::BTreeMap;
 
 use dnc_consensus::{GroupSummary, LogPosition, LogTail, Membership, MembershipChange};
+use dnc_core::base::ids::{NodeId, RegistryId, VersionId};
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::{NodeId, RegistryId, VersionId};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::change_group_request::Change;
 

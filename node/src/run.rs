@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use dnc_consensus::{ClusterId, DiskMonitor, DiskOptions, Host, Store};
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
 use dnc_data_dir::Owner;
 use dnc_meta_client::{CatalogCache, MetaClient, run_blocking};
 use dnc_tls::Tls;

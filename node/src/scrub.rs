@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use dnc_consensus::Store;
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 

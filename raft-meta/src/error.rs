@@ -1,7 +1,7 @@
 //! Fatal errors of a meta voter, a server in the Raft group that stores the cluster metadata.
 
 use dnc_consensus::{GroupError, HostError, StoreError};
-use dnc_core::release::ReleaseTooOldError;
+use dnc_core::base::release::ReleaseTooOldError;
 
 use crate::bootstrap::{BootstrapError, JoinRejection};
 use crate::options::MetaOptionsError;

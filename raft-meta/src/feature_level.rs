@@ -8,8 +8,8 @@
 use std::time::Duration;
 
 use dnc_consensus::Group;
+use dnc_core::base::release::MAX_FEATURE_LEVEL;
 use dnc_core::catalog::{Catalog, Change};
-use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_proto::internal as wire;
 use tokio::time::{Instant, sleep};
 

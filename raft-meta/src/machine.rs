@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use dnc_consensus::{ApplyTransaction, Keyspace, LogPosition, MachineError, StateMachine};
+use dnc_core::base::release::{self, OpenCatalogError};
 use dnc_core::catalog::{Catalog, CatalogRejection, Decision};
 use dnc_core::codec::{self, CodecError};
-use dnc_core::release::{self, OpenCatalogError};
 use parking_lot::Mutex;
 
 use crate::published_catalog::PublishedCatalog;

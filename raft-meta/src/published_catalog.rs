@@ -3,8 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
+use dnc_core::base::release::ReleaseTooOldError;
 use dnc_core::catalog::Catalog;
-use dnc_core::release::ReleaseTooOldError;
 use dnc_proto::internal::CatalogChange;
 use tokio::sync::{broadcast, watch};
 

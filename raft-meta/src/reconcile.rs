@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dnc_consensus::Group;
+use dnc_core::base::ids::RequestId;
+use dnc_core::catalog::placement::{self, Candidate};
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry};
 use dnc_core::codec;
-use dnc_core::ids::RequestId;
-use dnc_core::placement::{self, Candidate};
 use dnc_core::registry::{RegistryKind, Settings};
 use tokio::time::timeout;
 use tracing::{info, warn};
@@ -146,8 +146,8 @@ pub(crate) async fn propose(group: &Group, change: &Change) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use dnc_core::base::ids::RequestId;
     use dnc_core::catalog::NodeAddresses;
-    use dnc_core::ids::RequestId;
     use std::collections::BTreeSet;
 
     fn bootstrap_config() -> BootstrapConfig {

@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::release::Release;
+use dnc_core::base::release::Release;
 use dnc_meta_client::release_to_proto;
 use dnc_proto::internal as wire;
 use parking_lot::Mutex;

@@ -13,10 +13,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dnc_consensus::{DiskMonitor, Group, WriteError};
+use dnc_core::base::ids::{NodeId, RequestId};
+use dnc_core::base::release::Release;
 use dnc_core::catalog::{CatalogRejection, Change, Decision};
 use dnc_core::codec;
-use dnc_core::ids::{NodeId, RequestId};
-use dnc_core::release::Release;
 use dnc_meta_client::{VoterChange, format_cluster_id, release_to_proto};
 use dnc_proto::internal::meta_service_server::{MetaService, MetaServiceServer};
 use dnc_proto::internal::propose_response::Outcome;

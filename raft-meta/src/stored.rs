@@ -17,15 +17,15 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use dnc_consensus::{ApplyTransaction, Keyspace, MachineError};
-use dnc_core::access::{KeyId, KeyRecord};
-use dnc_core::audit::UnarchivedChange;
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::release::{self, OpenCatalogError};
+use dnc_core::base::shared_map::{Difference, SharedMap};
+use dnc_core::catalog::access::{KeyId, KeyRecord};
+use dnc_core::catalog::audit::UnarchivedChange;
 use dnc_core::catalog::history::HistoryStep;
 use dnc_core::catalog::{Catalog, PendingRestore};
 use dnc_core::codec;
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::release::{self, OpenCatalogError};
-use dnc_core::rule::Rule;
-use dnc_core::shared_map::{Difference, SharedMap};
+use dnc_core::registry::rule::Rule;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -9,7 +9,7 @@ use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::CheckCounters;
 use dnc_cluster::shares::FairSemaphore;
 use dnc_compliance::{ComplianceApi, ComplianceService};
-use dnc_core::access::ApiKey;
+use dnc_core::catalog::access::ApiKey;
 use dnc_events::webhooks::Webhooks;
 use dnc_events::{Events, EventsApi, Reviews};
 use dnc_keyring::secrets::Secrets;
@@ -164,8 +164,8 @@ impl Services {
 #[cfg(test)]
 mod tests {
     use dnc_cluster::testing::FakeCluster;
-    use dnc_core::command::ShardCommand;
-    use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
+    use dnc_core::catalog::tenant::DEFAULT_TENANT_ID as TENANT;
+    use dnc_core::shard::command::ShardCommand;
     use dnc_proto::v1;
 
     use super::*;

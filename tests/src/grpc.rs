@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use dnc_core::catalog::tenant::DEFAULT_TENANT;
 use dnc_core::number::PhoneNumber;
-use dnc_core::tenant::DEFAULT_TENANT;
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::area::Area;
-use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use jiff::civil::Date;
 
 use crate::history::GroundTruth;

@@ -2,9 +2,9 @@
 //! seconds.
 
 use dnc_cluster::attempts::AttemptClient;
-use dnc_core::attempts::{AttemptAction, AttemptReply, AttemptRequest, Limit};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::attempts::{AttemptAction, AttemptReply, AttemptRequest, Limit};
 use tokio::time::Instant;
 
 use crate::router::WRITE_TIMEOUT;

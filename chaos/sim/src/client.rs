@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_core::base::ids::{RegistryId, RequestId};
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::codec;
-use dnc_core::command::{Addition, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::{RegistryId, RequestId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{Origin, Removal, Suppression};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::optouts::suppression::{Origin, Removal, Suppression};
+use dnc_core::shard::command::{Addition, ShardCommand, ShardRejection, ShardReply};
 use openraft_rt::AsyncRuntime;
 use rand::Rng;
 use rand::seq::{IndexedRandom, IteratorRandom};

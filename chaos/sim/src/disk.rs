@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use dnc_consensus::{GroupId, LogPosition};
-use dnc_core::ids::{NodeId, ShardId};
+use dnc_core::base::ids::{NodeId, ShardId};
 use parking_lot::Mutex;
 use rand::Rng;
 use rand::rngs::SmallRng;

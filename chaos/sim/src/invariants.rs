@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::{GroupId, LogPosition, Membership, NodeId};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use parking_lot::Mutex;
 
 use crate::config::REPLICATION;

@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use dnc_core::block::{Block, BlockBuilder, BlockId};
+use dnc_core::base::ids::{RegistryId, ShardId};
 use dnc_core::catalog::{Change, Decision};
 use dnc_core::codec;
-use dnc_core::command::{BlockRun, SealSummary, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::{RegistryId, ShardId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::block::{Block, BlockBuilder, BlockId};
 use dnc_core::registry::{ContentSummary, Coverage, ImportReport, SourceFile};
+use dnc_core::shard::command::{BlockRun, SealSummary, ShardCommand, ShardRejection, ShardReply};
 use dnc_router::ready::{self, ExpectedContent};
 use dnc_router::{Cluster, SharedCluster, confirm, propose};
 use rand::Rng;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_consensus::GroupId;
+use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision};
 use dnc_core::codec;
-use dnc_core::ids::RequestId;
 use dnc_meta::rebalancer::{self, RepairPolicy};
 use dnc_meta::reconcile::{VoterContext, next_step};
 use dnc_meta::{CatalogMachine, PublishedCatalog};

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::ids::{RequestId, VersionId};
+use dnc_core::base::ids::{RequestId, VersionId};
 use dnc_core::number::PhoneNumber;
 use parking_lot::Mutex;
 

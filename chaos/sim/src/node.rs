@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_consensus::GroupId;
+use dnc_core::base::ids::{NodeId, ShardId};
+use dnc_core::base::release::Release;
 use dnc_core::catalog::{Catalog, Change, Decision, NodeAddresses};
 use dnc_core::codec;
-use dnc_core::ids::{NodeId, ShardId};
-use dnc_core::release::Release;
 use dnc_meta_client::CatalogCache;
 use dnc_node::shard::Shard;
 use dnc_node::wanted_versions;

@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use dnc_core::base::ids::RequestId;
+use dnc_core::catalog::moving::plan;
 use dnc_core::catalog::{Catalog, Change, NodeMode, PlanInfo};
-use dnc_core::ids::RequestId;
-use dnc_core::moving::plan;
 use dnc_meta_client::CatalogCache;
 use rand::Rng;
 use rand::seq::IteratorRandom;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use dnc_consensus::ScratchStore;
+use dnc_core::base::ids::ShardId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::ShardId;
 use tokio::time::sleep;
 
 use crate::client::{RouterClient, WorkloadClient};

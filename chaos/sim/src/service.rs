@@ -9,13 +9,13 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::catalog::Catalog;
+use dnc_core::catalog::view::View;
 use dnc_core::codec;
-use dnc_core::command::ShardCommand;
-use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::ShardQuery;
-use dnc_core::view::View;
+use dnc_core::shard::command::ShardCommand;
+use dnc_core::shard::query::ShardQuery;
 use dnc_node::response;
 use dnc_proto::internal as wire;
 use dnc_proto::internal::change_group_response::Outcome as ChangeOutcome;

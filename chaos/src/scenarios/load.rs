@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dnc_core::tenant::DEFAULT_TENANT;
+use dnc_core::catalog::tenant::DEFAULT_TENANT;
 
 use super::{DEFAULTS, Scenario, WAIT_HEALTHY, random_ms};
 use crate::plan::{Action, FloodConfig, TargetSet};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, Result};
+use dnc_core::catalog::tenant::DEFAULT_TENANT;
 use dnc_core::number::PhoneNumber;
-use dnc_core::tenant::DEFAULT_TENANT;
 use dnc_tests::cluster::RouterEndpoint;
 use dnc_tests::grpc::RouterClient;
 use tokio::task::JoinSet;

@@ -2,8 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
+use dnc_core::catalog::tenant::DEFAULT_TENANT;
 use dnc_core::number::PhoneNumber;
-use dnc_core::tenant::DEFAULT_TENANT;
 use dnc_proto::v1;
 use dnc_tests::cluster::RouterEndpoint;
 use tokio::task::JoinHandle;

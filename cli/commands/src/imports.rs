@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::Subcommand;
-use dnc_core::digits::thousands;
-use dnc_core::job::JobKind;
+use dnc_core::base::digits::thousands;
+use dnc_core::shard::job::JobKind;
 use dnc_files::Layout;
 use dnc_proto::v1::{ImportRecord, ListImportRecordsRequest};
 use serde_json::Value;

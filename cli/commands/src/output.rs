@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
 use console::measure_text_width;
-pub use dnc_core::digits::thousands;
+pub use dnc_core::base::digits::thousands;
 use serde::Serialize;
 
 use crate::args::OutputFormat;

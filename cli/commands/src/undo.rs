@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use dnc_core::digits::thousands;
+use dnc_core::base::digits::thousands;
 use dnc_proto::v1::{DismissCallRowsRequest, UndoImportRequest, UndoResult, UndoSuppressionRequest};
 
 use crate::args::{ClientArgs, OutputFormat};

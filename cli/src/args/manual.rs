@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use clap_complete::Shell;
 use dnc_commands::args::OutputFormat;
 use dnc_commands::output;
-use dnc_core::release::{MAX_FEATURE_LEVEL, VERSION};
+use dnc_core::base::release::{MAX_FEATURE_LEVEL, VERSION};
 use serde_json::json;
 
 use super::grammar;

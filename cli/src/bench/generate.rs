@@ -9,7 +9,7 @@ use std::time::Instant;
 use anyhow::{Context, Result};
 use dnc_commands::args::OutputFormat;
 use dnc_commands::output;
-use dnc_core::generate::{ftc_line, mix};
+use dnc_core::number::generate::{ftc_line, mix};
 use jiff::civil::Date;
 use serde::Serialize;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use dnc_client::CaFile;
 use dnc_commands::connection::ConnectionSettings;
-use dnc_core::generate::Random;
+use dnc_core::number::generate::Random;
 use dnc_load::{CheckMethod, Client, Credentials, Query, Tally, Window};
 use tokio::task::JoinSet;
 

@@ -13,9 +13,9 @@
 
 use anyhow::{Result, bail, ensure};
 
-use dnc_core::area::Area;
-use dnc_core::generate::{Permutation, Random, mix};
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::number::area::Area;
+use dnc_core::number::generate::{Permutation, Random, mix};
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_load::Query;
 
 /// Line numbers (the last 4 digits) in each block.

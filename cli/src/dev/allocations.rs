@@ -5,7 +5,7 @@ use std::alloc::System;
 
 use anyhow::ensure;
 use dnc_client::Client;
-use dnc_core::generate::{NationalList, Random};
+use dnc_core::number::generate::{NationalList, Random};
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};

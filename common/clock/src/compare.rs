@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
 
 /// A node and the time that it reported, in milliseconds since 1970: `None` if it did not respond.
 pub type NodeClock = (NodeId, Option<u64>);

@@ -9,8 +9,8 @@ mod owner_file;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
+use dnc_core::base::ids::NodeId;
 use dnc_core::codec::StoredType;
-use dnc_core::ids::NodeId;
 use dnc_proto::ClusterId;
 use serde::{Deserialize, Serialize};
 

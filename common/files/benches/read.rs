@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::io::Cursor;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use dnc_core::block::BlockSetBuilder;
+use dnc_core::number::block::BlockSetBuilder;
 use dnc_files::{Entry, Options};
 
 /// Half of an area code's numbers, in order, as the national registry writes them.

@@ -31,7 +31,7 @@ pub use cells::{AddressPart, TimeParser, is_placeholder_date, parse_states, phon
 pub use container::cancelable::Cancelable;
 pub use container::encoding::{Encoding, text_of, utf8};
 pub use container::isolation;
-pub use dnc_core::list_name::{ListMetadata, NamePattern, NamePatternError, parse_ftc_name, parse_list_name};
+pub use dnc_core::registry::list_name::{ListMetadata, NamePattern, NamePatternError, parse_ftc_name, parse_list_name};
 pub use dnc_core::registry::{Format, ParseFormatError};
 pub use error::{LineError, ListFileError, SinkError};
 pub use layout::reassigned::parse_answer;

@@ -1,6 +1,6 @@
 //! File and column names in messages.
 
-pub(crate) use dnc_core::list_name::printable;
+pub(crate) use dnc_core::registry::list_name::printable;
 
 use crate::{ListMetadata, Options, parse_list_name};
 

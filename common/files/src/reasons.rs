@@ -1,6 +1,6 @@
 //! The stable codes of line and file errors, and of notes.
 
-use dnc_core::failure::FailureKind;
+use dnc_core::base::failure::FailureKind;
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 
 use super::{LineError, ListFileError};

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use dnc_core::access::{ApiKey, ParseApiKeyError};
+use dnc_core::catalog::access::{ApiKey, ParseApiKeyError};
 use rand::Rng;
 
 /// Size limit for a key file; far more than a key needs.

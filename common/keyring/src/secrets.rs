@@ -9,7 +9,7 @@ use std::path::Path;
 
 use aes_gcm::aead::Generate;
 use aes_gcm::{Aes256Gcm, Key};
-use dnc_core::ids::RegistryId;
+use dnc_core::base::ids::RegistryId;
 use dnc_core::registry::SealedKey;
 use zeroize::Zeroizing;
 

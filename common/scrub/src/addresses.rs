@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::policy::StateSet;
 use dnc_files::{Field, LeadRow, LeadTable, parse_states, text_of};
 

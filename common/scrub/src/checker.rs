@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use dnc_core::failure::FailureKind;
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::base::failure::FailureKind;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_files::MARKED_ID_SUFFIX;
 use dnc_proto::v1::{self, PackedVerdict};
 use dnc_retry::RetryPolicy;

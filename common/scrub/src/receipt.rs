@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
-use dnc_core::area::Area;
+use dnc_core::number::area::Area;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::LeadTable;
 use dnc_proto::v1::{self, PackedVerdict};

@@ -1,6 +1,6 @@
 //! Converts a receipt to a record of the import history, within the history's size limits.
 
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_proto::v1;
 use serde_json::Value;
 

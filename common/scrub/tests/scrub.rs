@@ -6,7 +6,7 @@ use std::io::{Cursor, Read, Seek, Write};
 use std::sync::{Arc, LazyLock};
 
 use calamine::{Data, Reader, Xlsx};
-use dnc_core::failure::FailureKind;
+use dnc_core::base::failure::FailureKind;
 use dnc_proto::v1::{self, PackedVerdict};
 use dnc_scrub::{CheckError, Checker, Error, Receipt, Scrub, ScrubMode};
 use futures::FutureExt;

@@ -11,16 +11,16 @@ use super::{
     BootstrapConfig, CatalogRejection, Move, NodeMode, PlanInfo, PredecessorEvidence, Replacement, RestoreKind,
     RestorePart, RestoreRecord, ShardMap, Survivor,
 };
-use crate::access::users::{User, UserEvent};
-use crate::access::{KeyId, KeyRecord};
-use crate::audit::{Actor, TenantAuditPolicy};
-use crate::gate::RolloutStage;
-use crate::ids::{NodeId, RegistryId, RequestId, TenantId, VersionId};
+use crate::base::ids::{NodeId, RegistryId, RequestId, TenantId, VersionId};
+use crate::base::release::Release;
+use crate::catalog::access::users::{User, UserEvent};
+use crate::catalog::access::{KeyId, KeyRecord};
+use crate::catalog::audit::{Actor, TenantAuditPolicy};
+use crate::catalog::tenant::{ListTerms, SettingsPatch};
+use crate::catalog::webhook::Webhook;
+use crate::registry::rule::Rule;
 use crate::registry::{Claim, ContentSummary, ExpiryNotice, RegistryKind, SealedKey, Settings, SyncRecord};
-use crate::release::Release;
-use crate::rule::Rule;
-use crate::tenant::{ListTerms, SettingsPatch};
-use crate::webhook::Webhook;
+use crate::verdict::gate::RolloutStage;
 
 /// A node's listen addresses, each as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

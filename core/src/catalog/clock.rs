@@ -9,7 +9,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Catalog, CatalogRejection, Decision};
-use crate::release::LEVEL_5;
+use crate::base::release::LEVEL_5;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -75,7 +75,7 @@ impl Catalog {
 
     /// Notes that a predecessor may have served until now, which is at most an hour after the last report.
     pub(super) fn note_cutover(&mut self) {
-        if self.level >= crate::release::LEVEL_6 && self.clock.seen_ms > 0 {
+        if self.level >= crate::base::release::LEVEL_6 && self.clock.seen_ms > 0 {
             self.predecessors.served_until_ms = self.clock.seen_ms + HOUR_MS;
         }
     }

@@ -12,13 +12,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::Catalog;
+use crate::base::ids::{RegistryId, RequestId, ShardId, TenantId, VersionId};
+use crate::base::shared_map::{Difference, SharedMap};
+use crate::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, Tenant, TenantOptions, Tenants};
+use crate::catalog::view::View;
 use crate::codec;
-use crate::ids::{RegistryId, RequestId, ShardId, TenantId, VersionId};
+use crate::registry::rule::Rule;
 use crate::registry::{CoverageUnion, Registry, Settings};
-use crate::rule::Rule;
-use crate::shared_map::{Difference, SharedMap};
-use crate::tenant::{DEFAULT_TENANT_ID, ListTerms, Tenant, TenantOptions, Tenants};
-use crate::view::View;
 
 /// The maximum encoded size of all steps. Part of the state machine: every voter must use the same value.
 const MAX_BYTES: u64 = 1 << 20;
@@ -307,7 +307,7 @@ impl Catalog {
                 deleted.extend(registry.active.map(|version| (*id, version)));
             }
         }
-        let unconfirmed_shards = crate::view::shard_flags(&unconfirmed_shards, self.shard_map.shards());
+        let unconfirmed_shards = crate::catalog::view::shard_flags(&unconfirmed_shards, self.shard_map.shards());
         PastView {
             view: View { restore_unconfirmed, unconfirmed_shards, ..View::from_previous(&past, current) },
             deleted,
@@ -318,13 +318,13 @@ impl Catalog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::audit::Actor;
+    use crate::base::release::MAX_FEATURE_LEVEL;
     use crate::catalog::apply::bootstrapped;
+    use crate::catalog::audit::Actor;
+    use crate::catalog::tenant::SettingsPatch;
     use crate::catalog::{Change, NewRegistry};
     use crate::registry::RegistryKind;
-    use crate::release::MAX_FEATURE_LEVEL;
-    use crate::rule::Pattern;
-    use crate::tenant::SettingsPatch;
+    use crate::registry::rule::Pattern;
 
     fn catalog_with_history() -> Catalog {
         let mut catalog = Catalog { level: MAX_FEATURE_LEVEL, ..bootstrapped() };

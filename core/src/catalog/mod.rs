@@ -6,15 +6,22 @@
 //!
 //! A *feature level* identifies the features that every member of the cluster supports.
 
+pub mod access;
 mod apply;
+pub mod audit;
 mod change;
 mod clock;
 pub mod history;
 pub mod moves;
+pub mod moving;
+pub mod placement;
 pub mod recoveries;
 mod rejection;
 mod restore;
 mod succession;
+pub mod tenant;
+pub mod view;
+pub mod webhook;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,14 +38,14 @@ pub use self::restore::{
     PendingRestore, PredecessorEvidence, Predecessors, RestoreDetails, RestorePart, RestoreRecord,
 };
 pub use self::succession::{Fence, MAX_PREDECESSORS, MAX_SUCCESSORS, Replacement, ReplacementState, RestoreKind};
-use crate::access::Keys;
-use crate::audit::AuditState;
-use crate::ids::{NodeId, RegistryId, RequestId, ShardId, VersionId};
+use crate::base::ids::{NodeId, RegistryId, RequestId, ShardId, VersionId};
+use crate::base::release::Release;
+use crate::base::shared_map::SharedMap;
+use crate::catalog::access::Keys;
+use crate::catalog::audit::AuditState;
+use crate::catalog::tenant::{Tenant, Tenants};
 use crate::registry::Registry;
-use crate::release::Release;
-use crate::rule::Rule;
-use crate::shared_map::SharedMap;
-use crate::tenant::{Tenant, Tenants};
+use crate::registry::rule::Rule;
 
 /// The maximum number of nodes in a cluster.
 pub const MAX_NODES: usize = 1_000;
@@ -79,7 +86,7 @@ pub struct Catalog {
     pub restored: Option<RestoreRecord>,
     /// Recoveries of shards that permanently lost their quorum.
     pub recoveries: Recoveries,
-    /// The feature level that all members support (see [`crate::release`]).
+    /// The feature level that all members support (see [`crate::base::release`]).
     #[serde(default)]
     pub level: u32,
     /// An operator's cap on the feature level.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Catalog;
-use crate::ids::{NodeId, RequestId, ShardId};
+use crate::base::ids::{NodeId, RequestId, ShardId};
 
 /// The maximum number of moves in a plan.
 pub const MAX_MOVES: usize = 16_384;

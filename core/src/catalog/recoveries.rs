@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Catalog;
-use crate::ids::{NodeId, Position, RequestId, ShardId};
+use crate::base::ids::{NodeId, Position, RequestId, ShardId};
 
 /// The maximum number of recoveries in a cluster's lifetime. Records are never deleted, so they need a bound.
 pub const MAX_RECOVERIES: usize = 100;

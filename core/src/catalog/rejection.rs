@@ -6,7 +6,7 @@ use dnc_diagnostic::{Diagnose, Reason, reason};
 use serde::{Deserialize, Serialize};
 
 use super::Fence;
-use crate::ids::{NodeId, ShardId};
+use crate::base::ids::{NodeId, ShardId};
 use crate::registry::{NameError, RegistryKind};
 
 /// The reason that a proposed catalog change was rejected.

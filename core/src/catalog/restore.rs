@@ -7,12 +7,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{LastIds, RestoreKind};
+use crate::base::ids::{RegistryId, RequestId};
+use crate::base::shared_map::SharedMap;
+use crate::catalog::tenant::{Tenant, Tenants};
 use crate::codec::is_default;
-use crate::ids::{RegistryId, RequestId};
 use crate::registry::Registry;
-use crate::rule::Rule;
-use crate::shared_map::SharedMap;
-use crate::tenant::{Tenant, Tenants};
+use crate::registry::rule::Rule;
 
 /// The staged catalog content of a restore in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

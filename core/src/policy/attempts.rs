@@ -1,4 +1,4 @@
-//! The attempt limits that apply to a call. [`crate::attempts`] does the counting.
+//! The attempt limits that apply to a call. [`crate::shard::attempts`] does the counting.
 
 use std::fmt;
 
@@ -6,10 +6,10 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::{CallProfile, Confidence, LAW, PolicyMode, Provision, Rulebook, StateSet};
-use crate::attempts::{CallTags, Limit};
-use crate::jurisdiction::Jurisdiction;
+use crate::catalog::tenant::TenantOptions;
 use crate::number::PhoneNumber;
-use crate::tenant::TenantOptions;
+use crate::number::jurisdiction::Jurisdiction;
+use crate::shard::attempts::{CallTags, Limit};
 
 /// The most calls to one number, for one brand, in a rolling window. Needs feature level 6.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Address;
-use crate::failure::InvalidField;
+use crate::base::failure::InvalidField;
 
 named_enum! {
     /// How the called party is reached.

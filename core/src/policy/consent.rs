@@ -7,7 +7,7 @@ use super::{
     CallProfile, Channel, Compliance, Confidence, ConsentPlace, LineType, Provision, Purpose, Relationship, Rulebook,
     StateSet, Technology,
 };
-use crate::jurisdiction::Jurisdiction;
+use crate::number::jurisdiction::Jurisdiction;
 
 named_enum! {
     /// A level of consent. Each satisfies the ones before it.

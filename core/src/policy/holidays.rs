@@ -6,7 +6,7 @@ use jiff::ToSpan;
 use jiff::civil::{Date, Weekday};
 
 use super::{LAW, Provision};
-use crate::jurisdiction::Jurisdiction;
+use crate::number::jurisdiction::Jurisdiction;
 
 /// A yearly holiday of a country or state.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use jiff::civil::{Date, Weekday};
 use jiff::{SignedDuration, Timestamp, ToSpan};
 
 use super::{CallProfile, Closure, Holiday, HoursRule, Location, Purpose, Rulebook, Technology, Window, Zone};
-use crate::jurisdiction::Jurisdiction;
+use crate::number::jurisdiction::Jurisdiction;
 
 /// How far ahead to search for the next window. The windows of distant time zones may not overlap for months.
 const SEARCH_HORIZON: SignedDuration = SignedDuration::from_hours(31 * 24);

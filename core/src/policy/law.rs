@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use jiff::civil::Date;
 
 use super::{ConsentRule, Holiday, HoursRule, PolicyRules, RelationshipPeriods, StateSet};
-use crate::exemption::RelationshipMonths;
-use crate::jurisdiction::Jurisdiction;
+use crate::number::jurisdiction::Jurisdiction;
+use crate::optouts::exemption::RelationshipMonths;
 
 pub(super) const TEXT: &str = include_str!("law.txt");
 

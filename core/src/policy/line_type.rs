@@ -3,11 +3,11 @@
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use crate::ids::RegistryId;
+use crate::base::ids::RegistryId;
+use crate::catalog::tenant::Tenant;
+use crate::catalog::view::View;
 use crate::number::PhoneNumber;
 use crate::registry::RegistryKind;
-use crate::tenant::Tenant;
-use crate::view::View;
 
 named_enum! {
     #[derive(Default)]

@@ -9,10 +9,10 @@ use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 
 use super::call::parse_optional;
 use super::{LAW, StateSet};
-use crate::area::Area;
-use crate::failure::InvalidField;
-use crate::jurisdiction::Jurisdiction;
+use crate::base::failure::InvalidField;
 use crate::number::PhoneNumber;
+use crate::number::area::Area;
+use crate::number::jurisdiction::Jurisdiction;
 
 /// The zones in the binary, by name. The system's files are not used, so that all routers of a release agree.
 static ZONES: LazyLock<Vec<(String, OnceLock<TimeZone>)>> = LazyLock::new(|| {

@@ -27,9 +27,9 @@ macro_rules! named_enum {
             }
 
             /// Parses a name case-insensitively. Errors are reported against `field`.
-            pub fn parse(field: &'static str, text: &str) -> Result<Self, crate::failure::InvalidField> {
+            pub fn parse(field: &'static str, text: &str) -> Result<Self, crate::base::failure::InvalidField> {
                 let known = Self::ALL.iter().find(|known| known.as_str().eq_ignore_ascii_case(text.trim()));
-                known.copied().ok_or_else(|| crate::failure::InvalidField::new(field, concat!("must be ", $expected)))
+                known.copied().ok_or_else(|| crate::base::failure::InvalidField::new(field, concat!("must be ", $expected)))
             }
         }
     };

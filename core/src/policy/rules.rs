@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::{Confidence, ConsentRule, LAW, Provision, StateSet, Window, law};
+use crate::base::ids::TenantId;
+use crate::catalog::tenant::DEFAULT_TENANT_ID;
+use crate::catalog::view::View;
 use crate::codec;
-use crate::ids::TenantId;
-use crate::jurisdiction::Jurisdiction;
-use crate::tenant::DEFAULT_TENANT_ID;
-use crate::view::View;
+use crate::number::jurisdiction::Jurisdiction;
 
 /// The day on which the built-in rules were last compared with their sources.
 const REVIEWED_ON: &str = "2026-12-31";

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{CallProfile, PolicyRules};
-use crate::attempts::AttemptGap;
-use crate::jurisdiction::Jurisdiction;
-use crate::scope_name;
-use crate::tenant::TenantOptions;
+use crate::base::scope_name;
+use crate::catalog::tenant::TenantOptions;
+use crate::number::jurisdiction::Jurisdiction;
+use crate::shard::attempts::AttemptGap;
 
 named_enum! {
     /// How a policy affects checks.

@@ -8,12 +8,12 @@ use dnc_diagnostic::{Diagnostic, reason};
 use jiff::civil::Date;
 
 use super::{Compliance, LAW, Law, PolicyMode, Provision, Relationship, Rulebook, StateSet};
-use crate::jurisdiction::Jurisdiction;
+use crate::catalog::tenant::Tenant;
+use crate::catalog::view::{View, ViewRegistry};
 use crate::number::PhoneNumber;
+use crate::number::jurisdiction::Jurisdiction;
 use crate::registry::RegistryKind;
-use crate::tenant::Tenant;
 use crate::verdict::{CheckTime, Evaluation, Verdict};
-use crate::view::{View, ViewRegistry};
 
 /// What the states' rules need to know about a number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::{BitAnd, BitOr};
 use std::sync::LazyLock;
 
-use crate::area::Area;
-use crate::jurisdiction::Jurisdiction;
+use crate::number::area::Area;
+use crate::number::jurisdiction::Jurisdiction;
 
 /// Sorted. A state's index is its bit.
 static STATES: LazyLock<Vec<Jurisdiction>> = LazyLock::new(|| {

@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use jiff::civil::date;
 
 use super::*;
+use crate::catalog::tenant::TenantOptions;
 use crate::number::PhoneNumber;
-use crate::tenant::TenantOptions;
 
 fn utc(text: &str) -> Timestamp {
     format!("{text}Z").parse().unwrap()

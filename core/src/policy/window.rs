@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::failure::InvalidField;
+use crate::base::failure::InvalidField;
 
 const DAY_MINUTES: u16 = 24 * 60;
 

@@ -4,8 +4,10 @@
 //! one sealed version is active.
 
 mod format;
+pub mod list_name;
 mod list_time;
 mod objection;
+pub mod rule;
 mod settings;
 mod states;
 mod sync;
@@ -31,7 +33,7 @@ pub use self::version::{
     Additions, ContentSummary, Coverage, CoverageUnion, ImportReport, SourceFile, Version, VersionState,
 };
 pub use self::waiver::{MAX_WAIVERS, Waiver, prune_waivers};
-use crate::ids::{RegistryId, TenantId, VersionId};
+use crate::base::ids::{RegistryId, TenantId, VersionId};
 use crate::policy::LineFile;
 
 /// The maximum length of a registry name, in characters.

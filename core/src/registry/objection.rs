@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use crate::area::Area;
+use crate::number::area::Area;
 
 /// A message names at most this many areas, and counts the rest.
 const MAX_AREAS_SHOWN: usize = 10;

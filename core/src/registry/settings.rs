@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Format;
 use super::Waiver;
-use crate::exemption::RelationshipMonths;
-use crate::list_name::NamePattern;
-use crate::tenant::AreaSet;
+use crate::catalog::tenant::AreaSet;
+use crate::optouts::exemption::RelationshipMonths;
+use crate::registry::list_name::NamePattern;
 
 /// The default maximum age of a list at the time of a call: 16 CFR 310.4(b)(3)(iv).
 pub const FEDERAL_MAX_AGE_DAYS: u16 = 31;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use crate::ids::VersionId;
+use crate::base::ids::VersionId;
 
 /// The number of syncs and imports kept in a registry's history.
 pub const MAX_HISTORY: usize = 60;

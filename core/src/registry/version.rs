@@ -8,9 +8,9 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::{ListTime, Objection};
-use crate::area::Area;
-use crate::ids::VersionId;
+use crate::base::ids::VersionId;
 use crate::number::PhoneNumber;
+use crate::number::area::Area;
 
 /// The file that a version's data for an area came from. This is legal evidence, and is kept as long as the version.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::Coverage;
-use crate::area::Area;
-use crate::tenant::AreaSet;
+use crate::catalog::tenant::AreaSet;
+use crate::number::area::Area;
 
 /// The maximum number of waivers per registry.
 pub const MAX_WAIVERS: usize = 32;

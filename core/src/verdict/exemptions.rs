@@ -3,11 +3,11 @@
 use dnc_diagnostic::Diagnostic;
 
 use super::{CheckTime, Evidence, Reason, earlier};
-use crate::exemption::{Basis, Exemption, RelationshipMonths};
-use crate::ids::RequestId;
+use crate::base::ids::RequestId;
+use crate::catalog::tenant::Tenant;
+use crate::catalog::view::View;
+use crate::optouts::exemption::{Basis, Exemption, RelationshipMonths};
 use crate::policy::{ActiveRelationship, Consent};
-use crate::tenant::Tenant;
-use crate::view::View;
 
 pub(super) fn active_relationship(
     exemption: &Exemption,

@@ -7,10 +7,10 @@ use std::fmt;
 use dnc_diagnostic::{Diagnostic, reason};
 use jiff::civil::Date;
 
+use crate::catalog::tenant::Tenant;
+use crate::catalog::view::{ListAvailability, RegistryCoverage, View, ViewRegistry};
 use crate::number::PhoneNumber;
 use crate::registry::{RegistryKind, SourceFile};
-use crate::tenant::Tenant;
-use crate::view::{ListAvailability, RegistryCoverage, View, ViewRegistry};
 
 /// A list that must be present and current before a number can be CLEAR.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use jiff::civil::date;
 
 use super::*;
-use crate::area::Area;
+use crate::catalog::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage, Subscriptions, Tenant, Tenants};
+use crate::catalog::view::ActiveVersion;
+use crate::number::area::Area;
+use crate::registry::rule::{Pattern, Rule};
 use crate::registry::{Coverage, Settings};
-use crate::rule::{Pattern, Rule};
-use crate::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage, Subscriptions, Tenant, Tenants};
-use crate::view::ActiveVersion;
 
 const FEDERAL: RegistryId = RegistryId(1);
 const INTERNAL: RegistryId = RegistryId(2);
@@ -371,7 +371,7 @@ fn an_exempted_number_is_still_unknown_where_lists_are_stale() {
 
 #[test]
 fn rollout_allows_only_otherwise_clear_numbers() {
-    use crate::gate::{GateOutcome, decide_call};
+    use crate::verdict::gate::{GateOutcome, decide_call};
     let mut view = view();
     let shadow = "shadow".parse().expect("a stage");
     // In the shadow stage, the call gate allows calls that the registry would block. The catalog rejects such rollouts

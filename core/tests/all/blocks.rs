@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::block::{Block, BlockBuilder, BlockError, BlockId, BlockSetBuilder, TooManyBlocksError};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::block::{Block, BlockBuilder, BlockError, BlockId, BlockSetBuilder, TooManyBlocksError};
 use proptest::collection::vec;
 use proptest::prelude::*;
 

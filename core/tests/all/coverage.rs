@@ -8,16 +8,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::area::Area;
+use dnc_core::base::ids::{RegistryId, VersionId};
+use dnc_core::catalog::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
+use dnc_core::catalog::view::View;
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry};
-use dnc_core::ids::{RegistryId, VersionId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::area::Area;
 use dnc_core::registry::{
     ContentSummary, Coverage, CoverageUnion, ImportReport, RegistryKind, Settings, SourceFile, VersionState, Waiver,
 };
-use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
 use dnc_core::verdict::{CallScope, Cause, CheckTime, Evaluation, Findings, ListFault, Verdict, evaluate};
-use dnc_core::view::View;
 use jiff::civil::{Date, date};
 use proptest::collection::vec;
 use proptest::prelude::*;

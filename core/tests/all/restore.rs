@@ -5,15 +5,15 @@
 
 use std::collections::BTreeSet;
 
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::catalog::tenant::ListTerms;
+use dnc_core::catalog::view::View;
 use dnc_core::catalog::{
     BootstrapConfig, Catalog, CatalogRejection, Change, Decision, LastIds, NewRegistry, NodeAddresses, RestorePart,
     RestoreRecord,
 };
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_core::registry::{ContentSummary, Coverage, ImportReport, RegistryKind, SourceFile};
-use dnc_core::rule::{Pattern, Rule};
-use dnc_core::tenant::ListTerms;
-use dnc_core::view::View;
 use jiff::civil::date;
 
 const BACKUP: RequestId = RequestId(77);

@@ -1,11 +1,11 @@
 //! Values of the types for attempt limits and reassigned numbers, which feature level 6 added.
 
-use dnc_core::attempts::{AttemptAction, AttemptLog, AttemptRequest, CallKey, CallTags};
-use dnc_core::command::ShardCommand;
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::catalog::tenant::TenantOptions;
+use dnc_core::optouts::reassigned::{AnswerBatch, AnswerKind, AnswerLog, ReassignedAnswer};
 use dnc_core::policy::{AttemptRule, AttemptSettings, CallProfile};
-use dnc_core::reassigned::{AnswerBatch, AnswerKind, AnswerLog, ReassignedAnswer};
-use dnc_core::tenant::TenantOptions;
+use dnc_core::shard::attempts::{AttemptAction, AttemptLog, AttemptRequest, CallKey, CallTags};
+use dnc_core::shard::command::ShardCommand;
 use jiff::civil::date;
 
 use super::values;

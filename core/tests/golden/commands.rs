@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::block::{Block, BlockBuilder, BlockId};
-use dnc_core::cell::{CellName, CoordinationCell};
-use dnc_core::command::{Addition, Attribution, BlockEdit, BlockRun, ShardCommand};
-use dnc_core::counts::Counts;
-use dnc_core::ids::{Position, RequestId, VersionId};
-use dnc_core::record::Record;
-use dnc_core::suppression::Removal;
+use dnc_core::base::ids::{Position, RequestId, VersionId};
+use dnc_core::number::block::{Block, BlockBuilder, BlockId};
+use dnc_core::optouts::suppression::Removal;
+use dnc_core::shard::cell::{CellName, CoordinationCell};
+use dnc_core::shard::command::{Addition, Attribution, BlockEdit, BlockRun, ShardCommand};
+use dnc_core::shard::counts::Counts;
+use dnc_core::shard::record::Record;
 use jiff::civil::date;
 
 use crate::entries::{exemption, suppression};

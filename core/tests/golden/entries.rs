@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::RequestId;
-use dnc_core::suppression::{Origin, Scope, Suppression};
+use dnc_core::base::ids::RequestId;
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::{Origin, Scope, Suppression};
 use jiff::civil::date;
 use prost::Message;
 

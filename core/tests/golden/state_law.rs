@@ -1,10 +1,10 @@
 //! Values of the types for state rules and refusals of consent, which feature level 6 added.
 
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::catalog::Catalog;
-use dnc_core::command::{Refusals, ShardCommand};
-use dnc_core::exemption::Refusal;
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::optouts::exemption::Refusal;
 use dnc_core::policy::{Channel, PolicyMode, Relationship};
+use dnc_core::shard::command::{Refusals, ShardCommand};
 
 use super::values;
 

@@ -1,9 +1,9 @@
 //! Values of the types that feature level 6 added.
 
+use dnc_core::base::ids::{RegistryId, RequestId, ShardId};
 use dnc_core::catalog::{
     Catalog, Change, PredecessorEvidence, Predecessors, Replacement, ReplacementState, RestoreKind, UnconfirmedRecovery,
 };
-use dnc_core::ids::{RegistryId, RequestId, ShardId};
 
 const REPLACES: RestoreKind = RestoreKind::Replaces { at_ms: 7, is_inferred: true };
 
@@ -48,6 +48,6 @@ pub fn changes() -> Vec<Change> {
         Change::SetBackupKey { key: "0a0b0c0d".into() },
         Change::RecordReplay { recovery: RequestId(9), complete_through_ms: 6 },
         Change::ConfirmRecovery { recovery: RequestId(9) },
-        Change::SetLayout { tenant: dnc_core::ids::TenantId(1), name: "crm".into(), layout: Some("{}".into()) },
+        Change::SetLayout { tenant: dnc_core::base::ids::TenantId(1), name: "crm".into(), layout: Some("{}".into()) },
     ]
 }

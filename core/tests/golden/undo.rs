@@ -1,14 +1,14 @@
 //! Values of the types for job records and undo, which feature level 6 added.
 
-use dnc_core::command::ShardCommand;
-use dnc_core::exemption::Exemption;
-use dnc_core::feed::{FeedEntry, FeedItem};
-use dnc_core::ids::{RegistryId, RequestId, TenantId};
-use dnc_core::job::{Job, JobDetails, JobKind, JobUndo};
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::record::Record;
-use dnc_core::suppression::Suppression;
-use dnc_core::undo::{Replacement, Replacements, Undo, UndoState, UndoTarget, restored_id, source_key};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::Suppression;
+use dnc_core::optouts::undo::{Replacement, Replacements, Undo, UndoState, UndoTarget, restored_id, source_key};
+use dnc_core::shard::command::ShardCommand;
+use dnc_core::shard::feed::{FeedEntry, FeedItem};
+use dnc_core::shard::job::{Job, JobDetails, JobKind, JobUndo};
+use dnc_core::shard::record::Record;
 
 use super::commands::removal;
 use super::entries::{exemption, suppression};

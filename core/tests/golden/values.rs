@@ -6,29 +6,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use dnc_core::access::{KeyId, KeyRecord, Keys, Role};
-use dnc_core::area::Area;
-use dnc_core::audit::{Actor, AuditState, OpenLog, RecordingMode, TenantAuditPolicy, UnarchivedChange};
+use dnc_core::base::ids::{Position, RegistryId, RequestId, ShardId, TenantId, VersionId};
+use dnc_core::base::release::Release;
+use dnc_core::base::shared_map::SharedMap;
+use dnc_core::catalog::access::{KeyId, KeyRecord, Keys, Role};
+use dnc_core::catalog::audit::{Actor, AuditState, OpenLog, RecordingMode, TenantAuditPolicy, UnarchivedChange};
+use dnc_core::catalog::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions, Tenant};
+use dnc_core::catalog::webhook::{Direction, EventFilter, Inbound, Outbound, Provider, Webhook};
 use dnc_core::catalog::{
     BootstrapConfig, Catalog, Change, FinishedPlan, LastIds, Lineage, Move, NewRegistry, Node, NodeAddresses, NodeMode,
     PendingRestore, Plan, PlanInfo, RebalanceState, Recoveries, Recovery, RepairState, RestorePart, RestoreRecord,
     ShardMap, Survivor,
 };
-use dnc_core::exemption::RelationshipMonths;
-use dnc_core::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Violation};
-use dnc_core::ids::{Position, RegistryId, RequestId, ShardId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::area::Area;
+use dnc_core::optouts::exemption::RelationshipMonths;
 use dnc_core::registry::Format;
+use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_core::registry::{
     ChangeLimits, Claim, ContentSummary, Coverage, CoverageUnion, FetchSettings, ImportReport, ParseSettings, Registry,
     RegistryKind, Schedule, SealedKey, Settings, SourceFile, SyncOutcome, SyncRecord, SyncState, SyncTrigger, Version,
     VersionState, Waiver,
 };
-use dnc_core::release::Release;
-use dnc_core::rule::{Pattern, Rule};
-use dnc_core::shared_map::SharedMap;
-use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions, Tenant};
-use dnc_core::webhook::{Direction, EventFilter, Inbound, Outbound, Provider, Webhook};
+use dnc_core::shard::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Violation};
 use jiff::civil::date;
 
 pub const REGISTRY: RegistryId = RegistryId(7);
@@ -343,8 +343,8 @@ pub fn feed_entry(number: PhoneNumber) -> FeedEntry {
         others_remain: None,
         tenant,
         registry: RegistryId(2),
-        scope: dnc_core::suppression::Scope::Tenant,
-        origin: dnc_core::suppression::Origin::Consumer,
+        scope: dnc_core::optouts::suppression::Scope::Tenant,
+        origin: dnc_core::optouts::suppression::Origin::Consumer,
         expires_ms: Some(9),
         state: OptOutState::Expired,
     };
@@ -495,7 +495,7 @@ pub fn changes() -> Vec<Change> {
         Change::SetWebhook { tenant: TENANT, name: "crm".into(), webhook: webhook(true) },
         Change::SetWebhook { tenant: TENANT, name: "sms".into(), webhook: webhook(false) },
         Change::RemoveWebhook { tenant: TENANT, name: "crm".into() },
-        Change::PatchTenant(Box::new(dnc_core::tenant::SettingsPatch {
+        Change::PatchTenant(Box::new(dnc_core::catalog::tenant::SettingsPatch {
             suspension: None,
             tenant: TENANT,
             edition: Some(4),
@@ -529,11 +529,12 @@ pub fn changes() -> Vec<Change> {
     ]
 }
 
-pub fn options() -> dnc_core::tenant::TenantOptions {
-    let mut names = dnc_core::scope_name::DeclaredNames::default();
+pub fn options() -> dnc_core::catalog::tenant::TenantOptions {
+    let mut names = dnc_core::base::scope_name::DeclaredNames::default();
     names.insert("North, Inc.");
-    let source = dnc_core::tenant::ExemptionSource { max_age_days: 3, imported_on: jiff::civil::date(2026, 12, 1) };
-    dnc_core::tenant::TenantOptions {
+    let source =
+        dnc_core::catalog::tenant::ExemptionSource { max_age_days: 3, imported_on: jiff::civil::date(2026, 12, 1) };
+    dnc_core::catalog::tenant::TenantOptions {
         suspended: Some("unpaid".into()),
         require_tenant: true,
         declines: [RegistryId(2)].into(),

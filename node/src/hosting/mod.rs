@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
 use dnc_consensus::{GroupId, Host, HostError, StoreError};
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::{NodeId, ShardId};
 use dnc_meta_client::{CatalogCache, run_blocking};
 use dnc_planted::Bug;
 use parking_lot::RwLock;

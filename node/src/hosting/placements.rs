@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use dnc_consensus::{Store, StoreError};
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
 
 const PREFIX: &[u8] = b"node/placed/";
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use dnc_consensus::{Group, LogPosition};
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
 use parking_lot::Mutex;
 
 use crate::shard::{Shard, ShardError};

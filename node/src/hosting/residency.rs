@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use dnc_core::base::ids::ShardId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::ShardId;
 use dnc_core::registry::VersionState;
 use tokio::time::Instant;
 

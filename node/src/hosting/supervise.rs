@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_consensus::{Group, Host};
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::{NodeId, ShardId};
 use dnc_meta_client::CatalogCache;
 use dnc_retry::{Backoff, RetryPolicy};
 use tokio::sync::Semaphore;

@@ -1,8 +1,8 @@
 //! Tests of replica failures and their effect on other replicas.
 
 use dnc_core::codec;
-use dnc_core::command::ShardCommand;
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::command::ShardCommand;
 
 use super::*;
 use crate::shard::ShardError;

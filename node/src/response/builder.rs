@@ -6,9 +6,9 @@
 //! In the generated types, `Standing` is a replica's Raft status, `ShardAnswer` is a shard's result, `NoAnswer` is the
 //! reason why it has none, and `LiveHit` is a suppression (opt-out) of the number at index `at`.
 
-use dnc_core::bits::Bits;
+use dnc_core::base::bits::Bits;
+use dnc_core::base::ids::{NodeId, RegistryId, ShardId};
 use dnc_core::codec;
-use dnc_core::ids::{NodeId, RegistryId, ShardId};
 use dnc_proto::ShardCheck;
 use dnc_proto::internal as wire;
 
@@ -143,8 +143,8 @@ fn encode_failure(id: ShardId, reason: wire::NoAnswer) -> wire::ShardAnswer {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::ids::{RequestId, TenantId};
-    use dnc_core::suppression::{Origin, Suppression};
+    use dnc_core::base::ids::{RequestId, TenantId};
+    use dnc_core::optouts::suppression::{Origin, Suppression};
     use dnc_core::verdict::OptOutFinding;
 
     use super::*;
@@ -217,7 +217,7 @@ mod tests {
         let large_result = || {
             let (status, mut hits) = plain_result();
             let mut suppression = Suppression::new(RequestId(1), TenantId(1), Origin::Consumer, 0);
-            suppression.scope = dnc_core::suppression::Scope::Campaign("c".repeat(MAX_HIT_BYTES / 2));
+            suppression.scope = dnc_core::optouts::suppression::Scope::Campaign("c".repeat(MAX_HIT_BYTES / 2));
             hits.suppressions
                 .push(SuppressionHit { index: 0, finding: OptOutFinding::new(RegistryId(2), &suppression) });
             Ok((status, hits))

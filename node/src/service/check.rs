@@ -8,9 +8,9 @@ use std::fmt::Display;
 use std::sync::atomic::Ordering;
 
 use dnc_consensus::{ClockReading, ClusterId, LogTail};
-use dnc_core::ids::{NodeId, ShardId};
+use dnc_core::base::ids::{NodeId, ShardId};
+use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
-use dnc_core::view::View;
 use dnc_meta_client::check_channel::CheckHandler;
 use dnc_meta_client::run_blocking;
 use dnc_meta_client::trace::RemoteParent;

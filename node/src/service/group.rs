@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dnc_consensus::{GroupError, Role};
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
 use dnc_proto::internal as wire;
 use dnc_proto::internal::change_group_response::Outcome;
 use tonic::Status;

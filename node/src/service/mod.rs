@@ -20,8 +20,8 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use dnc_consensus::{ClusterId, DiskMonitor};
+use dnc_core::base::ids::ShardId;
 use dnc_core::codec;
-use dnc_core::ids::ShardId;
 use dnc_meta_client::trace::{RemoteParent, TRACEPARENT};
 use dnc_meta_client::{CatalogCache, CoalescedWrites, OfferError, check_channel};
 use dnc_proto::internal::node_service_server::{NodeService, NodeServiceServer};

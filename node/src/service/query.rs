@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_consensus::ReadError;
+use dnc_core::base::ids::ShardId;
 use dnc_core::codec;
-use dnc_core::feed::Topic;
-use dnc_core::ids::ShardId;
-use dnc_core::query::ShardQuery;
+use dnc_core::shard::feed::Topic;
+use dnc_core::shard::query::ShardQuery;
 use dnc_proto::internal as wire;
 use dnc_proto::internal::shard_query_response::Outcome;
 use tokio::time::{Instant, timeout_at};

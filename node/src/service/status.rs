@@ -3,7 +3,7 @@
 //! The `Warm` RPC only reports memory usage. In the generated types, `ailment` is a disk problem, `has_view` means that
 //! all active lists are in memory, and `filter_*` describe the Bloom filter.
 
-use dnc_core::ids::{RegistryId, VersionId};
+use dnc_core::base::ids::{RegistryId, VersionId};
 use dnc_proto::internal as wire;
 use tokio::time::timeout;
 use tonic::Status;

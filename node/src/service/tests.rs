@@ -3,12 +3,12 @@
 //! In a check response, `live_hits` are suppressions (opt-outs), and `NoAnswer::Unspecified` means success.
 
 use dnc_consensus::Host;
-use dnc_core::command::{Addition, ShardCommand, ShardReply};
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{RegistryId, RequestId, ShardId, TenantId};
+use dnc_core::base::ids::{RegistryId, RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{QueryResponse, SearchIndex, ShardQuery, SuppressionSearch};
-use dnc_core::suppression::{Origin, Suppression};
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::{Origin, Suppression};
+use dnc_core::shard::command::{Addition, ShardCommand, ShardReply};
+use dnc_core::shard::query::{QueryResponse, SearchIndex, ShardQuery, SuppressionSearch};
 use dnc_core::verdict::OptOutFinding;
 use dnc_proto::internal::{ExemptionDetails, shard_query_response, shard_write_response};
 use prost::Message;
@@ -212,7 +212,7 @@ async fn rejected_write_is_not_applied() {
     assert_eq!(unreadable.code(), Code::InvalidArgument);
     let (request, number) = (RequestId(1), numbers()[0]);
     let entries = vec![RequestId(u128::MAX); 150_000];
-    let removal = dnc_core::suppression::Removal {
+    let removal = dnc_core::optouts::suppression::Removal {
         request: None,
         reason: String::new(),
         removed_by: String::new(),

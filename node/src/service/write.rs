@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use dnc_consensus::WriteError;
+use dnc_core::base::ids::ShardId;
 use dnc_core::codec;
-use dnc_core::command::ShardCommand;
-use dnc_core::ids::ShardId;
+use dnc_core::shard::command::ShardCommand;
 use dnc_proto::internal as wire;
 use dnc_proto::internal::shard_write_response::Outcome;
 use tonic::Status;

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
-use dnc_core::generate::mix;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::generate::mix;
 use dnc_planted::Bug;
 use fastbloom::AtomicBloomFilter;
 use parking_lot::Mutex;

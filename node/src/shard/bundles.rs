@@ -9,8 +9,8 @@ use std::ops::ControlFlow;
 use std::vec;
 
 use dnc_consensus::{Keyspace, ReadView};
-use dnc_core::ids::TenantId;
-use dnc_core::suppression::Suppression;
+use dnc_core::base::ids::TenantId;
+use dnc_core::optouts::suppression::Suppression;
 use dnc_proto::internal::SuppressionDetails;
 use prost::Message;
 

@@ -1,13 +1,13 @@
-//! Reads the recent changes of entries and job records ([`dnc_core::changes`]). The shard's change feed, a numbered
+//! Reads the recent changes of entries and job records ([`dnc_core::shard::changes`]). The shard's change feed, a numbered
 //! event log, stores only their keys, so their content comes from the current records.
 
 use dnc_consensus::{Keyspace, ReadView};
-use dnc_core::changes::{ChangeGroup, ChangeKind, ChangePage, EntryChange};
-use dnc_core::feed::{FeedItem, Topic};
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::job::{Job, JobKind};
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::record::{Record, Table};
+use dnc_core::shard::changes::{ChangeGroup, ChangeKind, ChangePage, EntryChange};
+use dnc_core::shard::feed::{FeedItem, Topic};
+use dnc_core::shard::job::{Job, JobKind};
+use dnc_core::shard::record::{Record, Table};
 
 use super::keys::{self, ExemptionKey, SuppressionKey};
 use super::{ShardError, feed, jobs, tables};

@@ -9,16 +9,16 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::{ApplyTransaction, Keyspace, MachineError};
-use dnc_core::changes::{ChangeGroup, ChangeKind};
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::codec;
-use dnc_core::command::Attribution;
-use dnc_core::exemption::Exemption;
-use dnc_core::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Topic};
-use dnc_core::ids::{RegistryId, RequestId, TenantId};
-use dnc_core::job::Job;
-use dnc_core::journal::JournalEvent;
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{Origin, REVIEW_REASON, Removal, Suppression};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::{Origin, REVIEW_REASON, Removal, Suppression};
+use dnc_core::shard::changes::{ChangeGroup, ChangeKind};
+use dnc_core::shard::command::Attribution;
+use dnc_core::shard::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Topic};
+use dnc_core::shard::job::Job;
+use dnc_core::shard::journal::JournalEvent;
 
 use super::apply::ApplyRules;
 use super::bundles::{IndexedFields, MAX_BUNDLES_PER_TIMESTAMP, MAX_MEMBERS, Members, shared_record};
@@ -187,7 +187,12 @@ impl<'d, 't> EntryWriter<'d, 't> {
         }
     }
 
-    pub fn put_answers(&mut self, tenant: TenantId, number: PhoneNumber, log: &dnc_core::reassigned::AnswerLog) {
+    pub fn put_answers(
+        &mut self,
+        tenant: TenantId,
+        number: PhoneNumber,
+        log: &dnc_core::optouts::reassigned::AnswerLog,
+    ) {
         self.change_feed.iter_mut().for_each(|(feed, _)| feed.items.push(FeedItem::Answers(tenant, number)));
         self.put(keys::answers(tenant, number), codec::encode(log));
     }

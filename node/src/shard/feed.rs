@@ -1,13 +1,13 @@
-//! Storage of a shard's event feeds ([`dnc_core::feed`]). Events are numbered consecutively. Each entry contains one
+//! Storage of a shard's event feeds ([`dnc_core::shard::feed`]). Events are numbered consecutively. Each entry contains one
 //! command's events and is keyed by the position of the last one.
 
 use std::ops::ControlFlow;
 
 use dnc_consensus::{ApplyTransaction, Keyspace};
+use dnc_core::base::ids::TenantId;
 use dnc_core::codec;
-use dnc_core::feed::{FeedEntry, FeedPage, RETENTION_MS, Topic};
-use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::feed::{FeedEntry, FeedPage, RETENTION_MS, Topic};
 use serde::{Deserialize, Serialize};
 
 use super::loaded::LoadedState;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use dnc_consensus::Keyspace;
-use dnc_core::block::{Block, BlockId};
+use dnc_core::base::ids::TenantId;
 use dnc_core::codec;
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::{HistoryPage, HistoryQuery, NumberHistory};
-use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::number::block::{Block, BlockId};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::{Removal, Suppression};
+use dnc_core::shard::number_history::{HistoryPage, HistoryQuery, NumberHistory};
 
 use super::apply::is_refusal_record;
 use super::keys::{self, SuppressionKey};

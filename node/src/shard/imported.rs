@@ -5,11 +5,11 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::codec;
-use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::QueryResponse;
-use dnc_core::record::Table;
+use dnc_core::shard::query::QueryResponse;
+use dnc_core::shard::record::Table;
 
 use super::loaded::LoadedState;
 use super::query::MAX_SCANNED;
@@ -57,7 +57,7 @@ pub fn page(
                     removal.undo.restorable_by().is_some_and(|act| Some(act) == import || exemption.import == import)
                 }
             },
-            Table::Answers => codec::decode::<dnc_core::reassigned::AnswerLog>(value)?
+            Table::Answers => codec::decode::<dnc_core::optouts::reassigned::AnswerLog>(value)?
                 .0
                 .iter()
                 .any(|answer| answer.import == import && !answer.is_undone),

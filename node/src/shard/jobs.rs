@@ -3,10 +3,10 @@
 use std::ops::ControlFlow;
 
 use dnc_consensus::Keyspace;
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::codec;
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::job::{Job, JobSearch};
-use dnc_core::query::MAX_PAGE_SIZE;
+use dnc_core::shard::job::{Job, JobSearch};
+use dnc_core::shard::query::MAX_PAGE_SIZE;
 
 use super::{ShardError, keys, scan_from};
 

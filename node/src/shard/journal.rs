@@ -1,15 +1,15 @@
-//! The journal: a shard's queue of audit records that have not been archived yet ([`dnc_core::journal`]).
+//! The journal: a shard's queue of audit records that have not been archived yet ([`dnc_core::shard::journal`]).
 
 use std::ops::ControlFlow;
 
 use dnc_consensus::{ApplyTransaction, Keyspace};
-use dnc_core::audit::Actor;
+use dnc_core::base::ids::{Position, RegistryId, RequestId, TenantId};
+use dnc_core::catalog::audit::Actor;
 use dnc_core::codec;
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{Position, RegistryId, RequestId, TenantId};
-use dnc_core::journal::{EventGroup, JournalEntry, JournalEvent, JournalPage};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::Suppression;
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::Suppression;
+use dnc_core::shard::journal::{EventGroup, JournalEntry, JournalEvent, JournalPage};
 use serde::{Deserialize, Serialize};
 
 use super::apply::ApplyRules;
@@ -101,7 +101,7 @@ pub fn suppressed_event(registry: RegistryId, suppression: &Suppression, rules: 
         ["seller", "telemarketer", "goods"].map(|name| (name, details.metadata.get(name).map_or("", String::as_str)));
     // A single opt-out is entered as the consumer asks, but a file can be of any age. Imports exist from feature level 6.
     let is_undated =
-        requested_ms.is_none() || details.metadata.contains_key(dnc_core::suppression::EARLIER_REQUEST_FIELD);
+        requested_ms.is_none() || details.metadata.contains_key(dnc_core::optouts::suppression::EARLIER_REQUEST_FIELD);
     let date = (suppression.import.is_some() && is_undated).then_some(("requested_at", ""));
     let missing = missing_fields(
         rules,

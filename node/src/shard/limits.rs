@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::command::ShardRejection;
-use dnc_core::counts::Counts;
-use dnc_core::exemption::Exemption;
-use dnc_core::job::{Job, MAX_JOB_BYTES};
-use dnc_core::suppression::{MAX_DETAILS_BYTES, MAX_TEXT_BYTES, Removal, Scope, Suppression};
-use dnc_core::undo::{MAX_LISTINGS, UndoState};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::{MAX_DETAILS_BYTES, MAX_TEXT_BYTES, Removal, Scope, Suppression};
+use dnc_core::optouts::undo::{MAX_LISTINGS, UndoState};
+use dnc_core::shard::command::ShardRejection;
+use dnc_core::shard::counts::Counts;
+use dnc_core::shard::job::{Job, MAX_JOB_BYTES};
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use prost::Message;
 
@@ -100,7 +100,7 @@ fn labels_fit(totals: &Counts, increments: &Counts) -> bool {
     fit(&totals.unknown, &increments.unknown, MAX_LABELS)
         && fit(&totals.reasons, &increments.reasons, MAX_LABELS)
         && fit(&totals.gate, &increments.gate, MAX_LABELS + dnc_core::catalog::MAX_REGISTRIES)
-        && fit(&totals.hours, &increments.hours, dnc_core::counts::HourlyCounter::MAX_KEYS)
+        && fit(&totals.hours, &increments.hours, dnc_core::shard::counts::HourlyCounter::MAX_KEYS)
 }
 
 fn counter_values(counts: &Counts) -> impl Iterator<Item = u64> + '_ {
@@ -132,11 +132,11 @@ fn counter_values(counts: &Counts) -> impl Iterator<Item = u64> + '_ {
 #[cfg(test)]
 mod tests {
     use dnc_consensus::PAIR_BYTES_MAX;
+    use dnc_core::base::ids::{RequestId, TenantId, VersionId};
     use dnc_core::codec;
-    use dnc_core::command::SealSummary;
-    use dnc_core::exemption::Basis;
-    use dnc_core::ids::{RequestId, TenantId, VersionId};
-    use dnc_core::suppression::Origin;
+    use dnc_core::optouts::exemption::Basis;
+    use dnc_core::optouts::suppression::Origin;
+    use dnc_core::shard::command::SealSummary;
 
     use super::super::versions::{VersionMeta, VersionPhase};
     use super::*;

@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{RegistryId, RequestId, TenantId};
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{Origin, Scope, Suppression};
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::{Origin, Scope, Suppression};
 use jiff::civil::Date;
 use smallvec::SmallVec;
 
@@ -215,7 +215,7 @@ impl SharedEffects {
 mod tests {
     use std::collections::BTreeMap;
 
-    use dnc_core::generate::Random;
+    use dnc_core::number::generate::Random;
 
     use super::*;
 

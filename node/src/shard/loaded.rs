@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use dnc_consensus::Keyspace;
+use dnc_core::base::ids::{RegistryId, TenantId};
 use dnc_core::codec;
-use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::Suppression;
+use dnc_core::optouts::suppression::Suppression;
 use parking_lot::RwLock;
 
 use super::bloom::{Bloom, GrowingFilter};

@@ -10,13 +10,13 @@
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
-use dnc_core::bits::Bits;
-use dnc_core::command::SealSummary;
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
+use dnc_core::base::bits::Bits;
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId, VersionId};
+use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::shard::command::SealSummary;
 use dnc_core::verdict::OptOutFinding;
-use dnc_core::view::View;
 use dnc_planted::Bug;
 use smallvec::SmallVec;
 

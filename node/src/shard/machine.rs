@@ -13,10 +13,10 @@ use std::sync::atomic::Ordering;
 
 use dnc_consensus::{ApplyTransaction, Keyspace, LogPosition, MachineError, StateMachine};
 use dnc_core::codec;
-use dnc_core::command::{Addition, ShardCommand};
 use dnc_core::number::PhoneNumber;
-use dnc_core::record::Record;
-use dnc_core::undo::{Undo, UndoTarget};
+use dnc_core::optouts::undo::{Undo, UndoTarget};
+use dnc_core::shard::command::{Addition, ShardCommand};
+use dnc_core::shard::record::Record;
 use dnc_core::verdict::OptOutFinding;
 use dnc_planted::Bug;
 

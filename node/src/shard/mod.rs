@@ -44,9 +44,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use arc_swap::ArcSwapOption;
 use dnc_consensus::Keyspace;
-use dnc_core::command::Attribution;
-use dnc_core::ids::{RegistryId, ShardId, VersionId};
+use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::command::Attribution;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -81,7 +81,7 @@ pub enum ShardError {
     #[error("failed to decode the details of an entry")]
     Details(#[from] prost::DecodeError),
     #[error("failed to decode a stored block")]
-    Block(#[from] dnc_core::block::BlockError),
+    Block(#[from] dnc_core::number::block::BlockError),
     /// A stored list version does not match the checksum recorded when it was sealed (completed).
     #[error("version {1} of registry {0} does not match its checksum")]
     ChecksumMismatch(RegistryId, VersionId),

@@ -8,7 +8,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::OptOutFinding;
 use parking_lot::RwLock;
@@ -158,8 +158,8 @@ impl UnappliedEntries {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::ids::{RegistryId, RequestId};
-    use dnc_core::suppression::{Origin, Scope};
+    use dnc_core::base::ids::{RegistryId, RequestId};
+    use dnc_core::optouts::suppression::{Origin, Scope};
     use proptest::prelude::*;
 
     use super::*;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::ids::VersionId;
+use dnc_core::base::ids::VersionId;
 
 use super::versions::{VersionMeta, VersionPhase};
 
@@ -75,7 +75,7 @@ pub fn lineage(version: VersionId, ancestry: &[VersionId]) -> BTreeSet<VersionId
 mod tests {
     use std::collections::BTreeMap;
 
-    use dnc_core::command::SealSummary;
+    use dnc_core::shard::command::SealSummary;
     use proptest::prelude::*;
 
     use super::*;

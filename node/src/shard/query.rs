@@ -9,14 +9,14 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use dnc_consensus::Keyspace;
+use dnc_core::base::ids::{RegistryId, TenantId};
 use dnc_core::codec;
-use dnc_core::counts::Counts;
-use dnc_core::exemption::Exemption;
-use dnc_core::feed::Topic;
-use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::suppression::Removal;
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::Removal;
+use dnc_core::shard::counts::Counts;
+use dnc_core::shard::feed::Topic;
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use jiff::civil::Date;
 
 use super::records::{StoredExemption, read_or_default};

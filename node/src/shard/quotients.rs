@@ -5,9 +5,9 @@
 //! bidirectional linear probing", IEEE Transactions on Computers, 1984). The hash is a bijection. The bucket index
 //! implies its high bits and the bucket stores the rest, so there are no false positives.
 
-use dnc_core::bits::CHUNK_LEN;
-use dnc_core::block::{Block, BlockId, LINES};
+use dnc_core::base::bits::CHUNK_LEN;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::block::{Block, BlockId, LINES};
 use wide::u8x16;
 
 use super::prefetch;
@@ -193,8 +193,8 @@ fn scatter(offset: u64) -> u64 {
 mod tests {
     use std::collections::BTreeSet;
 
-    use dnc_core::block::BlockBuilder;
-    use dnc_core::generate::Random;
+    use dnc_core::number::block::BlockBuilder;
+    use dnc_core::number::generate::Random;
     use proptest::prelude::*;
 
     use super::*;

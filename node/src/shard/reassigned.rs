@@ -3,12 +3,12 @@
 use std::ops::ControlFlow;
 
 use dnc_consensus::Keyspace;
+use dnc_core::base::ids::TenantId;
 use dnc_core::codec;
-use dnc_core::ids::TenantId;
-use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::QueryResponse;
-use dnc_core::reassigned::{AnswerLog, DueSearch};
+use dnc_core::number::jurisdiction::Jurisdiction;
+use dnc_core::optouts::reassigned::{AnswerLog, DueSearch};
+use dnc_core::shard::query::QueryResponse;
 
 use super::query::MAX_SCANNED;
 use super::records::{StoredExemption, read_or_default};

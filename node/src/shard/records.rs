@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use dnc_consensus::{Keyspace, StoreError};
 use dnc_core::codec::{self, StoredType};
-use dnc_core::exemption::Exemption;
-use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::{Removal, Suppression};
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use prost::Message;
 use serde::{Deserialize, Serialize, Serializer};
@@ -144,10 +144,10 @@ pub fn read_or_default<T: serde::de::DeserializeOwned + Default>(
 
 #[cfg(test)]
 mod tests {
+    use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
     use dnc_core::codec::codec3;
-    use dnc_core::ids::{RegistryId, RequestId, TenantId};
     use dnc_core::number::PhoneNumber;
-    use dnc_core::suppression::{Origin, Scope};
+    use dnc_core::optouts::suppression::{Origin, Scope};
 
     use super::*;
 

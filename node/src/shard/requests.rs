@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use dnc_core::base::ids::RequestId;
 use dnc_core::codec::{StoredType, codec3};
-use dnc_core::command::ShardReply;
-use dnc_core::ids::RequestId;
+use dnc_core::shard::command::ShardReply;
 use serde::{Deserialize, Serialize};
 
 /// The capacity of the cache in each shard.

@@ -5,10 +5,10 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-use dnc_core::bits::{Bits, CHUNK_LEN, ones};
-use dnc_core::block::{Block, BlockId, LINES};
-use dnc_core::command::SealSummary;
+use dnc_core::base::bits::{Bits, CHUNK_LEN, ones};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::block::{Block, BlockId, LINES};
+use dnc_core::shard::command::SealSummary;
 
 use super::prefetch;
 use super::quotients::{Probe, ProbeResults, QuotientTable};
@@ -239,8 +239,8 @@ impl Hasher for BlockHasher {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use dnc_core::block::BlockBuilder;
-    use dnc_core::generate::mix;
+    use dnc_core::number::block::BlockBuilder;
+    use dnc_core::number::generate::mix;
     use proptest::prelude::*;
 
     use super::*;

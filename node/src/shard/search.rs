@@ -10,8 +10,8 @@ use std::time::Instant;
 
 use dnc_consensus::{Keyspace, ReadView};
 use dnc_core::codec;
-use dnc_core::query::{MAX_PAGE_SIZE, QueryResponse, SearchIndex, SuppressionEntry, SuppressionSearch};
-use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::optouts::suppression::{Removal, Suppression};
+use dnc_core::shard::query::{MAX_PAGE_SIZE, QueryResponse, SearchIndex, SuppressionEntry, SuppressionSearch};
 
 use super::bundles::BundleCursor;
 use super::keys::{self, IndexPosition, SuppressionKey};

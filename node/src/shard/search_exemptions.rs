@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use dnc_consensus::Keyspace;
 use dnc_core::codec;
-use dnc_core::exemption::Exemption;
-use dnc_core::query::{ExemptionEntry, ExemptionSearch, MAX_PAGE_SIZE, QueryResponse};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::shard::query::{ExemptionEntry, ExemptionSearch, MAX_PAGE_SIZE, QueryResponse};
 
 use super::query::{MAX_RESPONSE_BYTES, MAX_SCANNED};
 use super::records::{StoredExemption, exemption_source};
@@ -59,7 +59,7 @@ fn matches_filters(search: &ExemptionSearch, exemption: &Exemption) -> Result<bo
         return Ok(false);
     }
     Ok(match &search.source {
-        Some(source) => dnc_core::exemption::is_same_source(&exemption_source(exemption)?, source),
+        Some(source) => dnc_core::optouts::exemption::is_same_source(&exemption_source(exemption)?, source),
         None => true,
     })
 }

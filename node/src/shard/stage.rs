@@ -7,9 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::block::{Block, BlockId};
-use dnc_core::command::{BlockEdit, BlockRun, DiffCounts, ShardRejection};
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
+use dnc_core::number::block::{Block, BlockId};
+use dnc_core::shard::command::{BlockEdit, BlockRun, DiffCounts, ShardRejection};
 
 use super::resident::ResidentVersion;
 
@@ -100,7 +100,7 @@ pub fn apply_edits(edits: &[BlockEdit], parent: &ResidentVersion, staged: &Block
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::block::BlockBuilder;
+    use dnc_core::number::block::BlockBuilder;
     use proptest::prelude::*;
 
     use super::*;

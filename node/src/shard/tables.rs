@@ -4,13 +4,13 @@ use std::borrow::Cow;
 use std::ops::ControlFlow;
 
 use dnc_consensus::{Keyspace, ReadView};
-use dnc_core::block::BlockId;
+use dnc_core::base::ids::VersionId;
 use dnc_core::codec::{self, StoredType};
-use dnc_core::counts::Counts;
-use dnc_core::ids::VersionId;
-use dnc_core::query::{MAX_PAGE_SIZE, QueryResponse};
-use dnc_core::record::{Record, Table};
-use dnc_core::suppression::Suppression;
+use dnc_core::number::block::BlockId;
+use dnc_core::optouts::suppression::Suppression;
+use dnc_core::shard::counts::Counts;
+use dnc_core::shard::query::{MAX_PAGE_SIZE, QueryResponse};
+use dnc_core::shard::record::{Record, Table};
 use serde::Serialize;
 
 use super::keys::SuppressionKey;

@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use dnc_consensus::{
     ClusterId, Group, GroupId, Host, HostError, HostOptions, NodeId, Peers, StateMachine, Store, StoreOptions,
 };
+use dnc_core::base::ids::ShardId;
 use dnc_core::codec;
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::ids::ShardId;
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::command::{ShardCommand, ShardReply};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_node::shard::{LookupResult, Shard};
 use tokio::task::JoinHandle;
 

@@ -1,7 +1,7 @@
 //! Tests that a shard stores call attempts until their window has passed.
 
-use dnc_core::attempts::{AttemptAction, AttemptReply, AttemptRequest, Limit};
-use dnc_core::command::{ShardCommand, ShardReply};
+use dnc_core::shard::attempts::{AttemptAction, AttemptReply, AttemptRequest, Limit};
+use dnc_core::shard::command::{ShardCommand, ShardReply};
 
 use crate::common::TestReplica;
 use crate::fixtures::{TENANT, number};

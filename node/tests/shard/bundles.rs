@@ -5,12 +5,12 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::codec::codec3;
-use dnc_core::command::ShardCommand;
-use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{SearchIndex, SuppressionSearch};
-use dnc_core::suppression::Suppression;
+use dnc_core::optouts::suppression::Suppression;
+use dnc_core::shard::command::ShardCommand;
+use dnc_core::shard::query::{SearchIndex, SuppressionSearch};
 
 use crate::common::{TIMEOUT, TestReplica};
 use crate::fixtures::{INTERNAL, TENANT, addition, details, number, remove_suppressions, suppressed_many_reply};

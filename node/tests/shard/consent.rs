@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::command::{Refusals, ShardCommand};
-use dnc_core::exemption::{Basis, Exemption, Refusal};
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::number_history::HistoryQuery;
-use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::record::Table;
-use dnc_core::suppression::latest_day;
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::optouts::exemption::{Basis, Exemption, Refusal};
+use dnc_core::optouts::suppression::latest_day;
+use dnc_core::shard::command::{Refusals, ShardCommand};
+use dnc_core::shard::number_history::HistoryQuery;
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::record::Table;
 
 use crate::common::TestReplica;
 use crate::fixtures::{audited, exemption, number, removal};

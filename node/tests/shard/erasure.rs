@@ -4,12 +4,12 @@
 
 use std::ops::ControlFlow;
 
-use dnc_core::command::{Addition, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::erasure::ErasureCounts;
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::query::{QueryResponse, SearchIndex, ShardQuery, SuppressionSearch};
-use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::optouts::erasure::ErasureCounts;
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::{Removal, Suppression};
+use dnc_core::shard::command::{Addition, ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::query::{QueryResponse, SearchIndex, ShardQuery, SuppressionSearch};
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use jiff::civil::date;
 use prost::Message;

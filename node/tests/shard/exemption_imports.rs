@@ -5,11 +5,11 @@
 //!
 //! The *feature level* is a version number for the features that every process in the cluster supports.
 
-use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::RequestId;
-use dnc_core::query::{ExemptionSearch, QueryResponse, ShardQuery};
-use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::base::ids::RequestId;
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::{Removal, Suppression};
+use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::query::{ExemptionSearch, QueryResponse, ShardQuery};
 use dnc_proto::internal::ExemptionDetails;
 use jiff::civil::{Date, date};
 use prost::Message;
@@ -91,7 +91,7 @@ async fn latest_date_per_source_wins_and_revocations_persist() {
     // An opt-out, here on July 1, ends all exemptions and blocks those dated on or before it.
     let opt_out = Suppression { added_ms: 1_782_864_000_000, ..suppression(14) };
     replica
-        .write(ShardCommand::Suppress(dnc_core::command::Addition { suppression: opt_out, ..addition(1, 14) }))
+        .write(ShardCommand::Suppress(dnc_core::shard::command::Addition { suppression: opt_out, ..addition(1, 14) }))
         .await;
     assert!(active_ids(&replica, 1).is_empty());
     let after_opt_out = vec![
@@ -163,7 +163,9 @@ async fn imported_opt_out_does_not_block_later_purchase() {
     import(&replica, vec![(1, granted(1))]).await;
     // 2026-05-01.
     let old = Suppression { added_ms: 1_777_593_600_000, ..suppression(2) };
-    replica.write(ShardCommand::Suppress(dnc_core::command::Addition { suppression: old, ..addition(1, 2) })).await;
+    replica
+        .write(ShardCommand::Suppress(dnc_core::shard::command::Addition { suppression: old, ..addition(1, 2) }))
+        .await;
     assert!(active_ids(&replica, 1).is_empty());
     let reimport = import(&replica, vec![(1, purchase(3, may, "shop")), (1, granted(4))]).await;
     assert_eq!(reimport, [Err(ShardRejection::OptedOut(may)), Ok(4)]);

@@ -5,12 +5,12 @@
 //!
 //! The *feature level* is a version number for the features that every process in the cluster supports.
 
-use dnc_core::audit::Actor;
-use dnc_core::changes::{ChangeKind, EntryChange};
-use dnc_core::command::{Attribution, ShardCommand};
-use dnc_core::feed::{FeedEntry, FeedItem, FeedPage, OptOutState, RETENTION_MS, Topic};
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::catalog::audit::Actor;
+use dnc_core::shard::changes::{ChangeKind, EntryChange};
+use dnc_core::shard::command::{Attribution, ShardCommand};
+use dnc_core::shard::feed::{FeedEntry, FeedItem, FeedPage, OptOutState, RETENTION_MS, Topic};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 
 use crate::common::TestReplica;
 use crate::fixtures::{remove_suppressions, suppress};

@@ -7,15 +7,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use dnc_core::block::{BlockId, BlockSetBuilder};
-use dnc_core::command::{Addition, BlockRun, ShardCommand, ShardReply};
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId, VersionId};
+use dnc_core::catalog::tenant::Tenants;
+use dnc_core::catalog::view::{ActiveVersion, View, ViewRegistry};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::block::{BlockId, BlockSetBuilder};
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::{Origin, Removal, Suppression};
 use dnc_core::registry::{Coverage, RegistryKind, Settings, SourceFile};
-use dnc_core::suppression::{Origin, Removal, Suppression};
-use dnc_core::tenant::Tenants;
-use dnc_core::view::{ActiveVersion, View, ViewRegistry};
+use dnc_core::shard::command::{Addition, BlockRun, ShardCommand, ShardReply};
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use jiff::civil::date;
 use prost::Message;
@@ -172,9 +172,9 @@ pub fn view(version: Option<VersionId>) -> View {
 
 /// Wraps a command as routers do when the audit log is enabled.
 pub fn audited(command: ShardCommand) -> ShardCommand {
-    let actor = dnc_core::audit::Actor { key: "ops".into(), ..Default::default() };
+    let actor = dnc_core::catalog::audit::Actor { key: "ops".into(), ..Default::default() };
     ShardCommand::Attributed {
-        attribution: dnc_core::command::Attribution { actor, is_audited: true },
+        attribution: dnc_core::shard::command::Attribution { actor, is_audited: true },
         command: Box::new(command),
     }
 }

@@ -1,9 +1,9 @@
 //! Tests of the stored records of imports and scrubs.
 
-use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::job::{Job, JobKind, JobSearch};
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::job::{Job, JobKind, JobSearch};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 
 use crate::common::TestReplica;
 use crate::fixtures::TENANT;

@@ -3,12 +3,12 @@
 //!
 //! The integer arguments of the fixtures are a test number's index, a request ID and the IDs of the targeted entries.
 
-use dnc_core::audit::Actor;
-use dnc_core::cell::{CellName, CoordinationCell};
-use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::Position;
-use dnc_core::journal::{JournalEntry, JournalEvent};
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::base::ids::Position;
+use dnc_core::catalog::audit::Actor;
+use dnc_core::shard::cell::{CellName, CoordinationCell};
+use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::journal::{JournalEntry, JournalEvent};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 
 use crate::common::TestReplica;
 use crate::fixtures::{audited, exemption, grant, number, remove_suppressions, suppress};

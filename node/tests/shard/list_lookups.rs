@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::ids::{RegistryId, VersionId};
+use dnc_core::base::ids::{RegistryId, VersionId};
+use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
-use dnc_core::view::View;
+use dnc_core::shard::command::{ShardCommand, ShardReply};
 
 use crate::common::TestReplica;
 use crate::fixtures::{block_run, view};
@@ -42,7 +42,7 @@ async fn import(replica: &TestReplica, registry: RegistryId, list: &BTreeSet<Pho
 
 fn view_with(registries: [RegistryId; 2]) -> View {
     let base = view(Some(VERSION));
-    let registries = registries.map(|id| dnc_core::view::ViewRegistry { id, ..base.registries[0].clone() });
+    let registries = registries.map(|id| dnc_core::catalog::view::ViewRegistry { id, ..base.registries[0].clone() });
     View { registries: registries.to_vec(), ..base }
 }
 

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::command::{Addition, BlockEdit, BlockRun, DiffCounts, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::counts::Counts;
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{Origin, Removal, Suppression, latest_day};
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::{Origin, Removal, Suppression, latest_day};
+use dnc_core::shard::command::{Addition, BlockEdit, BlockRun, DiffCounts, ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::counts::Counts;
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use jiff::civil::Date;
 use prost::Message;
@@ -403,7 +403,7 @@ fn numbers_of(run: &BlockRun) -> impl Iterator<Item = PhoneNumber> + '_ {
 }
 
 fn apply_edit(content: &mut BTreeSet<PhoneNumber>, edit: &BlockEdit) {
-    let numbers = |block: &dnc_core::block::Block| {
+    let numbers = |block: &dnc_core::number::block::Block| {
         block.iter().map(|line| edit.block.number(line).expect("a number")).collect::<Vec<_>>()
     };
     content.extend(numbers(&edit.add));

@@ -6,13 +6,13 @@
 
 use std::collections::BTreeMap;
 
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::codec::{self, codec3};
-use dnc_core::command::{Addition, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::record::Record;
-use dnc_core::suppression::{Origin, Removal, Scope, Suppression};
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::{Origin, Removal, Scope, Suppression};
+use dnc_core::shard::command::{Addition, ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::record::Record;
 use jiff::civil::date;
 use serde::Serialize;
 

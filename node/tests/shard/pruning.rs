@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::block::BlockId;
-use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::VersionId;
+use dnc_core::base::ids::VersionId;
+use dnc_core::number::block::BlockId;
+use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
 
 use crate::common::TestReplica;
 use crate::fixtures::{FEDERAL, number, prune, seal, stage, view};

@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use dnc_consensus::{ApplyTransaction, Keyspace, LogPosition, MachineError, StateMachine};
+use dnc_core::base::ids::{RequestId, ShardId, TenantId};
 use dnc_core::codec;
-use dnc_core::command::{Addition, ShardCommand, ShardReply};
-use dnc_core::ids::{RequestId, ShardId, TenantId};
-use dnc_core::suppression::{Origin, Suppression};
+use dnc_core::optouts::suppression::{Origin, Suppression};
+use dnc_core::shard::command::{Addition, ShardCommand, ShardReply};
 use dnc_node::shard::{Shard, ShardError};
 
 use crate::common::{TIMEOUT, TestReplica, wait_until};
@@ -162,7 +162,7 @@ async fn concurrent_lookups_see_all_acknowledged_writes() {
     let readers: Vec<_> = (0..2)
         .map(|_| {
             let (shard, acknowledged, stop) = (replica.shard.clone(), acknowledged.clone(), stop.clone());
-            let view = view(Some(dnc_core::ids::VersionId(1)));
+            let view = view(Some(dnc_core::base::ids::VersionId(1)));
             std::thread::spawn(move || {
                 let numbers = numbers();
                 let mut lookups = 0u64;

@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::block::{Block, BlockBuilder, BlockId};
-use dnc_core::command::{Addition, BlockEdit, ShardCommand, ShardReply};
-use dnc_core::counts::Counts;
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{Origin, Scope, Suppression};
+use dnc_core::number::block::{Block, BlockBuilder, BlockId};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::{Origin, Scope, Suppression};
+use dnc_core::shard::command::{Addition, BlockEdit, ShardCommand, ShardReply};
+use dnc_core::shard::counts::Counts;
 use jiff::civil::date;
 use proptest::prelude::*;
 

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::block::{Block, BlockId};
-use dnc_core::command::{Addition, BlockEdit, MAX_BATCH, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::counts::Counts;
-use dnc_core::ids::{RequestId, ShardId, VersionId};
+use dnc_core::base::ids::{RequestId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{MAX_DETAILS_BYTES, MAX_TEXT_BYTES, Suppression};
+use dnc_core::number::block::{Block, BlockId};
+use dnc_core::optouts::suppression::{MAX_DETAILS_BYTES, MAX_TEXT_BYTES, Suppression};
+use dnc_core::shard::command::{Addition, BlockEdit, MAX_BATCH, ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::counts::Counts;
 use dnc_node::shard::{MAX_TENANT_ENTRIES, Shard, ShardError};
 use jiff::civil::date;
 
@@ -100,7 +100,7 @@ async fn oversized_commands_are_rejected() {
     let (number_1, registry) = (number(1), crate::fixtures::INTERNAL);
     let commands = vec![
         suppress_with(|s| s.details = large_details()),
-        suppress_with(|s| s.scope = dnc_core::suppression::Scope::Brand(long())),
+        suppress_with(|s| s.scope = dnc_core::optouts::suppression::Scope::Brand(long())),
         ShardCommand::Grant { number: number_1, exemption: large_exemption, force: false },
         ShardCommand::Unsuppress {
             request: RequestId(62),

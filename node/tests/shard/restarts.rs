@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dnc_consensus::{ApplyTransaction, Keyspace, LogPosition, MachineError, StateMachine};
-use dnc_core::command::{DiffCounts, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::{ShardId, VersionId};
+use dnc_core::base::ids::{ShardId, VersionId};
+use dnc_core::shard::command::{DiffCounts, ShardCommand, ShardRejection, ShardReply};
 use dnc_node::shard::Shard;
 
 use crate::common::{TIMEOUT, TestReplica};

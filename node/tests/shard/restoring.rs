@@ -2,13 +2,13 @@
 //! repeated.
 
 use dnc_consensus::{LogPosition, StateMachine};
-use dnc_core::block::{Block, BlockId};
+use dnc_core::base::ids::{TenantId, VersionId};
 use dnc_core::codec;
-use dnc_core::command::{BlockEdit, MAX_BATCH, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::{TenantId, VersionId};
-use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::record::{Record, Table};
-use dnc_core::suppression::Suppression;
+use dnc_core::number::block::{Block, BlockId};
+use dnc_core::optouts::suppression::Suppression;
+use dnc_core::shard::command::{BlockEdit, MAX_BATCH, ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::record::{Record, Table};
 
 use crate::common::TestReplica;
 use crate::fixtures::{FEDERAL, INTERNAL, audited, exemption, number, numbers, removal, suppress, suppression};
@@ -123,7 +123,7 @@ async fn invalid_restore_batch_is_rejected_entirely() {
     let granted = |id| Record::Exemption { number: number(1), exemption: exemption(id), removal: None };
     let oversized = Record::Exemption {
         number: number(1),
-        exemption: dnc_core::exemption::Exemption { details: vec![0; 1 << 20], ..exemption(5) },
+        exemption: dnc_core::optouts::exemption::Exemption { details: vec![0; 1 << 20], ..exemption(5) },
         removal: None,
     };
     for (records, rejection) in [

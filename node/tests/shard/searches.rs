@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::command::ShardCommand;
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{QueryResponse, SearchIndex, ShardQuery, SuppressionEntry, SuppressionSearch};
-use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::{Removal, Suppression};
+use dnc_core::shard::command::ShardCommand;
+use dnc_core::shard::query::{QueryResponse, SearchIndex, ShardQuery, SuppressionEntry, SuppressionSearch};
 use dnc_core::verdict::OptOutFinding;
 use dnc_node::shard::ShardError;
 use dnc_proto::internal::SuppressionDetails;

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::command::{Addition, ShardCommand, ShardReply};
-use dnc_core::exemption::{Basis, Exemption, SUPERSEDED_REASON};
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::number_history::{HistoryQuery, NumberHistory};
-use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::record::Table;
-use dnc_core::suppression::{Origin, Removal, Suppression, latest_day};
-use dnc_core::undo::{Replacement, Replacements, Undo, UndoCounts, UndoState, UndoTarget, source_key};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::optouts::exemption::{Basis, Exemption, SUPERSEDED_REASON};
+use dnc_core::optouts::suppression::{Origin, Removal, Suppression, latest_day};
+use dnc_core::optouts::undo::{Replacement, Replacements, Undo, UndoCounts, UndoState, UndoTarget, source_key};
+use dnc_core::shard::command::{Addition, ShardCommand, ShardReply};
+use dnc_core::shard::number_history::{HistoryQuery, NumberHistory};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::record::Table;
 
 use crate::common::TestReplica;
 use crate::fixtures::{INTERNAL, audited, exemption, number, removal};

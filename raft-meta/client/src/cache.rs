@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use dnc_core::base::release::{self, OpenCatalogError, ReleaseTooOldError};
+use dnc_core::catalog::view::View;
 use dnc_core::catalog::{Catalog, Fence};
 use dnc_core::codec::CodecError;
-use dnc_core::release::{self, OpenCatalogError, ReleaseTooOldError};
-use dnc_core::view::View;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tracing::error;

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_core::base::release::Release;
 use dnc_core::catalog::{Change, Decision};
 use dnc_core::codec;
-use dnc_core::release::Release;
 use dnc_proto::ClusterId;
 use dnc_proto::internal;
 use dnc_proto::internal::meta_service_client::MetaServiceClient;

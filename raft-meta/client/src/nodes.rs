@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_core::base::ids::NodeId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::NodeId;
 use dnc_proto::internal::node_service_client::NodeServiceClient;
 use dnc_proto::{CLUSTER_KEY, NODE_KEY};
 use dnc_tls::{Role, Tls};

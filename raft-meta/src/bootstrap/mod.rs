@@ -20,7 +20,7 @@ mod storage;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::{ClusterId, LogPosition, StoreError};
-use dnc_core::release::ReleaseTooOldError;
+use dnc_core::base::release::ReleaseTooOldError;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 

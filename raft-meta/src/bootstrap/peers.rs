@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use dnc_consensus::LogPosition;
-use dnc_core::release::{self, ReleaseTooOldError};
+use dnc_core::base::release::{self, ReleaseTooOldError};
 use dnc_meta_client::{channel, describe};
 use dnc_proto::internal::meta_service_client::MetaServiceClient;
 use dnc_proto::internal::{HelloRequest, HelloResponse};

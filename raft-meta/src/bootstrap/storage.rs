@@ -1,8 +1,8 @@
 //! Stores a meta voter's identity and bootstrap result, which it needs before its Raft group exists.
 
 use dnc_consensus::{LogPosition, Store, StoreError};
+use dnc_core::base::ids::Position;
 use dnc_core::codec::{self, CodecError, StoredType};
-use dnc_core::ids::Position;
 
 use super::{Bootstrap, Identity, JoinRecord};
 

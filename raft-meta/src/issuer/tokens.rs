@@ -3,7 +3,7 @@
 
 use std::str::FromStr;
 
-use dnc_core::access::constant_time_eq;
+use dnc_core::catalog::access::constant_time_eq;
 use dnc_tls::Role;
 
 /// The roles that can join with a token. Voters have the CA itself, and operators are people.

@@ -2,7 +2,7 @@
 //! replicas of a recovered shard.
 //!
 //! Only the meta leader does this. It polls the nodes, computes the next safe step with the pure functions of
-//! `dnc_core::moving`, and executes it. It stores no progress, since its successor can read that from the shards' Raft
+//! `dnc_core::catalog::moving`, and executes it. It stores no progress, since its successor can read that from the shards' Raft
 //! groups. Overlapping leaders are harmless, because a group accepts a change only if its membership is the one that
 //! the change expects.
 //!
@@ -15,10 +15,10 @@ mod stalls;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use dnc_core::base::ids::{NodeId, RequestId, ShardId};
+use dnc_core::catalog::moving::schedule::select_moves;
+use dnc_core::catalog::moving::{MAX_CONCURRENT_MOVES, lead, repair, step};
 use dnc_core::catalog::{Catalog, Change, Move, NodeMode, Plan};
-use dnc_core::ids::{NodeId, RequestId, ShardId};
-use dnc_core::moving::schedule::select_moves;
-use dnc_core::moving::{MAX_CONCURRENT_MOVES, lead, repair, step};
 use dnc_meta_client::nodes::{self, NodeConnector};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::change_group_request::Change as GroupChange;

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
+use dnc_core::base::ids::{NodeId, Position, ShardId};
+use dnc_core::catalog::moving::lead::ShardLeadership;
+use dnc_core::catalog::moving::step::{GroupState, MoveTarget};
 use dnc_core::catalog::{Catalog, Move};
-use dnc_core::ids::{NodeId, Position, ShardId};
-use dnc_core::moving::lead::ShardLeadership;
-use dnc_core::moving::step::{GroupState, MoveTarget};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::node_service_client::NodeServiceClient;
 use futures::future::join_all;

@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use dnc_core::base::ids::NodeId;
 use dnc_core::catalog::moves::MAX_MOVES;
+use dnc_core::catalog::moving::{automatic, plan, repair};
 use dnc_core::catalog::{Catalog, Change, Move, PlanInfo};
-use dnc_core::ids::NodeId;
-use dnc_core::moving::{automatic, plan, repair};
 use tokio::time::Instant;
 use tracing::{debug, info};
 

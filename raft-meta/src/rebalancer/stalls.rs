@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use dnc_core::base::ids::{NodeId, RequestId};
 use dnc_core::catalog::{Catalog, NodeMode, RepairState};
-use dnc_core::ids::{NodeId, RequestId};
 use tokio::time::Instant;
 
 /// How long a plan waits for a target while replicas need to be rebuilt. Long enough for a restart.
@@ -115,8 +115,8 @@ impl StallTracker {
 
 #[cfg(test)]
 mod tests {
+    use dnc_core::base::ids::ShardId;
     use dnc_core::catalog::{BootstrapConfig, Change, Decision, Move, NodeAddresses, PlanInfo, ShardMap};
-    use dnc_core::ids::ShardId;
 
     use super::*;
 

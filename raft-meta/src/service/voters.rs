@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use dnc_consensus::{Group, GroupError, Membership, NodeId, WriteError};
+use dnc_core::base::release::Release;
 use dnc_core::catalog::{Change, Decision};
 use dnc_core::codec;
-use dnc_core::release::Release;
 use dnc_meta_client::{VoterChange, release_to_proto};
 use dnc_proto::internal::{LogPosition, ProposeResponse, VoterSeen, VoterState, VotersResponse};
 use tonic::{Response, Status};

@@ -172,13 +172,13 @@ fn any_action() -> impl Strategy<Value = Action> {
         (0u8..6)
             .prop_map(|name| { Change::CreateRegistry(NewRegistry::named(&format!("r{name}"), RegistryKind::State)) }),
         (1u32..7, 0u128..10).prop_map(|(registry, import_id)| Change::BeginVersion {
-            registry: dnc_core::ids::RegistryId(registry),
+            registry: dnc_core::base::ids::RegistryId(registry),
             import_id,
             now_ms: 1,
         }),
         (1u32..7, 1u64..20).prop_map(|(registry, version)| Change::Discard {
-            registry: dnc_core::ids::RegistryId(registry),
-            version: dnc_core::ids::VersionId(version),
+            registry: dnc_core::base::ids::RegistryId(registry),
+            version: dnc_core::base::ids::VersionId(version),
         }),
     ];
     prop_oneof![

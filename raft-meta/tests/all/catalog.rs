@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use crate::kit::{TIMEOUT, TestVoters, node_id, register};
 use anyhow::{Context, Result, bail, ensure};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::catalog::tenant::ListTerms;
 use dnc_core::catalog::{BootstrapConfig, Catalog, CatalogRejection, Change, Decision, NewRegistry};
 use dnc_core::codec;
-use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::registry::RegistryKind;
-use dnc_core::rule::{Pattern, Rule};
-use dnc_core::tenant::ListTerms;
+use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_meta_client::{CatalogCache, DiscoveryError, MetaClient, ProposeError, follow};
 use dnc_proto::internal::meta_service_client::MetaServiceClient;
 use dnc_proto::internal::propose_response::Outcome;

@@ -10,9 +10,9 @@ use dnc_consensus::{
     ApplyTransaction, ClusterId, GroupId, Host, HostOptions, Keyspace, LogPosition, MachineError, NodeId, Peers,
     StateMachine, Store, StoreOptions,
 };
+use dnc_core::base::release::{MAX_FEATURE_LEVEL, Release};
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
 use dnc_core::codec;
-use dnc_core::release::{MAX_FEATURE_LEVEL, Release};
 use dnc_meta::Error;
 use dnc_meta_client::MetaClient;
 

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 
 use crate::kit::{TIMEOUT, TestVoters, eventually, node_id, register};
 use anyhow::{Result, ensure};
+use dnc_core::base::ids::{Position, RequestId, ShardId};
 use dnc_core::catalog::{CatalogRejection, Change, Decision, NodeAddresses, Survivor};
-use dnc_core::ids::{Position, RequestId, ShardId};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::node_service_server::{NodeService, NodeServiceServer};
 use tokio::net::TcpListener;

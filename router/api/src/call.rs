@@ -6,10 +6,10 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::access::{Principal, Role};
-use dnc_core::failure::FailureKind;
-use dnc_core::ids::TenantId;
-use dnc_core::privacy::{log_key, masked};
+use dnc_core::base::failure::FailureKind;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::access::{Principal, Role};
+use dnc_core::number::privacy::{log_key, masked};
 use dnc_diagnostic::reason;
 use dnc_pipeline::Ticket;
 

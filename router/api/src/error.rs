@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason};
 use dnc_proto::v1;
 

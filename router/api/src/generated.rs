@@ -8,7 +8,7 @@ use axum::extract::{FromRequestParts, Path};
 pub use axum::http::StatusCode;
 use axum::http::request::Parts;
 pub use axum::response::{IntoResponse, Response};
-pub use dnc_core::failure::InvalidField;
+pub use dnc_core::base::failure::InvalidField;
 pub use dnc_proto::v1;
 pub use tracing::Instrument;
 pub use utoipa_axum::router::OpenApiRouter;

@@ -1,6 +1,6 @@
 //! Converts layouts between the API, the catalog and `dnc_files`.
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_diagnostic::Diagnostic;
 use dnc_files::{Column, Field, FileKind, Layout, LayoutChoices, NO_SAVED_LAYOUT, Options, ValueFormats};
 use dnc_proto::v1;

@@ -1,11 +1,11 @@
 //! Parts of messages that several services return.
 
-use dnc_core::area::Area;
-use dnc_core::audit::TenantAuditPolicy;
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::TenantId;
+use dnc_core::catalog::audit::TenantAuditPolicy;
+use dnc_core::catalog::tenant::Tenant;
+use dnc_core::number::area::Area;
 use dnc_core::registry::Registry;
-use dnc_core::tenant::Tenant;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 pub use dnc_read::response::millis_to_proto;

@@ -8,7 +8,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use dnc_cluster::shares::{Account, Permit};
-use dnc_core::failure::{Failure, FailureKind};
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_files::Cancelable;
 use dnc_pipeline::TicketWatch;
@@ -163,7 +163,7 @@ pub fn response(mut result: v1::UploadResult) -> (StatusCode, Json<v1::UploadRes
 #[macro_export]
 macro_rules! header_and_file {
     ($call:expr, $parts:expr, $module:ident) => {{
-        use dnc_core::failure::InvalidField;
+        use dnc_core::base::failure::InvalidField;
         use dnc_proto::v1::$module::Part;
         use futures::StreamExt;
         use $crate::upload::{UploadError, receive};

@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use dnc_core::audit::Actor;
+use dnc_core::catalog::audit::Actor;
 
 use dnc_clock::now_ms;
 

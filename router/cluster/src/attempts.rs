@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use dnc_core::attempts::{AttemptAction, AttemptReply, AttemptRequest};
-use dnc_core::command::{MAX_BATCH, ShardCommand, ShardReply};
-use dnc_core::ids::{ShardId, TenantId};
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::base::ids::{ShardId, TenantId};
+use dnc_core::shard::attempts::{AttemptAction, AttemptReply, AttemptRequest};
+use dnc_core::shard::command::{MAX_BATCH, ShardCommand, ShardReply};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};

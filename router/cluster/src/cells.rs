@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use dnc_core::cell::{CELL_SHARD, CellName, CoordinationCell};
 use dnc_core::codec;
-use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::cell::{CELL_SHARD, CellName, CoordinationCell};
+use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;

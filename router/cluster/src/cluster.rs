@@ -7,13 +7,13 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
+use dnc_core::base::release::{LEVEL_5, LEVEL_6};
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision, Fence};
-use dnc_core::command::{Attribution, ShardCommand, ShardReply};
-use dnc_core::feed;
-use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::release::{LEVEL_5, LEVEL_6};
+use dnc_core::shard::command::{Attribution, ShardCommand, ShardReply};
+use dnc_core::shard::feed;
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_core::verdict::CallScope;
 use dnc_meta_client::{CatalogCache, CatalogSnapshot, CatalogTimeoutError, ProposeError, VoterChange};
 use dnc_proto::internal::VotersResponse;

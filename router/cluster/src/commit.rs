@@ -10,8 +10,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
-use dnc_core::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::{CatalogSnapshot, ProposeError};
 use dnc_planted::Bug;

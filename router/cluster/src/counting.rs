@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::counts::Counts;
-use dnc_core::ids::{RequestId, ShardId, TenantId};
+use dnc_core::base::ids::{RequestId, ShardId, TenantId};
+use dnc_core::shard::command::{ShardCommand, ShardReply};
+use dnc_core::shard::counts::Counts;
 use futures::StreamExt;
 use jiff::civil::{Date, date};
 use parking_lot::Mutex;
@@ -92,7 +92,7 @@ impl CheckCounters {
         };
         // Hourly counts need feature level 5. The hour is set here, seconds after the checks, to keep that work off
         // their path. Counts from before midnight go to hour 23.
-        let supports_hourly_counts = cluster.snapshot().catalog.level >= dnc_core::release::LEVEL_5;
+        let supports_hourly_counts = cluster.snapshot().catalog.level >= dnc_core::base::release::LEVEL_5;
         for stripe in &self.inner.stripes {
             let counted = std::mem::take(&mut *stripe.lock());
             let now = jiff::tz::Offset::UTC.to_datetime(dnc_clock::timestamp());

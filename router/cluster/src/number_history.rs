@@ -1,9 +1,9 @@
 //! Reads the history of numbers from a shard, page by page.
 
-use dnc_core::command::MAX_BATCH;
-use dnc_core::ids::ShardId;
-use dnc_core::number_history::{HistoryPage, HistoryQuery};
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::base::ids::ShardId;
+use dnc_core::shard::command::MAX_BATCH;
+use dnc_core::shard::number_history::{HistoryPage, HistoryQuery};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use tokio::time::Instant;
 
 use crate::{QueryError, SharedCluster};

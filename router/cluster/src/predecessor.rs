@@ -1,8 +1,8 @@
 //! Reports a predecessor: an earlier cluster that this one replaces. No number is CLEAR until the predecessor's data is
 //! restored.
 
+use dnc_core::base::release::{LEVEL_5, LEVEL_6};
 use dnc_core::catalog::{Change, PredecessorEvidence};
-use dnc_core::release::{LEVEL_5, LEVEL_6};
 use dnc_planted::Bug;
 
 use crate::SharedCluster;

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use dnc_core::failure::{FailureKind, MAX_ID_BYTES};
+use dnc_core::base::failure::{FailureKind, MAX_ID_BYTES};
 use dnc_pipeline::{Api, PeerState, RequestHead, Ticket};
 use dnc_proto::endpoint::{Access, Endpoint, NO_HANDLER, Permission, Reach, Weight};
 use tokio::sync::{Semaphore, SemaphorePermit};

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use dnc_core::failure::{Failure, FailureKind};
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_pipeline::Api;
 use dnc_wire::DialOutcome;
 use dnc_wire::dialed::DialError;

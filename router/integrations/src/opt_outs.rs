@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use dnc_core::failure::FailureKind;
-use dnc_core::ids::TenantId;
+use dnc_core::base::failure::FailureKind;
+use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{CallScope, Evaluation, Reason, Verdict};
 use dnc_optouts::suppress::bulk::MAX_BULK_ITEMS;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
-use dnc_core::access::{KeyId, Principal, Role};
-use dnc_core::command::ShardCommand;
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::access::{KeyId, Principal, Role};
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
+use dnc_core::shard::command::ShardCommand;
 use dnc_pipeline::{AuthMode, AuthSettings, Limits};
 use dnc_proto::v1;
 

@@ -12,9 +12,9 @@ use axum::body::{Body, to_bytes};
 use axum::http::{Request, Response, StatusCode};
 use dnc_clock::now_ms;
 use dnc_cluster::testing::{FakeCluster, clear_evaluation, number};
-use dnc_core::access::{KeyId, Principal, Role};
 use dnc_core::catalog::Change;
-use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms};
+use dnc_core::catalog::access::{KeyId, Principal, Role};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms};
 use dnc_keyring::api_key::read_key;
 use dnc_pipeline::jwt::testing::{self as jwt_testing, Signer, jwks, verifier};
 use dnc_pipeline::jwt::{PublicKeys, TokenVerifier};
@@ -85,7 +85,7 @@ fn admit(router: &Services, path: &str, key: &str) -> Result<Ticket, Rejection> 
 
 #[tokio::test]
 async fn unknown_key_can_be_retried_while_a_restore_may_bring_it() {
-    use dnc_core::failure::{Failure, FailureKind};
+    use dnc_core::base::failure::{Failure, FailureKind};
 
     let (fake, key) = (FakeCluster::at_latest_level(), dnc_keyring::api_key::generate());
     let router = services(&fake, options(AuthMode::Required), None);
@@ -197,7 +197,7 @@ fn expected_outcome(endpoint: &Declaration, client: &TestClient) -> AuthOutcome 
     let Some(access) = dnc_pipeline::required_access(endpoint) else { return AuthOutcome::Admitted };
     let Some((role, is_cluster_wide)) = client.role_and_cluster_wide else { return AuthOutcome::Unauthenticated };
     let has_permission = role.permissions().contains(&access.permission);
-    let is_in_scope = is_cluster_wide || access.scope == dnc_core::access::AccessScope::Tenant;
+    let is_in_scope = is_cluster_wide || access.scope == dnc_core::catalog::access::AccessScope::Tenant;
     if has_permission && is_in_scope && client.tenant.is_none() {
         AuthOutcome::Admitted
     } else {

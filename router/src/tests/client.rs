@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use dnc_client::{CaFile, Client, Error};
 use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
-use dnc_core::command::ShardCommand;
 use dnc_core::registry::RegistryKind;
+use dnc_core::shard::command::ShardCommand;
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::v1::tenant_service_client::TenantServiceClient;

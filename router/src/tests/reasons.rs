@@ -6,7 +6,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use dnc_client::Client;
 use dnc_cluster::testing::FakeCluster;
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1;
 use serde_json::{Value, json};
 use tonic_types::StatusExt;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use dnc_core::generate::NationalList;
+use dnc_core::number::generate::NationalList;
 use dnc_load::Query;
 use dnc_tests::cluster::{ClusterSize, READY_TIMEOUT};
 use futures::FutureExt;

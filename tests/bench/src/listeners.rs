@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use dnc_core::generate::NationalList;
+use dnc_core::number::generate::NationalList;
 use dnc_load::Query;
 use dnc_tests::cluster::{ClusterEnv, Loopback, Placement, ProcessRef};
 use dnc_tests::ports;

@@ -6,8 +6,8 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use dnc_core::generate::{NationalList, Random, ftc_line};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::generate::{NationalList, Random, ftc_line};
 
 /// The updated list replaces 1 in this many numbers with a new one.
 const REPLACE_ONE_IN: u64 = 200;

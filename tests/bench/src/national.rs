@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use dnc_core::generate::NationalList;
+use dnc_core::number::generate::NationalList;
 use dnc_proto::v1;
 use dnc_tests::cluster::ClusterSize;
 

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use dnc_core::generate::NationalList;
+use dnc_core::number::generate::NationalList;
 use dnc_load::{Query, Tally};
 use futures::future::try_join_all;
 use nix::unistd::{User, geteuid};

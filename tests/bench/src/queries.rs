@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use anyhow::Result;
-use dnc_core::generate::{NationalList, Random};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::generate::{NationalList, Random};
 use dnc_load::Query;
 
 /// Large enough that the data needed to serve the queries does not fit in the CPU caches.

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use dnc_core::generate::NationalList;
+use dnc_core::number::generate::NationalList;
 use dnc_load::{Query, Tally};
 use dnc_tls::{CaFile, PemFiles};
 use futures::future::try_join_all;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use dnc_core::generate::NationalList;
+use dnc_core::number::generate::NationalList;
 use dnc_load::Query;
 
 use crate::args::Args;

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use dnc_core::generate::NationalList;
+use dnc_core::number::generate::NationalList;
 use dnc_tests::cluster::ClusterSize;
 
 use crate::args::ScalingArgs;

@@ -7,9 +7,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use dnc_core::base::release::MAX_FEATURE_LEVEL;
 use dnc_core::catalog::Catalog;
 use dnc_core::codec;
-use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_proto::CLUSTER_KEY;
 use dnc_proto::internal::meta_service_client::MetaServiceClient;
 use dnc_proto::internal::node_service_client::NodeServiceClient;

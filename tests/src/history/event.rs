@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use dnc_core::area::Area;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::area::Area;
 use dnc_core::verdict::Verdict;
 
 /// Nanoseconds since the start of the history, on one monotonic clock shared by all clients.

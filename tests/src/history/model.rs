@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dnc_core::area::Area;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::area::Area;
 use dnc_core::verdict::{Cause, Verdict};
 use proptest::prelude::*;
 

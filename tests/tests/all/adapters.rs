@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use dnc_core::base::release::MAX_FEATURE_LEVEL;
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_tests::cluster::{Cluster, ClusterSize, Loopback, READY_TIMEOUT, WithAuditLog};
 use dnc_tests::http;
 use dnc_tests::numbers::TestNumbers;

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use dnc_core::release::MAX_FEATURE_LEVEL;
+use dnc_core::base::release::MAX_FEATURE_LEVEL;
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_tests::binary::dnc;

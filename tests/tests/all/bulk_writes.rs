@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
 use dnc_core::number::PhoneNumber;
 use dnc_proto::v1::suppression_service_client::SuppressionServiceClient;
 use dnc_proto::v1::{AddSuppressionRequest, BulkAddSuppressionsRequest, CheckResponse, Verdict, WriteOutcome};

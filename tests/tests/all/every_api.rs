@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use dnc_core::base::release::MAX_FEATURE_LEVEL;
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::MAX_FEATURE_LEVEL;
 use dnc_proto::json::CheckAnswer;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::v1::gate_service_client::GateServiceClient;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use dnc_client::Client;
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1::RecoverShardsRequest;

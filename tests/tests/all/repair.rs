@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use dnc_core::base::ids::NodeId;
 use dnc_core::catalog::RepairState;
-use dnc_core::ids::NodeId;
 use dnc_tests::cluster::{Cluster, ClusterId, ClusterSize, LoopbackWith, READY_TIMEOUT};
 use dnc_tests::numbers::TestNumbers;
 use dnc_tests::process::Role;

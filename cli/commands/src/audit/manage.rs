@@ -4,7 +4,7 @@
 //! records. The status field `entries` counts log entries (one per block or log event), not records.
 
 use anyhow::{Context, Result};
-use dnc_core::audit::RecordingMode;
+use dnc_core::catalog::audit::RecordingMode;
 use dnc_proto::v1::{AuditPolicy, AuditStatus, EraseAuditRequest, SetAuditPolicyRequest};
 use jiff::civil::Date;
 

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use dnc_client::{Client, Error};
+use dnc_core::base::release::VERSION;
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::VERSION;
 use dnc_proto::v1::{ListVersionsRequest, StatsRequest};
 use jiff::Timestamp;
 use serde::Serialize;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use dnc_client::{CaFile, Client};
-use dnc_core::access::ApiKey;
+use dnc_core::catalog::access::ApiKey;
 use serde::{Deserialize, Serialize};
 
 use self::contexts::Contexts;

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::{Subcommand, ValueEnum};
-use dnc_core::exemption;
+use dnc_core::optouts::exemption;
 use dnc_proto::v1::{Exemption, GrantExemptionRequest, ListExemptionsRequest, RevokeExemptionRequest};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;

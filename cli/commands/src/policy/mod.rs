@@ -7,8 +7,8 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail, ensure};
 use dnc_client::Client;
+use dnc_core::base::scope_name;
 use dnc_core::policy::parse_state;
-use dnc_core::scope_name;
 use dnc_proto::v1::{self, PoliciesPatch};
 
 pub use self::show::warnings;

@@ -2,7 +2,7 @@
 //! period, and a `place` is a state or country. Built-in rules have no ID.
 
 use anyhow::Result;
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_proto::v1::{self, CheckResponse, Policies, Verdict};
 
 use crate::{hours, output};

@@ -3,7 +3,7 @@
 //! A packed check is a bulk check with the phone numbers as integers.
 
 use dnc_client::Client;
-use dnc_core::failure::FailureKind;
+use dnc_core::base::failure::FailureKind;
 use dnc_proto::v1;
 use dnc_scrub::{CheckError, Checker, Scrub};
 use futures::FutureExt;

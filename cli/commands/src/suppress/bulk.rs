@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
-use dnc_core::ids::RequestId;
+use dnc_core::base::ids::RequestId;
 use dnc_files::FileKind;
 use dnc_optouts::file::FieldMapper;
 use dnc_optouts::file::upload::{BatchPlan, Operation, Upload};

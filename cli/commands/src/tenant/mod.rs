@@ -11,8 +11,8 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Subcommand;
-use dnc_core::area::Area;
-use dnc_core::jurisdiction;
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction;
 use dnc_proto::v1::{
     CreateTenantRequest, Holds, RegistryAreas, Requires, Tenant, TenantSettingsPatch, UpdateTenantRequest,
 };

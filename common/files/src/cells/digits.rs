@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use crate::layout::vocabulary::{Phrase, VOCABULARY};
 
 use crate::{LineError, ListFileError, Options};
-use dnc_core::area::is_country_code;
+use dnc_core::number::area::is_country_code;
+use dnc_core::number::input::is_decimal_point;
 use dnc_core::number::{NumberError, PhoneNumber, has_trunk_prefix};
-use dnc_core::number_input::is_decimal_point;
 
 /// Parses phone numbers. Those without a country code belong to its country.
 #[derive(Clone, Copy)]

@@ -2,7 +2,7 @@
 //! extensions, or several in a row. A cell yields all of its numbers or none.
 
 use dnc_core::number::PhoneNumber;
-use dnc_core::number_input::{self, normalize_to_ascii, strip_wrappers};
+use dnc_core::number::input::{self, normalize_to_ascii, strip_wrappers};
 
 use super::digits::{local_number, not_digits};
 use super::{PhoneParser, TimeParser, count_digits};

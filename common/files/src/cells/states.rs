@@ -1,6 +1,6 @@
 //! Finds the states in a lead's address, as people and spreadsheets write it.
 
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::policy::{Address, StateSet};
 
 use crate::Field;

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use dnc_core::number_input::normalize_to_ascii;
+use dnc_core::number::input::normalize_to_ascii;
 use dnc_diagnostic::{Diagnostic, reason};
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};

@@ -2,7 +2,7 @@
 //!
 //! A column such as `Valid` or `Safe to call` has the opposite answers, so only known names are detected.
 
-use dnc_core::reassigned::AnswerKind;
+use dnc_core::optouts::reassigned::AnswerKind;
 use dnc_diagnostic::{Diagnostic, reason};
 
 use super::Field::{self, *};

@@ -4,9 +4,9 @@
 use jiff::civil::DateTime;
 
 use crate::{Action, ListChange};
-use dnc_core::area::Area;
-use dnc_core::block::{Block, BlockBuilder, BlockId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::area::Area;
+use dnc_core::number::block::{Block, BlockBuilder, BlockId};
 
 /// Unordered changes, up to a limit. Each takes 24 bytes.
 pub struct Changes {

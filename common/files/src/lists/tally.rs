@@ -1,7 +1,7 @@
 //! Counts and validates the entries of a list: each number's area code, and the limit on invalid lines.
 
-use dnc_core::area::Area;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::area::Area;
 
 use super::rejects::{Cells, RejectedLine, Rejects, with_reason};
 use super::summary::Times;

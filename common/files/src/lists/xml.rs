@@ -11,7 +11,7 @@ use crate::cells::digits::{PhoneParser, local_number};
 use crate::container::encoding::text_of;
 use crate::container::input::Input;
 use crate::{LineError, ListFileError, Options};
-use dnc_core::area::Area;
+use dnc_core::number::area::Area;
 
 /// The context that earlier tags set.
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dnc_core::number_input::normalize_to_ascii;
+use dnc_core::number::input::normalize_to_ascii;
 
 use crate::Field::*;
 use crate::cells::{MAX_REMARK_BYTES, PhoneParser, count_digits};

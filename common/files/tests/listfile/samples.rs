@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use dnc_core::block::Block;
+use dnc_core::number::block::Block;
 use dnc_files::{BlockChange, Changes, Entry, Format, ListFileError, ListKind, Mapping, Options, Times};
 use jiff::civil::date;
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::access::users::UserEvent;
-use crate::audit::{self, Actor, MAX_UNARCHIVED_CHANGES, OpenLog, UnarchivedChange};
+use crate::base::ids::{RegistryId, TenantId};
+use crate::catalog::access::users::UserEvent;
+use crate::catalog::audit::{self, Actor, MAX_UNARCHIVED_CHANGES, OpenLog, UnarchivedChange};
 use crate::catalog::{Catalog, CatalogRejection, Change, Decision};
-use crate::ids::{RegistryId, TenantId};
 
 impl Catalog {
     /// Applies a change, and queues its audit record if it modified the catalog.
@@ -99,9 +99,9 @@ impl Catalog {
 mod tests {
     use super::super::bootstrapped;
     use super::*;
-    use crate::access::KeyId;
-    use crate::audit::{RecordingMode, TenantAuditPolicy};
-    use crate::tenant::{DEFAULT_TENANT_ID, ListTerms};
+    use crate::catalog::access::KeyId;
+    use crate::catalog::audit::{RecordingMode, TenantAuditPolicy};
+    use crate::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms};
 
     fn catalog_with_open_log() -> Catalog {
         let mut catalog = Catalog { level: audit::AUDIT_LEVEL, ..bootstrapped() };

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::ids::NodeId;
+use crate::base::release::Release;
+use crate::catalog::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID, ListTerms, Tenant};
 use crate::catalog::{
     BootstrapConfig, Catalog, CatalogRejection, Decision, MAX_NODES, MAX_SHARDS, Node, NodeAddresses, ShardMap,
 };
-use crate::ids::NodeId;
-use crate::release::Release;
-use crate::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID, ListTerms, Tenant};
 
 impl Catalog {
     pub(super) fn apply_bootstrap(&mut self, config: BootstrapConfig) -> Result<Decision, CatalogRejection> {

@@ -3,16 +3,16 @@
 //!
 //! A *feature level* identifies the features that every member of the cluster supports.
 
+use crate::base::ids::TenantId;
+use crate::catalog::tenant::Tenant;
+use crate::catalog::webhook::{Direction, MAX_WEBHOOKS, MAX_WEBHOOKS_PER_TENANT, Webhook};
 use crate::catalog::{Catalog, CatalogRejection, Decision};
-use crate::feed::EVENTS_LEVEL;
-use crate::ids::TenantId;
 use crate::registry::check_name;
-use crate::tenant::Tenant;
-use crate::webhook::{Direction, MAX_WEBHOOKS, MAX_WEBHOOKS_PER_TENANT, Webhook};
+use crate::shard::feed::EVENTS_LEVEL;
 
 impl Catalog {
     pub(super) fn set_alerts(&mut self, settings: crate::registry::SealedKey) -> Result<Decision, CatalogRejection> {
-        self.check_level(crate::release::LEVEL_6)?;
+        self.check_level(crate::base::release::LEVEL_6)?;
         if self.alerts.as_ref() != Some(&settings) {
             self.alerts = Some(settings);
             // The change log copies the catalog only when the view or the keys change.

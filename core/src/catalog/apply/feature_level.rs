@@ -3,8 +3,8 @@
 //!
 //! A *feature level* identifies the features that every member of the cluster supports.
 
+use crate::base::release::{Release, next_level};
 use crate::catalog::{Catalog, CatalogRejection, Decision, NodeMode};
-use crate::release::{Release, next_level};
 
 impl Catalog {
     /// The highest level that each node supports, excluding lost nodes.
@@ -71,7 +71,7 @@ mod tests {
     use super::super::bootstrapped;
     use super::*;
     use crate::catalog::{Change, NewRegistry, NodeAddresses};
-    use crate::exemption::RelationshipMonths;
+    use crate::optouts::exemption::RelationshipMonths;
     use crate::registry::{RegistryKind, Settings};
 
     fn release(level: u32) -> Release {

@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use crate::access::users::{User, UserEvent};
-use crate::access::{self, ApiKey, KeyId, KeyRecord, MAX_INHERITED_SECRETS, MAX_KEYS};
+use crate::base::release::{LEVEL_5, LEVEL_6};
+use crate::catalog::access::users::{User, UserEvent};
+use crate::catalog::access::{self, ApiKey, KeyId, KeyRecord, MAX_INHERITED_SECRETS, MAX_KEYS};
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::registry::check_name;
-use crate::release::{LEVEL_5, LEVEL_6};
 
 const MAX_USERS: usize = 5_000;
 
@@ -136,7 +136,7 @@ impl Catalog {
 mod tests {
     use super::super::bootstrapped;
     use super::*;
-    use crate::access::Role;
+    use crate::catalog::access::Role;
     use crate::catalog::{Change, RestoreRecord};
 
     const CLUSTER_KEY: [u8; 32] = [0; 32];
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn restored_key_works_and_retry_does_not_undo_revocation() {
-        let (backup, last_ids) = (crate::ids::RequestId(1), Default::default());
+        let (backup, last_ids) = (crate::base::ids::RequestId(1), Default::default());
         let restored =
             RestoreRecord { backup, cluster: 9, revision: 1, last_ids, at_ms: 1, unconfirmed: true, details: None };
         let mut catalog = Catalog { level: LEVEL_5, restored: Some(restored), ..bootstrapped() };

@@ -1,9 +1,9 @@
 //! Saves and deletes a tenant's file layouts. Only routers interpret them.
 
+use crate::base::ids::TenantId;
+use crate::base::release::LEVEL_6;
 use crate::catalog::{Catalog, CatalogRejection, Decision};
-use crate::ids::TenantId;
 use crate::registry::check_name;
-use crate::release::LEVEL_6;
 
 const MAX_LAYOUTS_PER_TENANT: usize = 50;
 /// The limit on all tenants' layouts together, because every process has a copy of the catalog.

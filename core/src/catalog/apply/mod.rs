@@ -29,11 +29,11 @@ use std::collections::BTreeMap;
 
 use super::history::ViewParts;
 use super::{Catalog, CatalogRejection, Change, Decision};
+use crate::base::ids::TenantId;
+use crate::base::release::LEVEL_5;
+use crate::base::share::{Claimant, Shortage, Usage};
+use crate::catalog::tenant::SettingsPatch;
 use crate::codec::{self, CodecError};
-use crate::ids::TenantId;
-use crate::release::LEVEL_5;
-use crate::share::{Claimant, Shortage, Usage};
-use crate::tenant::SettingsPatch;
 
 impl Catalog {
     /// Decodes a Raft log command and applies it.
@@ -162,11 +162,11 @@ impl Catalog {
             Change::TrimArchived { through } => self.trim_archived(through),
             Change::SetAuditPolicy { tenant, edition, policy } => {
                 let patch = SettingsPatch { audit: Some(policy), ..SettingsPatch::new(tenant, Some(edition)) };
-                self.patch_tenant(crate::audit::AUDIT_LEVEL, patch)
+                self.patch_tenant(crate::catalog::audit::AUDIT_LEVEL, patch)
             }
             Change::SetRollout { tenant, registry, stage } => {
                 let patch = SettingsPatch { rollout: [(registry, stage)].into(), ..SettingsPatch::new(tenant, None) };
-                self.patch_tenant(crate::feed::EVENTS_LEVEL, patch)
+                self.patch_tenant(crate::shard::feed::EVENTS_LEVEL, patch)
             }
             Change::PatchTenant(patch) => self.patch_tenant(LEVEL_5, *patch),
             Change::ObserveClock { now_ms, confirm } => self.observe_clock(now_ms, confirm),

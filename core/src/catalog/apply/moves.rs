@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::ids::{NodeId, RequestId, ShardId};
 use crate::catalog::moves::{FinishedPlan, MAX_FINISHED_PLANS, MAX_MOVES, MAX_PLAN_REASON_BYTES};
 use crate::catalog::{Catalog, CatalogRejection, Decision, Move, NodeMode, Plan, PlanInfo, RepairState, ShardMap};
-use crate::ids::{NodeId, RequestId, ShardId};
 
 impl Catalog {
     pub(super) fn set_node_mode(&mut self, node: NodeId, mode: NodeMode) -> Result<Decision, CatalogRejection> {

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::ids::{NodeId, RequestId, ShardId};
+use crate::base::release::LEVEL_6;
 use crate::catalog::recoveries::{Lineage, MAX_RECOVERIES, MAX_RECOVERY_REASON_BYTES, Recovery, Survivor};
 use crate::catalog::{Catalog, CatalogRejection, Decision, NodeMode, RepairState, UnconfirmedRecovery};
-use crate::ids::{NodeId, RequestId, ShardId};
-use crate::release::LEVEL_6;
 
 impl Catalog {
     /// The proposer has checked which nodes respond, and the operator has named the lost ones. Everything that the
@@ -162,8 +162,8 @@ mod tests {
 
     use super::super::bootstrapped;
     use super::*;
+    use crate::base::ids::Position;
     use crate::catalog::{Change, Move, NodeAddresses, PlanInfo, ShardMap};
-    use crate::ids::Position;
 
     /// Shard 0 on nodes 1, 2 and 3, and shard 1 on nodes 3, 4 and 5. Node 6 has no replicas.
     fn catalog() -> Catalog {

@@ -5,15 +5,15 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::ids::RegistryId;
 use crate::catalog::{Catalog, CatalogRejection, Decision, MAX_REGISTRIES, NewRegistry};
-use crate::ids::RegistryId;
 use crate::registry::{CoverageUnion, Registry, Settings, SyncState, check_name};
 
 impl Catalog {
     pub(super) fn create_registry(&mut self, new: NewRegistry) -> Result<Decision, CatalogRejection> {
         check_name(&new.name)?;
         if new.kind.is_line_type() {
-            self.check_level(crate::release::LEVEL_5)?;
+            self.check_level(crate::base::release::LEVEL_5)?;
         }
         if let Some(existing) = self.registry_named(&new.name) {
             let same = existing.kind == new.kind && existing.owner == new.owner && existing.settings == new.settings;

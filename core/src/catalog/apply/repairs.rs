@@ -3,8 +3,8 @@
 
 use std::collections::btree_map::Entry;
 
+use crate::base::ids::{NodeId, ShardId};
 use crate::catalog::{Catalog, CatalogRejection, Decision, NodeMode, RepairState};
-use crate::ids::{NodeId, ShardId};
 
 impl Catalog {
     pub(super) fn report_corruption(&mut self, incarnation: u128) -> Result<Decision, CatalogRejection> {
@@ -72,8 +72,8 @@ impl Catalog {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::ids::RequestId;
     use crate::catalog::{BootstrapConfig, Change, Move, NodeAddresses, PlanInfo, ShardMap};
-    use crate::ids::RequestId;
 
     fn catalog() -> Catalog {
         let mut catalog = Catalog::default();

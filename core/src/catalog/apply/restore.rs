@@ -9,15 +9,15 @@
 
 use std::sync::Arc;
 
+use crate::base::ids::RequestId;
+use crate::base::release::{LEVEL_5, LEVEL_6};
+use crate::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms};
 use crate::catalog::{
     Catalog, CatalogRejection, Change, Decision, LastIds, MAX_REGISTRIES, MAX_TENANTS, PendingRestore,
     PredecessorEvidence, RestorePart, RestoreRecord,
 };
-use crate::ids::RequestId;
+use crate::registry::rule::MAX_RULES;
 use crate::registry::{Registry, SyncState};
-use crate::release::{LEVEL_5, LEVEL_6};
-use crate::rule::MAX_RULES;
-use crate::tenant::{DEFAULT_TENANT_ID, ListTerms};
 
 impl Catalog {
     /// Whether opt-outs may be missing, so that no number is CLEAR: a restore is awaited, or is not confirmed.

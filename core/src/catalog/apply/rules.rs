@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use crate::base::ids::RequestId;
 use crate::catalog::{Catalog, CatalogRejection, Decision};
-use crate::ids::RequestId;
-use crate::rule::{MAX_REGEX_BYTES, MAX_REGEX_RULES, MAX_RULES, Pattern, Rule};
-use crate::suppression::MAX_TEXT_BYTES;
+use crate::optouts::suppression::MAX_TEXT_BYTES;
+use crate::registry::rule::{MAX_REGEX_BYTES, MAX_REGEX_RULES, MAX_RULES, Pattern, Rule};
 
 impl Catalog {
     pub(super) fn add_rule(&mut self, rule: Rule) -> Result<Decision, CatalogRejection> {

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::release::LEVEL_6;
 use crate::catalog::succession::{MAX_PREDECESSORS, MAX_SUCCESSORS};
 use crate::catalog::{Catalog, CatalogRejection, Decision, Replacement, RestoreKind};
-use crate::release::LEVEL_6;
 
 impl Catalog {
     pub(super) fn set_restore_kind(&mut self, cluster: u128, kind: RestoreKind) -> Result<Decision, CatalogRejection> {

@@ -3,12 +3,12 @@
 //!
 //! A *feature level* identifies the features that every member of the cluster supports.
 
+use crate::base::ids::RegistryId;
+use crate::base::release::LEVEL_5;
 use crate::catalog::{Catalog, CatalogRejection, Decision};
-use crate::feed;
-use crate::ids::RegistryId;
+use crate::optouts::suppression::MAX_TEXT_BYTES;
 use crate::registry::{Claim, ExpiryNotice, Registry, SyncRecord};
-use crate::release::LEVEL_5;
-use crate::suppression::MAX_TEXT_BYTES;
+use crate::shard::feed;
 
 impl Catalog {
     pub(super) fn record_expiry_notice(

@@ -5,12 +5,12 @@
 //! - A rollout `stage` is the percentage of numbers for which a registry is enforced. `None` means full enforcement.
 //! - The *view* is the part of the catalog that can affect a verdict.
 
-use crate::audit::RecordingMode;
+use crate::base::ids::TenantId;
+use crate::catalog::audit::RecordingMode;
+use crate::catalog::tenant::{ListTerms, SettingsPatch, Subscriptions, Tenant};
 use crate::catalog::{Catalog, CatalogRejection, Decision, MAX_TENANTS};
-use crate::gate::can_roll_out;
-use crate::ids::TenantId;
 use crate::registry::check_name;
-use crate::tenant::{ListTerms, SettingsPatch, Subscriptions, Tenant};
+use crate::verdict::gate::can_roll_out;
 
 impl Catalog {
     pub(super) fn create_tenant(&mut self, name: String, terms: ListTerms) -> Result<Decision, CatalogRejection> {
@@ -38,7 +38,7 @@ impl Catalog {
     /// Applies a patch, if the cluster's feature level is at least `min_level`.
     pub(super) fn patch_tenant(&mut self, min_level: u32, patch: SettingsPatch) -> Result<Decision, CatalogRejection> {
         let SettingsPatch { tenant, edition, terms, audit, rollout, options, suspension } = patch;
-        self.check_level(if suspension.is_some() { crate::release::LEVEL_6 } else { min_level })?;
+        self.check_level(if suspension.is_some() { crate::base::release::LEVEL_6 } else { min_level })?;
         if let Some(terms) = &terms {
             self.check_terms(Some(tenant), terms)?;
         }

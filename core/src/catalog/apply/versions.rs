@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::ids::{RegistryId, VersionId};
+use crate::base::release::LEVEL_6;
 use crate::catalog::{Catalog, CatalogRejection, Decision};
-use crate::ids::{RegistryId, VersionId};
 use crate::registry::{ContentSummary, Registry, Version, VersionState, prune_waivers};
-use crate::release::LEVEL_6;
 
 /// The maximum number of unsealed versions per registry.
 const MAX_STAGING_VERSIONS: usize = 8;
@@ -180,7 +180,7 @@ impl Catalog {
     /// Whether a tenant that can use a registry has a legal hold. That keeps list versions from feature level 6.
     pub fn is_under_legal_hold(&self, registry: RegistryId) -> bool {
         let owner = self.registries.get(&registry).and_then(|registry| registry.owner);
-        self.level >= crate::release::LEVEL_6
+        self.level >= crate::base::release::LEVEL_6
             && self
                 .tenants
                 .values()

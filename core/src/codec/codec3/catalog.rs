@@ -16,9 +16,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use crate::area::Area;
+use crate::base::ids::{NodeId, RegistryId, RequestId, ShardId, TenantId, VersionId};
 use crate::codec::StoredType;
-use crate::ids::{NodeId, RegistryId, RequestId, ShardId, TenantId, VersionId};
+use crate::number::area::Area;
 
 impl StoredType for crate::catalog::Catalog {
     type Codec3 = Catalog;

@@ -41,7 +41,7 @@ macro_rules! unchanged {
     ($($name:ty),+ $(,)?) => { $(impl StoredType for $name { type Codec3 = $name; })+ };
 }
 
-unchanged!(u64, u128, crate::ids::VersionId, crate::ids::Position);
+unchanged!(u64, u128, crate::base::ids::VersionId, crate::base::ids::Position);
 
 impl<T: StoredType> StoredType for Option<T> {
     type Codec3 = Option<T::Codec3>;

@@ -1,5 +1,5 @@
 //! Shard commands and records in the layout of release 0.1 (codec 3, bincode). Do not reorder or rename fields or
-//! variants: they are decoded by position and converted by name. The current types in [`crate::command`] document them.
+//! variants: they are decoded by position and converted by name. The current types in [`crate::shard::command`] document them.
 //!
 //! In these stored names, a *suppression* is an opt-out, `Release` removes one, and `ground` is an exemption's legal
 //! basis.
@@ -10,31 +10,31 @@ use jiff::civil::Date;
 use prost::Message;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::block::{Block, BlockId};
+use crate::base::ids::{RegistryId, RequestId, TenantId, VersionId};
 use crate::codec::StoredType;
-use crate::command;
-use crate::exemption::Basis;
-use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
 use crate::number::PhoneNumber;
-use crate::suppression::{Origin, Scope};
+use crate::number::block::{Block, BlockId};
+use crate::optouts::exemption::Basis;
+use crate::optouts::suppression::{Origin, Scope};
+use crate::shard::command;
 
-impl StoredType for crate::command::ShardCommand {
+impl StoredType for crate::shard::command::ShardCommand {
     type Codec3 = ShardCommand;
 }
 
-impl StoredType for crate::suppression::Suppression {
+impl StoredType for crate::optouts::suppression::Suppression {
     type Codec3 = Suppression;
 }
 
-impl StoredType for crate::suppression::Removal {
+impl StoredType for crate::optouts::suppression::Removal {
     type Codec3 = Removal;
 }
 
-impl StoredType for crate::exemption::Exemption {
+impl StoredType for crate::optouts::exemption::Exemption {
     type Codec3 = Exemption;
 }
 
-impl StoredType for crate::counts::Counts {
+impl StoredType for crate::shard::counts::Counts {
     type Codec3 = Counts;
 }
 
@@ -155,7 +155,7 @@ pub enum Record {
 }
 
 #[derive(Clone, Deserialize, Serialize)]
-#[serde(into = "crate::suppression::Suppression")]
+#[serde(into = "crate::optouts::suppression::Suppression")]
 pub struct Suppression {
     id: RequestId,
     tenant: TenantId,
@@ -181,7 +181,7 @@ pub struct Removal {
 }
 
 #[derive(Clone, Deserialize, Serialize)]
-#[serde(into = "crate::exemption::Exemption")]
+#[serde(into = "crate::optouts::exemption::Exemption")]
 pub struct Exemption {
     id: RequestId,
     tenant: TenantId,
@@ -240,7 +240,7 @@ pub struct ExemptionDetails {
     granted_by: String,
 }
 
-impl From<Suppression> for crate::suppression::Suppression {
+impl From<Suppression> for crate::optouts::suppression::Suppression {
     fn from(legacy: Suppression) -> Self {
         let Suppression { reason, source, added_by, consumer_name, notes, metadata, .. } = legacy;
         Self {
@@ -258,7 +258,7 @@ impl From<Suppression> for crate::suppression::Suppression {
     }
 }
 
-impl From<Exemption> for crate::exemption::Exemption {
+impl From<Exemption> for crate::optouts::exemption::Exemption {
     fn from(legacy: Exemption) -> Self {
         let Exemption { proof, proof_sha256, notes, granted_by, .. } = legacy;
         Self {

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use dnc_consensus::{ApplyTransaction, Keyspace};
-use dnc_core::attempts::{AttemptLog, AttemptRequest};
+use dnc_core::base::ids::TenantId;
 use dnc_core::codec;
-use dnc_core::command::ShardReply;
-use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::attempts::{AttemptLog, AttemptRequest};
+use dnc_core::shard::command::ShardReply;
 use dnc_planted::Bug;
 
 use super::exemptions_many::check_batch_size;

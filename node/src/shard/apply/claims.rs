@@ -2,8 +2,8 @@
 //! rejected, even if that content would go to another shard.
 
 use dnc_consensus::ApplyTransaction;
-use dnc_core::command::ShardReply;
-use dnc_core::ids::RequestId;
+use dnc_core::base::ids::RequestId;
+use dnc_core::shard::command::ShardReply;
 
 use super::{ApplyResult, previous_outcome};
 use crate::shard::requests::{AppliedOutcome, AppliedRequest, Fingerprint, RequestKind};

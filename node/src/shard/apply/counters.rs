@@ -1,9 +1,9 @@
 //! Applies increments to the daily counters of tenants.
 
 use dnc_consensus::ApplyTransaction;
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::codec;
-use dnc_core::counts::Counts;
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::shard::counts::Counts;
 use jiff::civil::Date;
 
 use super::{ApplyResult, previous_outcome};

@@ -1,12 +1,12 @@
 //! Changes to entries that a command has decided on. Applying the command writes them, and a preview drops them.
 
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::TenantId;
-use dnc_core::journal::JournalEvent;
+use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::reassigned::AnswerLog;
-use dnc_core::suppression::{Removal, Suppression};
-use dnc_core::undo::UndoState;
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::reassigned::AnswerLog;
+use dnc_core::optouts::suppression::{Removal, Suppression};
+use dnc_core::optouts::undo::UndoState;
+use dnc_core::shard::journal::JournalEvent;
 
 use crate::shard::ShardError;
 use crate::shard::entry_writer::EntryWriter;

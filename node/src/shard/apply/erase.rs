@@ -5,16 +5,16 @@
 //! purchases from restoring an exemption.
 
 use dnc_consensus::{ApplyTransaction, Keyspace};
-use dnc_core::changes::ChangeKind;
+use dnc_core::base::ids::TenantId;
 use dnc_core::codec;
-use dnc_core::command::ShardReply;
-use dnc_core::erasure::ErasureCounts;
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::TenantId;
-use dnc_core::journal::JournalEvent;
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{Origin, REVIEW_REASON, Removal, Suppression};
-use dnc_core::undo::UndoState;
+use dnc_core::optouts::erasure::ErasureCounts;
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::{Origin, REVIEW_REASON, Removal, Suppression};
+use dnc_core::optouts::undo::UndoState;
+use dnc_core::shard::changes::ChangeKind;
+use dnc_core::shard::command::ShardReply;
+use dnc_core::shard::journal::JournalEvent;
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use prost::Message;
 

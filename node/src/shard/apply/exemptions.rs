@@ -9,13 +9,13 @@
 use std::collections::BTreeSet;
 
 use dnc_consensus::ApplyTransaction;
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::codec;
-use dnc_core::command::{ShardRejection, ShardReply};
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::Removal;
-use dnc_core::undo::{UndoState, restored_id};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::Removal;
+use dnc_core::optouts::undo::{UndoState, restored_id};
+use dnc_core::shard::command::{ShardRejection, ShardReply};
 
 use super::exemptions_many::{is_superseded, reject_withdrawn};
 use super::opt_outs::{mark_reconciled_if_empty, record_revocation_placeholder, reject_if_predates_revocation};

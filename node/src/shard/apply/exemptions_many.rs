@@ -8,12 +8,12 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::ApplyTransaction;
-use dnc_core::command::{MAX_BATCH, ShardRejection, ShardReply};
-use dnc_core::exemption::{Exemption, SUPERSEDED_REASON};
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::Removal;
-use dnc_core::undo::{MAX_LISTINGS, UndoState};
+use dnc_core::optouts::exemption::{Exemption, SUPERSEDED_REASON};
+use dnc_core::optouts::suppression::Removal;
+use dnc_core::optouts::undo::{MAX_LISTINGS, UndoState};
+use dnc_core::shard::command::{MAX_BATCH, ShardRejection, ShardReply};
 
 use super::edits::{self, Edit};
 use super::exemptions::{all_exemptions, end_exemptions};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use dnc_consensus::{ApplyTransaction, Keyspace};
+use dnc_core::base::ids::RequestId;
 use dnc_core::codec;
-use dnc_core::command::{ShardRejection, ShardReply};
-use dnc_core::ids::RequestId;
-use dnc_core::job::{Job, JobSearch, MAX_BYTES_PER_KIND};
+use dnc_core::shard::command::{ShardRejection, ShardReply};
+use dnc_core::shard::job::{Job, JobSearch, MAX_BYTES_PER_KIND};
 
 use super::ApplyResult;
 use crate::shard::entry_writer::EntryWriter;

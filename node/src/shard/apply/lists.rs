@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use dnc_consensus::{ApplyTransaction, Keyspace};
-use dnc_core::block::BlockId;
+use dnc_core::base::ids::{RegistryId, VersionId};
 use dnc_core::codec;
-use dnc_core::command::{BlockEdit, BlockRun, SealSummary, ShardRejection, ShardReply};
-use dnc_core::ids::{RegistryId, VersionId};
+use dnc_core::number::block::BlockId;
+use dnc_core::shard::command::{BlockEdit, BlockRun, SealSummary, ShardRejection, ShardReply};
 
 use super::{ApplyError, ApplyResult};
 use crate::shard::stage::{self, Difference};

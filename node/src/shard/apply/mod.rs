@@ -28,9 +28,9 @@ mod undo;
 use std::sync::atomic::Ordering;
 
 use dnc_consensus::{ApplyTransaction, MachineError};
-use dnc_core::command::{MAX_RUN_BYTES, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::command::{MAX_RUN_BYTES, ShardCommand, ShardRejection, ShardReply};
 use dnc_meta_client::run_blocking;
 use dnc_planted::Bug;
 
@@ -65,7 +65,7 @@ pub enum ApplyRules {
 
 impl ApplyRules {
     fn is_same_source(self, one: &str, other: &str) -> bool {
-        one == other || (self >= Self::Level6 && dnc_core::exemption::is_same_source(one, other))
+        one == other || (self >= Self::Level6 && dnc_core::optouts::exemption::is_same_source(one, other))
     }
 }
 

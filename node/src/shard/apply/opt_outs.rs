@@ -15,13 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use dnc_consensus::{ApplyTransaction, Keyspace};
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::codec;
-use dnc_core::command::ShardRejection;
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{Removal, Suppression};
-use dnc_core::undo::UndoState;
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::{Removal, Suppression};
+use dnc_core::optouts::undo::UndoState;
+use dnc_core::shard::command::ShardRejection;
 use dnc_proto::internal::ExemptionDetails;
 use jiff::civil::Date;
 use prost::Message;

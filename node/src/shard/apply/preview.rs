@@ -1,6 +1,6 @@
 //! Computes a command's reply without writing anything, with the code that decides its changes when it is applied.
 
-use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
 
 use super::opt_outs::{EndedExemptions, consumer_opt_outs};
 use super::{ApplyError, ApplyResult, ApplyRules};

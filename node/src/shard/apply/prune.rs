@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use dnc_consensus::ApplyTransaction;
-use dnc_core::block::BlockId;
+use dnc_core::base::ids::{RegistryId, VersionId};
 use dnc_core::codec;
-use dnc_core::command::{MAX_SWEEP, ShardReply};
-use dnc_core::ids::{RegistryId, VersionId};
+use dnc_core::number::block::BlockId;
+use dnc_core::shard::command::{MAX_SWEEP, ShardReply};
 
 use super::ApplyResult;
 use super::lists::{delete_block, put_meta, version_floor};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use dnc_consensus::ApplyTransaction;
-use dnc_core::command::ShardReply;
-use dnc_core::ids::RequestId;
-use dnc_core::journal::JournalEvent;
-use dnc_core::reassigned::{AnswerBatch, AnswerKind, DISCONNECTED_REASON};
-use dnc_core::suppression::Removal;
-use dnc_core::undo::UndoState;
+use dnc_core::base::ids::RequestId;
+use dnc_core::optouts::reassigned::{AnswerBatch, AnswerKind, DISCONNECTED_REASON};
+use dnc_core::optouts::suppression::Removal;
+use dnc_core::optouts::undo::UndoState;
+use dnc_core::shard::command::ShardReply;
+use dnc_core::shard::journal::JournalEvent;
 
 use super::edits::{self, Edit};
 use super::exemptions::all_exemptions;

@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 
 use dnc_consensus::ApplyTransaction;
-use dnc_core::command::{Refusals, ShardRejection, ShardReply};
-use dnc_core::exemption::{Basis, Exemption, REFUSED_REASON, Refusal, is_same_source};
-use dnc_core::journal::JournalEvent;
-use dnc_core::suppression::{Removal, latest_day};
-use dnc_core::undo::UndoState;
+use dnc_core::optouts::exemption::{Basis, Exemption, REFUSED_REASON, Refusal, is_same_source};
+use dnc_core::optouts::suppression::{Removal, latest_day};
+use dnc_core::optouts::undo::UndoState;
+use dnc_core::shard::command::{Refusals, ShardRejection, ShardReply};
+use dnc_core::shard::journal::JournalEvent;
 use dnc_proto::internal::ExemptionDetails;
 use prost::Message;
 
@@ -25,7 +25,8 @@ use crate::shard::{Shard, limits};
 
 /// A number's disconnection counts too: both have a record of their own that blocks earlier exemptions.
 pub(super) fn is_refusal(removal: &Removal) -> bool {
-    removal.request.is_none() && [REFUSED_REASON, dnc_core::reassigned::DISCONNECTED_REASON].contains(&&*removal.reason)
+    removal.request.is_none()
+        && [REFUSED_REASON, dnc_core::optouts::reassigned::DISCONNECTED_REASON].contains(&&*removal.reason)
 }
 
 /// Whether this is the record of a refusal, and not a consent that one ended.

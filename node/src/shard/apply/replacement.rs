@@ -1,12 +1,12 @@
 //! Decides how a source's new exemption relates to its earlier ones: whether it repeats or replaces them, or is older.
 
-use dnc_core::command::ShardRejection;
-use dnc_core::exemption::{Exemption, SUPERSEDED_REASON, is_same_source};
-use dnc_core::ids::RequestId;
+use dnc_core::base::ids::RequestId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::optouts::exemption::{Exemption, SUPERSEDED_REASON, is_same_source};
+use dnc_core::optouts::suppression::Removal;
+use dnc_core::optouts::undo::UndoState;
 use dnc_core::policy::Relationship;
-use dnc_core::suppression::Removal;
-use dnc_core::undo::UndoState;
+use dnc_core::shard::command::ShardRejection;
 
 use super::edits::Edit;
 use super::exemptions_many::is_superseded;

@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use dnc_consensus::ApplyTransaction;
 use dnc_core::codec;
-use dnc_core::command::{MAX_BATCH, ShardRejection, ShardReply};
-use dnc_core::counts::Counts;
-use dnc_core::exemption::Exemption;
 use dnc_core::number::PhoneNumber;
-use dnc_core::record::Record;
-use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::{Removal, Suppression};
+use dnc_core::shard::command::{MAX_BATCH, ShardRejection, ShardReply};
+use dnc_core::shard::counts::Counts;
+use dnc_core::shard::record::Record;
 
 use super::jobs::JobWriter;
 use super::{ApplyError, ApplyResult, ApplyRules};

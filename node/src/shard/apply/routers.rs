@@ -2,12 +2,12 @@
 //! coordination values (cells).
 
 use dnc_consensus::ApplyTransaction;
-use dnc_core::cell::{CellName, CoordinationCell};
+use dnc_core::base::ids::Position;
 use dnc_core::codec;
-use dnc_core::command::{ShardRejection, ShardReply};
-use dnc_core::feed::{FeedEntry, Topic};
-use dnc_core::ids::Position;
-use dnc_core::journal::JournalEntry;
+use dnc_core::shard::cell::{CellName, CoordinationCell};
+use dnc_core::shard::command::{ShardRejection, ShardReply};
+use dnc_core::shard::feed::{FeedEntry, Topic};
+use dnc_core::shard::journal::JournalEntry;
 
 use super::ApplyResult;
 use crate::shard::records::read_or_default;

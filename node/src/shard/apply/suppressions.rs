@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::ApplyTransaction;
-use dnc_core::command::{Addition, MAX_BATCH, ShardRejection, ShardReply};
-use dnc_core::ids::{RegistryId, RequestId, TenantId};
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::optouts::suppression::{Removal, Suppression};
+use dnc_core::shard::command::{Addition, MAX_BATCH, ShardRejection, ShardReply};
 
 use super::opt_outs::{EndedExemptions, count_ended_by};
 use super::{ApplyError, ApplyResult, ApplyRules, edits};

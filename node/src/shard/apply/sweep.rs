@@ -4,8 +4,8 @@
 use std::ops::ControlFlow;
 
 use dnc_consensus::ApplyTransaction;
-use dnc_core::command::{MAX_SWEEP, ShardReply};
-use dnc_core::suppression::Removal;
+use dnc_core::optouts::suppression::Removal;
+use dnc_core::shard::command::{MAX_SWEEP, ShardReply};
 
 use super::{ApplyResult, ApplyRules};
 use crate::shard::keys::{self, EntryKey};

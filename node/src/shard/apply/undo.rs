@@ -6,14 +6,14 @@
 use std::collections::BTreeSet;
 
 use dnc_consensus::ApplyTransaction;
-use dnc_core::command::ShardReply;
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::RequestId;
-use dnc_core::journal::JournalEvent;
+use dnc_core::base::ids::RequestId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::reassigned::{AnswerKind, AnswerLog};
-use dnc_core::suppression::{Removal, Suppression};
-use dnc_core::undo::{Listing, Undo, UndoCounts, UndoState, UndoTarget, restored_id};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::reassigned::{AnswerKind, AnswerLog};
+use dnc_core::optouts::suppression::{Removal, Suppression};
+use dnc_core::optouts::undo::{Listing, Undo, UndoCounts, UndoState, UndoTarget, restored_id};
+use dnc_core::shard::command::ShardReply;
+use dnc_core::shard::journal::JournalEvent;
 
 use super::edits::{self, Edit};
 use super::erase::{active_suppressions, removed_suppressions};

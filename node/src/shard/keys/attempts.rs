@@ -1,6 +1,6 @@
 //! The keys of call attempts.
 
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 
 use super::ShardError;

@@ -1,6 +1,6 @@
 //! Encodes and decodes the fields of storage keys.
 
-use dnc_core::ids::{RegistryId, RequestId, TenantId};
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 
 use super::{EXEMPTION_TAG, EntryKey, ExemptionKey, SUPPRESSION_TAG, SuppressionKey};

@@ -1,7 +1,7 @@
 //! The keys of job records (imports and scrubs).
 
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::job::JobKind;
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::shard::job::JobKind;
 
 use super::bytes::{KeyBuilder, KeyReader};
 use super::{JOB, JOB_BY_TIME, JOB_BYTES};

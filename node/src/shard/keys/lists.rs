@@ -1,7 +1,7 @@
 //! Keys of daily counters, imported lists and applied requests. A list version is stored as blocks of 10,000 numbers.
 
-use dnc_core::block::BlockId;
-use dnc_core::ids::{RegistryId, TenantId, VersionId};
+use dnc_core::base::ids::{RegistryId, TenantId, VersionId};
+use dnc_core::number::block::BlockId;
 use jiff::civil::Date;
 
 use super::bytes::{KeyBuilder, KeyReader};

@@ -52,11 +52,11 @@ mod bytes;
 mod jobs;
 mod lists;
 
-use dnc_core::cell::CellName;
-use dnc_core::feed::Topic;
-use dnc_core::ids::{Position, RegistryId, RequestId, TenantId};
+use dnc_core::base::ids::{Position, RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::record::Table;
+use dnc_core::shard::cell::CellName;
+use dnc_core::shard::feed::Topic;
+use dnc_core::shard::record::Table;
 use serde::{Deserialize, Serialize};
 
 use self::bytes::{KeyBuilder, KeyReader};
@@ -418,8 +418,8 @@ pub fn parse_feed_entry(key: &[u8]) -> Result<u64, ShardError> {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::block::BlockId;
-    use dnc_core::ids::VersionId;
+    use dnc_core::base::ids::VersionId;
+    use dnc_core::number::block::BlockId;
     use jiff::civil::date;
 
     use super::*;

@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use dnc_consensus::Keyspace;
-use dnc_core::block::{Block, BlockId};
+use dnc_core::base::ids::{RegistryId, VersionId};
+use dnc_core::catalog::view::View;
 use dnc_core::codec::{self, StoredType};
-use dnc_core::command::SealSummary;
-use dnc_core::ids::{RegistryId, VersionId};
-use dnc_core::view::View;
+use dnc_core::number::block::{Block, BlockId};
+use dnc_core::shard::command::SealSummary;
 use dnc_planted::Bug;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use dnc_consensus::Keyspace;
-use dnc_core::block::{Block, BlockId};
-use dnc_core::command::SealSummary;
-use dnc_core::ids::{RegistryId, VersionId};
+use dnc_core::base::ids::{RegistryId, VersionId};
+use dnc_core::number::block::{Block, BlockId};
+use dnc_core::shard::command::SealSummary;
 
 use super::{VersionKey, VersionMeta, VersionPhase, read_meta};
 use crate::shard::prune::lineage;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
 use dnc_proto::ProtocolVersions;
 use dnc_proto::internal::{NodeCheckRequest, NodeCheckResponse};
 use dnc_tls::{Role, Tls};

@@ -8,7 +8,7 @@
 
 use std::io;
 
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
 use dnc_proto::ProtocolVersions;
 use prost::Message;
 use prost::bytes::{Buf, BufMut, Bytes, BytesMut};

@@ -4,7 +4,7 @@
 use std::io;
 use std::time::Duration;
 
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
 use dnc_proto::ProtocolVersions;
 use dnc_proto::internal::{NodeCheckRequest, NodeCheckResponse};
 use dnc_tls::{AuthenticatedPeer, Connection, PortKind, Role, Tls};

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use dnc_core::failure::{Failure, FailureKind, ceil_millis};
+use dnc_core::base::failure::{Failure, FailureKind, ceil_millis};
 use dnc_diagnostic::Reason;
 use dnc_proto::status::{with_failure, with_reason};
 use dnc_proto::{PUSHBACK_KEY, REQUEST_ID_KEY};

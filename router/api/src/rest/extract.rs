@@ -8,8 +8,8 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri, header};
-use dnc_core::ids::TenantId;
-use dnc_core::privacy::masked;
+use dnc_core::base::ids::TenantId;
+use dnc_core::number::privacy::masked;
 use serde::de::DeserializeOwned;
 use serde_json::error::Category;
 

@@ -47,10 +47,10 @@ pub struct Binary(#[expect(dead_code, reason = "it only describes a body")] Vec<
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::area::Area;
-    use dnc_core::ids::RequestId;
-    use dnc_core::jurisdiction::Jurisdiction;
+    use dnc_core::base::ids::RequestId;
     use dnc_core::number::PhoneNumber;
+    use dnc_core::number::area::Area;
+    use dnc_core::number::jurisdiction::Jurisdiction;
     use dnc_proto::json::{AREA_PATTERN, ID_PATTERN, NameText, PHONE_PATTERN, PhoneText};
     use proptest::prelude::*;
     use regex::Regex;

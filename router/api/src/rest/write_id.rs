@@ -5,8 +5,8 @@ use std::fmt;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::{RequestId, TenantId};
 use sha2::{Digest, Sha256};
 use uuid::Builder;
 

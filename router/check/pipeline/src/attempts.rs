@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use dnc_core::attempts::{AttemptAction, AttemptReply, AttemptRequest, CallKey, CallTags};
-use dnc_core::gate::GateOutcome;
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
 use dnc_core::policy::{AttemptDenial, AttemptsResult, PolicyMode, Rulebook};
+use dnc_core::shard::attempts::{AttemptAction, AttemptReply, AttemptRequest, CallKey, CallTags};
+use dnc_core::verdict::gate::GateOutcome;
 use dnc_core::verdict::{Cause, Evaluation, Verdict};
 use dnc_read::route::CheckResults;
 use jiff::Timestamp;

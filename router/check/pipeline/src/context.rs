@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::policy::{Address, CallOptions};
 use dnc_core::verdict::CallScope;

@@ -6,12 +6,12 @@
 
 use std::sync::Arc;
 
-use dnc_core::audit::RecordingMode;
-use dnc_core::counts::Counts;
-use dnc_core::log_key::LogKey;
+use dnc_core::catalog::audit::RecordingMode;
+use dnc_core::number::log_key::LogKey;
+use dnc_core::number::privacy::{log_key, masked};
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::policy::{Address, PolicyMode};
-use dnc_core::privacy::{log_key, masked};
+use dnc_core::shard::counts::Counts;
 use dnc_core::verdict::{Cause, Evaluation, Verdict};
 use dnc_meta_client::{CatalogSnapshot, run_blocking_future};
 use dnc_read::response::NumberResult;

@@ -2,14 +2,14 @@
 //! enforced yet), and records a violation if the verdict is not CLEAR.
 
 use dnc_cluster::actor;
-use dnc_core::audit::Actor;
-use dnc_core::counts::Counts;
-use dnc_core::feed::Violation;
-use dnc_core::gate::{self, GateOutcome};
-use dnc_core::ids::RequestId;
+use dnc_core::base::ids::RequestId;
+use dnc_core::catalog::audit::Actor;
+use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::counts::Counts;
+use dnc_core::shard::feed::Violation;
+use dnc_core::verdict::gate::{self, GateOutcome};
 use dnc_core::verdict::{CallScope, Evaluation, Verdict};
-use dnc_core::view::View;
 use dnc_proof::facts::RecordOutcome;
 use dnc_read::policy::PolicyResults;
 use dnc_read::response::NumberResult;

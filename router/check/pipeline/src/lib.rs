@@ -37,7 +37,7 @@ use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::attempts::AttemptClient;
-use dnc_core::access::ApiKey;
+use dnc_core::catalog::access::ApiKey;
 
 use self::admission::{Admission, Connections};
 pub use self::admission::{ConnectionSlot, Overloaded};

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use dnc_cluster::counting::CheckCounters;
-use dnc_core::audit::Actor;
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
-use dnc_core::feed::Violation;
-use dnc_core::ids::TenantId;
+use dnc_core::catalog::audit::Actor;
 use dnc_core::number::PhoneNumber;
 use dnc_core::policy::{Address, CallOptions};
+use dnc_core::shard::feed::Violation;
 use dnc_core::verdict::{CallScope, Evaluation};
 use dnc_proof::facts::RecordOutcome;
 use dnc_read::route::Evaluations;

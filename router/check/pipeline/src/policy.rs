@@ -7,10 +7,10 @@
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::view::View;
 use dnc_core::policy::{Address, CallProfile, Consent, ConsentPlace, LineType, LocationId, PolicyMode, Rulebook};
 use dnc_core::verdict::{Cause, CheckTime, Evaluation, Verdict};
-use dnc_core::view::View;
 use dnc_read::policy::{self, PolicyColumns, SharedConsent, SharedHours, SharedResult};
 use dnc_read::route::CheckResults;
 use foldhash::fast::RandomState;

@@ -1,7 +1,7 @@
 //! Writes the audit record of a check. A tenant with strict recording gets UNKNOWN unless the record is replicated in
 //! time.
 
-use dnc_core::audit::RecordingMode;
+use dnc_core::catalog::audit::RecordingMode;
 use dnc_core::verdict::Evaluation;
 use dnc_read::route::Evaluations;
 use tokio::time::Instant;

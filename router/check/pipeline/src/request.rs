@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use dnc_core::failure::{Failure, FailureKind, InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::TenantId;
-use dnc_core::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::endpoint::Endpoint;

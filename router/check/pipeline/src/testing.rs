@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use dnc_core::audit::Actor;
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
-use dnc_core::feed::Violation;
-use dnc_core::ids::TenantId;
+use dnc_core::catalog::audit::Actor;
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::feed::Violation;
 use dnc_proof::facts::RecordOutcome;
 use futures::future::BoxFuture;
 use tokio::time::Instant;

@@ -3,11 +3,11 @@
 //! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
 use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
+use dnc_core::base::failure::{Failure, MAX_ID_BYTES};
 use dnc_core::catalog::Change;
-use dnc_core::failure::{Failure, MAX_ID_BYTES};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, SettingsPatch, TenantOptions};
 use dnc_core::number::NumberError;
 use dnc_core::policy::{Closure, Consent, PolicyMode};
-use dnc_core::tenant::{DEFAULT_TENANT_ID, SettingsPatch, TenantOptions};
 use dnc_core::verdict::{Cause, Evaluation, Verdict};
 use dnc_proto::endpoint;
 use futures::StreamExt;

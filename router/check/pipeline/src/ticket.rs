@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use dnc_cluster::actor;
 use dnc_cluster::shares::{Account, Permit};
-use dnc_core::access::Principal;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
-use dnc_core::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::access::Principal;
+use dnc_core::catalog::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::endpoint::{Access, Endpoint, NO_HANDLER, Reach, Weight};
 use dnc_proto::shape::ItemCount;

@@ -4,7 +4,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_core::policy::{
     Address, CallOptions, CallProfile, Consent, ConsentPlace, Hours, LineType, Location, PolicyMode, Rulebook,
 };

@@ -6,10 +6,10 @@
 use std::io::Write;
 use std::sync::Arc;
 
-use dnc_core::exemption::Basis;
-use dnc_core::hex;
-use dnc_core::ids::RequestId;
+use dnc_core::base::hex;
+use dnc_core::base::ids::RequestId;
 use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_core::optouts::exemption::Basis;
 use dnc_core::policy::Compliance;
 use dnc_core::verdict::{Cause, Evaluation, Evidence, ListFault, MissingList, Reason, Verdict};
 use dnc_proto::json::CheckAnswer;

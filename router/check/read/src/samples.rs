@@ -1,6 +1,6 @@
 //! Sample numbers and evaluations for tests.
 
-use dnc_core::ids::VersionId;
+use dnc_core::base::ids::VersionId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::SourceFile;
 use dnc_core::verdict::{Evaluation, Evidence, Reason, Verdict};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dnc_core::failure::{Failure, FailureKind};
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 
 /// The size of a message prefix in bytes: the compression flag and the length.

@@ -1,8 +1,8 @@
 //! Barriers: log entries that set, in every shard, the minimum revision of the catalog (cluster metadata) that checks
 //! may use. Concurrent changes share a barrier, because each one costs an entry in every shard's log.
 
-use dnc_core::command::ShardCommand;
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
+use dnc_core::shard::command::ShardCommand;
 use futures::StreamExt;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::codec;
-use dnc_core::feed::FeedPage;
-use dnc_core::ids::{NodeId, ShardId};
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::feed::FeedPage;
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_meta_client::nodes;
 use dnc_proto::internal as wire;
 use dnc_proto::internal::shard_query_response::Outcome;

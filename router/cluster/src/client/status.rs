@@ -9,7 +9,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use dnc_clock::compare::NodeClock;
-use dnc_core::ids::{NodeId, RegistryId, VersionId};
+use dnc_core::base::ids::{NodeId, RegistryId, VersionId};
 use dnc_meta_client::nodes::{self, NodeChannel};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::node_service_client::NodeServiceClient;

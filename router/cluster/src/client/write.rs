@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::Fence;
 use dnc_core::codec;
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::ids::{NodeId, ShardId};
+use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_meta_client::nodes;
 use dnc_proto::internal as wire;
 use dnc_proto::internal::shard_write_response::Outcome;

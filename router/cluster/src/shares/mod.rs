@@ -1,5 +1,5 @@
 //! A semaphore that divides one of a router's limits among accounts, so that one tenant cannot starve the others.
-//! [`dnc_core::share`] defines each account's share.
+//! [`dnc_core::base::share`] defines each account's share.
 
 mod retry_schedule;
 
@@ -8,9 +8,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use dnc_core::base::ids::TenantId;
+use dnc_core::base::share::{Claimant, Shortage, Usage};
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::TenantId;
-use dnc_core::share::{Claimant, Shortage, Usage};
 use parking_lot::Mutex;
 
 use self::retry_schedule::RetrySchedule;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use dnc_core::base::ids::TenantId;
+use dnc_core::base::release::{MAX_FEATURE_LEVEL, Release};
+use dnc_core::catalog::tenant::ListTerms;
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry, Node, NodeAddresses, ShardMap};
-use dnc_core::ids::TenantId;
 use dnc_core::registry::{ContentSummary, Coverage, ImportReport, RegistryKind, Settings, SourceFile};
-use dnc_core::release::{MAX_FEATURE_LEVEL, Release};
-use dnc_core::tenant::ListTerms;
 use dnc_meta_client::CatalogCache;
 
 use super::{FakeCluster, SHARDS};

@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
+use dnc_core::base::ids::ShardId;
 use dnc_core::catalog::Change;
-use dnc_core::command::ShardCommand;
-use dnc_core::ids::ShardId;
+use dnc_core::shard::command::ShardCommand;
 
 use super::FakeCluster;
 use crate::WriteError;

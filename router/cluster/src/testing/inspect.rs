@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use dnc_core::command::ShardCommand;
-use dnc_core::counts::Counts;
-use dnc_core::ids::{ShardId, TenantId, VersionId};
+use dnc_core::base::ids::{ShardId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::command::ShardCommand;
+use dnc_core::shard::counts::Counts;
 use jiff::civil::Date;
 
 use super::{FakeCluster, SHARDS};

@@ -15,12 +15,12 @@ mod voters;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_core::base::ids::{NodeId, RegistryId, ShardId, VersionId};
 use dnc_core::catalog::{Catalog, Change, Decision};
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::feed::{FeedEntry, Topic};
-use dnc_core::ids::{NodeId, RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::command::{ShardCommand, ShardReply};
+use dnc_core::shard::feed::{FeedEntry, Topic};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_core::verdict::CallScope;
 use dnc_meta_client::{CatalogCache, CatalogSnapshot, ProposeError, VoterChange};
 use dnc_proto::internal::{ShardVersion, VotersResponse};

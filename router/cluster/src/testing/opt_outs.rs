@@ -7,16 +7,16 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use dnc_core::command::{Addition, MAX_BATCH, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::erasure::ErasureCounts;
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::{RegistryId, RequestId, ShardId, TenantId};
+use dnc_core::base::ids::{RegistryId, RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::NumberHistory;
-use dnc_core::query::{
+use dnc_core::optouts::erasure::ErasureCounts;
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::Removal;
+use dnc_core::shard::command::{Addition, MAX_BATCH, ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::number_history::NumberHistory;
+use dnc_core::shard::query::{
     ExemptionEntry, ExemptionSearch, QueryResponse, SearchIndex, ShardQuery, SuppressionEntry, SuppressionSearch,
 };
-use dnc_core::suppression::Removal;
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use prost::Message;
 

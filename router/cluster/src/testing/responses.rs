@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use dnc_core::ids::{RegistryId, TenantId};
+use dnc_core::base::ids::{RegistryId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::Evaluation;
 use dnc_proto::internal::ReplicasResponse;

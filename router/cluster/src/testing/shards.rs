@@ -7,17 +7,19 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use dnc_core::block::{Block, BlockBuilder, BlockId};
-use dnc_core::cell::{CellName, CoordinationCell};
-use dnc_core::command::{BlockEdit, BlockRun, DiffCounts, SealSummary, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::counts::Counts;
-use dnc_core::feed::{FeedEntry, FeedPage, Topic};
-use dnc_core::ids::{Position, RequestId, ShardId, TenantId, VersionId};
-use dnc_core::job::Job;
-use dnc_core::journal::{JournalEntry, JournalPage};
+use dnc_core::base::ids::{Position, RequestId, ShardId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::{HistoryPage, HistoryQuery, NumberHistory};
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::number::block::{Block, BlockBuilder, BlockId};
+use dnc_core::shard::cell::{CellName, CoordinationCell};
+use dnc_core::shard::command::{
+    BlockEdit, BlockRun, DiffCounts, SealSummary, ShardCommand, ShardRejection, ShardReply,
+};
+use dnc_core::shard::counts::Counts;
+use dnc_core::shard::feed::{FeedEntry, FeedPage, Topic};
+use dnc_core::shard::job::Job;
+use dnc_core::shard::journal::{JournalEntry, JournalPage};
+use dnc_core::shard::number_history::{HistoryPage, HistoryQuery, NumberHistory};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use jiff::civil::Date;
 
 use super::SHARDS;

@@ -8,7 +8,7 @@ use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use dnc_core::failure::FailureKind;
+use dnc_core::base::failure::FailureKind;
 use dnc_core::verdict::Evaluation;
 use dnc_pipeline::{Api, PeerState, Ticket, bearer_credential};
 use dnc_proto::{API_KEY, REQUEST_ID_KEY, TENANT_DEFAULTED_KEY, TENANT_KEY};

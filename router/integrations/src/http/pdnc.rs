@@ -5,10 +5,10 @@
 use axum::Json;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use dnc_core::failure::FailureKind;
-use dnc_core::ids::{ShardId, TenantId};
+use dnc_core::base::failure::FailureKind;
+use dnc_core::base::ids::{ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_optouts::suppress::{Addition, BulkItemOutcome, BulkRemoval, Error};
 use dnc_pipeline::{Rejection, Ticket};
 use dnc_proto::endpoint::Endpoint;

@@ -6,9 +6,9 @@
 
 use std::borrow::Cow;
 
-use dnc_core::area::Area;
-use dnc_core::jurisdiction::Jurisdiction;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::verdict::{Evaluation, Reason, Verdict};
 
 use crate::error::AdapterError;
@@ -175,8 +175,8 @@ fn jurisdiction_code(area: Area) -> String {
 #[cfg(test)]
 mod tests {
     use dnc_cluster::testing::{clear_evaluation, listed_evaluation, number};
-    use dnc_core::exemption::Basis;
-    use dnc_core::ids::RequestId;
+    use dnc_core::base::ids::RequestId;
+    use dnc_core::optouts::exemption::Basis;
 
     use super::*;
 

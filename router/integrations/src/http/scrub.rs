@@ -11,7 +11,7 @@ use std::convert::Infallible;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use dnc_core::failure::FailureKind;
+use dnc_core::base::failure::FailureKind;
 use dnc_core::number::PhoneNumber;
 use dnc_pipeline::{Api, CallDetails, PackedResult, RequestContext};
 use dnc_wire::dialed;

@@ -1,7 +1,7 @@
 use axum::body::{Body, to_bytes};
 use dnc_cluster::testing::{WriteMode, number};
-use dnc_core::access::Role;
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::access::Role;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_pipeline::AuthMode;
 use serde_json::{Value, json};
 

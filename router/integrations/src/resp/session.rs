@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use dnc_core::failure::FailureKind;
+use dnc_core::base::failure::FailureKind;
 use dnc_optouts::suppress::Addition;
 use dnc_pipeline::{Api, CallDetails, PeerState, Rejection};
 use dnc_wire::resp::{Command, Replies};

@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_cluster::testing::WriteMode;
-use dnc_core::access::Role;
+use dnc_core::catalog::access::Role;
 use dnc_pipeline::AuthMode;
 use dnc_wire::resp::Replies;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};

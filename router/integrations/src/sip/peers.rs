@@ -4,8 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use axum::http::uri::Authority;
-use dnc_core::access::ApiKey;
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::base::failure::MAX_ID_BYTES;
+use dnc_core::catalog::access::ApiKey;
 use dnc_keyring::api_key::read_key;
 use dnc_pipeline::PeerState;
 use ipnet::IpNet;

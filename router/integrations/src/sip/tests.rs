@@ -1,4 +1,4 @@
-use dnc_core::access::Role;
+use dnc_core::catalog::access::Role;
 use dnc_pipeline::AuthMode;
 use rustls::pki_types::PrivateKeyDer;
 use serde_json::{Value, json};

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_core::number::NumberError;
 use dnc_core::verdict::Verdict;
 use dnc_meta_client::run_blocking_bounded;
@@ -170,9 +170,9 @@ impl<T: Clone + Eq + Hash> Interner<T> {
 #[cfg(test)]
 mod tests {
     use dnc_cluster::testing::{clear_evaluation, listed_evaluation};
-    use dnc_core::exemption::Basis;
-    use dnc_core::ids::RequestId;
+    use dnc_core::base::ids::RequestId;
     use dnc_core::number::PhoneNumber;
+    use dnc_core::optouts::exemption::Basis;
     use dnc_core::registry::{MAX_NAME_LEN, RegistryKind};
     use dnc_core::verdict::{Cause, Evaluation, Evidence, ListFault, MissingList, Reason, Verdict};
     use jiff::Timestamp;

@@ -4,7 +4,7 @@
 //!
 //! A packed check is a bulk check with the phone numbers as integers.
 
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
 use dnc_pipeline::{CallDetails, GateDecision, Rejection, RequestContext, Ticket};
 use dnc_proto::served::check_service_server::CheckService;

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use dnc_api::grpc::status_with_reason;
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_diagnostic::reason;
 use dnc_pipeline::{Ticket, memory_cost};
 use dnc_proto::endpoint::{Access, Endpoint, Weight};

@@ -118,7 +118,7 @@ mod tests {
             assert!(error.message().contains("numbers: a bulk check must have 1 to 50"), "{error}");
         }
         let mut request = packed_request(&[12_015_550_100]);
-        request.0.call_id = "x".repeat(dnc_core::failure::MAX_ID_BYTES + 1);
+        request.0.call_id = "x".repeat(dnc_core::base::failure::MAX_ID_BYTES + 1);
         let error = Service.packed_check(admit(&FakeCluster::bootstrapped(), request)).await.expect_err("too long");
         assert!(error.message().starts_with("call_id"), "{error}");
     }

@@ -11,8 +11,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_api::rest::{IDEMPOTENCY_KEY, Problem, WriteId};
 use dnc_cluster::can_serve;
-use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::{RequestId, ShardId};
+use dnc_core::base::ids::{RequestId, ShardId};
+use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
 use sha2::{Digest, Sha256};
 use tokio::time::{Duration, Instant};
 

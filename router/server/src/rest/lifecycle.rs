@@ -15,7 +15,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_api::rest::{Interceptor, Problem, body, problem};
 use dnc_api::{Call, telemetry};
-use dnc_core::privacy::{log_key, masked};
+use dnc_core::number::privacy::{log_key, masked};
 use dnc_meta_client::trace::{RemoteParent, TRACEPARENT};
 use dnc_pipeline::{Api, AuthMode, PeerState, RequestHead, Ticket, bearer_credential};
 use dnc_proto::endpoint::{self, Endpoint, NO_HANDLER, Weight};

@@ -8,7 +8,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_api::Settings;
 use dnc_api::rest::Problem;
-use dnc_core::failure::{Failure, FailureKind};
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 
 use crate::State;

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::State as StateExtractor;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use dnc_api::rest::{Body, Problem};
-use dnc_core::failure::{Failure, FailureKind};
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_diagnostic::Diagnose;
 use dnc_pipeline::jwt::{Credentials, Endpoints, Grant, Identity, OidcClient};
 use dnc_pipeline::{AuthMode, bearer_credential};

@@ -8,19 +8,19 @@
 pub mod policy;
 
 use dnc_clock::format_rfc3339;
-use dnc_core::audit::{Actor, TenantAuditPolicy};
+use dnc_core::base::hex;
+use dnc_core::base::ids::{RegistryId, TenantId, VersionId};
+use dnc_core::catalog::audit::{Actor, TenantAuditPolicy};
+use dnc_core::catalog::tenant::SettingsPatch;
+use dnc_core::catalog::tenant::{AreaSet, ListTerms, Subscriptions};
+use dnc_core::catalog::webhook::{Direction, Webhook};
 use dnc_core::catalog::{Catalog, Change, ReplacementState, RestoreKind};
-use dnc_core::gate::RolloutStage;
-use dnc_core::hex;
-use dnc_core::ids::{RegistryId, TenantId, VersionId};
-use dnc_core::journal::JournalEvent;
+use dnc_core::optouts::suppression::{Removal, Scope};
 use dnc_core::policy::Relationship;
 use dnc_core::registry::{Coverage, RegistryKind, Settings, SubscriptionAccount, SyncRecord};
-use dnc_core::suppression::{Removal, Scope};
-use dnc_core::tenant::SettingsPatch;
-use dnc_core::tenant::{AreaSet, ListTerms, Subscriptions};
+use dnc_core::shard::journal::JournalEvent;
 use dnc_core::verdict::Verdict;
-use dnc_core::webhook::{Direction, Webhook};
+use dnc_core::verdict::gate::RolloutStage;
 use dnc_proof::entry::{CLUSTER, Gap};
 use dnc_proof::facts::{RecordContext, RecordEvidence, RecordOutcome};
 use dnc_proto::v1;

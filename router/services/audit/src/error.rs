@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dnc_cluster::commit::ChangeError;
 use dnc_cluster::{QueryError, WriteError};
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_keyring::KeyFileError;
 

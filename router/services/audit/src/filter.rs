@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
 use dnc_proof::entry::RecordKind;
 use dnc_proto::v1;

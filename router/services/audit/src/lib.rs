@@ -41,12 +41,12 @@ use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::shares::{Account, FairSemaphore, Permit};
-use dnc_core::access::Principal;
-use dnc_core::audit::Actor;
+use dnc_core::base::ids::TenantId;
+use dnc_core::base::release::LEVEL_6;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::TenantId;
+use dnc_core::catalog::access::Principal;
+use dnc_core::catalog::audit::Actor;
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::LEVEL_6;
 use dnc_pipeline::{AuditSink, CheckRecord, Receipt};
 use dnc_proof::entry::CLUSTER;
 use dnc_proof::facts::Fact;
@@ -155,8 +155,12 @@ impl Audit {
             let archiver = self.archiver.as_ref()?;
             let is_open = |catalog: &Catalog| catalog.audit.log.is_some();
             while !is_open(&self.cluster.snapshot().catalog) {
-                let is_level_too_low =
-                    self.cluster.snapshot().catalog.level_cap.is_some_and(|level| level < dnc_core::audit::AUDIT_LEVEL);
+                let is_level_too_low = self
+                    .cluster
+                    .snapshot()
+                    .catalog
+                    .level_cap
+                    .is_some_and(|level| level < dnc_core::catalog::audit::AUDIT_LEVEL);
                 match archiver.owner().await.map(|id| id.map(|id| u128::from_str_radix(&id, 16))) {
                     Ok(Some(Ok(owner))) => return Some(owner),
                     Ok(None) if is_level_too_low => break,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dnc_cluster::actor;
 use dnc_cluster::shares::Account;
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_pipeline::AuditSink;
 use dnc_proof::block::Block;
 use dnc_proof::entry::{CLUSTER, RecordKind};

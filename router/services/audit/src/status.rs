@@ -2,8 +2,8 @@
 
 use dnc_clock::format_rfc3339;
 use dnc_cluster::commit;
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Change;
-use dnc_core::ids::TenantId;
 use dnc_diagnostic::Diagnose;
 use dnc_proto::v1;
 use futures::future::BoxFuture;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use dnc_clock::now_ms;
 use dnc_cluster::testing::{FakeCluster, clear_evaluation, number};
 use dnc_core::catalog::BootstrapConfig;
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::verdict::{CallScope, Evaluation};
 use dnc_pipeline::AuditIds;
 use dnc_proof::note::PublicKey;

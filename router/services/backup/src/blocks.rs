@@ -3,7 +3,7 @@
 //! A block is stored as its ID (8 bytes, big-endian), its content length (2 bytes, big-endian) and its canonical
 //! content. Blocks appear in the order of the shards they were read from, which readers must not rely on.
 
-use dnc_core::block::{Block, BlockId};
+use dnc_core::number::block::{Block, BlockId};
 
 /// The block ID and the content length.
 const HEADER_BYTES: usize = 8 + 2;
@@ -77,7 +77,7 @@ impl BlockDecoder {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::block::BlockBuilder;
+    use dnc_core::number::block::BlockBuilder;
     use proptest::prelude::*;
 
     use super::*;

@@ -8,13 +8,13 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::access::KeyRecord;
-use dnc_core::access::users::User;
+use dnc_core::base::release::LEVEL_5;
+use dnc_core::catalog::access::KeyRecord;
+use dnc_core::catalog::access::users::User;
+use dnc_core::catalog::tenant::Tenant;
 use dnc_core::catalog::{Catalog, LastIds, RestorePart};
+use dnc_core::registry::rule::Rule;
 use dnc_core::registry::{Registry, SyncState};
-use dnc_core::release::LEVEL_5;
-use dnc_core::rule::Rule;
-use dnc_core::tenant::Tenant;
 use serde::{Deserialize, Serialize};
 
 use super::lines::NameMap;
@@ -167,15 +167,15 @@ fn with_active_version_only(registry: &Registry) -> Registry {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use dnc_core::area::Area;
+    use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
+    use dnc_core::catalog::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
     use dnc_core::catalog::{BootstrapConfig, Change, Decision, NewRegistry, RestoreRecord};
-    use dnc_core::ids::{RegistryId, RequestId, TenantId};
+    use dnc_core::number::area::Area;
+    use dnc_core::registry::rule::Pattern;
     use dnc_core::registry::{
         Claim, ContentSummary, Coverage, FetchSettings, ImportReport, RegistryKind, Schedule, SealedKey, Settings,
         SourceFile, SyncOutcome, SyncRecord, SyncTrigger,
     };
-    use dnc_core::rule::Pattern;
-    use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
     use jiff::civil::date;
 
     use super::*;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::{SharedCluster, cells};
-use dnc_core::cell::CellName;
+use dnc_core::shard::cell::CellName;
 
 /// How long a claim lasts after its last renewal.
 pub const CLAIM_MS: u64 = 10_000;

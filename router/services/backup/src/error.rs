@@ -4,10 +4,10 @@
 
 use dnc_cluster::commit::ChangeError;
 use dnc_cluster::{QueryError, WriteError};
-use dnc_core::command::ShardRejection;
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
-use dnc_core::ids::ShardId;
-use dnc_core::release::{MAX_FEATURE_LEVEL, VERSION};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::ids::ShardId;
+use dnc_core::base::release::{MAX_FEATURE_LEVEL, VERSION};
+use dnc_core::shard::command::ShardRejection;
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_keyring::KeyFileError;
 use dnc_lists::import;

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use dnc_cluster::commit;
+use dnc_core::base::release::LEVEL_6;
 use dnc_core::catalog::Change;
-use dnc_core::release::LEVEL_6;
 use dnc_proto::v1;
 use tokio::time::Instant;
 

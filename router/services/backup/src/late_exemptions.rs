@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use dnc_cluster::{SharedCluster, number_history};
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::{HistoryQuery, NumberHistory};
-use dnc_core::record::Record;
-use dnc_core::suppression::Removal;
-use dnc_core::undo::UndoState;
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::Removal;
+use dnc_core::optouts::undo::UndoState;
+use dnc_core::shard::number_history::{HistoryQuery, NumberHistory};
+use dnc_core::shard::record::Record;
 use tokio::time::Instant;
 
 use crate::{Error, SHARD_TIMEOUT};

@@ -49,8 +49,8 @@ use std::time::Duration;
 
 use dnc_clock as clock;
 use dnc_cluster::SharedCluster;
-use dnc_core::access::{Principal, Role};
 use dnc_core::catalog::Catalog;
+use dnc_core::catalog::access::{Principal, Role};
 use dnc_proto::v1;
 use dnc_remote::Location;
 use parking_lot::Mutex;

@@ -5,23 +5,23 @@
 
 use std::collections::BTreeMap;
 
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::catalog::Catalog;
-use dnc_core::counts::Counts;
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{RegistryId, RequestId, TenantId};
-use dnc_core::job::Job;
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::SuppressionEntry;
-use dnc_core::record::{Record, Table};
-use dnc_core::suppression::Removal;
-use dnc_core::undo::UndoState;
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::Removal;
+use dnc_core::optouts::undo::UndoState;
+use dnc_core::shard::counts::Counts;
+use dnc_core::shard::job::Job;
+use dnc_core::shard::query::SuppressionEntry;
+use dnc_core::shard::record::{Record, Table};
 use dnc_proto::v1;
 use jiff::civil::Date;
 use prost::Message;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_optouts::exempt;
 use dnc_optouts::suppress::{entry_to_proto, parse_number, parse_time, read_entry, request_id_or_new};
 
@@ -58,7 +58,7 @@ struct DailyCounts {
 #[serde(deny_unknown_fields)]
 struct NumberAnswers {
     phone_number: String,
-    answers: dnc_core::reassigned::AnswerLog,
+    answers: dnc_core::optouts::reassigned::AnswerLog,
 }
 
 // === impl NameMap ===
@@ -226,7 +226,7 @@ fn error_message(error: InvalidField) -> String {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::suppression::{Origin, Scope, Suppression};
+    use dnc_core::optouts::suppression::{Origin, Scope, Suppression};
     use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
     use jiff::civil::date;
     use proptest::prelude::*;

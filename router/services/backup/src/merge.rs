@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use dnc_cluster::SharedCluster;
 use dnc_core::catalog::Catalog;
-use dnc_core::record::Record;
+use dnc_core::shard::record::Record;
 use dnc_diagnostic::reason;
 
 use crate::lines::NameMap;

@@ -1,13 +1,13 @@
 //! Plans a restore: reads and verifies all of its input before the cluster is changed.
 
 use dnc_clock::now_ms;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::{RegistryId, RequestId, VersionId};
+use dnc_core::base::release::MAX_FEATURE_LEVEL;
 use dnc_core::catalog::Catalog;
-use dnc_core::command::SealSummary;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::{RegistryId, RequestId, VersionId};
+use dnc_core::catalog::webhook::Direction;
 use dnc_core::registry::{ContentSummary, Registry};
-use dnc_core::release::MAX_FEATURE_LEVEL;
-use dnc_core::webhook::Direction;
+use dnc_core::shard::command::SealSummary;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 

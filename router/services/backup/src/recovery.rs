@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use dnc_cluster::commit;
+use dnc_core::base::ids::ShardId;
 use dnc_core::catalog::{Change, UnconfirmedRecovery};
-use dnc_core::ids::ShardId;
-use dnc_core::record::Record;
 use dnc_core::registry::Registry;
+use dnc_core::shard::record::Record;
 use dnc_lists::import::{self, StagingVersion};
 
 use crate::change_log::{ChangeLog, Replay, RestoreTarget};
@@ -50,7 +50,7 @@ impl Backups {
                 Record::Suppression { number, .. }
                 | Record::Exemption { number, .. }
                 | Record::Answers { number, .. } => ShardId(number.block().shard(shards)),
-                Record::Job(job) => dnc_core::job::shard_of(job.tenant, shards),
+                Record::Job(job) => dnc_core::shard::job::shard_of(job.tenant, shards),
                 Record::Counts { .. } => return None,
             };
             recovery.shards.contains(&shard).then_some(record)

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use dnc_clock::{self as clock, now_ms};
 use dnc_cluster::can_serve;
+use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::Catalog;
-use dnc_core::release::LEVEL_5;
 use dnc_lists::schedule::{Schedule, ScheduleError};
 use dnc_retry::RetryPolicy;
 use jiff::civil::DateTime;

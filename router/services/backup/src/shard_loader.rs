@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::shard_of;
-use dnc_core::block::{Block, BlockId};
-use dnc_core::command::{BlockEdit, MAX_BATCH, MAX_RUN_BYTES, SealSummary, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::{RegistryId, ShardId, VersionId};
-use dnc_core::job;
-use dnc_core::record::{Record, Table};
+use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
+use dnc_core::number::block::{Block, BlockId};
 use dnc_core::registry::{ContentSummary, Registry};
+use dnc_core::shard::command::{
+    BlockEdit, MAX_BATCH, MAX_RUN_BYTES, SealSummary, ShardCommand, ShardRejection, ShardReply,
+};
+use dnc_core::shard::job;
+use dnc_core::shard::record::{Record, Table};
 use dnc_lists::import::ImportOptions;
 use dnc_lists::import::ready::{self, ExpectedContent};
 use dnc_optouts::suppress::{Format, RecordSplitter};

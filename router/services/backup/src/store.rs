@@ -10,7 +10,7 @@ mod source;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_keyring::Keyring;
 use dnc_remote::{LOCATION_NOT_ALLOWED, Location, RateLimit, SyncOptions, object_storage_cause as cause, open_bucket};
 use futures::{StreamExt, TryStreamExt};

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 

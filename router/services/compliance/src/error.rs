@@ -1,6 +1,6 @@
 //! Errors of call logs and evidence.
 
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 
 /// Why a call log was not imported, or evidence was not produced.

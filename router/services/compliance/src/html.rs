@@ -1,7 +1,7 @@
 //! Types and helpers shared by the printable pages in `templates/`. The templates escape every value, and load no
 //! external resources.
 
-use dnc_core::digits::thousands;
+use dnc_core::base::digits::thousands;
 
 /// Status labels that stand out even when printed in black and white.
 pub const NOT_MET: &str = "NOT MET";

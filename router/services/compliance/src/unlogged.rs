@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_audit::search::CATCH_UP_TIMEOUT;
 use dnc_audit::{Error, convert};
-use dnc_core::exemption::REFUSED_REASON;
-use dnc_core::ids::{ShardId, TenantId};
+use dnc_core::base::ids::{ShardId, TenantId};
+use dnc_core::base::release::LEVEL_5;
+use dnc_core::catalog::tenant::TenantOptions;
 use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::{HistoryQuery, NumberHistory};
-use dnc_core::release::LEVEL_5;
-use dnc_core::suppression::{Origin, Scope};
-use dnc_core::tenant::TenantOptions;
+use dnc_core::optouts::exemption::REFUSED_REASON;
+use dnc_core::optouts::suppression::{Origin, Scope};
+use dnc_core::shard::number_history::{HistoryQuery, NumberHistory};
 use tokio::time::Instant;
 
 use crate::ComplianceService;

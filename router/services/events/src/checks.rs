@@ -4,8 +4,8 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::Evaluation;
 use parking_lot::{Mutex, RwLock};

@@ -7,12 +7,12 @@
 use std::sync::Arc;
 
 use dnc_clock::format_rfc3339;
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::catalog::Catalog;
-use dnc_core::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Violation};
-use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::optouts::suppression::Origin;
 use dnc_core::registry::{ExpiryNotice, Registry, RegistryKind, SyncOutcome, SyncRecord};
-use dnc_core::suppression::Origin;
+use dnc_core::shard::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Violation};
 use dnc_core::verdict::{Evaluation, Verdict};
 use dnc_optouts::suppress::{self, format_scope};
 use dnc_proto::v1;
@@ -187,8 +187,8 @@ fn providers(names: &[String], catalog: &Catalog) -> Vec<(String, RegistryKind)>
 
 #[cfg(test)]
 mod tests {
+    use dnc_core::base::ids::RequestId;
     use dnc_core::codec;
-    use dnc_core::ids::RequestId;
 
     use super::*;
 

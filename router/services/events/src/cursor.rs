@@ -3,8 +3,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use dnc_core::base::failure::InvalidField;
 use dnc_core::catalog::Catalog;
-use dnc_core::failure::InvalidField;
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::Error;

@@ -1,7 +1,7 @@
 //! The error type of the event service.
 
 use dnc_cluster::commit::ChangeError;
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_keyring::secrets::SecretError;
 use dnc_optouts::suppress;

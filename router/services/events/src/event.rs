@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dnc_clock::{format_rfc3339, now_ms};
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::RegistryKind;
 use dnc_proto::v1;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
+use dnc_core::base::ids::{ShardId, TenantId};
 use dnc_core::catalog::Catalog;
-use dnc_core::feed::{FeedPage, Topic, VIOLATIONS_SHARD};
-use dnc_core::ids::{ShardId, TenantId};
-use dnc_core::query::{QueryResponse, ShardQuery};
 use dnc_core::registry::MAX_HISTORY;
+use dnc_core::shard::feed::{FeedPage, Topic, VIOLATIONS_SHARD};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use serde_json::json;
 use tokio::time::Instant;
 

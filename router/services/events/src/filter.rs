@@ -1,6 +1,6 @@
 //! Parses and evaluates the event filters of subscribers and webhooks.
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_core::registry::{MAX_NAME_LEN, RegistryKind};
 use dnc_proto::v1;
 use regex::bytes::{RegexSet, RegexSetBuilder};

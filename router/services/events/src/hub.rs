@@ -12,9 +12,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dnc_cluster::{SharedCluster, can_serve};
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::CatalogRejection;
-use dnc_core::feed::EVENTS_LEVEL;
-use dnc_core::ids::TenantId;
+use dnc_core::shard::feed::EVENTS_LEVEL;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;

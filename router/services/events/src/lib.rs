@@ -34,11 +34,11 @@ use std::sync::Arc;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::shares::Account;
-use dnc_core::access::{Permission, Principal, Role};
+use dnc_core::base::ids::TenantId;
+use dnc_core::base::share::Usage;
 use dnc_core::catalog::Catalog;
-use dnc_core::feed::Violation;
-use dnc_core::ids::TenantId;
-use dnc_core::share::Usage;
+use dnc_core::catalog::access::{Permission, Principal, Role};
+use dnc_core::shard::feed::Violation;
 use dnc_pipeline::{CheckEvents, EventSink};
 use dnc_proto::v1;
 use tokio::sync::Semaphore;

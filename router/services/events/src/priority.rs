@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::ids::ShardId;
-use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::release::LEVEL_5;
+use dnc_core::base::ids::ShardId;
+use dnc_core::base::release::LEVEL_5;
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -1,9 +1,9 @@
 //! Ambiguous SMS replies that a person must review. Each is stored as a suppression with the origin `company`, which
 //! blocks calls but, unlike a consumer's opt-out, revokes no exemption.
 
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::TenantId;
-use dnc_core::suppression::{Origin, REVIEW_REASON};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::TenantId;
+use dnc_core::optouts::suppression::{Origin, REVIEW_REASON};
 use dnc_optouts::suppress::{self, Addition, Removal, SearchRequest, Suppressions};
 use dnc_proto::v1;
 

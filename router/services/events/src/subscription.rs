@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_proto::v1;
 use futures::FutureExt;
 use serde_json::{Value, json};

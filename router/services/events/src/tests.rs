@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use dnc_cluster::testing::{FakeCluster, clear_evaluation, listed_evaluation, number};
+use dnc_core::base::ids::{RegistryId, RequestId, ShardId};
 use dnc_core::catalog::Change;
-use dnc_core::feed::{FeedEntry, OptOutChange, OptOutState};
-use dnc_core::ids::{RegistryId, RequestId, ShardId};
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
+use dnc_core::optouts::suppression::{Origin, Scope};
 use dnc_core::registry::{SyncOutcome, SyncRecord, SyncTrigger};
-use dnc_core::suppression::{Origin, Scope};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::shard::feed::{FeedEntry, OptOutChange, OptOutState};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -301,7 +301,7 @@ async fn new_opt_out_overtakes_backlog_in_per_number_order_without_loss() {
 async fn position_at_finds_first_event_since_a_time() {
     let fake = FakeCluster::at_latest_level();
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..5);
-    let feed = feeds::Feed::Shard(ShardId(201 % 16), dnc_core::feed::Topic::OptOuts);
+    let feed = feeds::Feed::Shard(ShardId(201 % 16), dnc_core::shard::feed::Topic::OptOuts);
     for (since_ms, after) in [(0, 0), (1_000, 0), (1_001, 5)] {
         assert_eq!(feed.position_at(&fake.shared(), since_ms).await.map(|position| position.after), Some(after));
     }

@@ -7,10 +7,10 @@
 use dnc_clock::now_ms;
 use dnc_cluster::can_serve;
 use dnc_cluster::commit::{self, ChangeError};
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::{NodeId, ParseRequestIdError, RequestId};
+use dnc_core::catalog::moving;
 use dnc_core::catalog::{CatalogRejection, Change, NodeMode, PlanInfo};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::{NodeId, ParseRequestIdError, RequestId};
-use dnc_core::moving;
 use dnc_proto::v1;
 use tokio::time::Instant;
 use tracing::{info, warn};

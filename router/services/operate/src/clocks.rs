@@ -4,8 +4,8 @@
 
 use dnc_clock::compare::{ClockComparison, ClockOffset, TOLERANCE_MS};
 use dnc_cluster::commit;
+use dnc_core::base::failure::InvalidField;
 use dnc_core::catalog::{Catalog, Change};
-use dnc_core::failure::InvalidField;
 use dnc_diagnostic::reason;
 use dnc_proto::internal::{Router, VotersResponse};
 use dnc_proto::v1;

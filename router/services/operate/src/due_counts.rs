@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::TenantId;
 use dnc_optouts::exempt::Exemptions;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;

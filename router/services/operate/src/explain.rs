@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 
 use dnc_clock as clock;
+use dnc_core::base::ids::{NodeId, Position, ShardId};
+use dnc_core::catalog::moving::step::{self, MoveBlocker, MoveStep, MoveTarget};
 use dnc_core::catalog::{Move, Node, NodeMode};
-use dnc_core::ids::{NodeId, Position, ShardId};
-use dnc_core::moving::step::{self, MoveBlocker, MoveStep, MoveTarget};
 use dnc_proto::{internal as wire, v1};
 
 use super::advice::{Command, offer};
@@ -210,8 +210,8 @@ fn or_none(text: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use dnc_core::base::ids::RequestId;
     use dnc_core::catalog::{Catalog, Change, PlanInfo};
-    use dnc_core::ids::RequestId;
 
     use super::super::fixture::{FakeReports, apply_change, four_node_catalog};
     use super::*;

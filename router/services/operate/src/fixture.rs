@@ -2,8 +2,8 @@
 //!
 //! In a report, `ailment` is a disk problem, and `has_view` means that the active lists are in memory.
 
+use dnc_core::base::ids::NodeId;
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NodeAddresses, ShardMap};
-use dnc_core::ids::NodeId;
 use dnc_proto::internal as wire;
 
 use dnc_cluster::NodeReplicas;

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeSet;
 
+use dnc_core::base::ids::{NodeId, ShardId};
+use dnc_core::catalog::moving::MAX_CONCURRENT_MOVES;
+use dnc_core::catalog::moving::plan::{self, Ineligibility, NoTargetError, PlanNode};
 use dnc_core::catalog::{Move, NodeMode};
-use dnc_core::ids::{NodeId, ShardId};
-use dnc_core::moving::MAX_CONCURRENT_MOVES;
-use dnc_core::moving::plan::{self, Ineligibility, NoTargetError, PlanNode};
 use dnc_proto::v1;
 
 use super::health::failures_tolerated;

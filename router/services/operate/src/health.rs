@@ -4,7 +4,7 @@
 //! active list versions. A pending task, such as a drained or empty node, is only a notice.
 //! A *vacant* replica slot has been empty since its shard was recovered without a quorum.
 
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
 use dnc_diagnostic::{Diagnostic, reason};
 
 use super::advice::{Command, offer};
@@ -169,8 +169,8 @@ impl Severity {
 
 #[cfg(test)]
 mod tests {
+    use dnc_core::base::ids::RequestId;
     use dnc_core::catalog::{Catalog, Change, LastIds, NodeMode, RestoreRecord};
-    use dnc_core::ids::RequestId;
 
     use super::super::fixture::{FakeReports, apply_change, four_node_catalog};
     use super::*;

@@ -2,8 +2,8 @@
 //!
 //! Advice names a command that changes the cluster only through [`offer`].
 
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::{Node, NodeMode, RepairState};
-use dnc_core::ids::{NodeId, ShardId};
 use dnc_diagnostic::{Diagnostic, reason};
 
 use super::advice::{Command, can_recommission, offer};

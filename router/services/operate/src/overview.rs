@@ -132,8 +132,8 @@ fn problem_to_proto(problem: Problem) -> v1::ClusterProblem {
 
 #[cfg(test)]
 mod tests {
+    use dnc_core::base::ids::{RequestId, ShardId};
     use dnc_core::catalog::{Change, Move, PlanInfo};
-    use dnc_core::ids::{RequestId, ShardId};
 
     use super::super::fixture::{FakeReports, apply_change, four_node_catalog};
     use super::*;

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use dnc_clock as clock;
+use dnc_core::base::ids::NodeId;
 use dnc_core::catalog::{FinishedPlan, Move, Plan};
-use dnc_core::ids::NodeId;
 use dnc_proto::v1;
 
 use super::forecast::{expected_ms, sender_count};
@@ -116,8 +116,8 @@ pub fn for_finished_plan(plan: &FinishedPlan) -> v1::PlanProgress {
 
 #[cfg(test)]
 mod tests {
+    use dnc_core::base::ids::{RequestId, ShardId};
     use dnc_core::catalog::{Change, PlanInfo};
-    use dnc_core::ids::{RequestId, ShardId};
     use dnc_proto::internal as wire;
 
     use super::super::fixture::{FakeReports, apply_change, four_node_catalog};

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::{NodeId, ShardId};
 use dnc_proto::internal as wire;
 
 use dnc_cluster::NodeReplicas;

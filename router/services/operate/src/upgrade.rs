@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use dnc_cluster::{NodeReplicas, commit};
+use dnc_core::base::release::next_level;
 use dnc_core::catalog::{Catalog, Change, NodeMode};
-use dnc_core::release::next_level;
 use dnc_proto::internal::{self as wire, VotersResponse};
 use dnc_proto::v1;
 use dnc_read::response::millis_to_proto;
@@ -135,8 +135,8 @@ fn upgrade_step(member: &v1::ClusterMember, newest: &v1::ClusterMember) -> Strin
 #[cfg(test)]
 mod tests {
     use dnc_cluster::testing::FakeCluster;
-    use dnc_core::failure::{Failure, FailureKind};
-    use dnc_core::release::Release;
+    use dnc_core::base::failure::{Failure, FailureKind};
+    use dnc_core::base::release::Release;
     use dnc_proto::internal::{Router, VoterSeen};
 
     use super::super::fixture::{apply_change, four_node_catalog};

@@ -234,7 +234,7 @@ fn voter_problem(report: &VoterSeen, response: &VotersResponse) -> Option<Proble
 #[cfg(test)]
 mod tests {
     use dnc_cluster::testing::FakeCluster;
-    use dnc_core::failure::{Failure, FailureKind};
+    use dnc_core::base::failure::{Failure, FailureKind};
 
     use super::*;
 

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::NodeMode;
-use dnc_core::ids::{NodeId, ShardId};
 use dnc_diagnostic::reason;
 use dnc_proto::internal::{VoterState, VotersResponse};
 use dnc_proto::v1;

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::commit::{self, ChangeError};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::{ParseRequestIdError, RequestId, TenantId};
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::catalog::{CatalogRejection, Change};
-use dnc_core::failure::{Failure, FailureKind, InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::{ParseRequestIdError, RequestId, TenantId};
-use dnc_core::rule::{Pattern, Rule};
-use dnc_core::suppression::MAX_TEXT_BYTES;
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
+use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::{CatalogCache, CatalogSnapshot};
 use dnc_proto::v1;
@@ -109,7 +109,7 @@ impl Rules {
     ) -> Result<(Arc<CatalogSnapshot>, Arc<Rule>), Error> {
         let deadline = commit::deadline();
         let pattern = Pattern::parse(&request.r#type, &request.pattern).map_err(|error| {
-            let field = if error == dnc_core::rule::PatternError::Type { "type" } else { "pattern" };
+            let field = if error == dnc_core::registry::rule::PatternError::Type { "type" } else { "pattern" };
             InvalidField::new(field, error.to_string())
         })?;
         InvalidField::check_len("description", &request.description, MAX_TEXT_BYTES)?;
@@ -218,7 +218,7 @@ impl Diagnose for Error {
 #[cfg(test)]
 mod tests {
     use dnc_cluster::testing::{FakeCluster, number};
-    use dnc_core::tenant::ListTerms;
+    use dnc_core::catalog::tenant::ListTerms;
     use dnc_proto::v1::AddRuleRequest;
 
     use super::*;

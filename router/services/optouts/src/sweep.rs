@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::{Catalog, Change};
-use dnc_core::command::{MAX_SWEEP, ShardCommand, ShardReply};
-use dnc_core::ids::{NodeId, ShardId};
+use dnc_core::shard::command::{MAX_SWEEP, ShardCommand, ShardReply};
 use futures::StreamExt;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;

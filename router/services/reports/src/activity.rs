@@ -1,8 +1,8 @@
 //! Checks and opt-outs by hour, so that a client can add them up for the days of any time zone.
 
 use dnc_clock::today;
-use dnc_core::counts::HourlyCounter;
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
+use dnc_core::shard::counts::HourlyCounter;
 use dnc_proto::v1;
 use jiff::ToSpan;
 

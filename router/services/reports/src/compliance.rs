@@ -1,7 +1,7 @@
 //! The check counts and list ages of the compliance report, for auditors.
 
 use dnc_clock::today;
-use dnc_core::counts::Counts;
+use dnc_core::shard::counts::Counts;
 use dnc_proto::v1;
 
 use super::lists::{list_age, saturating_u32, sync_history, visible_registries};

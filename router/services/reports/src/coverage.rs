@@ -5,12 +5,12 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use dnc_core::area::Area;
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::TenantId;
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::catalog::view::{ListAvailability, RegistryCoverage};
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::registry::{Coverage, Registry, RegistryKind, SourceFile};
-use dnc_core::view::{ListAvailability, RegistryCoverage};
 use dnc_proto::v1;
 use jiff::Span;
 use jiff::civil::Date;

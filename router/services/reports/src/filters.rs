@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dnc_cluster::NodeReplicas;
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proto::{internal as wire, v1};
 use tokio::time::Instant;
 

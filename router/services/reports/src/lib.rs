@@ -21,12 +21,12 @@ use std::time::Duration;
 
 use dnc_cluster::counting::{CheckCounters, shard_of};
 use dnc_cluster::{QueryError, SharedCluster, can_serve};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::ids::{ShardId, TenantId};
 use dnc_core::catalog::Catalog;
-use dnc_core::counts::Counts;
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
-use dnc_core::ids::{ShardId, TenantId};
-use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
+use dnc_core::shard::counts::Counts;
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use futures::{StreamExt, TryStreamExt};
 use jiff::civil::Date;

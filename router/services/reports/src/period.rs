@@ -2,7 +2,7 @@
 
 use jiff::civil::Date;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 
 /// The maximum length of a report's period.
 pub const MAX_DAYS: i32 = 400;

@@ -8,13 +8,13 @@ use std::time::Duration;
 use dnc_clock::{now_ms, today};
 use dnc_cluster::testing::{FakeCluster, SHARDS, WriteMode};
 use dnc_cluster::{NodeReplicas, NodeWarmResult};
+use dnc_core::base::ids::{RegistryId, TenantId};
+use dnc_core::catalog::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
-use dnc_core::counts::Counts;
-use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::registry::{
     Claim, ContentSummary, Coverage, ImportReport, RegistryKind, SourceFile, SyncOutcome, SyncRecord, SyncTrigger,
 };
-use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
+use dnc_core::shard::counts::Counts;
 use dnc_proto::internal::{Replica, ReplicasResponse, Warmed};
 use jiff::civil::{Date, date};
 

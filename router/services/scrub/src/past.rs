@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dnc_api::{Call, Result};
 use dnc_cluster::actor;
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_diagnostic::reason;
 use dnc_optouts::history::{History, RECORD_TIMEOUT, STORED_SCRUB_SOURCE};
 use dnc_scrub::ScrubResults;

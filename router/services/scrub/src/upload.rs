@@ -11,7 +11,7 @@ use dnc_api::layouts::{FileHeader, name_and_options};
 use dnc_api::upload::{self, SpooledFile};
 use dnc_api::{Call, Result};
 use dnc_cluster::shares::Permit;
-use dnc_core::failure::{Failure, InvalidField};
+use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_pipeline::CallDetails;
 use dnc_proto::v1;
 use dnc_scrub::{CheckError, Checker, Preview, Scrub, ScrubMode, ScrubResults};

@@ -10,8 +10,8 @@ use std::time::Duration;
 use dnc_api::{Error, Result};
 use dnc_cluster::{SharedCluster, actor, commit};
 use dnc_core::catalog::history::PreviousValue;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::catalog::{Catalog, Change};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_proto::v1;
 
 use crate::lineage::Lineage;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use dnc_api::grpc::Methods;
 use dnc_api::rest::Routes;
 use dnc_api::{Call, Context, Error, Result, Service, Task};
-use dnc_core::failure::FailureKind;
+use dnc_core::base::failure::FailureKind;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 use dnc_remote::SyncOptions;

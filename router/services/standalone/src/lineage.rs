@@ -15,7 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 use dnc_api::rest::{Body, Problem, body_problem};
 use dnc_api::{Call, Error, Result};
 use dnc_cluster::SharedCluster;
-use dnc_core::failure::FailureKind;
+use dnc_core::base::failure::FailureKind;
 use dnc_diagnostic::reason;
 use dnc_keyring::Keyring;
 use serde::{Deserialize, Serialize};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_keyring::Keyring;
 use dnc_remote::StorageAccess;
 use serde::{Deserialize, Serialize};

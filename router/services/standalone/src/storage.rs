@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dnc_audit::archive::storage::ArchiveStorage;
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1;
 use dnc_remote::{LOCATION_NOT_ALLOWED, Location, StorageAccess, SyncOptions};
 use futures::{StreamExt, TryStreamExt};

@@ -10,10 +10,12 @@ use std::sync::Arc;
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::commit::{self, ChangeError};
-use dnc_core::access::{AccessDeniedError, ApiKey, KeyId, KeyRecord, ParseKeyIdError, ParseRoleError, Principal, Role};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::access::{
+    AccessDeniedError, ApiKey, KeyId, KeyRecord, ParseKeyIdError, ParseRoleError, Principal, Role,
+};
 use dnc_core::catalog::{CatalogRejection, Change};
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
-use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_keyring::api_key::generate;
@@ -211,7 +213,7 @@ impl ApiKeys {
         change: impl FnOnce(KeyRecord) -> Change,
     ) -> Result<IssuedKey, Error> {
         // A new cluster reaches the feature level for API keys shortly after it becomes ready, so wait for it briefly.
-        self.cluster.wait_for_level(dnc_core::access::API_KEYS_LEVEL).await;
+        self.cluster.wait_for_level(dnc_core::catalog::access::API_KEYS_LEVEL).await;
         let (_, snapshot) = commit::propose(&self.cluster, &change(record.clone()), commit::deadline()).await?;
         info!(key = %record.id, role = %record.role, "API key created");
         Ok(IssuedKey { snapshot, record: Arc::new(record), key, notes: Vec::new() })
@@ -246,7 +248,7 @@ impl Diagnose for Error {
 #[cfg(test)]
 mod tests {
     use dnc_cluster::testing::FakeCluster;
-    use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms};
+    use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms};
 
     use super::*;
 

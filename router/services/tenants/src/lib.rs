@@ -23,13 +23,13 @@ use std::sync::Arc;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
-use dnc_core::access::{Access, AccessDeniedError, Principal};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::ids::TenantId;
+use dnc_core::base::release::{LEVEL_5, LEVEL_6};
+use dnc_core::catalog::access::{Access, AccessDeniedError, Principal};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, SettingsPatch, Tenant};
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
-use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
-use dnc_core::release::{LEVEL_5, LEVEL_6};
-use dnc_core::tenant::{DEFAULT_TENANT_ID, ListTerms, SettingsPatch, Tenant};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;

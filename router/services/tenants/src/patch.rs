@@ -4,16 +4,16 @@
 //! current subscriptions, and `drops` removes some. `edition` is the expected resource version, or 0 for any. A change
 //! *loosens* the settings if it can turn a listed number CLEAR. An audit policy's `hold` is a legal hold.
 
-use dnc_core::access::{Access, Principal};
-use dnc_core::audit::{RecordingMode, TenantAuditPolicy};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::release::LEVEL_6;
+use dnc_core::base::scope_name::DeclaredNames;
+use dnc_core::catalog::access::{Access, Principal};
+use dnc_core::catalog::audit::{RecordingMode, TenantAuditPolicy};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ExemptionSource, ListTerms, SettingsPatch, Tenant, TenantOptions};
 use dnc_core::catalog::{Catalog, CatalogRejection};
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::gate::RolloutStage;
+use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
 use dnc_core::registry::Registry;
-use dnc_core::release::LEVEL_6;
-use dnc_core::scope_name::DeclaredNames;
-use dnc_core::suppression::MAX_TEXT_BYTES;
-use dnc_core::tenant::{DEFAULT_TENANT_ID, ExemptionSource, ListTerms, SettingsPatch, Tenant, TenantOptions};
+use dnc_core::verdict::gate::RolloutStage;
 use dnc_proto::v1::{self, TenantSettingsPatch};
 use jiff::civil::Date;
 
@@ -197,7 +197,7 @@ fn set_source_max_age(options: &mut TenantOptions, name: &str, days: u32, today:
     const FIELD: &str = "exemption_max_age_days";
     InvalidField::require(FIELD, name, MAX_TEXT_BYTES)?;
     let sources = &mut options.exemption_sources;
-    let spellings = sources.extract_if(.., |stored, _| dnc_core::exemption::is_same_source(stored, name));
+    let spellings = sources.extract_if(.., |stored, _| dnc_core::optouts::exemption::is_same_source(stored, name));
     let imported_on = spellings.map(|(_, source)| source.imported_on).min().unwrap_or(today);
     match days {
         0 => {}

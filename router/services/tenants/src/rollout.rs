@@ -3,12 +3,12 @@
 
 use dnc_clock::today;
 use dnc_cluster::SharedCluster;
-use dnc_core::counts::Counts;
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
-use dnc_core::gate::{GateOutcome, RolloutStage, can_roll_out};
-use dnc_core::ids::TenantId;
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::tenant::Subscriptions;
 use dnc_core::registry::Registry;
-use dnc_core::tenant::Subscriptions;
+use dnc_core::shard::counts::Counts;
+use dnc_core::verdict::gate::{GateOutcome, RolloutStage, can_roll_out};
 use dnc_diagnostic::{Diagnose, Reason};
 use dnc_proto::v1;
 use dnc_reports::{Period, ReportScope, Reports};

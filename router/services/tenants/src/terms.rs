@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::Catalog;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::RegistryId;
-use dnc_core::jurisdiction::Regions;
-use dnc_core::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
+use dnc_core::catalog::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
+use dnc_core::number::jurisdiction::Regions;
 use dnc_proto::v1;
 
 /// Returns `base` with its subscriptions and requirements replaced by those given.

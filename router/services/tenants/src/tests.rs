@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use dnc_cluster::testing::FakeCluster;
-use dnc_core::tenant::Subscriptions;
+use dnc_core::catalog::tenant::Subscriptions;
 use dnc_proto::v1::{CreateTenantRequest, RegistryAreas, UpdateTenantRequest};
 
 use super::*;
@@ -209,7 +209,7 @@ async fn a_legal_hold_rejects_shorter_retention_and_turning_recording_off() {
     let tenants = Tenants::new(fake.into());
     let set = async |audit| {
         let request = v1::TenantSettingsPatch { audit: Some(audit), ..Default::default() };
-        tenants.patch(&admin(), dnc_core::tenant::DEFAULT_TENANT_ID, &request).await
+        tenants.patch(&admin(), dnc_core::catalog::tenant::DEFAULT_TENANT_ID, &request).await
     };
     let hold = |reason: &str| v1::SetAuditPolicyRequest { hold: Some(reason.into()), ..Default::default() };
     let recording = |mode: &str| v1::SetAuditPolicyRequest { recording: mode.into(), ..Default::default() };

@@ -152,7 +152,7 @@ async fn may_call_is_true_for_clear_and_false_for_unknown() {
 
 #[tokio::test]
 async fn omitting_reports_keeps_an_enforced_policy() {
-    use dnc_core::tenant::{DEFAULT_TENANT_ID, SettingsPatch, TenantOptions};
+    use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, SettingsPatch, TenantOptions};
     let (fake, mut options) = (FakeCluster::at_latest_level(), TenantOptions::default());
     options.policies.consent = dnc_core::policy::PolicyMode::Enforce;
     let patch = SettingsPatch { options: Some(options), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };

@@ -1,7 +1,7 @@
 //! The session endpoint, and the author name that a change is recorded under.
 
 use dnc_core::catalog::Change;
-use dnc_core::tenant::ListTerms;
+use dnc_core::catalog::tenant::ListTerms;
 use dnc_pipeline::AuthMode;
 use dnc_pipeline::jwt::testing::{self, Signer};
 use dnc_pipeline::jwt::{JwtOptions, PublicKeys, TokenVerifier};

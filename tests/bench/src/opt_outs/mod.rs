@@ -10,8 +10,8 @@ mod report;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use dnc_core::generate::{NationalList, Random};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::generate::{NationalList, Random};
 use dnc_load::Query;
 use dnc_tests::cluster::ClusterSize;
 use futures::FutureExt;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
-use dnc_core::generate::Random;
+use dnc_core::number::generate::Random;
 use dnc_core::verdict::Verdict;
 use dnc_tests::cluster::RouterEndpoint;
 use dnc_tests::grpc::forced_import_header;

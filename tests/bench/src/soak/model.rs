@@ -7,8 +7,8 @@ use std::ops::{Range, RangeInclusive};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use dnc_core::generate::{Permutation, Random};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::generate::{Permutation, Random};
 use dnc_core::verdict::Verdict;
 use dnc_tests::lists::{AREAS, ListContents};
 

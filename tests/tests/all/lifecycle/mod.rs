@@ -5,8 +5,8 @@
 mod records;
 
 use anyhow::{Context, Result, ensure};
-use dnc_core::record::Table;
-use dnc_core::suppression::REVIEW_REASON;
+use dnc_core::optouts::suppression::REVIEW_REASON;
+use dnc_core::shard::record::Table;
 use dnc_proto::v1;
 use dnc_tests::cluster::{Cluster, ClusterSize, WithAuditLog, WithBackup};
 use dnc_tests::http;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use dnc_core::failure::{Failure, FailureKind};
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use serde_json::{Value, json};
 use utoipa::PartialSchema;

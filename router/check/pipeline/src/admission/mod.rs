@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_cluster::shares::{Account, FairSemaphore, Permit, Shortfall};
+use dnc_core::base::failure::{Failure, FailureKind};
+use dnc_core::base::ids::TenantId;
+use dnc_core::base::share::Shortage;
 use dnc_core::catalog::Catalog;
-use dnc_core::failure::{Failure, FailureKind};
-use dnc_core::ids::TenantId;
-use dnc_core::share::Shortage;
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use parking_lot::Mutex;
 

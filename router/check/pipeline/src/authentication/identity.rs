@@ -1,8 +1,8 @@
 //! Identifies the owner of a credential, so that the console can show only the actions that its user may take.
 
 use dnc_clock::now_ms;
-use dnc_core::access::Principal;
-use dnc_core::access::users::SESSION_PREFIX;
+use dnc_core::catalog::access::Principal;
+use dnc_core::catalog::access::users::SESSION_PREFIX;
 use dnc_meta_client::CatalogSnapshot;
 
 use super::jwt::{OidcClient, TokenVerifier};

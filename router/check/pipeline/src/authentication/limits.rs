@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use dnc_core::access::{KeyId, KeyRecord, RateLimiter};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::access::{KeyId, KeyRecord, RateLimiter};
 use dnc_core::registry::check_name;
 use dnc_meta_client::CatalogSnapshot;
 use parking_lot::Mutex;

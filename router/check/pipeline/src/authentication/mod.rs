@@ -3,7 +3,7 @@
 //! [`Authentication::authenticate`] runs when a request arrives, and [`Session::recheck`] before its response is sent.
 //! By then the router has the newest catalog (cluster metadata) that the responding shards know. So a key whose
 //! revocation was acknowledged gets no check result, even if the router is cut off from the metadata servers. Roles are
-//! defined in `dnc_core::access`.
+//! defined in `dnc_core::catalog::access`.
 
 mod identity;
 pub mod jwt;
@@ -19,10 +19,10 @@ use std::time::Duration;
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::shares::Account;
-use dnc_core::access::users::SESSION_PREFIX;
-use dnc_core::access::{AccessDeniedError, ApiKey, ParseApiKeyError, Principal, constant_time_eq};
-use dnc_core::failure::{Failure, FailureKind};
-use dnc_core::privacy::{log_key, masked_account};
+use dnc_core::base::failure::{Failure, FailureKind};
+use dnc_core::catalog::access::users::SESSION_PREFIX;
+use dnc_core::catalog::access::{AccessDeniedError, ApiKey, ParseApiKeyError, Principal, constant_time_eq};
+use dnc_core::number::privacy::{log_key, masked_account};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use http::HeaderValue;

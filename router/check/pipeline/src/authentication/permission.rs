@@ -1,6 +1,6 @@
 //! Converts an endpoint's declared access rule to the permission that a role must have.
 
-use dnc_core::access::{Access, AccessScope, Permission};
+use dnc_core::catalog::access::{Access, AccessScope, Permission};
 use dnc_proto::endpoint::{self, Endpoint};
 
 /// Returns the access that a key needs for an endpoint, or `None` if the endpoint is public.

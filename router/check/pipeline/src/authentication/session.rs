@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
-use dnc_core::access::{Principal, RateLimiter};
+use dnc_core::catalog::access::{Principal, RateLimiter};
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::number::PhoneNumber;
-use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::verdict::CallScope;
 use dnc_meta_client::CatalogSnapshot;
 use http::HeaderValue;
@@ -56,7 +56,7 @@ pub(super) struct Validity {
     /// For a token that does not have exactly one tenant: the session is reused only while this stays the same.
     pub tenant_choice: Option<TenantChoice>,
     /// For a sign-in with a password: its record among the user's sessions.
-    pub sign_in: Option<dnc_core::access::users::TokenRecord>,
+    pub sign_in: Option<dnc_core::catalog::access::users::TokenRecord>,
 }
 
 /// The inputs that select a token's tenant.

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_meta_client::CatalogSnapshot;
 use parking_lot::Mutex;
 use tracing::warn;

@@ -12,8 +12,8 @@ use std::hash::{BuildHasher, Hash};
 use std::ops::Range;
 use std::sync::Arc;
 
-use dnc_core::bits::{CHUNK_LEN, ones};
-use dnc_core::ids::TenantId;
+use dnc_core::base::bits::{CHUNK_LEN, ones};
+use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Findings, Verdict, evaluate};
 

@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
+use dnc_core::base::ids::NodeId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::NodeId;
 use dnc_meta_client::{CatalogSnapshot, trace};
 use dnc_planted::Bug;
 use dnc_proto::internal as wire;

@@ -4,9 +4,10 @@
 
 use std::time::Duration;
 
+use dnc_core::base::ids::NodeId;
+use dnc_core::base::release;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::NodeId;
-use dnc_core::{codec, release};
+use dnc_core::codec;
 use dnc_meta_client::discovery::{self, ClusterId, DiscoveryReply};
 use dnc_meta_client::{CatalogCache, CatalogSnapshot, MetaClient, OfferError};
 use dnc_proto::internal as wire;

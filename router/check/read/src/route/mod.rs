@@ -20,10 +20,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
+use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{CallScope, CheckTime};
-use dnc_core::view::View;
 use dnc_meta_client::nodes::NodeConnector;
 use dnc_meta_client::{CatalogCache, CatalogSnapshot, MetaClient};
 use dnc_planted::Bug;

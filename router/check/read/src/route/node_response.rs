@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::vec;
 
-use dnc_core::bits::{Bits, is_set, word};
-use dnc_core::ids::RegistryId;
+use dnc_core::base::bits::{Bits, is_set, word};
+use dnc_core::base::ids::RegistryId;
 use dnc_proto::internal as wire;
 
 use super::shard_read::ReplicaError;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::{NodeId, ShardId};
 use dnc_meta_client::nodes::{NodeChannel, NodeConnector};
 pub use dnc_meta_client::nodes::{client, connect, request, tcp_connector};
 use dnc_proto::internal as wire;

@@ -1,7 +1,7 @@
 //! Plans a check: groups its numbers by shard, and selects the replicas that are most likely to respond. No I/O.
 
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::{NodeId, ShardId};
 use dnc_core::number::PhoneNumber;
 use dnc_proto::internal::NodeCheckRequest;
 
@@ -133,8 +133,8 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
+    use dnc_core::base::ids::RequestId;
     use dnc_core::catalog::{Move, Plan, PlanInfo, ShardMap};
-    use dnc_core::ids::RequestId;
 
     fn eight_shard_catalog() -> Catalog {
         Catalog { shard_map: ShardMap { replicas: vec![vec![1, 2, 3]; 8] }, ..Catalog::default() }

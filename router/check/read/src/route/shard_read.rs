@@ -8,11 +8,11 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use dnc_core::base::ids::{NodeId, Position, RegistryId, ShardId};
 use dnc_core::codec;
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::{NodeId, Position, RegistryId, ShardId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::read_rule::{ReadDecision, ReplicaReadStatus, decide_read};
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::verdict::read_rule::{ReadDecision, ReplicaReadStatus, decide_read};
 use dnc_core::verdict::{Findings, OptOutFinding};
 use dnc_planted::Bug;
 use dnc_proto::internal as wire;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use dnc_core::ids::NodeId;
+use dnc_core::base::ids::NodeId;
 use dnc_meta_client::check_channel::CheckChannel;
 use dnc_meta_client::nodes::{NodeChannel, client, request_for_cluster};
 use dnc_proto::internal as wire;

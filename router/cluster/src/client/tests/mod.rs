@@ -7,11 +7,11 @@ mod scripted;
 
 use std::time::Duration;
 
-use dnc_core::command::ShardCommand;
-use dnc_core::ids::{RequestId, ShardId};
+use dnc_core::base::ids::{RequestId, ShardId};
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{Origin, Suppression};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::optouts::suppression::{Origin, Suppression};
+use dnc_core::shard::command::ShardCommand;
 use dnc_core::verdict::{CallScope, Cause, OptOutFinding, Verdict};
 use dnc_proto::internal as wire;
 use tokio::time::{Instant, timeout};
@@ -33,7 +33,7 @@ async fn check(client: &ShardClient, time_limit: Duration) -> Verdict {
 
 fn opt_out() -> OptOutFinding {
     OptOutFinding::new(
-        dnc_core::ids::RegistryId(2),
+        dnc_core::base::ids::RegistryId(2),
         &Suppression::new(RequestId(1), DEFAULT_TENANT_ID, Origin::Consumer, 0),
     )
 }
@@ -52,7 +52,7 @@ async fn router_below_the_feature_level_returns_unknown() {
     assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Clear);
     let mut newer = cluster.catalog.clone();
     newer.revision += 1;
-    newer.level = dnc_core::release::MAX_FEATURE_LEVEL + 1;
+    newer.level = dnc_core::base::release::MAX_FEATURE_LEVEL + 1;
     assert!(cluster.cache.offer(newer).is_err());
     assert_eq!(check(&cluster.client, TIMEOUT).await, Verdict::Unknown(Cause::Unavailable));
 }
@@ -120,7 +120,7 @@ async fn replica_status_queries_every_node_with_an_address() {
     assert!(status.iter().all(|status| status.result.is_ok()), "{status:?}");
     assert_eq!(status.iter().map(|status| status.node).collect::<Vec<_>>(), [1, 2, 3, 4]);
     // Version status is requested only from nodes that have replicas.
-    let (registry, version) = (dnc_core::ids::RegistryId(1), dnc_core::ids::VersionId(1));
+    let (registry, version) = (dnc_core::base::ids::RegistryId(1), dnc_core::base::ids::VersionId(1));
     let status = cluster.client.version_status(registry, version, Instant::now() + TIMEOUT).await;
     assert_eq!(status.len(), 3);
 }

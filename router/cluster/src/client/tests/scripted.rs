@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_core::base::ids::NodeId;
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NodeAddresses, ShardMap};
 use dnc_core::codec;
-use dnc_core::command::ShardReply;
-use dnc_core::ids::NodeId;
 use dnc_core::registry::{RegistryKind, Settings};
+use dnc_core::shard::command::ShardReply;
 use dnc_core::verdict::OptOutFinding;
 use dnc_meta_client::check_channel::CheckHandler;
 use dnc_meta_client::{CatalogCache, MetaClient, check_channel, nodes};

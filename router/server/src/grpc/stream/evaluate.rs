@@ -3,7 +3,7 @@
 
 use std::future::Future;
 
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_core::policy::CallOptions;
 use dnc_pipeline::{AuditIds, CallDetails, Rejection, RequestContext, Ticket};
 use dnc_proto::{CheckResponseEncoder, v1};

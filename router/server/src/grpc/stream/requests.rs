@@ -7,7 +7,7 @@ use std::error::Error;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::policy::CallOptions;
 use dnc_proto::v1;

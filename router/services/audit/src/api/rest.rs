@@ -8,7 +8,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use dnc_api::Call;
 use dnc_api::rest::{NamePath, Params, PhoneText, Problem, Tenant, TenantHeader, parameter_problem};
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;

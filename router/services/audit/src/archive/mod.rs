@@ -22,7 +22,7 @@ pub mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_keyring::Keyring;
 use dnc_proof::block::{Block, BlockKey, OpenBlockError};
 use dnc_remote::SyncOptions;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proof::entry::Partition;
 use dnc_proof::merkle::Hash;
 use jiff::civil::Date;

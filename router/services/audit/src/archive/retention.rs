@@ -1,7 +1,7 @@
 //! Determines how long the audit records of a tenant, or of the cluster, are kept.
 
-use dnc_core::audit::TenantAuditPolicy;
 use dnc_core::catalog::Catalog;
+use dnc_core::catalog::audit::TenantAuditPolicy;
 use dnc_proof::entry::{CLUSTER, Partition, RecordKind};
 use jiff::civil::Date;
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_remote::{Location, SyncOptions, object_storage_cause, open_bucket_with_checksums};
 use dnc_retry::RetryPolicy;
 use opendal::options::WriteOptions;

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::audit::Actor;
+use dnc_core::base::ids::{Position, ShardId, TenantId};
 use dnc_core::catalog::Catalog;
+use dnc_core::catalog::audit::Actor;
 use dnc_core::codec;
-use dnc_core::ids::{Position, ShardId, TenantId};
-use dnc_core::journal::{EventGroup, JournalEntry};
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::journal::{EventGroup, JournalEntry};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_planted::Bug;
 use dnc_proof::entry::{LogEvent, Partition, RecordKind};
 use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};

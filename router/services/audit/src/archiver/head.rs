@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_cluster::{SharedCluster, cells};
-use dnc_core::cell::CellName;
-use dnc_core::ids::{Position, ShardId};
+use dnc_core::base::ids::{Position, ShardId};
+use dnc_core::shard::cell::CellName;
 use dnc_proof::merkle::Tree;
 use serde::{Deserialize, Serialize};
 

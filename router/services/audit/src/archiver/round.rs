@@ -7,9 +7,9 @@
 use std::sync::Arc;
 
 use dnc_clock::now_ms;
+use dnc_core::base::ids::ShardId;
 use dnc_core::catalog::Change;
-use dnc_core::command::ShardCommand;
-use dnc_core::ids::ShardId;
+use dnc_core::shard::command::ShardCommand;
 use dnc_planted::Bug;
 use dnc_proof::block::{self, SealedBlock};
 use dnc_proof::entry::{BlockEntry, Entry, LogEvent, Partition};

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::note::{KeyRole, PublicKey};
 use dnc_proof::{merkle, witness};

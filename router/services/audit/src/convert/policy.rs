@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use dnc_core::catalog::tenant::TenantOptions;
 use dnc_core::policy::{AttemptDenial, AttemptsResult, CallOptions, Compliance, StateRulesResult};
-use dnc_core::tenant::TenantOptions;
 use dnc_proof::facts::RecordOutcome;
 use dnc_read::policy::PolicyResults;
 

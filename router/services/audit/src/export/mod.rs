@@ -5,7 +5,7 @@ mod parquet;
 use std::str::FromStr;
 
 use dnc_cluster::shares::Account;
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_diagnostic::Diagnostic;
 use dnc_files::spreadsheet::harmless;
 use dnc_proto::v1;

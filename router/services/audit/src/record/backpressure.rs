@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_pipeline::{CheckRecord, Receipt};
 use foldhash::HashMap;
 use futures::future::BoxFuture;

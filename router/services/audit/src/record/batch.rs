@@ -1,6 +1,6 @@
 //! The format in which a router writes audit records to a journal, a shard's queue of unarchived records.
 
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_proof::entry::RecordKind;
 use serde::{Deserialize, Serialize};
 

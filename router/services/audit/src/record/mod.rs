@@ -12,7 +12,7 @@ mod send;
 use std::sync::Arc;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_pipeline::{AuditIds, CheckRecord, Receipt};
 use dnc_planted::Bug;
 use dnc_proof::entry::RecordKind;

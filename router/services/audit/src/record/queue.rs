@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use dnc_clock::now_ms;
 use dnc_cluster::actor;
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_core::policy::{Address, CallOptions};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proof::entry::RecordKind;

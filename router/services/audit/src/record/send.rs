@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use dnc_cluster::{SharedCluster, WriteError};
+use dnc_core::base::ids::ShardId;
 use dnc_core::codec;
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::ids::ShardId;
+use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_retry::RetryPolicy;
 use tokio::time::{Instant, sleep};
 

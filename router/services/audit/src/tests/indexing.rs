@@ -1,8 +1,8 @@
 //! Tests that the phone number index saves reads and never changes a result.
 
-use dnc_core::audit::TenantAuditPolicy;
 use dnc_core::catalog::Change;
-use dnc_core::tenant::SettingsPatch;
+use dnc_core::catalog::audit::TenantAuditPolicy;
+use dnc_core::catalog::tenant::SettingsPatch;
 use jiff::civil::Date;
 
 use super::*;

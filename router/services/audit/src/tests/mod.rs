@@ -11,7 +11,7 @@ use std::path::PathBuf;
 
 use dnc_clock::now_ms;
 use dnc_cluster::testing::{FakeCluster, clear_evaluation, number};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_proof::proof::Proof;
 use dnc_proto::v1;
 

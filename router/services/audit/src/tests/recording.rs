@@ -3,8 +3,8 @@
 //! A *packed* check is a bulk check of numbers encoded as integers.
 
 use dnc_cluster::testing::WriteMode;
-use dnc_core::audit::{self, RecordingMode};
 use dnc_core::catalog::Change;
+use dnc_core::catalog::audit::{self, RecordingMode};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_pipeline::{
     Api, AuthSettings, CallDetails, Limits, Outputs, PeerState, Pipeline, RequestContext, RequestHead, testing,

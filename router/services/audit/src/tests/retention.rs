@@ -1,8 +1,8 @@
 //! Tests of erasure, expiry and legal holds.
 
-use dnc_core::audit::TenantAuditPolicy;
 use dnc_core::catalog::Change;
-use dnc_core::tenant::SettingsPatch;
+use dnc_core::catalog::audit::TenantAuditPolicy;
+use dnc_core::catalog::tenant::SettingsPatch;
 
 use super::*;
 

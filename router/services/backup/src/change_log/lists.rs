@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
+use dnc_core::base::ids::{RegistryId, VersionId};
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::{RegistryId, VersionId};
 use dnc_core::registry::Registry;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};

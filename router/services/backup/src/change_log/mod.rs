@@ -22,11 +22,11 @@ pub mod testing;
 mod writer;
 
 use dnc_cluster::SharedCluster;
+use dnc_core::base::ids::{RegistryId, ShardId};
 use dnc_core::catalog::Catalog;
-use dnc_core::changes::EntryChange;
-use dnc_core::feed::Topic;
-use dnc_core::ids::{RegistryId, ShardId};
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::changes::EntryChange;
+use dnc_core::shard::feed::Topic;
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_core::{codec, hex};
 use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};

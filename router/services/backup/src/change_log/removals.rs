@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::record::Record;
+use dnc_core::shard::record::Record;
 use futures::TryStreamExt;
 
 use super::replay::{EntryKey, Replay, entry_key};

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::changes::{ChangeKind, EntryChange};
-use dnc_core::ids::{RegistryId, RequestId, TenantId};
+use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::record::Record;
+use dnc_core::shard::changes::{ChangeKind, EntryChange};
+use dnc_core::shard::record::Record;
 use dnc_diagnostic::{Diagnostic, reason};
 use futures::{Stream, StreamExt, TryStreamExt};
 

@@ -1,6 +1,6 @@
 //! Writes change logs for tests, without a cluster.
 
-use dnc_core::changes::EntryChange;
+use dnc_core::shard::changes::EntryChange;
 
 use super::{CatalogCopy, ChangeLog, Checkpoint, Head, Segment};
 use crate::catalog::CatalogBackup;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::{SharedCluster, cells};
-use dnc_core::cell::CellName;
-use dnc_core::release::LEVEL_6;
+use dnc_core::base::release::LEVEL_6;
+use dnc_core::shard::cell::CellName;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 

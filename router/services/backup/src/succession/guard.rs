@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::{can_serve, commit};
+use dnc_core::base::release::LEVEL_6;
 use dnc_core::catalog::ReplacementState::{Contested, Lifted, Stopped};
 use dnc_core::catalog::{Catalog, Change, Fence, Replacement};
-use dnc_core::release::LEVEL_6;
 use dnc_proto::v1;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;

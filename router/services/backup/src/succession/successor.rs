@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use dnc_clock::now_ms;
 use dnc_cluster::commit;
+use dnc_core::base::release::LEVEL_6;
 use dnc_core::catalog::{Change, MAX_PREDECESSORS, RestoreKind};
-use dnc_core::release::LEVEL_6;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_proto::v1;
 

@@ -6,7 +6,7 @@ use dnc_api::upload::{SpooledFile, UploadedFile, split_items};
 use dnc_api::{Call, Result, header_and_file};
 use dnc_audit::Export;
 use dnc_cluster::actor;
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_optouts::history::History;
 use dnc_proto::v1;
 use dnc_reports::{Period, ReportScope};

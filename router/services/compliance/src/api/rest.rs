@@ -11,7 +11,7 @@ use axum::response::{Html, IntoResponse, Response};
 use dnc_api::Call;
 use dnc_api::rest::{Params, Problem, Tenant, TenantHeader, parameter_problem};
 use dnc_api::upload::{chunks, receive, response};
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use dnc_cluster::actor;
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::TenantId;
-use dnc_core::job::{Job, JobKind};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::job::{Job, JobKind};
 use dnc_diagnostic::reason;
 use dnc_optouts::history::{History, check_reason};
 use dnc_proof::facts::RecordOutcome;

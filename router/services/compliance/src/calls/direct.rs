@@ -7,7 +7,7 @@ use std::sync::Arc;
 use dnc_audit::archive::{Log, ScanScope};
 use dnc_audit::{Error, convert};
 use dnc_clock::format_rfc3339;
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_files::{is_routine_disposition, is_stop_disposition};
 use dnc_proof::block::Block;
 use dnc_proof::entry::RecordKind;

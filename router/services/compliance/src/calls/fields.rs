@@ -1,6 +1,6 @@
 //! Converts the values of a call log's row to the fields of a call.
 
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_core::policy::{Address, CallProfile, Channel, Purpose, Technology};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{Automation, CallKind, Field, FileKind};

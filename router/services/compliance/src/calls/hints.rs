@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dnc_core::base::scope_name;
+use dnc_core::catalog::tenant::TenantOptions;
 use dnc_core::policy::{Channel, Purpose};
-use dnc_core::scope_name;
-use dnc_core::tenant::TenantOptions;
 use dnc_files::{Automation, CallKind};
 use foldhash::HashMap;
 

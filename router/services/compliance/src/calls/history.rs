@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dnc_cluster::{SharedCluster, number_history};
-use dnc_core::ids::{ShardId, TenantId, VersionId};
+use dnc_core::base::ids::{ShardId, TenantId, VersionId};
+use dnc_core::base::release::LEVEL_5;
 use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::{HistoryPage, HistoryQuery, NumberHistory};
-use dnc_core::release::LEVEL_5;
+use dnc_core::shard::number_history::{HistoryPage, HistoryQuery, NumberHistory};
 use dnc_meta_client::CatalogSnapshot;
 use foldhash::HashMap;
 use futures::{StreamExt, stream};

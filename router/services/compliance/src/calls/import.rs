@@ -4,8 +4,8 @@
 use std::io::{Read, Seek};
 
 use dnc_api::upload::UploadedFile;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::RequestId;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::RequestId;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{ReadAs, RejectTable};
 use dnc_optouts::file::upload::describe;

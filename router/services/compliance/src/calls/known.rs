@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use dnc_audit::archive::{Log, ScanScope};
 use dnc_audit::{Error, convert};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_proof::block::Block;
 use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, RecordContext};

@@ -6,7 +6,7 @@ use std::io::{Read, Seek};
 use dnc_api::upload::UploadedFile;
 use dnc_audit::convert::{midnight_ms, millis};
 use dnc_clock::format_rfc3339;
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, SkipReason, TimeParser};
 use dnc_proto::v1::{CallLogProgress, DatedRequest, MadeCall, UnreadCallRow};

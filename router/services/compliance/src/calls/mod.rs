@@ -20,7 +20,7 @@ pub mod verdict;
 use std::collections::BTreeMap;
 
 use dnc_audit::convert;
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
 use dnc_core::policy::{Address, CallOptions, CallProfile, Technology};
 use dnc_files::{Automation, TimeParser};

@@ -1,7 +1,7 @@
 //! Checks that a call log is a correction of the import that it replaces, so that a mistake withdraws no violation.
 
-use dnc_core::generate::mix;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::generate::mix;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 use jiff::{SignedDuration, Timestamp};

@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dnc_audit::convert::{self, policy};
+use dnc_core::base::ids::RequestId;
+use dnc_core::base::release::LEVEL_5;
+use dnc_core::base::scope_name;
 use dnc_core::catalog::history::{Epoch, MAX_SKEW_MS, PastView, Timeline};
-use dnc_core::exemption::Exemption;
-use dnc_core::ids::RequestId;
-use dnc_core::number_history::NumberHistory;
+use dnc_core::catalog::tenant::TenantOptions;
+use dnc_core::optouts::exemption::Exemption;
+use dnc_core::optouts::suppression::{Origin, Scope};
 use dnc_core::policy::{CallProfile, LineType, StateSet};
 use dnc_core::registry::RegistryKind;
-use dnc_core::release::LEVEL_5;
-use dnc_core::scope_name;
-use dnc_core::suppression::{Origin, Scope};
-use dnc_core::tenant::TenantOptions;
+use dnc_core::shard::number_history::NumberHistory;
 use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Findings, OptOutFinding, Verdict, evaluate};
 use dnc_proof::facts::{Fact, RecordOutcome};
 use foldhash::HashSet;
@@ -411,8 +411,9 @@ impl EpochEvaluator<'_> {
 
 /// The brands and the campaigns that a number's opt-outs and exemptions name, if any. The call's own come first.
 pub fn relevant_names(number: &NumberHistory, call: &ReportedCall) -> Option<[Vec<String>; 2]> {
-    let has_not_ended =
-        |end: &Option<dnc_core::suppression::Removal>| end.as_ref().is_none_or(|end| end.removed_ms > call.at_ms);
+    let has_not_ended = |end: &Option<dnc_core::optouts::suppression::Removal>| {
+        end.as_ref().is_none_or(|end| end.removed_ms > call.at_ms)
+    };
     let exemptions = number.exemptions.iter().filter(|(_, end)| has_not_ended(end));
     let mut names = [
         Vec::from_iter(exemptions.map(|(exemption, _)| exemption.brand()).filter(|name| !name.is_empty())),

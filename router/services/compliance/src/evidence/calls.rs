@@ -1,6 +1,6 @@
 //! Describes a number's calls and unread rows, for the evidence page.
 
-use dnc_core::ids::RequestId;
+use dnc_core::base::ids::RequestId;
 use dnc_proto::v1::{AuditRecord, EvidenceCall};
 
 use super::sentences::{SentenceWriter, detail};

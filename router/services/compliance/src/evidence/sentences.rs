@@ -2,7 +2,7 @@
 
 use dnc_audit::convert::{self, timestamp};
 use dnc_core::number::PhoneNumber;
-use dnc_core::reassigned::{AnswerKind, ReassignedAnswer, next_refresh};
+use dnc_core::optouts::reassigned::{AnswerKind, ReassignedAnswer, next_refresh};
 use dnc_proto::v1::{AuditRecord, Evidence};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;

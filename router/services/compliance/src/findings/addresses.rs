@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 
 use dnc_audit::convert::policy::{JURISDICTIONS, TIME_ZONES};
 use dnc_audit::convert::{comma_list, timestamp};
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
 use dnc_core::policy::{Address, LocationId, Rulebook};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::view::View;
 use dnc_proof::facts::RecordOutcome;
 use foldhash::HashMap;
 

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::LazyLock;
 
-use dnc_core::attempts::DIAL_TIME_MS;
-use dnc_core::ids::RequestId;
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::base::ids::RequestId;
+use dnc_core::base::scope_name::DeclaredNames;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::policy::{AttemptRule, Compliance, LAW};
-use dnc_core::scope_name::DeclaredNames;
+use dnc_core::shard::attempts::DIAL_TIME_MS;
 use serde::{Deserialize, Serialize};
 
 use super::assessment::Assessment;

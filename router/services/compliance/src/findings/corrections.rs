@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 
 use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert::{self, detail_ms};
+use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::history::MAX_SKEW_MS;
-use dnc_core::ids::RequestId;
 use dnc_core::policy::AttemptRule;
 use dnc_proof::block::Block;
 use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};

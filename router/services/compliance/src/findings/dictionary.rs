@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::ids::RequestId;
+use dnc_core::base::ids::RequestId;
 use dnc_proof::facts::Fact;
 use foldhash::HashMap;
 

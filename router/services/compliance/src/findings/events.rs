@@ -4,10 +4,10 @@ use std::cmp::Ordering;
 
 use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert::{self, detail_ms};
+use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::RequestId;
-use dnc_core::number_history::request_effective_ms;
 use dnc_core::registry::RegistryKind;
+use dnc_core::shard::number_history::request_effective_ms;
 use dnc_proof::block::Block;
 use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, RecordOutcome};
@@ -51,7 +51,7 @@ pub enum EventKind {
     /// A lead file that was scrubbed had the number marked as do-not-call.
     LeadMark,
     /// An answer about the number's reassignment, and when it was entered.
-    Answer(Box<(u64, dnc_core::reassigned::ReassignedAnswer)>),
+    Answer(Box<(u64, dnc_core::optouts::reassigned::ReassignedAnswer)>),
 }
 
 /// A call that reached someone other than the customer.

@@ -1,6 +1,6 @@
 //! The facts of a call, merged field by field from its reports, its check and the defaults.
 
-use dnc_core::scope_name;
+use dnc_core::base::scope_name;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -29,8 +29,8 @@ use std::ops::RangeInclusive;
 
 use dnc_audit::archive::name::RecordId;
 use dnc_audit::convert::timestamp;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::RequestId;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::RequestId;
 use dnc_proto::v1;
 use serde::{Deserialize, Serialize};
 

@@ -30,7 +30,7 @@ pub struct NumberRecords {
     pub removals: Vec<RemovalEvent>,
     pub stop_requests: Vec<StopRequest>,
     pub wrong_numbers: Vec<WrongNumberEvent>,
-    pub answers: Vec<(u64, dnc_core::reassigned::ReassignedAnswer)>,
+    pub answers: Vec<(u64, dnc_core::optouts::reassigned::ReassignedAnswer)>,
     pub checks: VecDeque<Check>,
     /// When a lead file had the number marked as do-not-call, oldest first.
     pub lead_marks: VecDeque<(u64, RecordId)>,

@@ -1,7 +1,7 @@
 //! Decides whether a number may already have changed hands when a call relied on its exemption.
 
 use dnc_audit::convert::{self, midnight_ms};
-use dnc_core::reassigned::{AnswerKind, ReassignedAnswer, next_refresh};
+use dnc_core::optouts::reassigned::{AnswerKind, ReassignedAnswer, next_refresh};
 
 /// Reads an answer from the details of its audit record.
 pub fn parse_answer<'a>(detail: impl Fn(&str) -> &'a str) -> Option<ReassignedAnswer> {

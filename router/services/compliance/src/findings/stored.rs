@@ -3,8 +3,8 @@
 use dnc_audit::archive::name::RecordId;
 use dnc_audit::convert::policy::*;
 use dnc_audit::convert::{self, detail_ms};
-use dnc_core::exemption::Basis;
-use dnc_core::ids::RequestId;
+use dnc_core::base::ids::RequestId;
+use dnc_core::optouts::exemption::Basis;
 use dnc_core::policy::{Compliance, Consent, LineType, PolicyMode};
 use dnc_core::verdict::{Cause, Reason};
 use dnc_proof::facts::{Fact, RecordOutcome};

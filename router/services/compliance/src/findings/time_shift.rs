@@ -1,7 +1,7 @@
 //! Finds the time of a withdrawn call whose disposition still counts: a request not to be called, or a wrong number. Logs
 //! are often withdrawn for their time zone, so that time is unknown unless a current log has the same call.
 
-use dnc_core::ids::RequestId;
+use dnc_core::base::ids::RequestId;
 
 use super::dictionary::Dictionary;
 use super::events::StopRequest;

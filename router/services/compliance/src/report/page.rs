@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use dnc_core::digits::thousands;
+use dnc_core::base::digits::thousands;
 use dnc_proto::v1;
 
 pub use super::tables::tables;

@@ -176,7 +176,7 @@ impl Read for Cursor {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::generate::mix;
+    use dnc_core::number::generate::mix;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use dnc_core::digits::thousands;
+use dnc_core::base::digits::thousands;
 use dnc_proto::v1;
 
 use crate::calls::direct::DIRECT_ID;

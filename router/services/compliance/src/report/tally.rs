@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert;
 use dnc_clock::format_rfc3339;
-use dnc_core::ids::RequestId;
+use dnc_core::base::ids::RequestId;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::block::Block;
 use dnc_proof::entry::{Gap, RecordKind};

@@ -3,9 +3,9 @@
 use dnc_audit::Error;
 use dnc_audit::archive::{Omissions, ScanScope};
 use dnc_clock::today;
-use dnc_core::audit::TenantAuditPolicy;
 use dnc_core::catalog::Change;
-use dnc_core::tenant::SettingsPatch;
+use dnc_core::catalog::audit::TenantAuditPolicy;
+use dnc_core::catalog::tenant::SettingsPatch;
 use dnc_proof::entry::{Gap, GapCause, LogEvent};
 use futures::TryStreamExt;
 use jiff::civil::Date;

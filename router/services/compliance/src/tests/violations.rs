@@ -5,12 +5,12 @@
 
 use dnc_clock::{format_rfc3339, today};
 use dnc_cluster::testing::listed_evaluation;
-use dnc_core::audit::{Actor, TenantAuditPolicy};
+use dnc_core::base::ids::{RequestId, ShardId};
+use dnc_core::catalog::audit::{Actor, TenantAuditPolicy};
+use dnc_core::catalog::tenant::SettingsPatch;
 use dnc_core::catalog::{Change, Decision};
-use dnc_core::command::{Addition, ShardCommand};
-use dnc_core::ids::{RequestId, ShardId};
-use dnc_core::suppression::{Origin, Suppression};
-use dnc_core::tenant::SettingsPatch;
+use dnc_core::optouts::suppression::{Origin, Suppression};
+use dnc_core::shard::command::{Addition, ShardCommand};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proof::facts::RecordOutcome;
 
@@ -64,7 +64,7 @@ async fn store_opt_out(fixture: &AuditFixture, added_ms: u64, requested_ms: Opti
     let suppression = Suppression {
         id: RequestId(1),
         tenant: DEFAULT_TENANT_ID,
-        scope: dnc_core::suppression::Scope::Tenant,
+        scope: dnc_core::optouts::suppression::Scope::Tenant,
         origin: Origin::Consumer,
         added_ms,
         requested_ms,
@@ -213,8 +213,10 @@ async fn report_and_evidence_warn_if_recording_was_off() {
     let has_warning =
         |report: v1::AuditReport| report.omissions.iter().any(|omission| omission.contains("recording was off"));
     assert!(!has_warning(fixture.report(today()..=today()).await));
-    let audit =
-        Some(TenantAuditPolicy { recording: dnc_core::audit::RecordingMode::Off, ..TenantAuditPolicy::default() });
+    let audit = Some(TenantAuditPolicy {
+        recording: dnc_core::catalog::audit::RecordingMode::Off,
+        ..TenantAuditPolicy::default()
+    });
     let patch = SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
     fixture.fake.change(Change::PatchTenant(patch.into()));
     assert!(has_warning(fixture.report(today()..=today()).await));

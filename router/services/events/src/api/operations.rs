@@ -7,7 +7,7 @@
 
 use dnc_api::grpc::Responses;
 use dnc_api::{Call, Result};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_proto::v1;
 use futures::StreamExt;
 

@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::Response;
 use dnc_api::Call;
 use dnc_api::rest::{Problem, Tenant, TenantHeader, parameter_problem};
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_diagnostic::Diagnose;
 use dnc_proto::{API_KEY, TENANT_KEY, v1};
 use serde::Deserialize;

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use dnc_api::Call;
 use dnc_cluster::{SharedCluster, actor};
-use dnc_core::audit::Actor;
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::audit::Actor;
 use dnc_pipeline::{AuditSink, Session};
 use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::{can_serve, cells};
+use dnc_core::base::ids::RequestId;
+use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::Catalog;
-use dnc_core::cell::CellName;
-use dnc_core::ids::RequestId;
+use dnc_core::catalog::webhook::Direction;
 use dnc_core::registry::MAX_NAME_LEN;
-use dnc_core::release::LEVEL_5;
-use dnc_core::webhook::Direction;
+use dnc_core::shard::cell::CellName;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;

@@ -17,11 +17,11 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::{cells, commit};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::Change;
-use dnc_core::cell::CellName;
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::release::LEVEL_5;
-use dnc_core::webhook::{Direction, Outbound, Webhook};
+use dnc_core::catalog::webhook::{Direction, Outbound, Webhook};
+use dnc_core::shard::cell::CellName;
 use dnc_optouts::suppress::SearchRequest;
 use dnc_proto::v1;
 use futures::FutureExt;

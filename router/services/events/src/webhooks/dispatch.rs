@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use dnc_cluster::cells;
 use dnc_cluster::lease::{Lease, LeaseStatus};
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::catalog::Catalog;
-use dnc_core::cell::CellName;
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::webhook::{Direction, Outbound, Webhook};
+use dnc_core::catalog::webhook::{Direction, Outbound, Webhook};
+use dnc_core::shard::cell::CellName;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::task::{AbortHandle, JoinSet};

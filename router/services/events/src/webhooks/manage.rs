@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, HashMap};
 
 use dnc_clock::now_ms;
 use dnc_cluster::commit;
-use dnc_core::catalog::{CatalogRejection, Change};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::registry::{SealedKey, check_name};
-use dnc_core::release::LEVEL_5;
-use dnc_core::webhook::{
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::release::LEVEL_5;
+use dnc_core::catalog::webhook::{
     Direction, EventFilter, Inbound, InboundOptions, Outbound, OutboundOptions, Provider, Webhook,
 };
+use dnc_core::catalog::{CatalogRejection, Change};
+use dnc_core::registry::{SealedKey, check_name};
 use dnc_keyring::secrets::MAX_KEY_BYTES;
 use dnc_optouts::suppress;
 use dnc_proto::v1;
@@ -324,7 +324,7 @@ impl Webhooks {
         if !self.cluster.wait_for_level(needed).await {
             return Err(CatalogRejection::LevelTooLow { current: self.cluster.snapshot().catalog.level, needed }.into());
         }
-        self.cluster.wait_for_level(dnc_core::feed::EVENTS_LEVEL).await;
+        self.cluster.wait_for_level(dnc_core::shard::feed::EVENTS_LEVEL).await;
         let change = Change::SetWebhook { tenant, name: name.clone(), webhook: Box::new(webhook.clone()) };
         // Do not wait for the shards to confirm the change. An unavailable shard must not cost the client a secret that
         // is shown only once.

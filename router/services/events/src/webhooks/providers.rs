@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use dnc_core::access::constant_time_eq;
-use dnc_core::failure::InvalidField;
-use dnc_core::webhook::{Inbound, Provider};
+use dnc_core::base::failure::InvalidField;
+use dnc_core::catalog::access::constant_time_eq;
+use dnc_core::catalog::webhook::{Inbound, Provider};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::Url;
 use ring::{hmac, signature};

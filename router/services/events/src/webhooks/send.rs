@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use dnc_clock::{format_rfc3339, now_ms};
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::catalog::webhook::{Outbound, OutboundOptions, Vicidial, Webhook};
 use dnc_core::number::PhoneNumber;
-use dnc_core::webhook::{Outbound, OutboundOptions, Vicidial, Webhook};
 use dnc_keyring::secrets::SecretOwner;
 use dnc_optouts::suppress::SearchRequest;
 use dnc_proto::v1;

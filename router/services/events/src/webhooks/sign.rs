@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use ring::hmac;
 
 const SECRET_PREFIX: &str = "whsec_";

@@ -8,11 +8,11 @@
 
 use dnc_clock::format_rfc3339;
 use dnc_cluster::cells;
-use dnc_core::cell::CellName;
-use dnc_core::ids::TenantId;
-use dnc_core::release::LEVEL_5;
-use dnc_core::tenant::Tenant;
-use dnc_core::webhook::{Direction, Inbound, Outbound, Webhook};
+use dnc_core::base::ids::TenantId;
+use dnc_core::base::release::LEVEL_5;
+use dnc_core::catalog::tenant::Tenant;
+use dnc_core::catalog::webhook::{Direction, Inbound, Outbound, Webhook};
+use dnc_core::shard::cell::CellName;
 use dnc_proto::v1;
 
 use super::activity::Activities;
@@ -141,7 +141,7 @@ impl Webhooks {
     pub(super) async fn read_statuses(&self) -> WebhookStatuses {
         let level = self.cluster.snapshot().catalog.level;
         let deliveries = async {
-            if level >= dnc_core::feed::EVENTS_LEVEL {
+            if level >= dnc_core::shard::feed::EVENTS_LEVEL {
                 cells::read::<Deliveries>(&self.cluster, CellName::Deliveries).await.ok()
             } else {
                 None

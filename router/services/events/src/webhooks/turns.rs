@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use parking_lot::Mutex;
 
 /// A queue for each tenant, and one for all requests that are not authenticated yet. The limits on inbound requests

@@ -1,10 +1,10 @@
 //! Maps opt-out events to requests for VICIdial's Non-Agent API, which reports both success and failure in the body of
 //! a 200 response. Does no I/O.
 
-use dnc_core::area::Area;
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::catalog::webhook::{EventFilter, Vicidial};
 use dnc_core::number::PhoneNumber;
-use dnc_core::webhook::{EventFilter, Vicidial};
+use dnc_core::number::area::Area;
 use dnc_proto::v1;
 
 use super::queue::DeliveryFailure;

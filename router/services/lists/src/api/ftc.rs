@@ -1,10 +1,10 @@
 //! The RPC handler that connects a registry to the FTC's download service.
 
 use dnc_api::{Call, Result};
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::RequestId;
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::RequestId;
+use dnc_core::base::release::LEVEL_6;
 use dnc_core::registry::RegistryKind;
-use dnc_core::release::LEVEL_6;
 use dnc_proto::v1;
 use dnc_remote::Location;
 

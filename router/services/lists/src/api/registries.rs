@@ -2,7 +2,7 @@
 
 use dnc_api::grpc::{Requests, Responses, with_progress};
 use dnc_api::{Call, Result};
-use dnc_core::ids::VersionId;
+use dnc_core::base::ids::VersionId;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use dnc_api::messages::millis_to_proto;
 use dnc_api::{Call, Result};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
 use dnc_core::registry::RegistryKind;
 use dnc_diagnostic::Diagnose;
 use dnc_proto::v1;

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use dnc_clock::now_ms;
+use dnc_core::base::ids::VersionId;
 use dnc_core::catalog::{CatalogRejection, Change, Decision};
-use dnc_core::ids::VersionId;
 use dnc_core::registry::{ContentSummary, Objection, Registry, SyncOutcome, SyncRecord, SyncTrigger, VersionState};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_meta_client::ProposeError;

@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::block::{Block, BlockBuilder, BlockId};
-use dnc_core::ids::{RegistryId, ShardId, VersionId};
+use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::number::block::{Block, BlockBuilder, BlockId};
 use dnc_core::registry::Additions;
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{BlockChange, Settled};
 use tokio::time::Instant;

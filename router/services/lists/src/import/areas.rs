@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::area::Area;
-use dnc_core::block::{Block, BlockId};
-use dnc_core::command::DiffCounts;
+use dnc_core::number::area::Area;
+use dnc_core::number::block::{Block, BlockId};
 use dnc_core::registry::{ChangeLimits, ContentSummary, Objection};
+use dnc_core::shard::command::DiffCounts;
 use dnc_files::Settled;
 use dnc_proto::v1;
 

@@ -1,6 +1,6 @@
 //! Derives a new list version from its parent, by replacing the covered areas or by editing them. No I/O.
 
-use dnc_core::block::{Block, BlockId};
+use dnc_core::number::block::{Block, BlockId};
 use dnc_core::registry::Coverage;
 use dnc_files::{BlockChange, Settled};
 

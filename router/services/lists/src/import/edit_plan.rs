@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::command::{BlockEdit, MAX_RUN_BYTES};
+use dnc_core::shard::command::{BlockEdit, MAX_RUN_BYTES};
 use dnc_diagnostic::reason;
 use dnc_files::{BlockChange, Settled};
 
@@ -59,8 +59,8 @@ pub fn plan(scope: &ImportScope, changes: &Settled, shards: u32) -> Result<Stagi
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::block::{Block, BlockBuilder, BlockId};
     use dnc_core::codec;
+    use dnc_core::number::block::{Block, BlockBuilder, BlockId};
 
     use super::*;
     use crate::import::scope::tests::areas_scope;

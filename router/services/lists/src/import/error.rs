@@ -4,11 +4,11 @@ use std::error::Error as _;
 use std::fmt::Write;
 
 use dnc_cluster::WriteError;
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::ids::{ShardId, VersionId};
 use dnc_core::catalog::CatalogRejection;
-use dnc_core::command::ShardRejection;
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
-use dnc_core::ids::{ShardId, VersionId};
 use dnc_core::registry::{Objection, RegistryKind};
+use dnc_core::shard::command::ShardRejection;
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_files::{AmbiguousChange, ListFileError};
 use dnc_proto::v1;

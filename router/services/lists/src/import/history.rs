@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
+use dnc_core::base::ids::{RegistryId, VersionId};
 use dnc_core::catalog::Change;
-use dnc_core::ids::{RegistryId, VersionId};
 use dnc_core::registry::{SyncOutcome, SyncRecord, SyncTrigger};
 use dnc_proto::v1;
 use tracing::warn;

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use dnc_api::messages::legacy_notes;
 use dnc_clock as clock;
-use dnc_core::area::Area;
-use dnc_core::ids::VersionId;
-use dnc_core::jurisdiction;
+use dnc_core::base::ids::VersionId;
+use dnc_core::base::release::LEVEL_5;
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction;
 use dnc_core::registry::{Additions, ContentSummary, Coverage, ImportReport, Objection, Registry, RegistryKind};
-use dnc_core::release::LEVEL_5;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::Settled;
 use dnc_planted::Bug;

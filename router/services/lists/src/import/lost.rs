@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
+use dnc_core::base::release::LEVEL_6;
 use dnc_core::registry::Registry;
-use dnc_core::release::LEVEL_6;
 use tokio::time::Instant;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);

@@ -52,9 +52,9 @@ use std::time::Duration;
 
 use dnc_clock::{now_ms, today};
 use dnc_cluster::{SharedCluster, can_serve};
+use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::CatalogRejection;
-use dnc_core::ids::RegistryId;
-use dnc_core::privacy::{log_key, masked};
+use dnc_core::number::privacy::{log_key, masked};
 use dnc_core::registry::{Registry, SyncTrigger};
 use dnc_diagnostic::reason;
 use dnc_files::ListKind;

@@ -42,7 +42,7 @@ impl Default for ImportOptions {
             max_at_once: 2,
             max_bytes: 16 << 30,
             max_files: 2_000,
-            max_blocks: dnc_core::block::DEFAULT_BLOCK_LIMIT,
+            max_blocks: dnc_core::number::block::DEFAULT_BLOCK_LIMIT,
             max_changes: 10_000_000,
             shards_at_once: 4,
             idle_s: 60,

@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use dnc_core::area::Area;
-use dnc_core::block::{Block, BlockId};
-use dnc_core::command::{BlockRun, MAX_RUN_BYTES};
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
+use dnc_core::number::area::Area;
+use dnc_core::number::block::{Block, BlockId};
+use dnc_core::shard::command::{BlockRun, MAX_RUN_BYTES};
 use dnc_diagnostic::reason;
 
 use super::error::Error;
@@ -127,8 +127,8 @@ pub fn outside_coverage_message(outside: &BTreeSet<Area>) -> String {
 mod tests {
     use std::collections::BTreeMap;
 
-    use dnc_core::block::BlockBuilder;
     use dnc_core::codec;
+    use dnc_core::number::block::BlockBuilder;
     use proptest::prelude::*;
 
     use super::*;

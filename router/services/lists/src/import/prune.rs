@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::block::BlockId;
+use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::catalog::{CatalogRejection, Change, Decision};
-use dnc_core::command::{MAX_SWEEP, ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::{RegistryId, ShardId, VersionId};
+use dnc_core::number::block::BlockId;
 use dnc_core::registry::{Registry, VersionState};
+use dnc_core::shard::command::{MAX_SWEEP, ShardCommand, ShardRejection, ShardReply};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;

@@ -6,7 +6,7 @@ use std::io::{Seek, SeekFrom};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use dnc_core::block::{Block, BlockId, BlockSetBuilder, TooManyBlocksError};
+use dnc_core::number::block::{Block, BlockId, BlockSetBuilder, TooManyBlocksError};
 use dnc_files::{Cancelable, Changes, Entry, FileSummary, Latest, ListKind, Rejects, SinkError, TooManyChanges};
 use dnc_priority::CpuShare;
 use dnc_proto::v1;

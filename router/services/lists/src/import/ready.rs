@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_cluster::{NodeVersionStatus, SharedCluster};
+use dnc_core::base::ids::{NodeId, RegistryId, ShardId, VersionId};
 use dnc_core::catalog::ShardMap;
-use dnc_core::command::SealSummary;
-use dnc_core::ids::{NodeId, RegistryId, ShardId, VersionId};
 use dnc_core::registry::ContentSummary;
+use dnc_core::shard::command::SealSummary;
 use dnc_retry::RetryPolicy;
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1;
 use dnc_proto::v1::import_request::Part;
 use futures::{Stream, StreamExt};

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::area::Area;
-use dnc_core::ids::{TenantId, VersionId};
-use dnc_core::job::HELD_PREFIX;
+use dnc_core::base::ids::{TenantId, VersionId};
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
+use dnc_core::number::area::Area;
+use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
 use dnc_core::registry::{Coverage, Registry};
-use dnc_core::suppression::MAX_TEXT_BYTES;
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::shard::job::HELD_PREFIX;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_optouts::history::{History, RECORD_TIMEOUT};
 use dnc_proto::v1;

@@ -1,7 +1,7 @@
 //! Builds the results of imports and dry runs. `objections` are failed safety checks, and `rejects` is the text of
 //! invalid lines.
 
-use dnc_core::ids::VersionId;
+use dnc_core::base::ids::VersionId;
 use dnc_core::registry::{ContentSummary, ImportReport, Objection};
 use dnc_files::ListKind;
 use dnc_proto::v1;

@@ -1,7 +1,7 @@
 //! Parses and validates the header of an import.
 
-use dnc_core::failure::InvalidField;
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::registry::{ParseSettings, Registry};
 use dnc_files::{FileKind, Format, LayoutChoices};
 use dnc_proto::v1;

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::area::Area;
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::registry::{ContentSummary, Coverage, Objection, RegistryKind, SourceFile};
 use jiff::civil::Date;
 

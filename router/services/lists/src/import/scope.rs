@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
-use dnc_core::area::Area;
-use dnc_core::hex;
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::base::hex;
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::registry::{Coverage, RegistryKind, SourceFile};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{FileSummary, ListKind};

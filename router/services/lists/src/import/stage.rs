@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::area::Area;
-use dnc_core::command::{BlockRun, DiffCounts, SealSummary, ShardCommand, ShardReply};
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
+use dnc_core::number::area::Area;
+use dnc_core::shard::command::{BlockRun, DiffCounts, SealSummary, ShardCommand, ShardReply};
 use dnc_planted::Bug;
 use dnc_proto::v1::ImportPhase;
 use futures::{FutureExt, StreamExt, TryStreamExt};
@@ -218,8 +218,8 @@ impl Stager<'_> {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::block::{Block, BlockId};
-    use dnc_core::command::BlockEdit;
+    use dnc_core::number::block::{Block, BlockId};
+    use dnc_core::shard::command::BlockEdit;
 
     use super::*;
 

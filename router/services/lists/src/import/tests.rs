@@ -9,9 +9,9 @@ mod lifecycle;
 mod model;
 
 use dnc_cluster::testing::{FakeCluster, ProposalLoss, SHARDS, WriteMode};
+use dnc_core::base::failure::{Failure, FailureKind};
+use dnc_core::base::ids::VersionId;
 use dnc_core::catalog::{BootstrapConfig, Change, Decision};
-use dnc_core::failure::{Failure, FailureKind};
-use dnc_core::ids::VersionId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::{RegistryKind, VersionState};
 use dnc_proto::v1::import_request::Part;

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::area::Area;
+use dnc_core::number::area::Area;
 use dnc_core::registry::{Coverage, ListTime, Objection, SourceFile};
 use dnc_files::ListKind;
 use jiff::civil::{Date, DateTime};

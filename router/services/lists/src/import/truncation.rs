@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::area::Area;
-use dnc_core::block::{Block, BlockId};
-use dnc_core::ids::{RegistryId, ShardId, VersionId};
-use dnc_core::query::ShardQuery;
+use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
+use dnc_core::base::release::LEVEL_6;
+use dnc_core::number::area::Area;
+use dnc_core::number::block::{Block, BlockId};
 use dnc_core::registry::Objection;
-use dnc_core::release::LEVEL_6;
+use dnc_core::shard::query::ShardQuery;
 use dnc_diagnostic::{Diagnostic, reason};
 
 use super::additions::read_page;
@@ -208,9 +208,9 @@ impl AreaEnd {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::block::BlockSetBuilder;
-    use dnc_core::generate::NationalList;
     use dnc_core::number::PhoneNumber;
+    use dnc_core::number::block::BlockSetBuilder;
+    use dnc_core::number::generate::NationalList;
 
     use super::*;
     use crate::import::scope::tests::single_list;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::{SharedCluster, WriteError, can_serve};
+use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::catalog::{CatalogRejection, Change, Decision};
-use dnc_core::command::ShardCommand;
-use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::registry::{ContentSummary, Coverage, Registry, Version, VersionState};
+use dnc_core::shard::command::ShardCommand;
 use dnc_meta_client::ProposeError;
 use futures::{FutureExt, StreamExt};
 use tokio::time::Instant;

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use dnc_clock::now_ms;
 use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::{RegistryId, ShardId, TenantId};
 use dnc_core::catalog::{CatalogRejection, Change, Decision, NewRegistry};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::{RegistryId, ShardId, TenantId};
-use dnc_core::jurisdiction::Jurisdiction;
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::registry::{
     FEDERAL_MAX_AGE_DAYS, Registry, RegistryKind, SealedKey, Settings, check_name, prune_waivers,
 };
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_keyring::secrets::SecretError;
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
@@ -74,7 +74,7 @@ impl Registries {
     /// Rejects line type registries and subscription settings below feature level 5, because metadata servers of an
     /// earlier release would not understand them.
     async fn check_feature_level(&self, uses_new_feature: bool) -> Result<(), CatalogRejection> {
-        let needed = dnc_core::release::LEVEL_5;
+        let needed = dnc_core::base::release::LEVEL_5;
         if !uses_new_feature || self.cluster.wait_for_level(needed).await {
             return Ok(());
         }

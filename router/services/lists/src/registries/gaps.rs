@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::area::Area;
 use dnc_core::catalog::Catalog;
-use dnc_core::jurisdiction::summarize_areas;
+use dnc_core::catalog::view::{ListAvailability, RegistryCoverage};
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction::summarize_areas;
 use dnc_core::registry::{Coverage, Registry, RegistryKind, SourceFile};
-use dnc_core::view::{ListAvailability, RegistryCoverage};
 use dnc_diagnostic::{Diagnostic, reason};
 use jiff::civil::Date;
 

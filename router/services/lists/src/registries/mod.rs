@@ -14,9 +14,9 @@ use std::sync::Arc;
 
 use dnc_cluster::commit::{self, ChangeError};
 use dnc_cluster::{QueryError, SharedCluster};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::{Catalog, CatalogRejection};
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
-use dnc_core::ids::RegistryId;
 use dnc_core::registry::Registry;
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_keyring::secrets::{SecretError, Secrets};

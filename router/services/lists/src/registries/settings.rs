@@ -4,13 +4,13 @@
 //! `guard` limits how much an import may shrink or grow the list, `reading` has the parser options, `sync_adds` makes
 //! downloads add to the list instead of replacing it, and `waivers` are area codes that the registry need not cover.
 
-use dnc_core::exemption::RelationshipMonths;
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::jurisdiction::{Jurisdiction, Regions};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::catalog::tenant::AreaSet;
+use dnc_core::number::jurisdiction::{Jurisdiction, Regions};
+use dnc_core::optouts::exemption::RelationshipMonths;
 use dnc_core::registry::{
     ChangeLimits, FetchSettings, ParseSettings, RegistryKind, Schedule as StoredSchedule, Settings, SubscriptionAccount,
 };
-use dnc_core::tenant::AreaSet;
 use dnc_files::Mapping;
 use dnc_proto::v1;
 

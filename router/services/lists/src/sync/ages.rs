@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use dnc_clock::{now_ms, today};
 use dnc_cluster::{SharedCluster, commit};
+use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::{Catalog, Change};
 use dnc_core::registry::{Coverage, ExpiryNotice};
-use dnc_core::release::LEVEL_5;
 use jiff::civil::Date;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use dnc_core::ids::RegistryId;
+use dnc_core::base::ids::RegistryId;
 use dnc_files::ListKind;
 use parking_lot::Mutex;
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::lease::{Lease, RenewError};
+use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::{CatalogRejection, Change, Decision};
-use dnc_core::ids::RegistryId;
 use dnc_core::registry::Claim;
 use tokio::time::sleep;
 

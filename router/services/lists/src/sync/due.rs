@@ -1,8 +1,8 @@
 //! Decides what the sync scheduler must do for each registry, as a pure function of the catalog and the time. A claim
 //! is a router's lease on syncing a registry.
 
+use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::RegistryId;
 use dnc_core::registry::{Claim, Registry, SyncOutcome, SyncRecord, SyncTrigger};
 
 use crate::schedule::Schedule;

@@ -1,7 +1,7 @@
 //! Errors of list syncs and provider lookups.
 
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::catalog::CatalogRejection;
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 
 /// Why starting a sync or looking up a number failed.

@@ -3,8 +3,8 @@
 //! A lookup changes nothing and is never used for verdicts. The provider responds with JSON that has one of
 //! [`LISTED_FIELDS`], or with only a status: 404 if the number is not listed, and 200 without a body if it is.
 
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{CallScope, Cause, Verdict};
 use dnc_remote::{Location, SourceError, client};

@@ -32,8 +32,8 @@ use std::time::Duration;
 
 use dnc_clock as clock;
 use dnc_cluster::{SharedCluster, actor};
+use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::Change;
-use dnc_core::ids::RegistryId;
 use dnc_core::registry::{Registry, RegistryKind, SyncOutcome, SyncRecord, SyncTrigger};
 use dnc_keyring::secrets::Secrets;
 use dnc_remote::RateLimit;

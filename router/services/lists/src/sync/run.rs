@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::ids::VersionId;
+use dnc_core::base::ids::VersionId;
 use dnc_core::registry::{Registry, RegistryKind, SyncOutcome};
 use dnc_files::parse_list_name;
 use dnc_proto::v1;

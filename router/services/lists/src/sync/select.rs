@@ -1,7 +1,7 @@
 //! Selects the files to import from each series (successive issues of one list), going back to the newest full list. A
 //! file is downloaded for inspection only if its hash and kind are not cached.
 
-use dnc_core::ids::VersionId;
+use dnc_core::base::ids::VersionId;
 use dnc_core::registry::Registry;
 use dnc_files::ListKind;
 use dnc_remote::SourceError;

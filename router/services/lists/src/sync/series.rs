@@ -8,8 +8,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::area::Area;
-use dnc_core::ids::VersionId;
+use dnc_core::base::ids::VersionId;
+use dnc_core::number::area::Area;
 use dnc_core::registry::{Coverage, Registry, SourceFile};
 use dnc_files::{NamePattern, parse_list_name};
 use jiff::civil::Date;

@@ -8,8 +8,8 @@ mod tests;
 
 use std::fmt;
 
+use dnc_core::base::ids::NodeId;
 use dnc_core::catalog::{NodeMode, RepairState};
-use dnc_core::ids::NodeId;
 
 use super::forecast::{self, NodeChanges};
 use super::snapshot::ClusterSnapshot;

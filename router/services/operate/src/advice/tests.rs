@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use dnc_cluster::testing::FakeCluster;
+use dnc_core::base::ids::{NodeId, Position, RequestId, ShardId};
+use dnc_core::catalog::moving::plan;
 use dnc_core::catalog::{Catalog, Change, NodeAddresses, NodeMode, PlanInfo, Survivor};
-use dnc_core::ids::{NodeId, Position, RequestId, ShardId};
-use dnc_core::moving::plan;
 use dnc_proto::internal::VoterState;
 use dnc_proto::v1::{self, explain_request::What};
 use rand::rngs::StdRng;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_events::webhooks::TargetClients;
 use dnc_proto::v1::SetAlertsRequest as Settings;
 use lettre::address::Envelope;

@@ -122,7 +122,7 @@ fn describe(finding: &v1::Finding) -> String {
         "sync_failed" => format!("{list} could not be updated. The page DNC lists says why. "),
         _ => String::new(),
     };
-    let mut detail = format!("{:.400}", dnc_core::privacy::masked(&with_month_names(&finding.message), None));
+    let mut detail = format!("{:.400}", dnc_core::number::privacy::masked(&with_month_names(&finding.message), None));
     detail.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
     format!("{headline}{detail}.")
 }

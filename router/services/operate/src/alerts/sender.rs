@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::{SharedCluster, actor, can_serve, cells};
-use dnc_core::access::Principal;
-use dnc_core::cell::CellName;
+use dnc_core::catalog::access::Principal;
+use dnc_core::shard::cell::CellName;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 

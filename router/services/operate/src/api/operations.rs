@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use dnc_api::{Call, Result};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_proto::v1;
 
 use crate::OperateApi;
@@ -43,7 +43,7 @@ impl OperateApi {
     pub(crate) async fn collect_findings(
         &self,
         cluster: &dnc_cluster::SharedCluster,
-        principal: &dnc_core::access::Principal,
+        principal: &dnc_core::catalog::access::Principal,
         (members, problems): (&[v1::ClusterMember], &[v1::ClusterProblem]),
         backup: impl Future<Output = dnc_backup::BackupStatus>,
         is_ready: bool,

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use dnc_api::Call;
 use dnc_api::rest::{IdempotencyKeyHeader, NamePath, OptionalBody, Params, PhoneText, Problem, WriteId, body_problem};
-use dnc_core::failure::{Failure, InvalidField};
+use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
 use serde::Deserialize;

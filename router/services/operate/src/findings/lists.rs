@@ -6,13 +6,13 @@
 
 use std::ops::RangeInclusive;
 
-use dnc_core::area::Area;
-use dnc_core::ids::TenantId;
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::tenant::Tenant;
+use dnc_core::catalog::view::{ListAvailability, RegistryCoverage};
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::policy::{LAW, PolicyMode};
 use dnc_core::registry::{Coverage, Registry, RegistryKind, SyncOutcome};
-use dnc_core::tenant::Tenant;
-use dnc_core::view::{ListAvailability, RegistryCoverage};
 use dnc_diagnostic::reason;
 use dnc_lists::registries::gaps;
 use dnc_lists::sync::NOTICE_DAYS;

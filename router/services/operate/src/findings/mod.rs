@@ -12,9 +12,9 @@ mod tests;
 
 use dnc_audit::archive::GapCounts;
 use dnc_backup::BackupStatus;
-use dnc_core::access::Principal;
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::TenantId;
+use dnc_core::catalog::access::Principal;
 use dnc_diagnostic::Reason;
 use dnc_proto::v1;
 use jiff::civil::Date;

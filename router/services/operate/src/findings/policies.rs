@@ -1,10 +1,10 @@
 //! Findings (issues that need attention) about calling hours, attempt limits and line types (wireless or landline).
 
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, Tenant};
+use dnc_core::catalog::view::View;
 use dnc_core::policy::{PolicyMode, Rulebook};
 use dnc_core::registry::{Registry, RegistryKind};
-use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
-use dnc_core::view::View;
 use dnc_diagnostic::reason;
 
 use super::Severity::{Critical, Warning};
@@ -96,7 +96,7 @@ pub fn due_exemptions(inputs: &FindingInputs<'_>) -> Vec<Finding> {
     let finding = |&(tenant, count): &(TenantId, Option<u64>)| {
         let name = &inputs.catalog.tenants.get(&tenant).filter(|_| count != Some(0))?.name;
         let (reason, count) = match count {
-            Some(count) => (reason!("reassigned_query_due", count), dnc_core::digits::thousands(count)),
+            Some(count) => (reason!("reassigned_query_due", count), dnc_core::base::digits::thousands(count)),
             None => (reason!("reassigned_count_unknown"), "not counted yet".into()),
         };
         let message = format!(

@@ -3,9 +3,9 @@
 //! A *rollout* enforces a registry gradually at the *gate*, the endpoint that allows or denies calls. A *parked* event
 //! was set aside because the webhook's receiver rejects it.
 
-use dnc_core::access::{KeyRecord, Permission, Principal};
-use dnc_core::ids::TenantId;
-use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::access::{KeyRecord, Permission, Principal};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, Tenant};
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 

@@ -2,11 +2,11 @@
 
 use dnc_backup::{Damage, Integrity};
 use dnc_cluster::testing::{FakeCluster, activate_empty_federal_list};
-use dnc_core::access::{ApiKey, KeyRecord, Role};
+use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::Change;
-use dnc_core::ids::RegistryId;
+use dnc_core::catalog::access::{ApiKey, KeyRecord, Role};
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::registry::{Coverage, RegistryKind, SourceFile, VersionState};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
 use jiff::ToSpan;
 
 use super::*;
@@ -89,7 +89,7 @@ fn an_expired_area_code_does_not_hide_the_next_one_to_expire() {
     let dated = |area: &str, age: i64| {
         let list_date = dnc_clock::today() - age.days();
         let source = SourceFile { list_date, file: "x.txt".into(), sha256: [0; 32], numbers: 0, last_change: None };
-        (area.parse::<dnc_core::area::Area>().expect("an area"), source)
+        (area.parse::<dnc_core::number::area::Area>().expect("an area"), source)
     };
     let federal = catalog.registries.get_mut(&RegistryId(1)).expect("federal");
     let version = federal.versions.values_mut().next_back().expect("a version");

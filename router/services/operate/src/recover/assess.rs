@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dnc_core::base::ids::{NodeId, Position, ShardId};
 use dnc_core::catalog::Survivor;
-use dnc_core::ids::{NodeId, Position, ShardId};
-use dnc_core::moving::recover::{self, RecoveryAssessment, ReplicaLogState, ReplicaProbe};
+use dnc_core::catalog::moving::recover::{self, RecoveryAssessment, ReplicaLogState, ReplicaProbe};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::{internal as wire, v1};
 

@@ -1,6 +1,6 @@
 //! Unsafe recovery of shards that have permanently lost their quorum: each restarts from one surviving replica.
 //!
-//! The decision logic is in `dnc_core::moving::recover`. [`assess`] previews the data loss, and the operator must
+//! The decision logic is in `dnc_core::catalog::moving::recover`. [`assess`] previews the data loss, and the operator must
 //! confirm it by listing the affected shards and nodes.
 //!
 //! In the API, `gone` lists the lost nodes, `refused` the unrecoverable shards, and `why` is a reason.
@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use dnc_clock::{format_rfc3339, now_ms};
 use dnc_cluster::commit;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::{Change, Recovery, Survivor, recoveries};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::{NodeId, ShardId};
 use dnc_proto::v1;
 use tokio::time::sleep;
 use tracing::warn;
@@ -151,8 +151,8 @@ pub fn to_proto(recovery: &Recovery) -> v1::Recovery {
 #[cfg(test)]
 mod tests {
     use dnc_cluster::testing::{FakeCluster, SHARDS};
+    use dnc_core::base::failure::{Failure, FailureKind};
     use dnc_core::catalog::NodeMode;
-    use dnc_core::failure::{Failure, FailureKind};
 
     use super::super::fixture::FakeReports;
     use super::*;

@@ -1,8 +1,8 @@
 //! RPC handlers for the records of imports and scrubs, for previews and for undo.
 
 use dnc_api::{Call, Result};
-use dnc_core::access::{Access, AccessScope, Permission};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::access::{Access, AccessScope, Permission};
 use dnc_pipeline::AuthError;
 use dnc_proto::v1;
 

@@ -5,11 +5,11 @@ use dnc_api::layouts::{MAX_FILTER_BYTES, from_proto, saved_layouts, to_proto};
 use dnc_api::upload::{SpooledFile, UploadedFile};
 use dnc_api::{Call, Result, header_and_file};
 use dnc_cluster::commit;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
+use dnc_core::base::release::LEVEL_6;
 use dnc_core::catalog::{CatalogRejection, Change};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
-use dnc_core::release::LEVEL_6;
 use dnc_files::{Field, Inspection, NO_SAVED_LAYOUT};
 use dnc_proto::v1;
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use dnc_api::grpc::Methods;
 use dnc_api::rest::Routes;
 use dnc_api::{Context, Service, Task};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use futures::future::BoxFuture;
 
 pub use self::history::require_write;

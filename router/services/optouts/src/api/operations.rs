@@ -4,7 +4,7 @@
 //! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 
 use dnc_api::{Call, Result};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 

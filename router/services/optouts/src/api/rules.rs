@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use dnc_api::messages::{millis_to_proto, tenant_name};
 use dnc_api::{Call, Result};
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
-use dnc_core::ids::TenantId;
-use dnc_core::rule::Rule;
+use dnc_core::registry::rule::Rule;
 use dnc_proto::v1;
 
 use crate::OptOutsApi;

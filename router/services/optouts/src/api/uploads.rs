@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use dnc_api::upload::{SpooledFile, UploadedFile};
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::TenantId;
-use dnc_core::suppression::MAX_TEXT_BYTES;
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::TenantId;
+use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_proto::v1;
 use dnc_retry::RetryPolicy;
@@ -334,7 +334,7 @@ mod tests {
     use std::cell::RefCell;
     use std::future::ready;
 
-    use dnc_core::ids::RequestId;
+    use dnc_core::base::ids::RequestId;
 
     use super::*;
     use crate::suppress::BulkItemResult;

@@ -3,15 +3,15 @@
 use dnc_clock as clock;
 use dnc_cluster::can_serve;
 use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::{ParseRequestIdError, RequestId, ShardId, TenantId};
+use dnc_core::catalog::tenant::SettingsPatch;
 use dnc_core::catalog::{CatalogRejection, Change};
-use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
-use dnc_core::exemption::{Exemption, SUPERSEDED_REASON, is_same_source};
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::{ParseRequestIdError, RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{ENTRY_OVERHEAD_BYTES, MAX_TEXT_BYTES, Removal};
-use dnc_core::tenant::SettingsPatch;
-use dnc_core::undo::UndoState;
+use dnc_core::optouts::exemption::{Exemption, SUPERSEDED_REASON, is_same_source};
+use dnc_core::optouts::suppression::{ENTRY_OVERHEAD_BYTES, MAX_TEXT_BYTES, Removal};
+use dnc_core::optouts::undo::UndoState;
+use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_diagnostic::Diagnose;
 use dnc_proto::v1::{BulkGrantExemptionsRequest, BulkRevokeExemptionsRequest, NamedExemption};
 use tokio::time::Instant;
@@ -129,7 +129,7 @@ impl Exemptions {
     pub(super) async fn change_options(
         &self,
         tenant: TenantId,
-        change: impl Fn(&mut dnc_core::tenant::TenantOptions),
+        change: impl Fn(&mut dnc_core::catalog::tenant::TenantOptions),
     ) -> Result<(), ChangeError> {
         let (deadline, mut snapshot) = (commit::deadline(), self.cluster.snapshot());
         for _ in 0..=MAX_CONFLICT_RETRIES {

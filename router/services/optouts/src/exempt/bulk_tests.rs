@@ -3,7 +3,7 @@
 //! In the API, `ground` is an exemption's basis, and `source` is the system that supplied it.
 
 use dnc_cluster::testing::{FakeCluster, WriteMode};
-use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID as TENANT;
 use dnc_proto::v1::{BulkGrantExemptionsRequest, BulkRevokeExemptionsRequest, NamedExemption, SearchExemptionsRequest};
 
 use super::*;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
-use dnc_core::suppression::MAX_TEXT_BYTES;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
+use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
+use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_proto::v1::{BulkEffect, BulkGrantExemptionsRequest};
 
 use super::Exemptions;

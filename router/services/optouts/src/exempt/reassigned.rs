@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::exemption::{Basis, RelationshipMonths};
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::{RequestId, ShardId, TenantId};
-use dnc_core::job::JobKind;
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::{RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::reassigned::{AnswerBatch, AnswerKind, DueSearch, ReassignedAnswer};
-use dnc_core::suppression::ENTRY_OVERHEAD_BYTES;
+use dnc_core::optouts::exemption::{Basis, RelationshipMonths};
+use dnc_core::optouts::reassigned::{AnswerBatch, AnswerKind, DueSearch, ReassignedAnswer};
+use dnc_core::optouts::suppression::ENTRY_OVERHEAD_BYTES;
+use dnc_core::shard::command::{ShardCommand, ShardReply};
+use dnc_core::shard::job::JobKind;
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_proto::v1;
 use jiff::civil::Date;
 use tokio::time::Instant;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::command::{Refusals, ShardCommand, ShardReply};
-use dnc_core::exemption::{Basis, Refusal};
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::{RequestId, ShardId, TenantId};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::{RequestId, ShardId, TenantId};
+use dnc_core::base::scope_name::DeclaredNames;
 use dnc_core::number::PhoneNumber;
-use dnc_core::scope_name::DeclaredNames;
-use dnc_core::suppression::{ENTRY_OVERHEAD_BYTES, MAX_TEXT_BYTES};
+use dnc_core::optouts::exemption::{Basis, Refusal};
+use dnc_core::optouts::suppression::{ENTRY_OVERHEAD_BYTES, MAX_TEXT_BYTES};
+use dnc_core::shard::command::{Refusals, ShardCommand, ShardReply};
 use dnc_proto::v1;
 use tokio::time::Instant;
 

@@ -1,10 +1,10 @@
 //! Paginated search of exemptions, ordered by phone number.
 
 use dnc_cluster::can_serve;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
-use dnc_core::query::{ExemptionSearch, MAX_PAGE_SIZE};
-use dnc_core::suppression::MAX_TEXT_BYTES;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
+use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
+use dnc_core::shard::query::{ExemptionSearch, MAX_PAGE_SIZE};
 use dnc_proto::v1::{SearchExemptionsRequest, SearchExemptionsResponse};
 
 use super::{Exemptions, exemption_to_proto, parse_basis};

@@ -3,7 +3,7 @@
 
 use super::*;
 use dnc_cluster::testing::{FakeCluster, WriteMode};
-use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID as TENANT;
 
 fn new_service(fake: &FakeCluster) -> Exemptions {
     Exemptions::new(fake.shared(), Duration::from_secs(5))

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use anyhow::{Context, Result, ensure};
-use dnc_core::exemption::is_same_source;
 use dnc_core::number::PhoneNumber;
+use dnc_core::optouts::exemption::is_same_source;
 use dnc_diagnostic::reason;
 use dnc_proto::v1::{self, NamedExemption, WriteOutcome};
 

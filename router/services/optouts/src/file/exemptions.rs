@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use dnc_api::upload::UploadedFile;
-use dnc_core::exemption::{Basis, RelationshipMonths, excludes_marketing, is_same_source};
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_core::number::PhoneNumber;
+use dnc_core::optouts::exemption::{Basis, RelationshipMonths, excludes_marketing, is_same_source};
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{Field, Layout, LineError, Record, TimeParser, is_placeholder_date, phone_numbers};
 use dnc_proto::v1::{ConsentRefusal, GrantExemptionRequest, StartImportRecordRequest, UploadExemptionsHeader};

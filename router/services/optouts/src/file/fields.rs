@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::failure::MAX_ID_BYTES;
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::jurisdiction::Jurisdiction;
-use dnc_core::suppression::{EARLIER_REQUEST_FIELD, MAX_TEXT_BYTES};
+use dnc_core::base::failure::MAX_ID_BYTES;
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::number::jurisdiction::Jurisdiction;
+use dnc_core::optouts::suppression::{EARLIER_REQUEST_FIELD, MAX_TEXT_BYTES};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{Field, LineError, Record, TimeParser, ValueFormats, is_placeholder_date, plain_name};
 

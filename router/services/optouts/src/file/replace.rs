@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::ControlFlow;
 
 use anyhow::{Context, Result, ensure};
-use dnc_core::digits::thousands;
-use dnc_core::exemption::Basis;
+use dnc_core::base::digits::thousands;
 use dnc_core::number::PhoneNumber;
+use dnc_core::optouts::exemption::Basis;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_proto::v1::{BulkRevokeExemptionsRequest, Exemption, NamedExemption, SearchExemptionsRequest, WriteOutcome};
 use jiff::civil::Date;

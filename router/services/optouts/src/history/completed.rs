@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 

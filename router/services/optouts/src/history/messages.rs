@@ -1,11 +1,11 @@
 //! Converts between job records and undo counts and their API messages.
 
-use dnc_core::digits::thousands;
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::RequestId;
-use dnc_core::job::{HELD_PREFIX, Job, JobDetails, JobKind};
-use dnc_core::suppression::MAX_TEXT_BYTES;
-use dnc_core::undo::UndoCounts;
+use dnc_core::base::digits::thousands;
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::RequestId;
+use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
+use dnc_core::optouts::undo::UndoCounts;
+use dnc_core::shard::job::{HELD_PREFIX, Job, JobDetails, JobKind};
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 

@@ -16,12 +16,12 @@ mod undo;
 use std::time::Duration;
 
 use dnc_cluster::{SharedCluster, WriteError, can_serve};
+use dnc_core::base::ids::{RequestId, ShardId, TenantId};
+use dnc_core::base::release::LEVEL_6;
 use dnc_core::catalog::{Catalog, CatalogRejection};
-use dnc_core::command::{ShardCommand, ShardRejection, ShardReply};
-use dnc_core::ids::{RequestId, ShardId, TenantId};
-use dnc_core::job::{self, Job, JobKind};
-use dnc_core::query::{QueryResponse, ShardQuery};
-use dnc_core::release::LEVEL_6;
+use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::job::{self, Job, JobKind};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use tokio::time::Instant;
 
 pub use self::completed::{CompletedJob, RECORD_TIMEOUT, record_completed};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::command::{ShardCommand, ShardReply};
+use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::History;

@@ -5,12 +5,12 @@
 
 use dnc_clock::now_ms;
 use dnc_cluster::actor;
-use dnc_core::command::ShardRejection;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::job::{self, Job, JobKind, JobSearch};
-use dnc_core::query::{MAX_PAGE_SIZE, QueryResponse, ShardQuery};
-use dnc_core::release::LEVEL_6;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::release::LEVEL_6;
+use dnc_core::shard::command::ShardRejection;
+use dnc_core::shard::job::{self, Job, JobKind, JobSearch};
+use dnc_core::shard::query::{MAX_PAGE_SIZE, QueryResponse, ShardQuery};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 use tokio::time::Instant;

@@ -4,11 +4,11 @@
 //! bulk write that names no import may be part of a replacement too, so the latest one of each source is recorded.
 
 use dnc_clock::now_ms;
-use dnc_core::ids::TenantId;
-use dnc_core::job::{Job, JobKind, JobSearch};
-use dnc_core::query::{MAX_PAGE_SIZE, ShardQuery};
-use dnc_core::release::LEVEL_6;
-use dnc_core::undo::{Replacement, Replacements, UndoTarget, source_key};
+use dnc_core::base::ids::TenantId;
+use dnc_core::base::release::LEVEL_6;
+use dnc_core::optouts::undo::{Replacement, Replacements, UndoTarget, source_key};
+use dnc_core::shard::job::{Job, JobKind, JobSearch};
+use dnc_core::shard::query::{MAX_PAGE_SIZE, ShardQuery};
 
 use super::{DAY_MS, History};
 use crate::suppress::{BulkItemOutcome, BulkWriteResult, Error};

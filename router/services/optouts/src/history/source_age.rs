@@ -1,8 +1,8 @@
 //! Warns about an exemption import that defeats the maximum age of a source, which protects against a job that has stopped.
 
-use dnc_core::exemption::is_same_source;
-use dnc_core::ids::TenantId;
-use dnc_core::job::JobKind;
+use dnc_core::base::ids::TenantId;
+use dnc_core::optouts::exemption::is_same_source;
+use dnc_core::shard::job::JobKind;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 

@@ -1,5 +1,5 @@
 use dnc_cluster::testing::FakeCluster;
-use dnc_core::undo::{Undo, UndoTarget};
+use dnc_core::optouts::undo::{Undo, UndoTarget};
 use dnc_proto::v1;
 
 use super::*;
@@ -62,7 +62,7 @@ async fn a_repeated_opt_out_is_stored_while_the_removal_of_the_first_can_still_b
     let mut catalog = cluster.snapshot().catalog.clone();
     catalog.recoveries.unconfirmed = Some(dnc_core::catalog::UnconfirmedRecovery {
         recovery: RequestId(1),
-        shards: (0..catalog.shard_map.shards()).map(dnc_core::ids::ShardId).collect(),
+        shards: (0..catalog.shard_map.shards()).map(dnc_core::base::ids::ShardId).collect(),
         is_replayed: false,
         complete_through_ms: None,
     });

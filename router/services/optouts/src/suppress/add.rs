@@ -3,10 +3,10 @@
 //! The *feature level* is the set of features that all cluster members support.
 
 use dnc_clock::now_ms;
-use dnc_core::command::{self, ShardCommand, ShardReply};
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::release::LEVEL_5;
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::LEVEL_5;
+use dnc_core::shard::command::{self, ShardCommand, ShardReply};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 

@@ -1,9 +1,9 @@
 //! Writes many opt-outs to their shards in batched commands, and tracks the outcome of each.
 
 use dnc_cluster::WriteError;
-use dnc_core::command::{Addition, ShardCommand, ShardReply};
-use dnc_core::ids::{RequestId, ShardId, TenantId};
-use dnc_core::record::Record;
+use dnc_core::base::ids::{RequestId, ShardId, TenantId};
+use dnc_core::shard::command::{Addition, ShardCommand, ShardReply};
+use dnc_core::shard::record::Record;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use tokio::time::Instant;
 

@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 
 use dnc_clock::now_ms;
-use dnc_core::command;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::release::{LEVEL_5, LEVEL_6};
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::{LEVEL_5, LEVEL_6};
+use dnc_core::shard::command;
 use dnc_diagnostic::{Diagnose, Diagnostic};
 use dnc_meta_client::CatalogSnapshot;
 use futures::StreamExt;

@@ -8,8 +8,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::command::MAX_BATCH;
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
+use dnc_core::shard::command::MAX_BATCH;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use dnc_cluster::testing::{FakeCluster, WriteMode};
-use dnc_core::command::{MAX_BATCH, ShardCommand};
-use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID as TENANT;
+use dnc_core::shard::command::{MAX_BATCH, ShardCommand};
 
 use super::bulk::MAX_BULK_ITEMS;
 use super::*;

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use dnc_core::command::MAX_RUN_BYTES;
-use dnc_core::ids::ShardId;
+use dnc_core::base::ids::ShardId;
+use dnc_core::shard::command::MAX_RUN_BYTES;
 use futures::{StreamExt, stream};
 use tokio::time::Instant;
 

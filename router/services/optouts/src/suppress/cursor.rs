@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 
 /// The length of the truncated HMAC.
 const TAG_BYTES: usize = 16;

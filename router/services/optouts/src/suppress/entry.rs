@@ -1,11 +1,11 @@
 //! Converts opt-outs between their API form and their stored form. Fields are validated here, so later code can trust
 //! them.
 
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::{ParseRequestIdError, RequestId, TenantId};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::{ParseRequestIdError, RequestId, TenantId};
 use dnc_core::number::{NumberError, PhoneNumber};
-use dnc_core::query::SuppressionEntry;
-use dnc_core::suppression::{self, Origin, Scope, Suppression};
+use dnc_core::optouts::suppression::{self, Origin, Scope, Suppression};
+use dnc_core::shard::query::SuppressionEntry;
 use dnc_proto::v1;
 use jiff::Timestamp;
 use uuid::Uuid;

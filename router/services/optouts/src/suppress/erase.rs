@@ -5,12 +5,12 @@
 //! `why`.
 
 use dnc_cluster::commit;
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::{CatalogRejection, Change};
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::erasure::{self, ErasureCounts};
-use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::optouts::erasure::{self, ErasureCounts};
 use dnc_core::policy::PolicyMode;
+use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_core::verdict::{CallScope, Cause, Evaluation, Verdict};
 use dnc_proto::v1;
 use tokio::time::Instant;

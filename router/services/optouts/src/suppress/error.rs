@@ -2,11 +2,11 @@
 
 use dnc_cluster::QueryError;
 use dnc_cluster::commit::ChangeError;
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::CatalogRejection;
-use dnc_core::command::ShardRejection;
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
-use dnc_core::ids::RequestId;
 use dnc_core::registry::RegistryKind;
+use dnc_core::shard::command::ShardRejection;
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 
 /// An error from reading or writing opt-outs. Bulk writes, uploads and searches of exemptions use it too.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
-use dnc_core::ids::{RegistryId, TenantId};
-use dnc_core::query::{MAX_PAGE_SIZE, SearchIndex, SuppressionEntry, SuppressionSearch};
+use dnc_core::base::ids::{RegistryId, TenantId};
+use dnc_core::shard::query::{MAX_PAGE_SIZE, SearchIndex, SuppressionEntry, SuppressionSearch};
 use dnc_meta_client::run_blocking_future;
 use futures::Stream;
 use prost::bytes::Bytes;

@@ -5,10 +5,10 @@
 
 use std::str::FromStr;
 
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::Suppression as StoredSuppression;
+use dnc_core::optouts::suppression::Suppression as StoredSuppression;
 use dnc_files::spreadsheet::{csv_line, harmless, original};
 use dnc_files::text_of;
 use dnc_proto::v1::Suppression;

@@ -1,6 +1,6 @@
 //! Derives item and command IDs deterministically from a request ID, so that a retry produces the same IDs.
 
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::ids::{RequestId, TenantId};
 use sha2::{Digest, Sha256};
 
 /// The bit offsets of a UUID's version and variant fields.

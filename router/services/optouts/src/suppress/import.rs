@@ -11,9 +11,9 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_core::command;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::{RegistryId, TenantId};
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::{RegistryId, TenantId};
+use dnc_core::shard::command;
 use dnc_proto::v1::RefusedLine;
 use futures::{Stream, StreamExt};
 use prost::bytes::Bytes;

@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use dnc_cluster::testing::FakeCluster;
-use dnc_core::failure::FailureKind;
-use dnc_core::ids::TenantId;
-use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
+use dnc_core::base::failure::FailureKind;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID as TENANT;
 use futures::{StreamExt, TryStreamExt};
 use prost::bytes::Bytes;
 
@@ -158,7 +158,7 @@ async fn unresponsive_shard_returns_an_error_instead_of_a_partial_page() {
     let service = service_with_entries(&fake, 20).await;
     fake.fail_queries_after(10);
     let error = service.search(TENANT, &SearchRequest::default()).await.expect_err("a shard does not respond");
-    assert_eq!(dnc_core::failure::Failure::kind(&error), FailureKind::Unavailable);
+    assert_eq!(dnc_core::base::failure::Failure::kind(&error), FailureKind::Unavailable);
 }
 
 async fn export_text(service: &Suppressions, format: Format) -> Vec<u8> {

@@ -6,8 +6,8 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::ids::ShardId;
-use dnc_core::query::{
+use dnc_core::base::ids::ShardId;
+use dnc_core::shard::query::{
     ExemptionEntry, ExemptionSearch, MAX_PAGE_SIZE, QueryResponse, ShardQuery, SuppressionEntry, SuppressionSearch,
 };
 use futures::StreamExt;

@@ -40,7 +40,7 @@ mod verify;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::base::ids::{RequestId, TenantId};
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::CheckCounters;

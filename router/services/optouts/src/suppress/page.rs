@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::ShardId;
 use dnc_core::codec;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::ShardId;
-use dnc_core::query::MAX_PAGE_SIZE;
+use dnc_core::shard::query::MAX_PAGE_SIZE;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -85,7 +85,7 @@ pub fn shards_for_range(first: u64, last: u64, shard_count: u32) -> Vec<ShardId>
     let blocks = first / BLOCK_SIZE..=last / BLOCK_SIZE;
     if blocks.end() - blocks.start() < u64::from(shard_count) {
         let mut shards: Vec<ShardId> =
-            blocks.map(|block| ShardId(dnc_core::block::BlockId(block).shard(shard_count))).collect();
+            blocks.map(|block| ShardId(dnc_core::number::block::BlockId(block).shard(shard_count))).collect();
         shards.sort_unstable();
         shards.dedup();
         return shards;

@@ -1,6 +1,6 @@
 //! Converts a phone number prefix to ranges of E.164 numbers, represented as integers.
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 
 const MIN_PREFIX_DIGITS: usize = 3;
 /// Number lengths in digits, including the country code. All North American (NANP) numbers have the same length.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_clock::now_ms;
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
+use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_proto::v1::BulkEffect;
 use tokio::time::Instant;
 

@@ -10,15 +10,15 @@
 //! The *feature level* is the set of features that all cluster members support.
 
 use dnc_clock::now_ms;
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::{ParseRequestIdError, RequestId, TenantId};
+use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::RestoreRecord;
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::{ParseRequestIdError, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::HistoryQuery;
-use dnc_core::query::{MAX_PAGE_SIZE, QueryResponse, SearchIndex, ShardQuery, SuppressionSearch};
-use dnc_core::release::LEVEL_5;
-use dnc_core::suppression::{self, MAX_TEXT_BYTES, Scope, Suppression};
+use dnc_core::optouts::suppression::{self, MAX_TEXT_BYTES, Scope, Suppression};
+use dnc_core::shard::command::{ShardCommand, ShardReply};
+use dnc_core::shard::number_history::HistoryQuery;
+use dnc_core::shard::query::{MAX_PAGE_SIZE, QueryResponse, SearchIndex, ShardQuery, SuppressionSearch};
 use dnc_proto::v1;
 
 use super::target::RequestTarget;

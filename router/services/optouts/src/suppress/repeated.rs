@@ -8,10 +8,10 @@
 
 use std::time::Duration;
 
-use dnc_core::command::{ShardCommand, ShardRejection};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
+use dnc_core::base::release::LEVEL_6;
 use dnc_core::number::PhoneNumber;
-use dnc_core::release::LEVEL_6;
+use dnc_core::shard::command::{ShardCommand, ShardRejection};
 use dnc_proto::v1;
 
 use super::{Addition, DEFAULT_REGISTRY, Error, SearchRequest, Suppressions, new_request_id, parse_time};

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_cluster::number_history;
-use dnc_core::ids::{RegistryId, ShardId, TenantId};
+use dnc_core::base::ids::{RegistryId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::number_history::HistoryQuery;
-use dnc_core::suppression::Suppression;
+use dnc_core::optouts::suppression::Suppression;
+use dnc_core::shard::number_history::HistoryQuery;
 use tokio::time::Instant;
 
 use super::bulk::RemovalItem;

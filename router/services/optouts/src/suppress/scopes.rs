@@ -1,9 +1,9 @@
 //! Applies a tenant's declared brands and campaigns to the scopes of new opt-outs and of removals.
 
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
-use dnc_core::suppression::{Origin, Scope, Suppression};
+use dnc_core::optouts::suppression::{Origin, Scope, Suppression};
 use dnc_diagnostic::{Diagnostic, reason};
 
 use super::remove::ScopeFilter;

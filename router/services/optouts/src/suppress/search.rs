@@ -1,10 +1,10 @@
 //! Paginated search of opt-outs by their fields, using the shards' indexes.
 
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::ids::{RegistryId, ShardId, TenantId};
-use dnc_core::query::{MAX_PAGE_SIZE, SearchIndex, SuppressionSearch};
-use dnc_core::release::LEVEL_6;
-use dnc_core::suppression::MAX_TEXT_BYTES;
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::ids::{RegistryId, ShardId, TenantId};
+use dnc_core::base::release::LEVEL_6;
+use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
+use dnc_core::shard::query::{MAX_PAGE_SIZE, SearchIndex, SuppressionSearch};
 use dnc_meta_client::CatalogSnapshot;
 
 use super::page::{PageRequest, shards_for_range};

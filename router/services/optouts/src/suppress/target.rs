@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use dnc_cluster::{WriteError, can_serve};
+use dnc_core::base::ids::{RegistryId, RequestId, ShardId, TenantId};
 use dnc_core::catalog::Catalog;
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::ids::{RegistryId, RequestId, ShardId, TenantId};
-use dnc_core::log_key::LogKey;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::log_key::LogKey;
 use dnc_core::registry::Registry;
+use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_meta_client::CatalogSnapshot;
 use tokio::time::Instant;
 use tracing::info;

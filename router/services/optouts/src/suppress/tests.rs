@@ -1,11 +1,11 @@
 //! Tests of single-number opt-out operations against a fake cluster of 16 shards.
 
 use dnc_cluster::testing::{FakeCluster, WriteMode};
-use dnc_core::command::{self, ShardCommand};
-use dnc_core::failure::{Failure, FailureKind};
-use dnc_core::ids::TenantId;
-use dnc_core::suppression::{MAX_TEXT_BYTES, Origin};
-use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
+use dnc_core::base::failure::{Failure, FailureKind};
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID as TENANT;
+use dnc_core::optouts::suppression::{MAX_TEXT_BYTES, Origin};
+use dnc_core::shard::command::{self, ShardCommand};
 
 use super::*;
 
@@ -50,8 +50,8 @@ async fn an_added_entry_carries_the_request_id_and_goes_to_the_numbers_shard() {
 
 #[tokio::test(start_paused = true)]
 async fn a_running_restore_accepts_opt_outs_into_its_registry_but_no_removal() {
+    use dnc_core::base::ids::{RegistryId, RequestId};
     use dnc_core::catalog::{Change, RestorePart};
-    use dnc_core::ids::{RegistryId, RequestId};
     let (fake, backup) = (FakeCluster::bootstrapped(), RequestId(1));
     let mut internal = fake.snapshot().catalog.registry_named("internal").expect("a registry").clone();
     internal.id = RegistryId(7);
@@ -243,7 +243,8 @@ async fn removal_keeps_other_tenants_entries() {
 #[tokio::test]
 async fn a_legal_hold_rejects_erasure_before_anything_is_written() {
     let fake = FakeCluster::at_latest_level();
-    let policy = dnc_core::audit::TenantAuditPolicy { hold: Some("demand letter".into()), ..Default::default() };
+    let policy =
+        dnc_core::catalog::audit::TenantAuditPolicy { hold: Some("demand letter".into()), ..Default::default() };
     fake.change(dnc_core::catalog::Change::SetAuditPolicy { tenant: TENANT, edition: 1, policy });
     for dry_run in [true, false] {
         let request = Erasure { phone_number: "2015550100".into(), dry_run };

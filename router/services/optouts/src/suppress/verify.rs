@@ -1,9 +1,9 @@
 //! Records that a client has confirmed that a number's opt-outs are still valid.
 
 use dnc_clock::now_ms;
-use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_proto::v1;
 
 use super::{Error, Suppressions, Verification, entry, outcome_label};

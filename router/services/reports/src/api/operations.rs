@@ -1,7 +1,7 @@
 //! Statistics, coverage and the state of the caches.
 
 use dnc_api::{Call, Result};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_proto::v1;
 
 use crate::{ReportScope, ReportsApi, coverage};

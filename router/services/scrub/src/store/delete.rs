@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use dnc_cluster::{SharedCluster, can_serve, commit};
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Change;
-use dnc_core::ids::TenantId;
 use dnc_optouts::ErasableFiles;
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;

@@ -1,6 +1,6 @@
 //! Why scrub results cannot be stored, read or erased.
 
-use dnc_core::failure::{Failure, FailureKind};
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 
 #[derive(Debug, thiserror::Error)]

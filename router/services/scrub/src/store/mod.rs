@@ -15,8 +15,8 @@ use std::io;
 use std::os::unix::fs::FileExt;
 
 use dnc_audit::archive::storage::ArchiveStorage;
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
 use dnc_keyring::Keyring;
 use dnc_keyring::seal::{Decryptor, Encryptor};
 use dnc_remote::SyncOptions;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use dnc_api::messages::{area_names, legacy_notes, millis_to_proto, tenant_name, undecided_note};
 use dnc_clock as clock;
-use dnc_core::access::KeyRecord;
 use dnc_core::catalog::Catalog;
-use dnc_core::tenant::{AreaSet, Subscriptions, Tenant};
+use dnc_core::catalog::access::KeyRecord;
+use dnc_core::catalog::tenant::{AreaSet, Subscriptions, Tenant};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 

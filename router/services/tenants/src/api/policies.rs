@@ -1,7 +1,7 @@
 //! API handlers for the calling hours and consent policies.
 
 use dnc_api::{Call, Result};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_proto::v1;
 
 use crate::{TenantSnapshot, TenantsApi, policies};

@@ -7,9 +7,9 @@
 //! A *rollout* enforces a registry gradually at the gate, the endpoint that allows or denies calls.
 
 use dnc_api::{Call, Result};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
-use dnc_core::tenant::ExemptionSource;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::tenant::ExemptionSource;
 use dnc_diagnostic::reason;
 use dnc_proto::v1::{self, TenantSettingsPatch};
 

@@ -1,7 +1,7 @@
 //! API handlers for tenants, their API keys, and their rollouts (the gradual enforcement of registries).
 
 use dnc_api::{Call, Result};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_proto::v1;
 
 use crate::api::messages;

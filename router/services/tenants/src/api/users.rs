@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use dnc_api::Call;
 use dnc_api::rest::{Body, Problem};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,10 +1,10 @@
 //! Converts attempt limits from and to API messages, and warns about them.
 
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::scope_name;
+use dnc_core::catalog::tenant::Tenant;
+use dnc_core::catalog::view::View;
 use dnc_core::policy::{AttemptRule, CallProfile, PolicyMode, RuleSource, Rulebook, parse_state};
-use dnc_core::scope_name;
-use dnc_core::tenant::Tenant;
-use dnc_core::view::View;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 use jiff::civil::Date;

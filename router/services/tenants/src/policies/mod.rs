@@ -6,9 +6,9 @@ mod patch;
 mod readiness;
 mod show;
 
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::view::View;
 use dnc_core::policy::{HoursRule, RuleSource, Rulebook};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::view::View;
 use jiff::civil::Date;
 use serde::Serialize;
 

@@ -3,13 +3,13 @@
 //! A closure is a blackout period without calls to a jurisdiction (`place` in the API). Global rules apply to all
 //! tenants.
 
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::scope_name::DeclaredNames;
+use dnc_core::catalog::tenant::TenantOptions;
 use dnc_core::policy::{
     CallProfile, Channel, Closure, Consent, ConsentRule, HoursRule, LAW, LineType, PolicyMode, PolicyRules, Purpose,
     Relationship, Technology, Window, parse_jurisdiction, parse_state,
 };
-use dnc_core::scope_name::DeclaredNames;
-use dnc_core::tenant::TenantOptions;
 use dnc_proto::v1;
 use jiff::civil::Date;
 use jiff::tz::Offset;

@@ -1,13 +1,13 @@
 //! Predicts whether a tenant can call now, by giving a sample number in each area code to the code that evaluates checks.
 
-use dnc_core::area::Area;
-use dnc_core::jurisdiction::Jurisdiction;
+use dnc_core::catalog::tenant::Tenant;
+use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::policy::{Address, CallProfile, Compliance, LineType, LocationId, PolicyMode, Rulebook};
 use dnc_core::registry::RegistryKind;
-use dnc_core::tenant::Tenant;
 use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Findings, Verdict, evaluate};
-use dnc_core::view::View;
 use dnc_proto::v1;
 use dnc_read::policy::{PolicyColumns, SharedResult, evaluate_consent, evaluate_hours};
 use dnc_read::route::Evaluations;

@@ -1,12 +1,12 @@
 //! Converts policies and calling hours to API messages. A closure is a blackout period without calls to a jurisdiction
 //! (`place` in the API).
 
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, Tenant};
+use dnc_core::catalog::view::{View, ViewRegistry};
 use dnc_core::number::PhoneNumber;
 use dnc_core::policy::{Address, CallProfile, HoursRule, LAW, LocationId, PolicyMode, Provision, RuleSource, Rulebook};
 use dnc_core::registry::RegistryKind;
-use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
-use dnc_core::view::{View, ViewRegistry};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 use dnc_read::response::invalid_number;

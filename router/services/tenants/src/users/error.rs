@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use dnc_cluster::commit::ChangeError;
-use dnc_core::access::AccessDeniedError;
-use dnc_core::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::catalog::access::AccessDeniedError;
 use dnc_diagnostic::{Diagnose, Reason, reason};
 
 #[derive(Debug, thiserror::Error)]

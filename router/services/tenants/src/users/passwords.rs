@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use argon2::{Algorithm, Argon2, Params, Version};
-use dnc_core::access::constant_time_eq;
-use dnc_core::access::users::PasswordHash;
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::catalog::access::constant_time_eq;
+use dnc_core::catalog::access::users::PasswordHash;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;

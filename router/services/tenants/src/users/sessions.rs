@@ -1,6 +1,6 @@
 //! When a user's sessions start and end. Does no I/O.
 
-use dnc_core::access::users::{SESSION_PREFIX, TokenRecord, User};
+use dnc_core::catalog::access::users::{SESSION_PREFIX, TokenRecord, User};
 
 use super::HOUR_MS;
 
@@ -34,7 +34,7 @@ pub fn extended(user: &User, token: &str, now_ms: u64) -> Option<User> {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::access::Role;
+    use dnc_core::catalog::access::Role;
 
     use super::*;
 

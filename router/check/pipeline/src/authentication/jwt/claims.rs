@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use dnc_core::access::Role;
+use dnc_core::base::failure::MAX_ID_BYTES;
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
-use dnc_core::failure::MAX_ID_BYTES;
-use dnc_core::ids::TenantId;
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::access::Role;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

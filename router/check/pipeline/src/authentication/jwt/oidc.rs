@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_core::failure::{Failure, FailureKind};
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};

@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use dnc_core::area::Area;
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::view::View;
+use dnc_core::number::area::Area;
 use dnc_core::verdict::Evaluation;
-use dnc_core::view::View;
 use foldhash::fast::FixedState;
 use jiff::civil::Date;
 use parking_lot::RwLock;

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::area::Area;
-use dnc_core::bits::Bits;
+use dnc_core::base::bits::Bits;
+use dnc_core::base::ids::{RegistryId, RequestId, ShardId, VersionId};
+use dnc_core::catalog::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, Subscriptions, Tenant};
+use dnc_core::catalog::view::{ActiveVersion, View, ViewRegistry};
 use dnc_core::codec;
-use dnc_core::exemption::{Basis, Exemption};
-use dnc_core::ids::{RegistryId, RequestId, ShardId, VersionId};
+use dnc_core::number::area::Area;
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::suppression::{Origin, Scope};
+use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_core::registry::{Coverage, RegistryKind, Settings, SourceFile};
-use dnc_core::rule::{Pattern, Rule};
-use dnc_core::suppression::{Origin, Scope};
-use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, Subscriptions, Tenant};
 use dnc_core::verdict::{Findings, OptOutFinding, Verdict};
-use dnc_core::view::{ActiveVersion, View, ViewRegistry};
 use dnc_proto::internal as wire;
 use jiff::civil::{Date, date};
 use proptest::prelude::*;

@@ -1,8 +1,8 @@
 //! Tests of combining the responses of a shard's replicas into lookup results (findings).
 
-use dnc_core::exemption::Basis;
-use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::suppression::{Origin, Suppression};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::optouts::exemption::Basis;
+use dnc_core::optouts::suppression::{Origin, Suppression};
 
 use super::*;
 use crate::route::node_response::ListBitmaps;

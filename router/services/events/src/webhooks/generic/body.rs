@@ -2,9 +2,9 @@
 //!
 //! A record that lacks a configured field is an error, so that a wrong path cannot drop opt-outs unnoticed.
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::catalog::webhook::GenericSender;
 use dnc_core::number::PhoneNumber;
-use dnc_core::webhook::GenericSender;
 use serde_json::Value;
 
 use super::formats::parse;

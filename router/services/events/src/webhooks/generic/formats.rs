@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use futures::{FutureExt, stream};
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};

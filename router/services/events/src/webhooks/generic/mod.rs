@@ -6,9 +6,9 @@ mod formats;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use dnc_core::access::constant_time_eq;
-use dnc_core::failure::InvalidField;
-use dnc_core::webhook::GenericSender;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::catalog::access::constant_time_eq;
+use dnc_core::catalog::webhook::GenericSender;
 use dnc_proto::v1;
 use http::HeaderName;
 use ring::hmac;

@@ -1,7 +1,7 @@
 //! Tests of text replies that arrive at an inbound webhook.
 
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_core::catalog::PredecessorEvidence;
-use dnc_core::failure::{Failure, FailureKind};
 use dnc_optouts::suppress::SearchRequest;
 
 use super::*;

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use dnc_cluster::cells;
-use dnc_core::cell::CellName;
+use dnc_core::shard::cell::CellName;
 use dnc_optouts::suppress::Addition;
 use http::StatusCode;
 use parking_lot::Mutex;
@@ -197,7 +197,7 @@ async fn vicidial_error_with_status_200_is_retried_without_loss() {
 
     // The first number has opted out again since its earlier opt-out was removed.
     opt_out(&webhooks, "+12015550000").await;
-    crate::tests::publish_as(&fake, DEFAULT_TENANT_ID, 201, 0..2, dnc_core::feed::OptOutState::Removed);
+    crate::tests::publish_as(&fake, DEFAULT_TENANT_ID, 201, 0..2, dnc_core::shard::feed::OptOutState::Removed);
     wait_until(&webhooks, |status| status.delivered == 3 && status.backlog == 0).await;
     assert_eq!(Vec::from_iter(list.lock().clone()), ["2015550000", "2015550100"]);
 }

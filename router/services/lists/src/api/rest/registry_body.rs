@@ -2,7 +2,7 @@
 //!
 //! `edition` is the resource version that an update expects; 0 makes the update unconditional.
 
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proto::json::RegistryBody;
 use dnc_proto::v1;
 

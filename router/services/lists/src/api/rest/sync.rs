@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use dnc_api::Call;
 use dnc_api::rest::{NamePath, Params, Problem, RegistryPath, parameter_problem};
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dnc_core::area::Area;
+use dnc_core::number::area::Area;
 use dnc_core::registry::Coverage;
 use dnc_diagnostic::reason;
 use dnc_files::{FileSummary, ListKind};

@@ -1,6 +1,6 @@
 //! Determines the dates of imported lists. A list must never look fresher than it is.
 
-use dnc_core::list_name::{date_in_name, period_in_name};
+use dnc_core::registry::list_name::{date_in_name, period_in_name};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{FileSummary, ListKind};
 use jiff::civil::Date;

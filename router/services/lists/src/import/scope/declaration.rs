@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use dnc_core::area::Area;
-use dnc_core::failure::InvalidField;
-use dnc_core::jurisdiction::{self, Jurisdiction, RegionError, Regions};
+use dnc_core::base::failure::InvalidField;
+use dnc_core::catalog::tenant::AreaSet;
+use dnc_core::number::area::Area;
+use dnc_core::number::jurisdiction::{self, Jurisdiction, RegionError, Regions};
 use dnc_core::registry::{Registry, RegistryKind};
-use dnc_core::tenant::AreaSet;
 use dnc_proto::v1;
 use jiff::civil::Date;
 

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_cluster::SharedCluster;
-use dnc_core::area::Area;
-use dnc_core::block::{Block, BlockId};
-use dnc_core::ids::{RegistryId, ShardId, VersionId};
-use dnc_core::list_name::date_in_name;
-use dnc_core::query::ShardQuery;
+use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
+use dnc_core::number::area::Area;
+use dnc_core::number::block::{Block, BlockId};
+use dnc_core::registry::list_name::date_in_name;
 use dnc_core::registry::{ContentSummary, Coverage, Registry, SourceFile};
+use dnc_core::shard::query::ShardQuery;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{FileSummary, ListKind};
 use jiff::civil::Date;

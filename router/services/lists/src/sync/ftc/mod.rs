@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use dnc_cluster::commit;
-use dnc_core::area::Area;
 use dnc_core::catalog::Change;
-use dnc_core::list_name::date_in_name;
+use dnc_core::number::area::Area;
 use dnc_core::registry::Registry;
+use dnc_core::registry::list_name::date_in_name;
 use dnc_files::parse_list_name;
 use dnc_remote::{LOCATION_NOT_ALLOWED, Location, RetryHint, SourceError};
 use jiff::civil::Date;

@@ -1,7 +1,7 @@
 //! Tests of single-number lookups at a list's provider.
 
 use dnc_cluster::testing::{clear_evaluation, listed_evaluation, number};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 
 use super::server::{MockServer, Reply};
 use super::*;

@@ -2,8 +2,8 @@
 //! signed-in user, if any.
 
 use dnc_api::{Call, Error, Result};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
 use dnc_diagnostic::Diagnostic;
 use dnc_proto::v1;
 

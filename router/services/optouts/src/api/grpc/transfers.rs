@@ -2,8 +2,8 @@
 
 use dnc_api::grpc::{Requests, Responses, status};
 use dnc_api::{Call, Result};
-use dnc_core::failure::InvalidField;
-use dnc_core::ids::TenantId;
+use dnc_core::base::failure::InvalidField;
+use dnc_core::base::ids::TenantId;
 use dnc_proto::v1;
 use dnc_proto::v1::import_suppressions_request::Part;
 use futures::{StreamExt, TryStreamExt};

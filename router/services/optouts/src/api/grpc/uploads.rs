@@ -5,7 +5,7 @@
 
 use dnc_api::grpc::Requests;
 use dnc_api::{Call, Result, header_and_file};
-use dnc_core::ids::TenantId;
+use dnc_core::base::ids::TenantId;
 use dnc_proto::v1;
 
 use crate::OptOutsApi;

@@ -13,7 +13,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use dnc_api::Call;
 use dnc_api::rest::{Body, IdempotencyKeyHeader, Problem, Tenant, TenantHeader, WriteId};
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_diagnostic::Diagnostic;
 use dnc_proto::v1::{
     BulkAddSuppressionsRequest, BulkGrantExemptionsRequest, BulkRemoveSuppressionsRequest, BulkRevokeExemptionsRequest,

@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use dnc_api::rest::{NameText, Params, Problem, Tenant, TenantHeader, media_type};
-use dnc_core::failure::InvalidField;
+use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1::ImportSuppressionsResponse;
 use futures::StreamExt;
 use serde::Deserialize;

@@ -142,7 +142,7 @@ impl<'a> Upload<'a> {
         let tally = &mut self.tally;
         if tally.exemptions_ended > 0 {
             let count = tally.exemptions_ended;
-            let message = format!("exemptions that these opt-outs ended: {}", dnc_core::digits::thousands(count));
+            let message = format!("exemptions that these opt-outs ended: {}", dnc_core::base::digits::thousands(count));
             tally.notes.push(reason!("exemptions_ended", count).message(message));
         }
         if self.stop.is_cancelled() || tally.not_applied + tally.unknown + tally.extra > 0 {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow, ensure};
 use dnc_api::upload::UploadedFile;
-use dnc_core::ids::RequestId;
+use dnc_core::base::ids::RequestId;
 use dnc_diagnostic::{Diagnostic, distinct};
 use dnc_proto::v1;
 use futures::StreamExt;

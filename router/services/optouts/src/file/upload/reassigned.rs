@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, bail, ensure};
 use dnc_api::upload::UploadedFile;
-use dnc_core::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::list_name::date_in_name;
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
-use dnc_core::reassigned::{AnswerKind, ReassignedAnswer, next_refresh};
+use dnc_core::optouts::reassigned::{AnswerKind, ReassignedAnswer, next_refresh};
+use dnc_core::registry::list_name::date_in_name;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{Field, FileKind, Layout, Record, TimeParser};
 use dnc_proto::v1;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use dnc_core::exemption::{Basis, is_same_source};
-use dnc_core::scope_name;
+use dnc_core::base::scope_name;
+use dnc_core::optouts::exemption::{Basis, is_same_source};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 

@@ -1,5 +1,5 @@
 use dnc_cluster::testing::FakeCluster;
-use dnc_core::block::BlockSetBuilder;
+use dnc_core::number::block::BlockSetBuilder;
 use dnc_core::registry::{Coverage, Settings};
 use jiff::civil::date;
 

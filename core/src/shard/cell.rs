@@ -1,0 +1,49 @@
+//! Cells: small values that routers use to coordinate. One shard stores them, and every update is a compare-and-set.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::ids::{RequestId, ShardId};
+
+/// The shard that stores all cells.
+pub const CELL_SHARD: ShardId = ShardId(0);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum CellName {
+    /// The head of the audit log.
+    AuditHead,
+    /// The router that delivers webhooks, and each webhook's progress.
+    Deliveries,
+    /// The dead-letter queue of the webhook with this ID: events that its target has rejected. This variant and those
+    /// below need feature level 5.
+    Parked(RequestId),
+    /// One webhook's last delivery attempts.
+    DeliveryLog(RequestId),
+    /// The last message and the last rejection of each inbound webhook.
+    InboundActivity,
+    /// The claim of the router that is creating a scheduled backup or replaying the change log.
+    BackupStart,
+    /// Advanced by the routers that have served without a break since before an inferred replacement mark. Needs feature
+    /// level 6.
+    UnbrokenService,
+    /// The router that sends alerts, and what it has sent. Needs feature level 6.
+    Alerts,
+}
+
+/// A cell's versioned value, which is opaque to nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CoordinationCell {
+    /// Incremented by each write. 0 if the cell was never written.
+    pub version: u64,
+    /// The value that a router wrote.
+    #[serde(with = "serde_bytes")]
+    pub bytes: Vec<u8>,
+}
+
+// === impl CoordinationCell ===
+
+impl CoordinationCell {
+    /// Whether this value is the next version of `stored`, or a retry of the write that stored it.
+    pub fn can_replace(&self, stored: &CoordinationCell) -> bool {
+        self.version == stored.version + 1 || self == stored
+    }
+}

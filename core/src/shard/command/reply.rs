@@ -1,0 +1,244 @@
+//! The results of shard commands. A *suppression* is an opt-out. A list version is *staged* in blocks of 10,000 phone
+//! numbers, and *sealed* when it is complete.
+
+use dnc_diagnostic::{Diagnose, Reason, reason};
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use crate::base::ids::{RequestId, VersionId};
+use crate::number::block::BlockId;
+use crate::optouts::erasure::ErasureCounts;
+use crate::optouts::undo::UndoCounts;
+
+/// The result of applying a shard command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ShardReply {
+    /// The command succeeded and has no result data.
+    Done,
+    /// The opt-out is active.
+    Suppressed {
+        /// The opt-out's ID. For a duplicate request, this is the ID from the original.
+        id: RequestId,
+        /// How many of the number's exemptions the opt-out revoked.
+        #[serde(default)]
+        exemptions_ended: u64,
+    },
+    /// All opt-outs in the batch are active.
+    SuppressedMany {
+        /// How many of them were new.
+        added: u64,
+        /// The ID of each opt-out that revoked exemptions, and how many it revoked.
+        #[serde(default)]
+        exemptions_ended: Vec<(RequestId, u64)>,
+    },
+    /// Opt-outs were removed.
+    #[serde(rename = "Released")]
+    Unsuppressed {
+        /// The number of opt-outs removed.
+        removed: u64,
+    },
+    /// Opt-outs were marked as verified.
+    Verified {
+        /// The number of opt-outs verified.
+        entries: u64,
+    },
+    /// The exemption is active.
+    Granted { id: RequestId },
+    /// Exemptions were revoked.
+    Revoked {
+        /// The number of exemptions revoked.
+        removed: u64,
+    },
+    /// For each requested exemption, in order: the ID of the matching active exemption, or the rejection.
+    GrantedMany(Vec<Result<RequestId, ShardRejection>>),
+    /// Expired entries were removed.
+    Swept {
+        /// The number of entries removed.
+        ended: u64,
+        /// Whether more expired entries remain.
+        more: bool,
+    },
+    /// The progress of a prune.
+    Pruned {
+        /// Blocks deleted.
+        deleted: u64,
+        /// The block to resume from, or `None` if the prune is complete.
+        next: Option<BlockId>,
+        /// The versions that still have blocks in the scanned range.
+        #[serde(rename = "holding")]
+        still_stored: Vec<VersionId>,
+    },
+    /// The difference between the staged blocks and the parent version.
+    Staged(DiffCounts),
+    /// The version is complete and loaded in memory on this replica.
+    Sealed(SealSummary),
+    /// The backup's entries are stored.
+    Restored {
+        /// How many of them did not already exist.
+        new: u64,
+    },
+    /// The command was rejected, and nothing changed.
+    #[serde(rename = "Refused")]
+    Rejected(ShardRejection),
+    /// For each edit, in order, its difference from the parent version.
+    Amended(Vec<DiffCounts>),
+    /// The request ID is bound to the given content hash.
+    Claimed {
+        /// Whether this was the first claim of the ID.
+        first: bool,
+    },
+    /// Counts of the erased and the remaining data.
+    Erased(ErasureCounts),
+    /// The effect of an undo.
+    Undone(UndoCounts),
+    /// The exemptions of disconnected numbers that ended, and those that stay because they are dated later.
+    AnswersRecorded { ended: u64, kept: u64 },
+    /// One for each request, in order.
+    Attempts(Vec<crate::shard::attempts::AttemptReply>),
+}
+
+/// Counts of the phone numbers that differ between a version and its parent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiffCounts {
+    /// In this version, not in the parent.
+    pub added: u64,
+    /// In the parent, not in this version.
+    pub dropped: u64,
+    /// In both.
+    pub unchanged: u64,
+}
+
+/// The checksum and size of a sealed version in one shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SealSummary {
+    /// The wrapping sum of the checksums of the version's blocks.
+    pub checksum: u64,
+    /// The count of phone numbers.
+    pub numbers: u64,
+}
+
+/// The reason that a shard rejected a command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum ShardRejection {
+    /// Blocks were sent for a version that is already complete.
+    #[error("this version is sealed and accepts no more data")]
+    Sealed,
+    #[error("this version was discarded")]
+    Dropped,
+    /// The staged or edited blocks are out of order, out of range, or belong to another shard.
+    #[error("a run's blocks must be in order, within its range and in this shard")]
+    #[serde(rename = "BadRun")]
+    InvalidBlocks,
+    #[error("this number belongs to another shard")]
+    WrongShard,
+    /// The ID belongs to a different request. Treating this one as a retry would silently skip it.
+    #[error("this request ID was already used for a different request; use a new ID for each request")]
+    RequestReused,
+    #[error("a number can have at most {0} entries in a registry")]
+    TooManyEntries(u32),
+    /// The batch is empty or too large.
+    #[error("a command must add 1 to {0} entries")]
+    #[serde(rename = "BadBatch")]
+    InvalidBatchSize(u32),
+    /// The version cannot be dropped, because it is complete or a version being staged depends on it.
+    #[error("the version is still needed and cannot be dropped")]
+    #[serde(rename = "Kept")]
+    VersionInUse,
+    /// The request is a retry, but an entry that it added has since been removed.
+    #[error(
+        "this request was already applied, and its entry has since been removed; to add the number again, use a \
+         new request ID"
+    )]
+    #[serde(rename = "Ended")]
+    EntryRemoved,
+    /// A field exceeds its size limit.
+    #[error("a text field, the metadata, the counters or the version list is too long")]
+    TooLarge,
+    /// The entry's details are not a valid Protobuf message.
+    #[error("the details of an entry are malformed")]
+    #[serde(rename = "BadDetails")]
+    InvalidDetails,
+    /// An earlier command gave this version different ancestors.
+    #[error("this shard started the version from different parent versions")]
+    #[serde(rename = "OtherAncestry")]
+    AncestryMismatch,
+    /// The version's parent is not sealed on this shard.
+    #[error("the parent version is incomplete on this shard")]
+    NoParent,
+    /// The exemption is dated on or before the consumer's opt-out.
+    #[error(
+        "the consumer opted out, which ended earlier exemptions: the purchase, inquiry or consent must be dated \
+         after {0}, which covers every time zone. If it did follow the opt-out, or the opt-out was a mistake, \
+         force this exemption individually"
+    )]
+    OptedOut(Date),
+    /// The exemption is dated on or before a revocation of the number's exemptions.
+    #[error(
+        "this number's exemptions were revoked: the purchase, inquiry or consent must be dated after {0}, which \
+         covers every time zone. If it did follow the revocation, or the revocation was a mistake, force this \
+         exemption individually"
+    )]
+    Revoked(Date),
+    /// An exemption in a batch is older than the active one with the same source and basis.
+    #[error("not applied: a newer exemption, dated {0}, already exists for this source and basis")]
+    #[serde(rename = "Later")]
+    NewerExemption(Date),
+    /// The audit journal is not being archived.
+    #[error("the audit journal is full: its records are waiting to be archived; see `dnc audit status`")]
+    JournalFull,
+    /// The compare-and-set on a coordination cell failed.
+    #[error("another router changed the value concurrently")]
+    #[serde(rename = "Overtaken")]
+    ConcurrentChange,
+    /// A previously imported file from the same source withdrew this exemption.
+    #[error(
+        "not applied: a newer file withdrew or shortened this exemption, dated {0}. To restore it, use a later date, or force it"
+    )]
+    Withdrawn(Date),
+    #[error("the tenant's history of imports and scrubs is full")]
+    HistoryFull,
+    #[error(
+        "the number was disconnected, and may belong to another person: the purchase, inquiry or consent must be dated after {0}"
+    )]
+    Disconnected(Date),
+}
+
+// === impl DiffCounts ===
+
+impl std::ops::AddAssign for DiffCounts {
+    fn add_assign(&mut self, other: DiffCounts) {
+        self.added += other.added;
+        self.dropped += other.dropped;
+        self.unchanged += other.unchanged;
+    }
+}
+
+impl Diagnose for ShardRejection {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Sealed => reason!("version_complete"),
+            Self::Dropped => reason!("version_discarded"),
+            Self::InvalidBlocks
+            | Self::WrongShard
+            | Self::InvalidBatchSize(..)
+            | Self::InvalidDetails
+            | Self::AncestryMismatch => {
+                reason!("internal")
+            }
+            Self::RequestReused => reason!("request_id_reused"),
+            Self::TooManyEntries(limit) => reason!("too_many_entries", limit),
+            Self::VersionInUse => reason!("version_in_use"),
+            Self::EntryRemoved => reason!("entry_since_removed"),
+            Self::TooLarge => reason!("value_too_long"),
+            Self::NoParent => reason!("version_incomplete"),
+            Self::OptedOut(date) => reason!("exemption_before_opt_out", date = date.to_string()),
+            Self::Revoked(date) => reason!("exemption_before_revocation", date = date.to_string()),
+            Self::NewerExemption(date) => reason!("exemption_superseded", date = date.to_string()),
+            Self::Disconnected(date) => reason!("exemption_before_disconnection", date = date.to_string()),
+            Self::HistoryFull => reason!("history_full"),
+            Self::JournalFull => reason!("archive_behind"),
+            Self::ConcurrentChange => reason!("concurrent_change"),
+            Self::Withdrawn(date) => reason!("exemption_withdrawn", date = date.to_string()),
+        }
+    }
+}
