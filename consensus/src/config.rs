@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::error::HostError;
-use crate::memory;
+use crate::storage::memory;
 
 /// The maximum size of a command, in bytes.
 pub const COMMAND_BYTES_MAX: usize = 2 << 20;

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use crate::codec::CodecError;
-use crate::recover::RecoverError;
+use crate::encoding::codec::CodecError;
+use crate::group::recover::RecoverError;
 use crate::types::{GroupId, LogPosition, NodeId};
 
 /// An error from the process's RocksDB or the data in it.

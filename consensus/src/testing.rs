@@ -10,13 +10,13 @@ use tempfile::TempDir;
 
 use crate::config::StoreOptions;
 use crate::error::MachineError;
-use crate::keyspace::Keyspace;
-use crate::log_store::LogStore;
-use crate::machine::{ApplyTransaction, StateMachine};
-use crate::machine_adapter::StateMachineAdapter;
-use crate::raft_types::TypeConfig;
-use crate::replica::Replica;
-use crate::store::Store;
+use crate::raft::log_store::LogStore;
+use crate::raft::machine::{ApplyTransaction, StateMachine};
+use crate::raft::machine_adapter::StateMachineAdapter;
+use crate::raft::raft_types::TypeConfig;
+use crate::raft::replica::Replica;
+use crate::storage::keyspace::Keyspace;
+use crate::storage::store::Store;
 use crate::types::{GroupId, LogPosition};
 
 /// A state machine that records its callbacks. The command `key=value` sets a key, and `key` deletes it.

@@ -12,12 +12,12 @@ use prost::Message;
 use tokio::sync::{Semaphore, watch};
 use tonic::Streaming;
 
+use crate::encoding::wire::{AppendRequest, AppendResponse};
 use crate::network::client::{format_status, unreachable};
 use crate::network::pool::{GroupGeneration, Pool, PooledConnection, TrafficClass};
 use crate::network::throttle::Throttle;
-use crate::raft_types::TypeConfig;
+use crate::raft::raft_types::TypeConfig;
 use crate::types::NodeId;
-use crate::wire::{AppendRequest, AppendResponse};
 
 type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 

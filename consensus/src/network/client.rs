@@ -20,18 +20,18 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use crate::lease::Lease;
-use crate::messages::MissingField;
+use crate::encoding::messages::MissingField;
+use crate::encoding::wire;
+use crate::encoding::wire::heartbeat_batch_response::Result as HeartbeatResult;
+use crate::encoding::wire::raft_client::RaftClient;
+use crate::group::lease::Lease;
 use crate::network::append::open_append_stream;
 use crate::network::pool::{GroupGeneration, Pool, TrafficClass};
 use crate::network::send_snapshot::send_snapshot;
-use crate::raft_types::{Snapshot, TypeConfig, Vote};
-use crate::replica::Replica;
-use crate::snapshot::SnapshotData;
+use crate::raft::raft_types::{Snapshot, TypeConfig, Vote};
+use crate::raft::replica::Replica;
+use crate::raft::snapshot::SnapshotData;
 use crate::types::NodeId;
-use crate::wire;
-use crate::wire::heartbeat_batch_response::Result as HeartbeatResult;
-use crate::wire::raft_client::RaftClient;
 
 /// Creates the RPC clients of one group.
 pub(crate) struct ClientFactory {

@@ -9,11 +9,11 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
+use crate::encoding::wire::heartbeat_batch_response::Result as HeartbeatResult;
+use crate::encoding::wire::{GroupHeartbeat, HeartbeatBatchRequest, HeartbeatRequest};
 use crate::network::client::format_status;
 use crate::network::pool::{GroupGeneration, Pool, PooledConnection, TrafficClass};
 use crate::types::{GroupId, NodeId};
-use crate::wire::heartbeat_batch_response::Result as HeartbeatResult;
-use crate::wire::{GroupHeartbeat, HeartbeatBatchRequest, HeartbeatRequest};
 
 /// Further heartbeats of a round are sent individually.
 pub(crate) const HEARTBEATS_MAX: usize = 8_192;

@@ -13,7 +13,7 @@ use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Code, Status};
 
 use crate::network::pool::Peers;
-use crate::raft_types::Vote;
+use crate::raft::raft_types::Vote;
 use crate::types::{GroupId, NodeId};
 use dnc_proto::ClusterId;
 use dnc_tls::AuthenticatedPeer;

@@ -11,11 +11,11 @@ use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::config::{HostOptions, MESSAGE_BYTES_MAX};
+use crate::encoding::wire::raft_client::RaftClient;
 use crate::network::heartbeats::HeartbeatQueue;
 use crate::network::identity::{Envelope, is_application_error};
 use crate::network::throttle::Throttle;
 use crate::types::{GroupId, NodeId};
-use crate::wire::raft_client::RaftClient;
 use dnc_proto::ClusterId;
 
 /// Resolves and authenticates the other processes of the cluster.

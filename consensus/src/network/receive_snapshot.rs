@@ -8,14 +8,14 @@ use dnc_priority::CpuShare;
 use openraft::raft::SnapshotResponse;
 use tonic::{Status, Streaming};
 
+use crate::encoding::messages::MissingField;
+use crate::encoding::wire::InstallSnapshotRequest;
+use crate::encoding::wire::install_snapshot_request::Part as WirePart;
 use crate::group::Group;
-use crate::messages::MissingField;
 use crate::network::identity::RpcSender;
-use crate::raft_types::{Snapshot, SnapshotMeta, TypeConfig, Vote, position};
-use crate::replica::Replica;
-use crate::snapshot::{SnapshotData, SnapshotWriteError, SnapshotWriter, Totals};
-use crate::wire::InstallSnapshotRequest;
-use crate::wire::install_snapshot_request::Part as WirePart;
+use crate::raft::raft_types::{Snapshot, SnapshotMeta, TypeConfig, Vote, position};
+use crate::raft::replica::Replica;
+use crate::raft::snapshot::{SnapshotData, SnapshotWriteError, SnapshotWriter, Totals};
 
 /// Publishes the number of bytes received, and resets it on drop.
 struct ProgressGuard<'a>(&'a Replica);

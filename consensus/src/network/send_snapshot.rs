@@ -9,15 +9,15 @@ use openraft::raft::SnapshotResponse;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
+use crate::encoding::wire::install_snapshot_request::Part as WirePart;
+use crate::encoding::wire::{InstallSnapshotRequest, SnapshotChunk, SnapshotEnd};
 use crate::error::StoreError;
 use crate::network::client::{format_status, unreachable};
 use crate::network::pool::{GroupGeneration, Pool, TrafficClass};
 use crate::network::throttle::Throttle;
-use crate::raft_types::{Snapshot, TypeConfig, Vote};
-use crate::snapshot::{Part, SnapshotData, SnapshotReader};
+use crate::raft::raft_types::{Snapshot, TypeConfig, Vote};
+use crate::raft::snapshot::{Part, SnapshotData, SnapshotReader};
 use crate::types::NodeId;
-use crate::wire::install_snapshot_request::Part as WirePart;
-use crate::wire::{InstallSnapshotRequest, SnapshotChunk, SnapshotEnd};
 
 /// The state of the request stream, through which it reports to the task that awaits the response.
 struct TransferState {

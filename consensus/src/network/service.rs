@@ -10,19 +10,19 @@ use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::config::HostOptions;
+use crate::encoding::messages::MissingField;
+use crate::encoding::wire;
+use crate::encoding::wire::heartbeat_batch_response::Result as HeartbeatResult;
+use crate::encoding::wire::raft_server::Raft;
 use crate::group::Group;
-use crate::groups::Groups;
-use crate::messages::MissingField;
+use crate::host::groups::Groups;
 use crate::network::client::format_status;
 use crate::network::heartbeats::HEARTBEATS_MAX;
 use crate::network::identity::{Envelope, RpcSender};
 use crate::network::pool::Peers;
 use crate::network::receive_snapshot::receive_snapshot;
-use crate::raft_types::TypeConfig;
+use crate::raft::raft_types::TypeConfig;
 use crate::types::{GroupId, NodeId};
-use crate::wire;
-use crate::wire::heartbeat_batch_response::Result as HeartbeatResult;
-use crate::wire::raft_server::Raft;
 use dnc_proto::ClusterId;
 
 /// The service of one process.

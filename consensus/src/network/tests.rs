@@ -15,21 +15,21 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
 use crate::config::HostOptions;
-use crate::group::Group;
-use crate::host::Host;
-use crate::keyspace::delete_other_epochs;
-use crate::network::heartbeats::HeartbeatRound;
-use crate::network::identity::Envelope;
-use crate::network::pool::{Peers, Pool};
-use crate::raft_types::{SnapshotMeta, StoredMembership, Vote, log_id};
-use crate::testing::{RecordingMachine, contents, store};
-use crate::types::{GroupId, LogPosition, NodeId};
-use crate::wire::install_snapshot_request::Part;
-use crate::wire::raft_client::RaftClient;
-use crate::wire::{
+use crate::encoding::wire::install_snapshot_request::Part;
+use crate::encoding::wire::raft_client::RaftClient;
+use crate::encoding::wire::{
     AppendRequest, HeartbeatRequest, InstallSnapshotRequest, InstallSnapshotResponse, SnapshotChunk, SnapshotEnd,
     SnapshotHeader, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
+use crate::group::Group;
+use crate::host::Host;
+use crate::network::heartbeats::HeartbeatRound;
+use crate::network::identity::Envelope;
+use crate::network::pool::{Peers, Pool};
+use crate::raft::raft_types::{SnapshotMeta, StoredMembership, Vote, log_id};
+use crate::storage::keyspace::delete_other_epochs;
+use crate::testing::{RecordingMachine, contents, store};
+use crate::types::{GroupId, LogPosition, NodeId};
 use dnc_proto::ClusterId;
 
 const CLUSTER: ClusterId = ClusterId(0xd0c);
@@ -274,8 +274,8 @@ async fn replica_acknowledges_nothing_after_a_failed_sync() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_heartbeat_of_a_batch_gets_the_response_of_its_own_group() {
-    use crate::wire::heartbeat_batch_response::Result as HeartbeatResult;
-    use crate::wire::heartbeat_response::Answer;
+    use crate::encoding::wire::heartbeat_batch_response::Result as HeartbeatResult;
+    use crate::encoding::wire::heartbeat_response::Answer;
 
     struct OnePeer(String);
     impl Peers for OnePeer {

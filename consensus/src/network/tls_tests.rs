@@ -12,14 +12,14 @@ use tonic::transport::Endpoint;
 use tonic::{Code, Status};
 
 use crate::config::HostOptions;
+use crate::encoding::wire::VoteRequest;
+use crate::encoding::wire::raft_client::RaftClient;
 use crate::host::Host;
 use crate::network::identity::Envelope;
 use crate::network::pool::Peers;
-use crate::raft_types::Vote;
+use crate::raft::raft_types::Vote;
 use crate::testing::{RecordingMachine, store};
 use crate::types::{GroupId, NodeId};
-use crate::wire::VoteRequest;
-use crate::wire::raft_client::RaftClient;
 
 const CLUSTER: ClusterId = ClusterId(0xd0c);
 const LOCAL_ID: NodeId = 2;
