@@ -74,7 +74,7 @@ test: tools
 endif
 test: $(BUILD_TESTED) ## run the tests. ALL=1 adds the slow ones, except the upgrade tests
 	@tools/setup.sh --tests
-	@$(call run_tests,--no-fail-fast $(if $(ALL),--run-ignored all -E 'not test(write_release_fixtures) and not test(/^upgrade::/)'),--no-fail-fast $(if $(ALL),-- --include-ignored --skip write_release_fixtures --skip upgrade::rolling --skip upgrade::offline))
+	@$(call run_tests,--no-fail-fast $(if $(ALL),--run-ignored all -E 'not test(write_release_fixtures) and not test(/::upgrade::/)'),--no-fail-fast $(if $(ALL),-- --include-ignored --skip write_release_fixtures --skip upgrade::rolling --skip upgrade::offline))
 
 check: $(BUILD_TESTED) ## run the tests of the crates with uncommitted changes; needs nextest. BASE=main adds those changed since then
 	@tools/setup.sh --tests

@@ -1,0 +1,5 @@
+//! Events, webhooks and alerts.
+
+pub mod alerts;
+pub mod events;
+pub mod webhooks;

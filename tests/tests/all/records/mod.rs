@@ -1,0 +1,9 @@
+//! Opt-outs, exemptions and reassigned numbers, and their imports.
+
+pub mod bad_input;
+pub mod bulk_writes;
+pub mod erase;
+pub mod history;
+pub mod opt_outs;
+pub mod reassigned;
+pub mod uploads;

@@ -1,0 +1,4 @@
+//! Compatibility with earlier releases.
+
+pub mod released;
+pub mod upgrade;
