@@ -15,7 +15,7 @@ filter() {
         Cargo.toml | Cargo.lock) echo 'all()' && return ;;
         tests/fuzz/* | tests/console/* | tests/clients/* | tests/hours/* | tests/integrations/*) return ;;
         # The handlers of all services, and the console's routes, are tested through the whole router.
-        router/api/* | router/server/* | router/console/* | router/services/scrub/* | router/services/*/src/api/*) echo 'package(=dnc-router)' ;;
+        router/api/* | router/transport/* | router/console/* | router/services/scrub/* | router/services/*/src/api/*) echo 'package(=dnc-router)' ;;
     esac
     while directory="$(dirname "$directory")" && [ "$directory" != . ]; do
         if [ -f "$directory/Cargo.toml" ]; then

@@ -19,7 +19,7 @@ mod process_metrics;
 mod recorder;
 mod roles;
 mod secret_key;
-mod server;
+mod standalone;
 mod telemetry;
 mod witness;
 
@@ -88,7 +88,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         isolation::enable();
     }
     match command {
-        Command::Server(flags) => server::run(flags).await,
+        Command::Server(flags) => standalone::run(flags).await,
         Command::Dev(flags) => dev::run(flags).await,
         Command::Meta(flags) => roles::meta::run(flags).await,
         Command::Node(flags) => roles::node::run(flags).await,

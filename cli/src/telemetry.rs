@@ -36,7 +36,7 @@ pub const DEV_FILTER: &str = "warn,openraft=error,openraft::raft=off,openraft::c
 /// are not traced.
 const TRACED_CRATES: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];
 /// The crates that make up the router. A filter directive for `dnc_router` also applies to them.
-const ROUTER_CRATES: [&str; 23] = [
+const ROUTER_CRATES: [&str; 24] = [
     "dnc_api",
     "dnc_audit",
     "dnc_backup",
@@ -46,6 +46,7 @@ const ROUTER_CRATES: [&str; 23] = [
     "dnc_console",
     "dnc_events",
     "dnc_files",
+    "dnc_imports",
     "dnc_integrations",
     "dnc_keyring",
     "dnc_lists",
@@ -54,9 +55,9 @@ const ROUTER_CRATES: [&str; 23] = [
     "dnc_pipeline",
     "dnc_read",
     "dnc_remote",
-    "dnc_reports",
+    "dnc_stats",
     "dnc_scrub_service",
-    "dnc_server",
+    "dnc_transport",
     "dnc_shortcut",
     "dnc_standalone",
     "dnc_tenants",
@@ -178,11 +179,14 @@ fn expand_filter(filter: &str) -> String {
     };
     // At `info`, openraft logs every heartbeat of every shard.
     let is_info = filter.split(',').any(|part| part.trim().eq_ignore_ascii_case("info"));
-    // Filters written for earlier releases can name crates that have since been split.
+    // Filters written for earlier releases can name crates that have since been split or renamed.
     String::from(if is_info { "openraft=warn," } else { "" })
         + &expand("dnc_router", &ROUTER_CRATES)
-        + &expand("dnc_admin", &["dnc_backup", "dnc_operate", "dnc_reports", "dnc_tenants"])
+        + &expand("dnc_admin", &["dnc_backup", "dnc_operate", "dnc_stats", "dnc_tenants"])
         + &expand("dnc_audit", &["dnc_compliance"])
+        + &expand("dnc_optouts", &["dnc_imports"])
+        + &expand("dnc_reports", &["dnc_stats"])
+        + &expand("dnc_server", &["dnc_transport"])
         + filter
 }
 
@@ -207,6 +211,13 @@ mod tests {
         }
         assert!(expand_filter("dnc_admin=debug").contains("dnc_backup=debug,"));
         assert_eq!(expand_filter("dnc_router::api=debug"), "dnc_router::api=debug");
+    }
+
+    #[test]
+    fn filter_for_a_crate_of_an_earlier_release_applies_to_its_successor() {
+        assert_eq!(expand_filter("dnc_server=debug"), "dnc_transport=debug,dnc_server=debug");
+        assert_eq!(expand_filter("dnc_reports"), "dnc_stats,dnc_reports");
+        assert_eq!(expand_filter("dnc_optouts=trace"), "dnc_imports=trace,dnc_optouts=trace");
     }
 
     #[test]

@@ -101,7 +101,7 @@ fn proto_files(directory: &str) -> Result<Vec<PathBuf>> {
 }
 
 /// Generates the macro `handlers!(OWNER, Type)`, which defines the module `handlers` in the crate of that service.
-/// Checks have no owner: their handlers are hand-written in `router/server/`.
+/// Checks have no owner: their handlers are hand-written in `router/transport/`.
 fn handlers(operations: &[Operation]) -> Result<String> {
     let mut by_owner = BTreeMap::<_, Vec<_>>::new();
     for operation in operations.iter().filter(|operation| !operation.is_check()) {

@@ -6,7 +6,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use dnc_integrations::{HttpPort, Integrations};
 use dnc_pipeline::PeerState;
-use dnc_server::HttpAdapter;
+use dnc_transport::HttpAdapter;
 use futures::future::BoxFuture;
 
 /// The routes that the integrations have on one port.

@@ -3,7 +3,7 @@
 //! It stores nothing that could be lost: its catalog (the cluster metadata) is a copy, and imports use only temporary
 //! files. Routers and nodes interact only through the types of `dnc_proto` and `dnc_core`.
 //!
-//! This crate has the settings, the listeners and the list of services. `dnc_server` serves gRPC and REST,
+//! This crate has the settings, the listeners and the list of services. `dnc_transport` serves gRPC and REST,
 //! `dnc_pipeline` admits requests and checks numbers, and each crate in `services/` owns its operations. Start at
 //! [`run`]. [`client`] is the released Rust client. The other re-exports serve the CLI and the simulator.
 

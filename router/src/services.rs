@@ -24,14 +24,14 @@ use dnc_optouts::suppress::Suppressions;
 use dnc_optouts::{ErasableFiles, OptOutsApi};
 use dnc_pipeline::jwt::TokenVerifier;
 use dnc_pipeline::{AuthSettings, Outputs, Pipeline};
-use dnc_reports::{Reports, ReportsApi};
 use dnc_scrub_service::{ResultStore, ScrubApi};
-use dnc_server::rest;
 use dnc_standalone::StandaloneApi;
+use dnc_stats::{Reports, ReportsApi};
 use dnc_tenants::keys::ApiKeys;
 use dnc_tenants::rollout::Rollouts;
 use dnc_tenants::users::Users;
 use dnc_tenants::{Tenants, TenantsApi};
+use dnc_transport::rest;
 use tokio_util::sync::CancellationToken;
 
 use crate::options::Options;

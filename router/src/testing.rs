@@ -7,8 +7,8 @@ use axum::extract::Request;
 use axum::response::Response;
 use dnc_cluster::testing::FakeCluster;
 use dnc_pipeline::jwt::TokenVerifier;
-use dnc_server::{grpc, serve_grpc};
 use dnc_tls::Tls;
+use dnc_transport::{grpc, serve_grpc};
 use tokio::net::TcpListener;
 use tokio_util::sync::DropGuard;
 
@@ -27,7 +27,7 @@ pub trait Oneshot {
     async fn oneshot(self, request: Request) -> Response;
 }
 
-impl Oneshot for dnc_server::rest::App {
+impl Oneshot for dnc_transport::rest::App {
     async fn oneshot(self, request: Request) -> Response {
         self.respond(&Arc::default(), request).await
     }

@@ -35,7 +35,7 @@ fn hide_empty_defaults(command: clap::Command) -> clap::Command {
 #[derive(Subcommand)]
 pub enum Command {
     /// Run a production server on one machine, with TLS, sign-in, the audit log and continuous backup.
-    Server(crate::server::Flags),
+    Server(crate::standalone::Flags),
     /// Run a complete cluster in one process, on loopback: 3 meta voters, 3 nodes and 1 router.
     Dev(crate::dev::Flags),
     /// Run a meta voter: one of the servers that store the cluster's metadata.

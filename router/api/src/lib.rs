@@ -1,7 +1,7 @@
 //! The building blocks of a router service's API: the [`Service`] trait, a request's [`Call`], errors, and REST and
 //! gRPC plumbing.
 //!
-//! This crate depends on no service and opens no socket. `dnc_server` admits each request and dispatches it to a
+//! This crate depends on no service and opens no socket. `dnc_transport` admits each request and dispatches it to a
 //! service's handler. An operation is a method with the name of its RPC, which `dnc_proto::handlers!` exposes over both
 //! protocols. Start at [`Service`].
 

@@ -22,7 +22,7 @@ use dnc_pipeline::{Api, AuthError, AuthMode, CallDetails, PeerState, Rejection, 
 use dnc_proto::endpoint::{self, Endpoint as Declaration};
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::{TENANT_KEY, v1};
-use dnc_server::rest::App;
+use dnc_transport::rest::App;
 use futures::StreamExt;
 use prost::Message;
 use serde_json::json;

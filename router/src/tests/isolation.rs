@@ -27,7 +27,7 @@ use dnc_pipeline::jwt::testing::{Signer, verifier};
 use dnc_pipeline::{Api, AuthMode, PeerState, Rejection, RequestHead, Ticket};
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::{TENANT_DEFAULTED_KEY, TENANT_KEY, endpoint, v1};
-use dnc_server::rest::App;
+use dnc_transport::rest::App;
 use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;

@@ -17,7 +17,7 @@ use crate::testing::{Oneshot, services};
 
 fn route_groups() -> impl Iterator<Item = OpenApiRouter> {
     let services = services(&FakeCluster::bootstrapped(), Options::default(), None);
-    let Routes { standard, idempotent, long, .. } = dnc_server::rest::routes(&services.context, &services.all);
+    let Routes { standard, idempotent, long, .. } = dnc_transport::rest::routes(&services.context, &services.all);
     standard.into_iter().chain(idempotent).chain(long)
 }
 

@@ -113,8 +113,8 @@ fn the_check_path_the_server_and_client_commands_keep_their_dependencies_small()
     let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../Cargo.toml");
     for (package, forbidden) in [
         ("dnc-pipeline", "router/services/|parquet|calamine|opendal"),
-        ("dnc-server", "router/services/|dnc-console|dnc-integrations"),
-        ("dnc-commands", "dnc-router |dnc-server|dnc-node|dnc-meta |rocksdb"),
+        ("dnc-transport", "router/services/|dnc-console|dnc-integrations"),
+        ("dnc-commands", "dnc-router |dnc-transport|dnc-node|dnc-meta |rocksdb"),
         ("dnc-router", "dnc-node|rocksdb|openraft"),
     ] {
         let flags = ["tree", "--frozen", "--edges", "normal", "--package", package, "--manifest-path", manifest];

@@ -11,7 +11,7 @@ use dnc_core::shard::counts::Counts;
 use dnc_core::verdict::gate::{GateOutcome, RolloutStage, can_roll_out};
 use dnc_diagnostic::{Diagnose, Reason};
 use dnc_proto::v1;
-use dnc_reports::{Period, ReportScope, Reports};
+use dnc_stats::{Period, ReportScope, Reports};
 use jiff::Span;
 
 /// The default length of the reporting period.
@@ -32,7 +32,7 @@ pub enum Error {
     Invalid(#[from] InvalidField),
     /// Reading the counters failed.
     #[error(transparent)]
-    Report(#[from] dnc_reports::Error),
+    Report(#[from] dnc_stats::Error),
 }
 
 /// Returns the API name of a stage. `None` means fully enforced.
@@ -63,7 +63,7 @@ impl Rollouts {
         daily_counts.values().for_each(|day| total.add(day));
         let count = |key: &str| total.gate.get(key).copied().unwrap_or(0);
         let snapshot = self.cluster.snapshot();
-        let tenant = snapshot.catalog.tenants.get(&tenant).ok_or(dnc_reports::Error::NotReady)?;
+        let tenant = snapshot.catalog.tenants.get(&tenant).ok_or(dnc_stats::Error::NotReady)?;
         let applies_to_tenant = |registry: &&Registry| match (registry.owner, &tenant.terms.subscriptions) {
             (Some(owner), _) => owner == tenant.id,
             (None, Subscriptions::Everything) => true,

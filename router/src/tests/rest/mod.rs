@@ -17,7 +17,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode};
 use dnc_cluster::testing::{FakeCluster, WriteMode, clear_evaluation, listed_evaluation, number};
 use dnc_proto::TENANT_KEY;
-use dnc_server::rest::App;
+use dnc_transport::rest::App;
 use serde_json::{Value, json};
 use uuid::Uuid;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use dnc_api::Service;
 use dnc_api::grpc::Methods;
 use dnc_api::rest::Routes;
-use dnc_reports::Reports;
+use dnc_stats::Reports;
 
 use crate::ComplianceService;
 

@@ -9,7 +9,7 @@ use dnc_cluster::actor;
 use dnc_core::base::ids::TenantId;
 use dnc_optouts::history::History;
 use dnc_proto::v1;
-use dnc_reports::{Period, ReportScope};
+use dnc_stats::{Period, ReportScope};
 use futures::future::BoxFuture;
 
 use crate::{CallDestination, CallLog, ComplianceApi, ComplianceService};

@@ -10,7 +10,7 @@ use dnc_api::rest::Routes;
 
 use crate::Reports;
 
-dnc_proto::handlers!(reports, ReportsApi);
+dnc_proto::handlers!(stats, ReportsApi);
 dnc_api::from_failures!(crate::Error);
 
 /// The router service for statistics.
