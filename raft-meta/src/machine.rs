@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use dnc_consensus::{ApplyTransaction, Keyspace, LogPosition, MachineError, StateMachine};
-use dnc_core::base::release::{self, OpenCatalogError};
-use dnc_core::catalog::{Catalog, CatalogRejection, Decision};
+use dnc_core::base::release;
+use dnc_core::catalog::{Catalog, CatalogRejection, Decision, OpenCatalogError};
 use dnc_core::codec::{self, CodecError};
 use parking_lot::Mutex;
 

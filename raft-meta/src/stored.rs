@@ -18,12 +18,12 @@ use std::sync::Arc;
 
 use dnc_consensus::{ApplyTransaction, Keyspace, MachineError};
 use dnc_core::base::ids::{RequestId, TenantId};
-use dnc_core::base::release::{self, OpenCatalogError};
 use dnc_core::base::shared_map::{Difference, SharedMap};
+use dnc_core::catalog::OpenCatalogError;
 use dnc_core::catalog::access::{KeyId, KeyRecord};
 use dnc_core::catalog::audit::UnarchivedChange;
 use dnc_core::catalog::history::HistoryStep;
-use dnc_core::catalog::{Catalog, PendingRestore};
+use dnc_core::catalog::{Catalog, PendingRestore, open_catalog};
 use dnc_core::codec;
 use dnc_core::registry::rule::Rule;
 use serde::Serialize;
@@ -114,7 +114,7 @@ impl Layout {
         state.scan(CATALOG, collect).map_err(MachineError::from)?;
         let mut catalog = match encoded.as_slice() {
             [] => Catalog::default(),
-            encoded => release::open_catalog(encoded)?,
+            encoded => open_catalog(encoded)?,
         };
         let is_split = catalog.tenants.is_empty() && catalog.keys.all.is_empty();
         let mut bytes = load_entries(state, TENANTS, |tenant| catalog.tenants.insert(tenant))?;

@@ -13,9 +13,8 @@ use openraft::raft::{
 
 use crate::encoding::wire;
 use crate::raft::raft_types::{
-    Command, Entry, LogId, Payload, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, Vote,
+    Command, Entry, LogId, Payload, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, Vote, log_id, position,
 };
-use crate::raft::raft_types::{log_id, position};
 use crate::types::LogPosition;
 
 /// A message lacks a required field, because its sender is faulty or runs a different release.

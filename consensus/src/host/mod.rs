@@ -24,7 +24,6 @@ use crate::error::HostError;
 use crate::group::Group;
 use crate::group::lease::{ClockReading, Lease};
 use crate::host::groups::Groups;
-use crate::host::housekeeping;
 use crate::network::client::ClientFactory;
 use crate::network::pool::{CONNECTION_WINDOW_BYTES, Peers, Pool, STREAM_WINDOW_BYTES};
 use crate::network::service::Service;
@@ -82,7 +81,7 @@ impl Host {
         let groups = Arc::new(Groups::default());
         runtime.spawn(housekeeping::run(groups.clone(), options.clone()));
         let pool = Arc::new(Pool::new(cluster, node, options, peers));
-        runtime.spawn(crate::host::ticker::run(groups.clone(), pool.clone()));
+        runtime.spawn(ticker::run(groups.clone(), pool.clone()));
         let inner = Inner {
             store,
             pool,

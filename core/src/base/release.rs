@@ -17,9 +17,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::Catalog;
-use crate::codec::{self, CodecError};
-
 /// The version of this release.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -35,6 +32,9 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// | 5 | see [`LEVEL_5`] |
 /// | 6 | see [`LEVEL_6`] |
 pub const MAX_FEATURE_LEVEL: u32 = 6;
+
+/// The lowest cluster feature level that supports feeds, webhooks and rollouts.
+pub const EVENTS_LEVEL: u32 = 4;
 
 /// The level that enables tenant settings ([`crate::catalog::tenant::TenantOptions`]), per-tenant shares of the catalog's
 /// limits, the shard rules of [`ShardCommand::Level5`](crate::shard::command::ShardCommand), preserved additions to litigation
@@ -69,23 +69,6 @@ pub struct ReleaseTooOldError {
     pub cluster_level: u32,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum OpenCatalogError {
-    /// The catalog is from a cluster at a level that this release does not support.
-    #[error(transparent)]
-    TooOld(#[from] ReleaseTooOldError),
-    /// The bytes are not a valid catalog.
-    #[error(transparent)]
-    Unreadable(#[from] CodecError),
-}
-
-/// The part of a catalog that every release can decode.
-#[derive(Deserialize)]
-struct CatalogHeader {
-    #[serde(default)]
-    level: u32,
-}
-
 /// Returns the next level, if all `members` support it and it does not exceed the operator's `cap`. Levels rise one at
 /// a time, because each level's migration assumes the previous one.
 pub fn next_level(current: u32, cap: Option<u32>, members: impl IntoIterator<Item = u32>) -> Option<u32> {
@@ -97,24 +80,6 @@ pub fn next_level(current: u32, cap: Option<u32>, members: impl IntoIterator<Ite
 /// Fails if this release does not support the cluster's feature level.
 pub fn ensure_supported(cluster_level: u32) -> Result<(), ReleaseTooOldError> {
     if cluster_level <= MAX_FEATURE_LEVEL { Ok(()) } else { Err(ReleaseTooOldError { cluster_level }) }
-}
-
-/// Decodes a stored or received catalog, distinguishing one from a newer release from a corrupt one.
-pub fn open_catalog(bytes: &[u8]) -> Result<Catalog, OpenCatalogError> {
-    match codec::decode_stored::<Catalog>(bytes) {
-        Ok(catalog) => {
-            ensure_supported(catalog.level)?;
-            Ok(catalog)
-        }
-        // A new encoding is itself gated by a feature level.
-        Err(CodecError::NewerVersion(_)) => Err(ReleaseTooOldError { cluster_level: MAX_FEATURE_LEVEL + 1 }.into()),
-        Err(error) => {
-            if let Ok(header) = codec::decode::<CatalogHeader>(bytes) {
-                ensure_supported(header.level)?;
-            }
-            Err(error.into())
-        }
-    }
 }
 
 // === impl Release ===
@@ -149,41 +114,5 @@ mod tests {
     fn level_does_not_exceed_the_cap() {
         assert_eq!(next_level(1, Some(1), [2, 2]), None);
         assert_eq!(next_level(1, Some(2), [2, 2]), Some(2));
-    }
-
-    #[test]
-    fn higher_level_catalog_is_rejected_with_clear_message() {
-        let newer = Catalog { level: MAX_FEATURE_LEVEL + 1, ..Catalog::default() };
-        let error = open_catalog(&codec::encode(&newer)).expect_err("too old");
-        assert!(
-            matches!(error, OpenCatalogError::TooOld(ReleaseTooOldError { cluster_level }) if cluster_level == MAX_FEATURE_LEVEL + 1)
-        );
-        let message = error.to_string();
-        assert!(
-            message.contains("is too old:")
-                && message.contains(&format!("the cluster is at level {}", MAX_FEATURE_LEVEL + 1)),
-            "{message}"
-        );
-        assert!(open_catalog(&codec::encode(&Catalog { level: MAX_FEATURE_LEVEL, ..newer })).is_ok());
-    }
-
-    #[test]
-    fn newer_catalog_is_distinguished_from_corruption() {
-        /// A catalog of a hypothetical later release, in which `revision` is a string.
-        #[derive(Serialize)]
-        struct FutureCatalog {
-            revision: String,
-            level: u32,
-        }
-        let later = |level| codec::encode(&FutureCatalog { revision: "a1".into(), level });
-        assert!(matches!(
-            open_catalog(&later(7)),
-            Err(OpenCatalogError::TooOld(ReleaseTooOldError { cluster_level: 7 }))
-        ));
-        assert!(matches!(open_catalog(&later(MAX_FEATURE_LEVEL)), Err(OpenCatalogError::Unreadable(_))));
-        assert!(matches!(open_catalog(&[9, 1, 2]), Err(OpenCatalogError::TooOld(_))), "an encoding of a later release");
-        let mut corrupt = codec::encode(&Catalog { level: 7, ..Catalog::default() });
-        corrupt.truncate(corrupt.len() / 2);
-        assert!(matches!(open_catalog(&corrupt), Err(OpenCatalogError::Unreadable(_))));
     }
 }

@@ -16,11 +16,11 @@ use crate::base::release::Release;
 use crate::catalog::access::users::{User, UserEvent};
 use crate::catalog::access::{KeyId, KeyRecord};
 use crate::catalog::audit::{Actor, TenantAuditPolicy};
+use crate::catalog::rollout::RolloutStage;
 use crate::catalog::tenant::{ListTerms, SettingsPatch};
 use crate::catalog::webhook::Webhook;
 use crate::registry::rule::Rule;
 use crate::registry::{Claim, ContentSummary, ExpiryNotice, RegistryKind, SealedKey, Settings, SyncRecord};
-use crate::verdict::gate::RolloutStage;
 
 /// A node's listen addresses, each as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

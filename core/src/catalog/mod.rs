@@ -8,16 +8,19 @@
 
 pub mod access;
 mod apply;
+mod attempt_gap;
 pub mod audit;
 mod change;
 mod clock;
 pub mod history;
 pub mod moves;
 pub mod moving;
+mod open;
 pub mod placement;
 pub mod recoveries;
 mod rejection;
 mod restore;
+pub mod rollout;
 mod succession;
 pub mod tenant;
 pub mod view;
@@ -32,6 +35,7 @@ pub use self::change::{Change, Decision, NewRegistry, NodeAddresses};
 pub use self::clock::ClockRecord;
 use self::history::History;
 pub use self::moves::{FinishedPlan, Move, NodeMode, Plan, PlanInfo, RebalanceState, RepairState};
+pub use self::open::{OpenCatalogError, open_catalog};
 pub use self::recoveries::{Lineage, Recoveries, Recovery, Survivor, UnconfirmedRecovery};
 pub use self::rejection::CatalogRejection;
 pub use self::restore::{
@@ -44,6 +48,7 @@ use crate::base::shared_map::SharedMap;
 use crate::catalog::access::Keys;
 use crate::catalog::audit::AuditState;
 use crate::catalog::tenant::{Tenant, Tenants};
+use crate::number::log_key::LogKey;
 use crate::registry::Registry;
 use crate::registry::rule::Rule;
 
@@ -176,6 +181,11 @@ pub struct LastIds {
 // === impl Catalog ===
 
 impl Catalog {
+    /// Returns the HMAC key that pseudonymizes numbers in logs, or `None` until the cluster is bootstrapped.
+    pub fn log_key(&self) -> Option<LogKey> {
+        self.bootstrap.as_ref().map(|config| LogKey(config.log_key))
+    }
+
     /// The cluster's secret under which API keys are hashed; `None` before the cluster is bootstrapped.
     pub fn hmac_key(&self) -> Option<[u8; 32]> {
         self.bootstrap.as_ref().map(|config| config.log_key)

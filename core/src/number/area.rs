@@ -3,6 +3,7 @@
 //! A registry covers only some areas, and cannot show that a number outside them is unlisted. A *block* is the 10,000
 //! numbers that differ only in their last 4 digits.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -170,6 +171,25 @@ pub const fn is_country_code(code: u16) -> bool {
         20..=99 => country_code_of(code * 10) == code,
         200..=999 => country_code_of(code) == code,
         _ => false,
+    }
+}
+
+/// A set of area codes and country codes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AreaSet {
+    All,
+    #[serde(rename = "These")]
+    Only(BTreeSet<Area>),
+}
+
+// === impl AreaSet ===
+
+impl AreaSet {
+    pub fn contains(&self, area: Area) -> bool {
+        match self {
+            AreaSet::All => true,
+            AreaSet::Only(areas) => areas.contains(&area),
+        }
     }
 }
 

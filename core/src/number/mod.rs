@@ -23,7 +23,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::number::area::{Area, country_code_of};
 use crate::number::block::BlockId;
-use crate::number::input;
 
 /// The maximum input length for [`PhoneNumber::parse`], in characters.
 pub const MAX_QUERY_CHARS: usize = 32;
@@ -167,7 +166,7 @@ impl PhoneNumber {
     /// specific error.
     #[cold]
     fn parse_fallback(text: &str, error: NumberError) -> Result<Self, NumberError> {
-        let normalized = number_input::normalize_to_ascii(text).ok_or(error)?;
+        let normalized = input::normalize_to_ascii(text).ok_or(error)?;
         let error = match error {
             NumberError::NonAscii => match Self::parse_ascii(normalized.as_bytes()) {
                 Ok(number) => return Ok(number),
@@ -178,8 +177,8 @@ impl PhoneNumber {
         let digits = normalized.bytes().filter(u8::is_ascii_digit).count();
         let has_separator = normalized.trim().bytes().skip(1).any(|byte| !byte.is_ascii_digit());
         Err(match error {
-            _ if number_input::is_scientific_notation(&normalized) => NumberError::Truncated,
-            _ if number_input::without_extension(&normalized).is_some() => NumberError::Extension,
+            _ if input::is_scientific_notation(&normalized) => NumberError::Truncated,
+            _ if input::without_extension(&normalized).is_some() => NumberError::Extension,
             NumberError::Character if normalized.trim_start().starts_with(['\'', '=']) => {
                 NumberError::SpreadsheetEscape
             }
@@ -456,7 +455,7 @@ impl Digits {
                 b'(' if digits.has_plus && digits.count > 0 && bytes[index..].starts_with(b"(0)") => {
                     return Err(NumberError::TrunkPrefix);
                 }
-                b'.' if number_input::is_decimal_point(bytes, index) => break,
+                b'.' if input::is_decimal_point(bytes, index) => break,
                 b' ' | b'-' | b'.' | b'/' | b'(' | b')' => {}
                 b'a'..=b'z' | b'A'..=b'Z' => return Err(NumberError::Letter),
                 _ => return Err(NumberError::Character),

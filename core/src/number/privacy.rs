@@ -4,17 +4,11 @@ use std::borrow::Cow;
 use std::fmt::Write;
 use std::ops::Range;
 
-use crate::catalog::Catalog;
 use crate::number::PhoneNumber;
 use crate::number::log_key::LogKey;
 
 /// A run of at least this many digits may be a phone number.
 const MIN_MASKED_DIGITS: usize = 7;
-
-/// Returns the HMAC key that pseudonymizes numbers in logs, or `None` until the cluster is bootstrapped.
-pub fn log_key(catalog: &Catalog) -> Option<LogKey> {
-    catalog.bootstrap.as_ref().map(|config| LogKey(config.log_key))
-}
 
 /// Replaces every possible phone number in `text` with its pseudonym under `key`, or with `<digits>` if there is no
 /// key.

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::ids::{RequestId, TenantId};
 use crate::base::scope_name;
 use crate::number::PhoneNumber;
-use crate::policy::{Consent, Relationship};
+use crate::policy::{Consent, Relationship, RelationshipMonths};
 use crate::registry::RegistryKind;
 
 /// The removal reason of an exemption that was replaced by one from the same source with a later or corrected date.
@@ -77,15 +77,6 @@ pub struct Exemption {
     /// The import that added the entry. Stored from feature level 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub import: Option<RequestId>,
-}
-
-/// How many months a business relationship lasts, for one registry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RelationshipMonths {
-    /// After a purchase.
-    pub purchase: u8,
-    /// After an inquiry.
-    pub inquiry: u8,
 }
 
 /// The fields of `ExemptionDetails` that checks depend on.
@@ -188,14 +179,6 @@ impl std::str::FromStr for Basis {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("the basis must be purchase, inquiry, consent (written) or express_consent")]
 pub struct ParseBasisError;
-
-// === impl RelationshipMonths ===
-
-impl Default for RelationshipMonths {
-    fn default() -> Self {
-        RelationshipMonths { purchase: 18, inquiry: 3 }
-    }
-}
 
 // === impl Exemption ===
 

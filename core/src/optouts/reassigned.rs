@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::ids::{RequestId, TenantId};
 use crate::number::PhoneNumber;
-use crate::optouts::exemption::RelationshipMonths;
+use crate::policy::RelationshipMonths;
 
 /// The removal reason of an exemption that an answer ended. This text is stored and compared, so it must never change.
 pub const DISCONNECTED_REASON: &str = "the number was disconnected, and may belong to another person";

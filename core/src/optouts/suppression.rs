@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::ids::{RequestId, TenantId};
 use crate::base::scope_name;
-use crate::catalog::tenant::TenantOptions;
 use crate::optouts::undo::UndoState;
 
 /// The maximum length of a brand name, a campaign name or a removal's text.
@@ -186,11 +185,6 @@ impl Removal {
 // === impl Scope ===
 
 impl Scope {
-    /// Returns whether an opt-out of this scope applies to a call, for a tenant with no declared brands or campaigns.
-    pub fn applies_to(&self, brand: Option<&str>, campaign: Option<&str>) -> bool {
-        TenantOptions::default().opt_out_applies(self, Origin::Company, brand, campaign)
-    }
-
     /// Whether both are the same scope, in any spelling.
     pub fn is_same(&self, other: &Scope) -> bool {
         match (self, other) {
@@ -228,6 +222,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::catalog::tenant::TenantOptions;
+
+    impl Scope {
+        /// Returns whether an opt-out of this scope applies to a call, for a tenant with no declared brands or campaigns.
+        fn applies_to(&self, brand: Option<&str>, campaign: Option<&str>) -> bool {
+            TenantOptions::default().opt_out_applies(self, Origin::Company, brand, campaign)
+        }
+    }
 
     proptest! {
         #[test]

@@ -6,10 +6,8 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::{CallProfile, Confidence, LAW, PolicyMode, Provision, Rulebook, StateSet};
-use crate::catalog::tenant::TenantOptions;
 use crate::number::PhoneNumber;
 use crate::number::jurisdiction::Jurisdiction;
-use crate::shard::attempts::{CallTags, Limit};
 
 /// The most calls to one number, for one brand, in a rolling window. Needs feature level 6.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -97,12 +95,6 @@ impl AttemptRule {
 
     pub fn window_ms(&self) -> u64 {
         u64::from(self.window_hours) * 3_600_000
-    }
-
-    /// The limit for a call, unless the call is certainly of another kind or campaign.
-    pub fn limit(&self, options: &TenantOptions, call: CallTags) -> Option<Limit> {
-        let filter = CallTags::new(options, ["", &self.campaign], self.profile).with_brand_of(call);
-        filter.overlaps(call).then_some(Limit { max: self.max, window_ms: self.window_ms(), filter })
     }
 
     /// Whether the area code or the address is in the rule's state.

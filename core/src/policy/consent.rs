@@ -4,8 +4,8 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CallProfile, Channel, Compliance, Confidence, ConsentPlace, LineType, Provision, Purpose, Relationship, Rulebook,
-    StateSet, Technology,
+    CallProfile, Channel, Compliance, Confidence, LineType, Provision, Purpose, Relationship, Rulebook, StateSet,
+    Technology,
 };
 use crate::number::jurisdiction::Jurisdiction;
 
@@ -59,6 +59,13 @@ pub struct ConsentRequirement<'a> {
     /// The citation of the strictest rule.
     pub citation: &'a str,
     min_required: Consent,
+}
+
+/// The states whose consent rules apply to a call, and the strongest relationship that all of them recognize.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct ConsentPlace {
+    pub states: StateSet,
+    pub relationship: Option<Relationship>,
 }
 
 impl ConsentRequirement<'_> {

@@ -6,7 +6,7 @@ use jiff::civil::Date;
 
 use super::{ConsentRule, Holiday, HoursRule, PolicyRules, RelationshipPeriods, StateSet};
 use crate::number::jurisdiction::Jurisdiction;
-use crate::optouts::exemption::RelationshipMonths;
+use crate::policy::RelationshipMonths;
 
 pub(super) const TEXT: &str = include_str!("law.txt");
 
@@ -61,9 +61,9 @@ pub struct Law {
     pub(super) rules: PolicyRules,
     pub(super) holidays: Vec<Holiday>,
     /// The states that have a row of each kind.
-    pub(super) list_states: StateSet,
-    pub(super) consent_states: StateSet,
-    pub(super) presuming_states: StateSet,
+    pub(crate) list_states: StateSet,
+    pub(crate) consent_states: StateSet,
+    pub(crate) presuming_states: StateSet,
 }
 
 impl Law {

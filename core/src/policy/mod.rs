@@ -4,7 +4,8 @@
 //! The law is data, with a citation in each row (`law.txt`). A [`Rulebook`] combines it with the rules that operators
 //! and a tenant have added. If a fact about the call is unknown, the strictest case is assumed.
 //!
-//! Start at [`Rulebook::hours`], [`Rulebook::consent`] and `state_rules`. The check pipeline applies their results.
+//! Start at [`Rulebook::hours`] and [`Rulebook::consent`]. The check pipeline applies their results. The rules that
+//! depend on a number's listings are in `verdict/state_rules.rs`.
 
 /// Declares an enum whose variants have names in the API.
 macro_rules! named_enum {
@@ -46,7 +47,6 @@ mod location;
 mod relationship;
 mod rules;
 mod settings;
-mod state_rules;
 mod state_set;
 #[cfg(test)]
 mod tests;
@@ -54,16 +54,14 @@ mod window;
 
 pub use self::attempts::{AttemptDenial, AttemptRule, AttemptsResult};
 pub use self::call::{CallOptions, CallProfile, Channel, Purpose, Technology};
-pub use self::consent::{Consent, ConsentRequirement, ConsentRule};
+pub use self::consent::{Consent, ConsentPlace, ConsentRequirement, ConsentRule};
 pub use self::holidays::Holiday;
 pub use self::hours::{Compliance, Hours, Restriction};
 pub use self::law::{Confidence, LAW, Law, ListDefaults, Provision};
 pub use self::line_type::{LineFile, LineType};
 pub use self::location::{Address, Location, LocationId, Zone, parse_jurisdiction, parse_state};
-pub use self::relationship::{Relationship, RelationshipPeriods};
+pub use self::relationship::{Relationship, RelationshipMonths, RelationshipPeriods};
 pub use self::rules::{Closure, HoursRule, HoursScope, PolicyRules, RuleSource, Rulebook};
-pub use self::settings::{AttemptSettings, PolicyMode, PolicySettings};
-pub(crate) use self::state_rules::ActiveRelationship;
-pub use self::state_rules::{ConsentPlace, StateFacts, StateRulesResult};
+pub use self::settings::{AttemptGap, AttemptSettings, PolicyMode, PolicySettings};
 pub use self::state_set::StateSet;
 pub use self::window::Window;

@@ -4,6 +4,7 @@ use std::fmt;
 
 use jiff::ToSpan;
 use jiff::civil::{Date, Weekday};
+use serde::{Deserialize, Serialize};
 
 named_enum! {
     /// From weakest to strongest.
@@ -13,6 +14,15 @@ named_enum! {
         /// A purchase whose contract is still open.
         Contract = "contract",
     }
+}
+
+/// How many months a business relationship lasts, for one registry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RelationshipMonths {
+    /// After a purchase.
+    pub purchase: u8,
+    /// After an inquiry.
+    pub inquiry: u8,
 }
 
 /// A state's limits, indexed by [`Relationship`].
@@ -67,5 +77,13 @@ impl fmt::Display for RelationshipPeriods {
             Period::BusinessDays(count) => format!("{count} business days"),
         });
         write!(f, "purchase: {purchase}; inquiry: {inquiry}; open contract: {contract}")
+    }
+}
+
+// === impl RelationshipMonths ===
+
+impl Default for RelationshipMonths {
+    fn default() -> Self {
+        RelationshipMonths { purchase: 18, inquiry: 3 }
     }
 }

@@ -8,9 +8,6 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::{Confidence, ConsentRule, LAW, Provision, StateSet, Window, law};
-use crate::base::ids::TenantId;
-use crate::catalog::tenant::DEFAULT_TENANT_ID;
-use crate::catalog::view::View;
 use crate::codec;
 use crate::number::jurisdiction::Jurisdiction;
 
@@ -153,15 +150,10 @@ impl HoursRule {
 }
 
 impl<'a> Rulebook<'a> {
-    /// The rules of a tenant. The global ones are stored with the default tenant.
+    /// Combines the built-in rules with the operator's and a tenant's, where there are any.
     #[inline]
-    pub fn for_tenant(view: &'a View, tenant: TenantId) -> Self {
-        let default = view.tenant(DEFAULT_TENANT_ID);
-        let own = if tenant == DEFAULT_TENANT_ID { default } else { view.tenant(tenant) };
-        Self {
-            global: default.map_or(&NO_RULES, |tenant| &tenant.options.global_rules),
-            tenant: own.map_or(&NO_RULES, |tenant| &tenant.options.policies.rules),
-        }
+    pub(crate) fn new(global: Option<&'a PolicyRules>, tenant: Option<&'a PolicyRules>) -> Self {
+        Self { global: global.unwrap_or(&NO_RULES), tenant: tenant.unwrap_or(&NO_RULES) }
     }
 
     /// The rules of each source.
@@ -177,7 +169,7 @@ impl<'a> Rulebook<'a> {
     }
 
     /// The states that have a consent rule.
-    pub(super) fn consent_states(self) -> StateSet {
+    pub(crate) fn consent_states(self) -> StateSet {
         LAW.consent_states
             | self.global.consent.iter().chain(&self.tenant.consent).filter_map(|rule| rule.state).collect()
     }

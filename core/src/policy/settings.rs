@@ -6,9 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{CallProfile, PolicyRules};
 use crate::base::scope_name;
-use crate::catalog::tenant::TenantOptions;
 use crate::number::jurisdiction::Jurisdiction;
-use crate::shard::attempts::AttemptGap;
 
 named_enum! {
     /// How a policy affects checks.
@@ -59,6 +57,13 @@ pub struct AttemptSettings {
     pub brand_generation: u8,
 }
 
+/// Identifies the losses of attempts up to some moment, so that accepting them does not accept a later one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AttemptGap {
+    pub(crate) restored_ms: u64,
+    pub(crate) recoveries: usize,
+}
+
 impl Default for AttemptSettings {
     /// The policy is off, because it writes.
     fn default() -> Self {
@@ -67,7 +72,7 @@ impl Default for AttemptSettings {
 }
 
 impl PolicyMode {
-    fn is_default(&self) -> bool {
+    pub(crate) fn is_default(&self) -> bool {
         *self == Self::default()
     }
 }
@@ -89,41 +94,5 @@ impl PolicySettings {
     /// Whether nothing is set.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
-    }
-}
-
-impl TenantOptions {
-    /// Whether a policy setting is one that a process below feature level 6 would drop or misread.
-    pub fn has_level_6_policies(&self) -> bool {
-        let PolicySettings { state_rules, waived_states, campaigns, rules, attempts, .. } = &self.policies;
-        let mut consent = rules.consent.iter().chain(&self.global_rules.consent);
-        !state_rules.is_default()
-            || *attempts != AttemptSettings::default()
-            || rules.attempts.len() + self.global_rules.attempts.len() > 0
-            || !waived_states.is_empty()
-            || campaigns.keys().any(|key| key.contains('#'))
-            || consent.any(|rule| rule.state.is_some() || rule.channel.is_some() || rule.unless.is_some())
-    }
-
-    /// Fills in a call's profile from the defaults of its campaign, then of its tenant.
-    ///
-    /// An undeclared campaign may be a misspelling of any declared one, so it does not get a tenant default that some
-    /// campaign overrides. Neither does one whose name differs from such a campaign's only by a word like "Inc".
-    pub fn resolve_profile(&self, requested: CallProfile, campaign: Option<&str>) -> CallProfile {
-        let PolicySettings { mut defaults, ref campaigns, .. } = self.policies;
-        let Some(name) = campaign.filter(|_| !campaigns.is_empty()) else { return requested.or(defaults) };
-        if let Some((_, configured)) = self.policies.campaign_key(name).and_then(|key| campaigns.get(&key)) {
-            return requested.or(*configured).or(defaults);
-        }
-        let declared = self.campaigns.resolve(name).filter(|_| self.campaigns.spellings().len() > 0);
-        for (key, (_, other)) in campaigns {
-            if declared.is_none() || key.split('#').next() == declared.as_deref() {
-                let other = other.or(defaults);
-                defaults.channel.take_if(|configured| other.channel != Some(*configured));
-                defaults.purpose.take_if(|configured| other.purpose != Some(*configured));
-                defaults.technology.take_if(|configured| other.technology != Some(*configured));
-            }
-        }
-        requested.or(defaults)
     }
 }

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Format;
 use super::Waiver;
-use crate::catalog::tenant::AreaSet;
-use crate::optouts::exemption::RelationshipMonths;
+use crate::number::area::AreaSet;
+use crate::policy::RelationshipMonths;
 use crate::registry::list_name::NamePattern;
 
 /// The default maximum age of a list at the time of a call: 16 CFR 310.4(b)(3)(iv).

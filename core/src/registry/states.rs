@@ -8,8 +8,7 @@ use jiff::civil::Date;
 use super::{FEDERAL_MAX_AGE_DAYS, Registry, RegistryKind, Settings};
 use crate::base::release::LEVEL_5;
 use crate::number::jurisdiction::Jurisdiction;
-use crate::optouts::exemption::RelationshipMonths;
-use crate::policy::{LAW, Law};
+use crate::policy::{LAW, Law, RelationshipMonths};
 
 /// The known rules for a state's DNC list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::Coverage;
-use crate::catalog::tenant::AreaSet;
-use crate::number::area::Area;
+use crate::number::area::{Area, AreaSet};
 
 /// The maximum number of waivers per registry.
 pub const MAX_WAIVERS: usize = 32;

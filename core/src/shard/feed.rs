@@ -12,8 +12,6 @@ use crate::number::PhoneNumber;
 use crate::optouts::suppression::{Origin, Scope};
 use crate::shard::changes::ChangeGroup;
 
-/// The lowest cluster feature level that supports feeds, webhooks and rollouts.
-pub const EVENTS_LEVEL: u32 = 4;
 /// How long an entry is retained, unless the feed fills up first.
 pub const RETENTION_MS: u64 = 7 * 86_400_000;
 /// The shard that stores the violations feed.

@@ -6,8 +6,9 @@ use super::{CheckTime, Evidence, Reason, earlier};
 use crate::base::ids::RequestId;
 use crate::catalog::tenant::Tenant;
 use crate::catalog::view::View;
-use crate::optouts::exemption::{Basis, Exemption, RelationshipMonths};
-use crate::policy::{ActiveRelationship, Consent};
+use crate::optouts::exemption::{Basis, Exemption};
+use crate::policy::{Consent, RelationshipMonths};
+use crate::verdict::ActiveRelationship;
 
 pub(super) fn active_relationship(
     exemption: &Exemption,

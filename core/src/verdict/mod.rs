@@ -8,8 +8,10 @@
 
 mod exemptions;
 pub mod gate;
+mod line_type;
 mod missing;
 pub mod read_rule;
+mod state_rules;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,13 +23,15 @@ use serde::{Deserialize, Serialize};
 use self::exemptions::{active_relationship, apply_exemptions, consent};
 use self::missing::CoverageCheck;
 pub use self::missing::{ListFault, MissingList};
+use self::state_rules::ActiveRelationship;
+pub use self::state_rules::{StateFacts, StateRulesResult};
 use crate::base::ids::{RegistryId, RequestId, TenantId, VersionId};
 use crate::catalog::tenant::Tenant;
 use crate::catalog::view::{View, ViewRegistry};
 use crate::number::PhoneNumber;
 use crate::optouts::exemption::{Basis, Exemption};
 use crate::optouts::suppression::{Origin, Scope, Suppression};
-use crate::policy::{Consent, ConsentPlace, LineType, PolicyMode, Purpose, StateFacts, StateRulesResult, StateSet};
+use crate::policy::{Consent, ConsentPlace, LineType, PolicyMode, Purpose, StateSet};
 use crate::registry::{RegistryKind, SourceFile};
 
 const OTHER_CAMPAIGN_NOTE: &str = "the consumer opted out of another campaign. For marketing, FCC rules apply that opt-out to all campaigns: \

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use jiff::civil::date;
 
 use super::*;
-use crate::catalog::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage, Subscriptions, Tenant, Tenants};
+use crate::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, RequiredCoverage, Subscriptions, Tenant, Tenants};
 use crate::catalog::view::ActiveVersion;
-use crate::number::area::Area;
+use crate::number::area::{Area, AreaSet};
 use crate::registry::rule::{Pattern, Rule};
 use crate::registry::{Coverage, Settings};
 

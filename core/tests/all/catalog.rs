@@ -11,9 +11,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::base::ids::{RegistryId, RequestId, TenantId, VersionId};
-use dnc_core::catalog::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
+use dnc_core::catalog::tenant::{ListTerms, RequiredCoverage, Subscriptions};
 use dnc_core::catalog::view::View;
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry, NodeAddresses};
+use dnc_core::number::area::AreaSet;
 use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_core::registry::{
     Claim, ContentSummary, Coverage, ImportReport, RegistryKind, Settings, SourceFile, SyncOutcome, SyncRecord,

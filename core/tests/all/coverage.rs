@@ -9,11 +9,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::base::ids::{RegistryId, VersionId};
-use dnc_core::catalog::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
 use dnc_core::catalog::view::View;
 use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry};
 use dnc_core::number::PhoneNumber;
-use dnc_core::number::area::Area;
+use dnc_core::number::area::{Area, AreaSet};
 use dnc_core::registry::{
     ContentSummary, Coverage, CoverageUnion, ImportReport, RegistryKind, Settings, SourceFile, VersionState, Waiver,
 };

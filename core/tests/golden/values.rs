@@ -11,7 +11,7 @@ use dnc_core::base::release::Release;
 use dnc_core::base::shared_map::SharedMap;
 use dnc_core::catalog::access::{KeyId, KeyRecord, Keys, Role};
 use dnc_core::catalog::audit::{Actor, AuditState, OpenLog, RecordingMode, TenantAuditPolicy, UnarchivedChange};
-use dnc_core::catalog::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions, Tenant};
+use dnc_core::catalog::tenant::{ListTerms, RequiredCoverage, Subscriptions, Tenant};
 use dnc_core::catalog::webhook::{Direction, EventFilter, Inbound, Outbound, Provider, Webhook};
 use dnc_core::catalog::{
     BootstrapConfig, Catalog, Change, FinishedPlan, LastIds, Lineage, Move, NewRegistry, Node, NodeAddresses, NodeMode,
@@ -19,8 +19,8 @@ use dnc_core::catalog::{
     ShardMap, Survivor,
 };
 use dnc_core::number::PhoneNumber;
-use dnc_core::number::area::Area;
-use dnc_core::optouts::exemption::RelationshipMonths;
+use dnc_core::number::area::{Area, AreaSet};
+use dnc_core::policy::RelationshipMonths;
 use dnc_core::registry::Format;
 use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_core::registry::{

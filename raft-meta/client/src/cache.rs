@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use dnc_core::base::release::{self, OpenCatalogError, ReleaseTooOldError};
+use dnc_core::base::release::{self, ReleaseTooOldError};
 use dnc_core::catalog::view::View;
 use dnc_core::catalog::{Catalog, Fence};
+use dnc_core::catalog::{OpenCatalogError, open_catalog};
 use dnc_core::codec::CodecError;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -150,7 +151,7 @@ impl CatalogCache {
 
     /// Decodes a catalog and passes it to [`CatalogCache::offer`].
     pub fn offer_encoded(&self, catalog: &[u8]) -> Result<bool, OfferError> {
-        match release::open_catalog(catalog) {
+        match open_catalog(catalog) {
             Ok(catalog) => self.offer(catalog),
             Err(OpenCatalogError::Unreadable(error)) => Err(error.into()),
             Err(OpenCatalogError::TooOld(error)) => {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use dnc_core::base::failure::FailureKind;
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::access::{Principal, Role};
-use dnc_core::number::privacy::{log_key, masked};
+use dnc_core::number::privacy::masked;
 use dnc_diagnostic::reason;
 use dnc_pipeline::Ticket;
 
@@ -64,7 +64,7 @@ impl Call {
 
     /// The request ID for spans, with any phone number in it masked.
     pub fn masked_request_id(&self) -> String {
-        masked(self.ticket.request_id(), log_key(&self.cluster.snapshot().catalog)).into_owned()
+        masked(self.ticket.request_id(), self.cluster.snapshot().catalog.log_key()).into_owned()
     }
 }
 

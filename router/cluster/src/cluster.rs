@@ -12,7 +12,6 @@ use dnc_core::base::release::{LEVEL_5, LEVEL_6};
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision, Fence};
 use dnc_core::number::PhoneNumber;
 use dnc_core::shard::command::{Attribution, ShardCommand, ShardReply};
-use dnc_core::shard::feed;
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_core::verdict::CallScope;
 use dnc_meta_client::{CatalogCache, CatalogSnapshot, CatalogTimeoutError, ProposeError, VoterChange};
@@ -22,6 +21,7 @@ use tokio::time::Instant;
 
 use crate::actor;
 use crate::{BarrierError, ClusterClient, NodeReplicas, NodeVersionStatus, NodeWarmResult, QueryError, WriteError};
+use dnc_core::base::release::EVENTS_LEVEL;
 
 /// A new cluster reaches its feature level (the features that all members support) about 6 seconds after its shards are
 /// placed.
@@ -156,7 +156,7 @@ impl Cluster for ClusterClient {
             return Err(WriteError::Fenced(fence));
         }
         // A command that produces events and audit records must identify its author.
-        if command.changes_entries() && snapshot.catalog.level >= feed::EVENTS_LEVEL {
+        if command.changes_entries() && snapshot.catalog.level >= EVENTS_LEVEL {
             let audit = &snapshot.catalog.audit;
             // An awaited archive already has the records of the entries that a restore brings.
             let is_audited = audit.log.is_some()

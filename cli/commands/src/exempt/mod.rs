@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use clap::{Subcommand, ValueEnum};
 use dnc_core::optouts::exemption;
+use dnc_core::policy::RelationshipMonths;
 use dnc_proto::v1::{Exemption, GrantExemptionRequest, ListExemptionsRequest, RevokeExemptionRequest};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -220,8 +221,8 @@ async fn grant(args: GrantArgs) -> Result<()> {
 /// Returns the date on which an EBR expired under the federal rule, or `None` if it has not expired.
 fn federal_expiry(basis: BasisArg, since: &str) -> Option<Date> {
     let months = match basis {
-        BasisArg::Purchase => exemption::RelationshipMonths::default().purchase,
-        BasisArg::Inquiry => exemption::RelationshipMonths::default().inquiry,
+        BasisArg::Purchase => RelationshipMonths::default().purchase,
+        BasisArg::Inquiry => RelationshipMonths::default().inquiry,
         BasisArg::Consent | BasisArg::ExpressConsent => return None,
     };
     let expiry = since.parse::<Date>().ok()?.checked_add(Span::new().months(months)).ok()?;

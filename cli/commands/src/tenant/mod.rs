@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Subcommand;
 use dnc_core::number::area::Area;
-use dnc_core::number::jurisdiction;
+use dnc_core::registry::summarize_areas;
 use dnc_proto::v1::{
     CreateTenantRequest, Holds, RegistryAreas, Requires, Tenant, TenantSettingsPatch, UpdateTenantRequest,
 };
@@ -244,7 +244,7 @@ fn format_requirements(requires: Option<&Requires>) -> String {
 
 fn format_areas(areas: &RegistryAreas) -> String {
     let parsed: BTreeSet<Area> = areas.areas.iter().filter_map(|area| area.parse().ok()).collect();
-    let summary = if areas.all { "all".into() } else { jurisdiction::summarize_areas(&parsed).join(",") };
+    let summary = if areas.all { "all".into() } else { summarize_areas(&parsed).join(",") };
     format!("{}={summary}", areas.registry)
 }
 

@@ -102,10 +102,10 @@ impl PhoneParser {
     fn decorated(self, text: &str) -> Option<PhoneNumber> {
         let (text, parse) =
             (without_labels(strip_wrappers(text)), |text: &str| self.separated_number(text.as_bytes()).ok());
-        if let Some(digits) = number_input::expand_scientific_notation(text) {
+        if let Some(digits) = input::expand_scientific_notation(text) {
             return parse(&digits);
         }
-        let text = number_input::without_extension(text).unwrap_or(text);
+        let text = input::without_extension(text).unwrap_or(text);
         parse(text).or_else(|| {
             let abroad = text.strip_prefix("00").or_else(|| text.strip_prefix("011").filter(|_| self.is_nanp()))?;
             parse(&format!("+{abroad}")).filter(|_| count_digits(abroad) > 8)
@@ -152,8 +152,8 @@ fn without_labels(text: &str) -> &str {
 /// Returns a more helpful error than the one for the first wrong character.
 fn specific_error(text: &str) -> Option<LineError> {
     match () {
-        () if number_input::is_scientific_notation(strip_wrappers(text)) => Some(LineError::Shortened),
-        () if number_input::is_pattern(text) => Some(LineError::Pattern),
+        () if input::is_scientific_notation(strip_wrappers(text)) => Some(LineError::Shortened),
+        () if input::is_pattern(text) => Some(LineError::Pattern),
         () => text.contains(char::is_alphabetic).then_some(LineError::NotDigits),
     }
 }

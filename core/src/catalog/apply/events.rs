@@ -4,11 +4,11 @@
 //! A *feature level* identifies the features that every member of the cluster supports.
 
 use crate::base::ids::TenantId;
+use crate::base::release::EVENTS_LEVEL;
 use crate::catalog::tenant::Tenant;
 use crate::catalog::webhook::{Direction, MAX_WEBHOOKS, MAX_WEBHOOKS_PER_TENANT, Webhook};
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::registry::check_name;
-use crate::shard::feed::EVENTS_LEVEL;
 
 impl Catalog {
     pub(super) fn set_alerts(&mut self, settings: crate::registry::SealedKey) -> Result<Decision, CatalogRejection> {

@@ -71,7 +71,7 @@ mod tests {
     use super::super::bootstrapped;
     use super::*;
     use crate::catalog::{Change, NewRegistry, NodeAddresses};
-    use crate::optouts::exemption::RelationshipMonths;
+    use crate::policy::RelationshipMonths;
     use crate::registry::{RegistryKind, Settings};
 
     fn release(level: u32) -> Release {

@@ -166,7 +166,7 @@ impl Catalog {
             }
             Change::SetRollout { tenant, registry, stage } => {
                 let patch = SettingsPatch { rollout: [(registry, stage)].into(), ..SettingsPatch::new(tenant, None) };
-                self.patch_tenant(crate::shard::feed::EVENTS_LEVEL, patch)
+                self.patch_tenant(crate::base::release::EVENTS_LEVEL, patch)
             }
             Change::PatchTenant(patch) => self.patch_tenant(LEVEL_5, *patch),
             Change::ObserveClock { now_ms, confirm } => self.observe_clock(now_ms, confirm),

@@ -4,11 +4,10 @@
 //! A *feature level* identifies the features that every member of the cluster supports.
 
 use crate::base::ids::RegistryId;
-use crate::base::release::LEVEL_5;
+use crate::base::release::{EVENTS_LEVEL, LEVEL_5};
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::optouts::suppression::MAX_TEXT_BYTES;
 use crate::registry::{Claim, ExpiryNotice, Registry, SyncRecord};
-use crate::shard::feed;
 
 impl Catalog {
     pub(super) fn record_expiry_notice(
@@ -55,7 +54,7 @@ impl Catalog {
         record: SyncRecord,
         next_ms: Option<u64>,
     ) -> Result<Decision, CatalogRejection> {
-        let revision = (self.level >= feed::EVENTS_LEVEL).then_some(self.revision + 1);
+        let revision = (self.level >= EVENTS_LEVEL).then_some(self.revision + 1);
         let registry = self.registries.get_mut(&registry).ok_or(CatalogRejection::UnknownRegistry)?;
         if registry.sync.history.iter().any(|existing| existing.sync == record.sync) {
             return self.success();

@@ -7,10 +7,10 @@
 
 use crate::base::ids::TenantId;
 use crate::catalog::audit::RecordingMode;
+use crate::catalog::rollout::can_roll_out;
 use crate::catalog::tenant::{ListTerms, SettingsPatch, Subscriptions, Tenant};
 use crate::catalog::{Catalog, CatalogRejection, Decision, MAX_TENANTS};
 use crate::registry::check_name;
-use crate::verdict::gate::can_roll_out;
 
 impl Catalog {
     pub(super) fn create_tenant(&mut self, name: String, terms: ListTerms) -> Result<Decision, CatalogRejection> {

@@ -4,8 +4,9 @@
 mod collection;
 mod options;
 mod patch;
+mod policies;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -14,10 +15,10 @@ pub use self::options::{ExemptionSource, TenantOptions};
 pub use self::patch::SettingsPatch;
 use crate::base::ids::{RegistryId, TenantId};
 use crate::catalog::audit::TenantAuditPolicy;
+use crate::catalog::rollout::RolloutStage;
 use crate::catalog::webhook::Webhook;
-use crate::number::area::Area;
+use crate::number::area::{Area, AreaSet};
 use crate::registry::Registry;
-use crate::verdict::gate::RolloutStage;
 
 /// The tenant used when a request names none. It is created at cluster bootstrap.
 pub const DEFAULT_TENANT: &str = "default";
@@ -71,14 +72,6 @@ pub enum Subscriptions {
     /// Specific registries, each for a set of areas, because the FTC sells its list by area code.
     #[serde(rename = "These")]
     Only(BTreeMap<RegistryId, AreaSet>),
-}
-
-/// A set of area codes and country codes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AreaSet {
-    All,
-    #[serde(rename = "These")]
-    Only(BTreeSet<Area>),
 }
 
 /// The lists that must cover a number before it can be CLEAR.
@@ -159,19 +152,10 @@ impl Default for RequiredCoverage {
     }
 }
 
-// === impl AreaSet ===
-
-impl AreaSet {
-    pub fn contains(&self, area: Area) -> bool {
-        match self {
-            AreaSet::All => true,
-            AreaSet::Only(areas) => areas.contains(&area),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]

@@ -11,7 +11,7 @@ use crate::base::ids::{RegistryId, TenantId};
 use crate::catalog::Change;
 use crate::catalog::access::{Access, AccessScope, Permission};
 use crate::catalog::audit::TenantAuditPolicy;
-use crate::verdict::gate::RolloutStage;
+use crate::catalog::rollout::RolloutStage;
 
 const CLUSTER_ADMIN: Access = Access { permission: Permission::Cluster, scope: AccessScope::Cluster };
 const CLUSTER_WRITE: Access = Access { permission: Permission::Write, scope: AccessScope::Cluster };

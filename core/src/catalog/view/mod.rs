@@ -14,7 +14,7 @@ use crate::base::ids::{RegistryId, ShardId, TenantId, VersionId};
 use crate::catalog::Catalog;
 use crate::catalog::tenant::{Tenant, Tenants};
 use crate::number::PhoneNumber;
-use crate::optouts::exemption::RelationshipMonths;
+use crate::policy::RelationshipMonths;
 use crate::registry::rule::RuleSet;
 use crate::registry::{Coverage, Registry, RegistryKind, Settings, SourceFile};
 

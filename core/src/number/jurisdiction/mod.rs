@@ -5,7 +5,6 @@
 //! cover a whole jurisdiction covers only the areas known to be inside it.
 
 mod names;
-mod regions;
 mod table;
 
 use std::fmt;
@@ -13,10 +12,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::regions::{RegionError, Regions, official_jurisdiction, summarize_areas};
-use self::table::TABLE;
+pub(crate) use self::table::TABLE;
 use crate::number::area::Area;
-use crate::registry::{RegistryKind, Settings};
 
 /// A country, or a state or province of one: `US`, `CA`, `US-TX`, `CA-ON` (ISO 3166).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -47,21 +44,6 @@ impl Jurisdiction {
     /// The states or countries that share an area code.
     pub fn for_area(area: Area) -> &'static [Jurisdiction] {
         TABLE.lookup(area)
-    }
-
-    /// Returns the jurisdiction that a registry covers: a state for a state registry, and a country for other kinds.
-    /// Returns `None` if the setting is unknown or at the wrong level. A federal registry without the setting covers
-    /// the default country of its numbers.
-    pub fn for_registry(kind: RegistryKind, settings: &Settings) -> Option<Jurisdiction> {
-        let jurisdiction = settings.jurisdiction.trim();
-        match kind {
-            RegistryKind::State => Jurisdiction::state(jurisdiction),
-            RegistryKind::Federal if jurisdiction.is_empty() => match settings.reading.default_country {
-                1 => Some(Jurisdiction::UNITED_STATES),
-                code => TABLE.only_country(Area::country(code).ok()?),
-            },
-            _ => jurisdiction.parse().ok().filter(|parsed: &Jurisdiction| parsed.is_country()),
-        }
     }
 
     /// Parses a state or province, with or without its country: `US-TX`, `TX`, `on`.
@@ -107,7 +89,7 @@ impl Jurisdiction {
 }
 
 /// Returns `text` in uppercase if it is exactly 2 ASCII letters.
-fn parse_alpha2(text: &str) -> Option<[u8; 2]> {
+pub(crate) fn parse_alpha2(text: &str) -> Option<[u8; 2]> {
     let letters: [u8; 2] = text.as_bytes().try_into().ok()?;
     letters.iter().all(u8::is_ascii_alphabetic).then(|| letters.map(|letter| letter.to_ascii_uppercase()))
 }

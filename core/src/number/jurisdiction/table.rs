@@ -7,11 +7,11 @@ use smallvec::SmallVec;
 use super::{Jurisdiction, parse_alpha2};
 use crate::number::area::Area;
 
-pub(super) static TABLE: LazyLock<AreaTable> = LazyLock::new(|| {
+pub(crate) static TABLE: LazyLock<AreaTable> = LazyLock::new(|| {
     AreaTable::parse(include_str!("areas.txt")).expect("areas.txt is generated and validated by tests")
 });
 
-pub(super) struct AreaTable {
+pub(crate) struct AreaTable {
     /// The jurisdictions that share each area, indexed by [`Area::to_u16`]. Empty for an unknown or non-geographic
     /// area.
     by_area: Vec<SmallVec<[Jurisdiction; 4]>>,

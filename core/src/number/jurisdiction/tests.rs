@@ -1,5 +1,5 @@
 use super::*;
-use crate::registry::ParseSettings;
+use crate::registry::{ParseSettings, RegistryKind, Settings};
 
 fn jurisdiction(text: &str) -> Jurisdiction {
     text.parse().unwrap()

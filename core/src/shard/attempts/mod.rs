@@ -3,19 +3,17 @@
 //!
 //! Times are Unix milliseconds. The stored field names are short, because every limited call writes them.
 
-mod gap;
 #[cfg(test)]
 mod tests;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-pub use self::gap::AttemptGap;
 use crate::base::ids::TenantId;
 use crate::base::scope_name;
 use crate::catalog::tenant::TenantOptions;
 use crate::number::PhoneNumber;
-use crate::policy::CallProfile;
+use crate::policy::{AttemptRule, CallProfile};
 
 /// A call starts within this time after its reservation. Until then, a request with the same call ID reuses it.
 pub const DIAL_TIME_MS: u64 = 60_000;
@@ -138,6 +136,14 @@ enum AttemptState {
     Dialed,
     /// It no longer counts, and is kept to recognize a retry of the release.
     Released,
+}
+
+impl AttemptRule {
+    /// The limit for a call, unless the call is certainly of another kind or campaign.
+    pub fn limit(&self, options: &TenantOptions, call: CallTags) -> Option<Limit> {
+        let filter = CallTags::new(options, ["", &self.campaign], self.profile).with_brand_of(call);
+        filter.overlaps(call).then_some(Limit { max: self.max, window_ms: self.window_ms(), filter })
+    }
 }
 
 impl CallTags {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use dnc_core::catalog::audit::RecordingMode;
 use dnc_core::number::log_key::LogKey;
-use dnc_core::number::privacy::{log_key, masked};
+use dnc_core::number::privacy::masked;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::policy::{Address, PolicyMode};
 use dnc_core::shard::counts::Counts;
@@ -81,7 +81,7 @@ pub(crate) fn is_traced() -> bool {
 /// audit log has no capacity for.
 pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Option<LookupResult> {
     let (started, snapshot) = (Instant::now(), context.stages().cluster.snapshot());
-    let key = log_key(&snapshot.catalog);
+    let key = snapshot.catalog.log_key();
     let span = span(context, lookup.kind, key);
     let mut results = look_up(context, &lookup, &snapshot).instrument(span.clone()).await;
     if lookup.kind != CheckKind::Single
@@ -124,7 +124,7 @@ async fn look_up(context: &RequestContext, lookup: &Lookup<'_>, snapshot: &Catal
     if lookup.numbers.is_empty() {
         return CheckResults { view: Arc::clone(&snapshot.view), evaluations: Evaluations::default() };
     }
-    let request_id = masked(context.ticket.request_id(), log_key(&snapshot.catalog));
+    let request_id = masked(context.ticket.request_id(), snapshot.catalog.log_key());
     let until = lookup.retry_at.unwrap_or(lookup.deadline);
     let check = context.stages().cluster.check(lookup.numbers, &context.scope, &request_id, until);
     // A tenant's regular expressions can take hundreds of microseconds for each number.

@@ -9,7 +9,8 @@ use std::sync::{Arc, OnceLock};
 
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::view::View;
-use dnc_core::policy::{Address, CallProfile, Consent, ConsentPlace, LineType, LocationId, PolicyMode, Rulebook};
+use dnc_core::policy::ConsentPlace;
+use dnc_core::policy::{Address, CallProfile, Consent, LineType, LocationId, PolicyMode, Rulebook};
 use dnc_core::verdict::{Cause, CheckTime, Evaluation, Verdict};
 use dnc_read::policy::{self, PolicyColumns, SharedConsent, SharedHours, SharedResult};
 use dnc_read::route::CheckResults;

@@ -5,9 +5,8 @@
 use std::sync::{Arc, OnceLock};
 
 use dnc_core::base::failure::InvalidField;
-use dnc_core::policy::{
-    Address, CallOptions, CallProfile, Consent, ConsentPlace, Hours, LineType, Location, PolicyMode, Rulebook,
-};
+use dnc_core::policy::ConsentPlace;
+use dnc_core::policy::{Address, CallOptions, CallProfile, Consent, Hours, LineType, Location, PolicyMode, Rulebook};
 use dnc_proto::v1;
 use jiff::Timestamp;
 use jiff::civil::Date;

@@ -6,8 +6,8 @@
 use std::io::Write;
 use std::sync::Arc;
 
-use dnc_core::base::hex;
 use dnc_core::base::ids::RequestId;
+use dnc_core::hex;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::optouts::exemption::Basis;
 use dnc_core::policy::Compliance;

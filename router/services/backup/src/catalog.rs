@@ -168,9 +168,9 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
-    use dnc_core::catalog::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
+    use dnc_core::catalog::tenant::{ListTerms, RequiredCoverage, Subscriptions};
     use dnc_core::catalog::{BootstrapConfig, Change, Decision, NewRegistry, RestoreRecord};
-    use dnc_core::number::area::Area;
+    use dnc_core::number::area::{Area, AreaSet};
     use dnc_core::registry::rule::Pattern;
     use dnc_core::registry::{
         Claim, ContentSummary, Coverage, FetchSettings, ImportReport, RegistryKind, Schedule, SealedKey, Settings,

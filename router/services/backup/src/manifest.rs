@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_core::base::hex;
 use dnc_core::base::ids::{RegistryId, RequestId, VersionId};
 use dnc_core::base::release::MAX_FEATURE_LEVEL;
+use dnc_core::hex;
 use dnc_core::shard::record::Table;
 use dnc_proto::v1;
 use serde::{Deserialize, Serialize};

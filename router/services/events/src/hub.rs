@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use dnc_cluster::{SharedCluster, can_serve};
 use dnc_core::base::ids::TenantId;
+use dnc_core::base::release::EVENTS_LEVEL;
 use dnc_core::catalog::CatalogRejection;
-use dnc_core::shard::feed::EVENTS_LEVEL;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;

@@ -4,7 +4,8 @@
 
 use dnc_clock::format_rfc3339;
 use dnc_core::catalog::Catalog;
-use dnc_core::catalog::tenant::{AreaSet, Subscriptions};
+use dnc_core::catalog::tenant::Subscriptions;
+use dnc_core::number::area::AreaSet;
 use dnc_core::registry::{Coverage, Registry, SyncRecord};
 use dnc_proto::v1;
 use jiff::civil::Date;

@@ -9,8 +9,9 @@ use dnc_clock::{now_ms, today};
 use dnc_cluster::testing::{FakeCluster, SHARDS, WriteMode};
 use dnc_cluster::{NodeReplicas, NodeWarmResult};
 use dnc_core::base::ids::{RegistryId, TenantId};
-use dnc_core::catalog::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
+use dnc_core::catalog::tenant::{ListTerms, RequiredCoverage, Subscriptions};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
+use dnc_core::number::area::AreaSet;
 use dnc_core::registry::{
     Claim, ContentSummary, Coverage, ImportReport, RegistryKind, SourceFile, SyncOutcome, SyncRecord, SyncTrigger,
 };

@@ -9,11 +9,11 @@ use dnc_core::base::release::LEVEL_6;
 use dnc_core::base::scope_name::DeclaredNames;
 use dnc_core::catalog::access::{Access, Principal};
 use dnc_core::catalog::audit::{RecordingMode, TenantAuditPolicy};
+use dnc_core::catalog::rollout::RolloutStage;
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ExemptionSource, ListTerms, SettingsPatch, Tenant, TenantOptions};
 use dnc_core::catalog::{Catalog, CatalogRejection};
 use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
 use dnc_core::registry::Registry;
-use dnc_core::verdict::gate::RolloutStage;
 use dnc_proto::v1::{self, TenantSettingsPatch};
 use jiff::civil::Date;
 

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::Catalog;
-use dnc_core::catalog::tenant::{AreaSet, ListTerms, RequiredCoverage, Subscriptions};
-use dnc_core::number::jurisdiction::Regions;
+use dnc_core::catalog::tenant::{ListTerms, RequiredCoverage, Subscriptions};
+use dnc_core::number::area::AreaSet;
+use dnc_core::registry::Regions;
 use dnc_proto::v1;
 
 /// Returns `base` with its subscriptions and requirements replaced by those given.

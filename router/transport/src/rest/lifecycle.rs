@@ -15,7 +15,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_api::rest::{Interceptor, Problem, body, problem};
 use dnc_api::{Call, telemetry};
-use dnc_core::number::privacy::{log_key, masked};
+use dnc_core::number::privacy::masked;
 use dnc_meta_client::trace::{RemoteParent, TRACEPARENT};
 use dnc_pipeline::{Api, AuthMode, PeerState, RequestHead, Ticket, bearer_credential};
 use dnc_proto::endpoint::{self, Endpoint, NO_HANDLER, Weight};
@@ -107,7 +107,7 @@ fn header_bytes(request: &Request, name: HeaderName) -> Option<&[u8]> {
 /// Creates the request's span. It has the route's pattern and never the path, which can contain a phone number. Checks
 /// get one only at level `debug`, as in gRPC.
 fn span(state: &State, request: &Request, route: &str, request_id: &str, is_check: bool) -> Span {
-    let request_id = || masked(request_id, log_key(&state.cluster.snapshot().catalog));
+    let request_id = || masked(request_id, state.cluster.snapshot().catalog.log_key());
     let method = request.method().as_str();
     RemoteParent::from_header(header_bytes(request, const { HeaderName::from_static(TRACEPARENT) })).span(|| {
         match is_check {

@@ -22,7 +22,7 @@ use dnc_cluster::shares::Account;
 use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_core::catalog::access::users::SESSION_PREFIX;
 use dnc_core::catalog::access::{AccessDeniedError, ApiKey, ParseApiKeyError, Principal, constant_time_eq};
-use dnc_core::number::privacy::{log_key, masked_account};
+use dnc_core::number::privacy::masked_account;
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use http::HeaderValue;
@@ -276,7 +276,7 @@ impl Authentication {
             TokenError::UnknownTenant if snapshot.expects_restore() => AuthError::AwaitingRestore,
             other => other.into(),
         })?;
-        let name = masked_account(&token.subject, log_key(&snapshot.catalog)).into_owned();
+        let name = masked_account(&token.subject, snapshot.catalog.log_key()).into_owned();
         let choice = token.tenants.depends_on_request().then(|| TenantChoice::new(snapshot, requested_tenant));
         let validity = Validity {
             expires_ms: Some(token.expires_ms),

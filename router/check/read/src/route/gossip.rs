@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use dnc_core::base::ids::NodeId;
-use dnc_core::base::release;
 use dnc_core::catalog::Catalog;
 use dnc_core::codec;
 use dnc_meta_client::discovery::{self, ClusterId, DiscoveryReply};
@@ -18,6 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{ShardClient, nodes};
+use dnc_core::catalog::open_catalog;
 
 const RPC_TIMEOUT: Duration = Duration::from_millis(300);
 /// The delay between rounds of pulling from all nodes.
@@ -149,7 +149,7 @@ async fn fetch_catalog(tls: &Tls, address: &str) -> Option<(String, Catalog)> {
     let channel = nodes::connect(tls, address).inspect_err(|_| tracing::warn!(address, "invalid node address")).ok()?;
     let request = tonic::Request::new(wire::GetCatalogRequest { newer_than: 0 });
     let copy = timeout(RPC_TIMEOUT, nodes::client(channel).get_catalog(request)).await.ok()?.ok()?.into_inner();
-    Some((address.to_owned(), release::open_catalog(&copy.catalog).ok()?))
+    Some((address.to_owned(), open_catalog(&copy.catalog).ok()?))
 }
 
 /// Extracts the cluster ID and the nodes' service addresses from a catalog.

@@ -5,8 +5,7 @@
 use dnc_cluster::commit::{self, ChangeError};
 use dnc_cluster::{can_serve, predecessor};
 use dnc_core::base::release::LEVEL_6;
-use dnc_core::catalog::audit;
-use dnc_core::catalog::{Catalog, CatalogRejection, Change, PredecessorEvidence, RestoreKind};
+use dnc_core::catalog::{Catalog, CatalogRejection, Change, PredecessorEvidence, RestoreKind, audit};
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::{Entry, LogEvent};
 use dnc_proof::merkle::{self, Tree};

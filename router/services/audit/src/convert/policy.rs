@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use dnc_core::catalog::tenant::TenantOptions;
-use dnc_core::policy::{AttemptDenial, AttemptsResult, CallOptions, Compliance, StateRulesResult};
+use dnc_core::policy::{AttemptDenial, AttemptsResult, CallOptions, Compliance};
+use dnc_core::verdict::StateRulesResult;
 use dnc_proof::facts::RecordOutcome;
 use dnc_read::policy::PolicyResults;
 

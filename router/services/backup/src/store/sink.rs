@@ -1,6 +1,6 @@
 //! Writes a file to a backup location, encrypting and hashing it as it streams.
 
-use dnc_core::base::hex;
+use dnc_core::hex;
 use dnc_keyring::seal::Encryptor;
 use opendal::Writer;
 use opendal::options::WriteOptions;

@@ -1,6 +1,6 @@
 //! Reads a file from a backup location, verifying and decrypting it as it streams.
 
-use dnc_core::base::hex;
+use dnc_core::hex;
 use dnc_keyring::Keyring;
 use dnc_keyring::seal::{self, Decryptor};
 use futures::StreamExt;

@@ -7,10 +7,9 @@ use dnc_audit::convert::{self, policy::*};
 use dnc_core::catalog::tenant::Tenant;
 use dnc_core::catalog::view::View;
 use dnc_core::policy::{
-    Address, CallProfile, Compliance, Consent, ConsentPlace, LineType, Location, LocationId, PolicyMode, Purpose,
-    Rulebook,
+    Address, CallProfile, Compliance, Consent, LineType, Location, LocationId, PolicyMode, Purpose, Rulebook,
 };
-use dnc_core::verdict::Evaluation;
+use dnc_core::verdict::{ConsentPlace, Evaluation};
 use dnc_proof::facts::RecordOutcome;
 use foldhash::HashMap;
 use jiff::civil::Date;

@@ -324,7 +324,7 @@ impl Webhooks {
         if !self.cluster.wait_for_level(needed).await {
             return Err(CatalogRejection::LevelTooLow { current: self.cluster.snapshot().catalog.level, needed }.into());
         }
-        self.cluster.wait_for_level(dnc_core::shard::feed::EVENTS_LEVEL).await;
+        self.cluster.wait_for_level(dnc_core::base::release::EVENTS_LEVEL).await;
         let change = Change::SetWebhook { tenant, name: name.clone(), webhook: Box::new(webhook.clone()) };
         // Do not wait for the shards to confirm the change. An unavailable shard must not cost the client a secret that
         // is shown only once.

@@ -141,7 +141,7 @@ impl Webhooks {
     pub(super) async fn read_statuses(&self) -> WebhookStatuses {
         let level = self.cluster.snapshot().catalog.level;
         let deliveries = async {
-            if level >= dnc_core::shard::feed::EVENTS_LEVEL {
+            if level >= dnc_core::base::release::EVENTS_LEVEL {
                 cells::read::<Deliveries>(&self.cluster, CellName::Deliveries).await.ok()
             } else {
                 None

@@ -6,9 +6,9 @@
 
 use dnc_api::messages::{area_names, legacy_notes, millis_to_proto, tenant_name, undecided_note};
 use dnc_clock as clock;
-use dnc_core::base::hex;
 use dnc_core::catalog::Catalog;
-use dnc_core::catalog::tenant::AreaSet;
+use dnc_core::hex;
+use dnc_core::number::area::AreaSet;
 use dnc_core::registry::{
     Coverage, ImportReport, Registry, RegistryKind, Settings, StateList, SyncRecord, Version, VersionState, Waiver,
 };

@@ -14,8 +14,9 @@ use dnc_clock as clock;
 use dnc_core::base::ids::VersionId;
 use dnc_core::base::release::LEVEL_5;
 use dnc_core::number::area::Area;
-use dnc_core::number::jurisdiction;
-use dnc_core::registry::{Additions, ContentSummary, Coverage, ImportReport, Objection, Registry, RegistryKind};
+use dnc_core::registry::{
+    Additions, ContentSummary, Coverage, ImportReport, Objection, Registry, RegistryKind, official_jurisdiction,
+};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::Settled;
 use dnc_planted::Bug;
@@ -420,7 +421,7 @@ impl ParsedImport {
         let truncations = self.truncations(registry.kind, before.map_or(&empty, |content| &content.by_area));
         let check = SafetyCheck {
             kind: registry.kind,
-            jurisdiction: jurisdiction::official_jurisdiction(registry.kind, &registry.settings),
+            jurisdiction: official_jurisdiction(registry.kind, &registry.settings),
             delta,
             timeline: &self.timeline,
             imported: &imported,

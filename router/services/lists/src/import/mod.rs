@@ -54,7 +54,7 @@ use dnc_clock::{now_ms, today};
 use dnc_cluster::{SharedCluster, can_serve};
 use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::CatalogRejection;
-use dnc_core::number::privacy::{log_key, masked};
+use dnc_core::number::privacy::masked;
 use dnc_core::registry::{Registry, SyncTrigger};
 use dnc_diagnostic::reason;
 use dnc_files::ListKind;
@@ -303,7 +303,7 @@ impl Imports {
             Err(error) => {
                 telemetry::record_import(error.metric_label(), progress.numbers());
                 // The message includes file names, which can contain phone numbers.
-                let error = masked(&error.to_string(), log_key(&self.cluster.snapshot().catalog)).into_owned();
+                let error = masked(&error.to_string(), self.cluster.snapshot().catalog.log_key()).into_owned();
                 warn!(error, "import failed");
             }
         }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
-use dnc_core::base::hex;
+use dnc_core::hex;
 use dnc_core::number::area::Area;
 use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::registry::{Coverage, RegistryKind, SourceFile};

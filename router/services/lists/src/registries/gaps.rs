@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::view::{ListAvailability, RegistryCoverage};
 use dnc_core::number::area::Area;
-use dnc_core::number::jurisdiction::summarize_areas;
-use dnc_core::registry::{Coverage, Registry, RegistryKind, SourceFile};
+use dnc_core::registry::{Coverage, Registry, RegistryKind, SourceFile, summarize_areas};
 use dnc_diagnostic::{Diagnostic, reason};
 use jiff::civil::Date;
 

@@ -5,11 +5,12 @@
 //! downloads add to the list instead of replacing it, and `waivers` are area codes that the registry need not cover.
 
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::catalog::tenant::AreaSet;
-use dnc_core::number::jurisdiction::{Jurisdiction, Regions};
-use dnc_core::optouts::exemption::RelationshipMonths;
+use dnc_core::number::area::AreaSet;
+use dnc_core::number::jurisdiction::Jurisdiction;
+use dnc_core::policy::RelationshipMonths;
 use dnc_core::registry::{
-    ChangeLimits, FetchSettings, ParseSettings, RegistryKind, Schedule as StoredSchedule, Settings, SubscriptionAccount,
+    ChangeLimits, FetchSettings, ParseSettings, Regions, RegistryKind, Schedule as StoredSchedule, Settings,
+    SubscriptionAccount,
 };
 use dnc_files::Mapping;
 use dnc_proto::v1;

@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 
 use dnc_clock as clock;
 use dnc_cluster::testing::{FakeCluster, ProposalLoss};
-use dnc_core::catalog::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
+use dnc_core::number::area::AreaSet;
 use dnc_core::registry::{
     ContentSummary, Coverage, FEDERAL_MAX_AGE_DAYS, ImportReport, RegistryKind, Settings, SourceFile, VersionState,
 };

@@ -4,9 +4,8 @@
 use std::collections::BTreeSet;
 
 use dnc_core::base::failure::InvalidField;
-use dnc_core::catalog::tenant::AreaSet;
-use dnc_core::number::jurisdiction::Regions;
-use dnc_core::registry::{MAX_WAIVERS, RegistryKind, Settings, Waiver};
+use dnc_core::number::area::AreaSet;
+use dnc_core::registry::{MAX_WAIVERS, Regions, RegistryKind, Settings, Waiver};
 use dnc_proto::v1;
 
 /// The request field that errors refer to.

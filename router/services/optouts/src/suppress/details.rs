@@ -4,8 +4,7 @@ use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use prost::Message;
 
-use dnc_core::base::failure::InvalidField;
-use dnc_core::base::failure::MAX_ID_BYTES;
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 
 /// The maximum total size of an entry's metadata keys and values.
 const MAX_METADATA_BYTES: usize = 4_096;

@@ -10,7 +10,8 @@ use dnc_api::messages::{area_names, legacy_notes, millis_to_proto, tenant_name, 
 use dnc_clock as clock;
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::access::KeyRecord;
-use dnc_core::catalog::tenant::{AreaSet, Subscriptions, Tenant};
+use dnc_core::catalog::tenant::{Subscriptions, Tenant};
+use dnc_core::number::area::AreaSet;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 

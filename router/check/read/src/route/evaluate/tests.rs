@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use dnc_core::base::bits::Bits;
 use dnc_core::base::ids::{RegistryId, RequestId, ShardId, VersionId};
-use dnc_core::catalog::tenant::{AreaSet, DEFAULT_TENANT_ID, ListTerms, Subscriptions, Tenant};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, Subscriptions, Tenant};
 use dnc_core::catalog::view::{ActiveVersion, View, ViewRegistry};
 use dnc_core::codec;
-use dnc_core::number::area::Area;
+use dnc_core::number::area::{Area, AreaSet};
 use dnc_core::optouts::exemption::{Basis, Exemption};
 use dnc_core::optouts::suppression::{Origin, Scope};
 use dnc_core::registry::rule::{Pattern, Rule};

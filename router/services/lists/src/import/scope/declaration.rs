@@ -4,10 +4,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use dnc_core::base::failure::InvalidField;
-use dnc_core::catalog::tenant::AreaSet;
-use dnc_core::number::area::Area;
-use dnc_core::number::jurisdiction::{self, Jurisdiction, RegionError, Regions};
-use dnc_core::registry::{Registry, RegistryKind};
+use dnc_core::number::area::{Area, AreaSet};
+use dnc_core::number::jurisdiction::Jurisdiction;
+use dnc_core::registry::{RegionError, Regions, Registry, RegistryKind, official_jurisdiction};
 use dnc_proto::v1;
 use jiff::civil::Date;
 
@@ -72,7 +71,7 @@ impl Declaration {
         let regions = Regions::parse(&std::mem::take(&mut self.region_names), kind, settings).map_err(invalid)?;
         self.covers.extend(regions.areas);
         self.everywhere |= regions.whole_jurisdiction;
-        self.jurisdiction = jurisdiction::official_jurisdiction(kind, settings);
+        self.jurisdiction = official_jurisdiction(kind, settings);
         let must_declare = matches!(kind, RegistryKind::Federal | RegistryKind::State);
         if must_declare && self.jurisdiction.is_none() {
             if self.everywhere {

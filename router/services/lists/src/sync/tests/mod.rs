@@ -235,7 +235,7 @@ async fn file_name_pattern_selects_the_newest_state_list() {
     let fetch = Some(FetchSettings { url, lookup_url: String::new(), key: None });
     let reading = dnc_core::registry::ParseSettings {
         names: Some("no call {date:%m%d%Y}".parse().expect("valid pattern")),
-        covers: Some(dnc_core::catalog::tenant::AreaSet::Only(["214".parse().expect("valid area code")].into())),
+        covers: Some(dnc_core::number::area::AreaSet::Only(["214".parse().expect("valid area code")].into())),
         ..Default::default()
     };
     let settings = Settings { jurisdiction: "TX".into(), fetch, reading, rate_limit: 1_000, ..texas().settings };

@@ -7,13 +7,13 @@
 use dnc_diagnostic::{Diagnostic, reason};
 use jiff::civil::Date;
 
-use super::{Compliance, LAW, Law, PolicyMode, Provision, Relationship, Rulebook, StateSet};
+use super::{CheckTime, Evaluation, Verdict};
 use crate::catalog::tenant::Tenant;
 use crate::catalog::view::{View, ViewRegistry};
 use crate::number::PhoneNumber;
 use crate::number::jurisdiction::Jurisdiction;
+use crate::policy::{Compliance, ConsentPlace, LAW, Law, PolicyMode, Provision, Relationship, Rulebook, StateSet};
 use crate::registry::RegistryKind;
-use crate::verdict::{CheckTime, Evaluation, Verdict};
 
 /// What the states' rules need to know about a number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -34,13 +34,6 @@ pub(crate) struct ActiveRelationship {
     pub since: Date,
     /// When that ends, in Unix milliseconds.
     pub until_ms: u64,
-}
-
-/// The states whose consent rules apply to a call, and the strongest relationship that all of them recognize.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct ConsentPlace {
-    pub states: StateSet,
-    pub relationship: Option<Relationship>,
 }
 
 /// The result of the policy, for a call that the lists allow and that has at least one finding.

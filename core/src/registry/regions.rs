@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{Jurisdiction, parse_alpha2};
+use super::{RegistryKind, Settings};
 use crate::number::area::Area;
-use crate::registry::{RegistryKind, Settings};
+use crate::number::jurisdiction::{Jurisdiction, TABLE, parse_alpha2};
 
 /// The areas that a user specified for a registry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,8 +104,7 @@ fn state_hint(text: &str, parsed: Jurisdiction) -> String {
 pub fn summarize_areas(areas: &BTreeSet<Area>) -> Vec<String> {
     let mut remaining = areas.clone();
     let mut names = Vec::new();
-    let jurisdictions: BTreeSet<Jurisdiction> =
-        areas.iter().flat_map(|area| super::table::TABLE.lookup(*area)).copied().collect();
+    let jurisdictions: BTreeSet<Jurisdiction> = areas.iter().flat_map(|area| TABLE.lookup(*area)).copied().collect();
     let countries: BTreeSet<Jurisdiction> = jurisdictions.iter().map(|candidate| candidate.country()).collect();
     for candidate in countries.into_iter().chain(jurisdictions) {
         let candidate_areas: BTreeSet<Area> = candidate.areas().collect();
@@ -116,6 +115,25 @@ pub fn summarize_areas(areas: &BTreeSet<Area>) -> Vec<String> {
     }
     names.extend(remaining.iter().map(Area::to_string));
     names
+}
+
+// === impl Jurisdiction ===
+
+impl Jurisdiction {
+    /// Returns the jurisdiction that a registry covers: a state for a state registry, and a country for other kinds.
+    /// Returns `None` if the setting is unknown or at the wrong level. A federal registry without the setting covers
+    /// the default country of its numbers.
+    pub fn for_registry(kind: RegistryKind, settings: &Settings) -> Option<Jurisdiction> {
+        let jurisdiction = settings.jurisdiction.trim();
+        match kind {
+            RegistryKind::State => Jurisdiction::state(jurisdiction),
+            RegistryKind::Federal if jurisdiction.is_empty() => match settings.reading.default_country {
+                1 => Some(Jurisdiction::UNITED_STATES),
+                code => TABLE.only_country(Area::country(code).ok()?),
+            },
+            _ => jurisdiction.parse().ok().filter(|parsed: &Jurisdiction| parsed.is_country()),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,16 +1,8 @@
 //! Says when attempts may have been lost. They are in no backup, so a restore or a shard's recovery loses them.
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::ids::ShardId;
 use crate::catalog::Catalog;
-
-/// Identifies the losses up to some moment, so that accepting them does not accept a later one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AttemptGap {
-    restored_ms: u64,
-    recoveries: usize,
-}
+use crate::policy::AttemptGap;
 
 impl Catalog {
     pub fn attempt_gap(&self) -> AttemptGap {
