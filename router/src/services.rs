@@ -35,6 +35,7 @@ use dnc_transport::rest;
 use tokio_util::sync::CancellationToken;
 
 use crate::options::Options;
+use dnc_imports::ImportsApi;
 
 /// The inputs that a router resolves at startup, in addition to its settings.
 #[derive(Default)]
@@ -95,6 +96,7 @@ impl Services {
         let all: Vec<Arc<dyn Service>> = vec![
             lists.clone(),
             opt_outs.clone(),
+            Arc::new(ImportsApi { suppressions: suppressions.clone(), exemptions: exemptions.clone() }),
             Arc::new(ScrubApi { results }),
             Arc::new(TenantsApi {
                 tenants: Tenants::new(cluster.clone()),

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_files::FileKind;
-use dnc_optouts::file::upload::Upload;
+use dnc_imports::upload::Upload;
 use dnc_proto::v1;
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Connects the upload engine of `dnc_optouts` to the routers and to the terminal.
+//! Connects the upload engine of `dnc_imports` to the routers and to the terminal.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 use dnc_client::{Client, Error};
 use dnc_diagnostic::Diagnostic;
-use dnc_optouts::file::upload::{Batch, Destination, UploadTally};
+use dnc_imports::upload::{Batch, Destination, UploadTally};
 use dnc_optouts::history::{CompletedJob, record_completed};
 use dnc_proto::v1::{self, WriteOutcome};
 use futures::future::BoxFuture;

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, ensure};
 use dnc_files::FileKind;
-use dnc_optouts::file::upload::{Upload, UploadTally};
+use dnc_imports::upload::{Upload, UploadTally};
 use dnc_proto::v1::UploadExemptionsHeader;
 use serde_json::json;
 

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use dnc_files::spreadsheet::harmless;
-use dnc_optouts::file::replace::for_each_page;
+use dnc_imports::replace::for_each_page;
 use dnc_proto::v1::{Exemption, SearchExemptionsRequest};
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! Prints the result of `bulk-add` or `bulk-remove`, or of their dry run.
 
 use anyhow::Result;
-use dnc_optouts::file::opt_outs::ScanReport;
-use dnc_optouts::file::upload::{FailedLine, UploadTally};
+use dnc_imports::opt_outs::ScanReport;
+use dnc_imports::upload::{FailedLine, UploadTally};
 use dnc_proto::v1::WriteOutcome;
 use serde_json::json;
 use uuid::Uuid;

@@ -8,13 +8,13 @@
 pub mod policy;
 
 use dnc_clock::format_rfc3339;
-use dnc_core::base::hex;
 use dnc_core::base::ids::{RegistryId, TenantId, VersionId};
 use dnc_core::catalog::audit::{Actor, TenantAuditPolicy};
 use dnc_core::catalog::rollout::RolloutStage;
 use dnc_core::catalog::tenant::{ListTerms, SettingsPatch, Subscriptions};
 use dnc_core::catalog::webhook::{Direction, Webhook};
 use dnc_core::catalog::{Catalog, Change, ReplacementState, RestoreKind};
+use dnc_core::hex;
 use dnc_core::number::area::AreaSet;
 use dnc_core::optouts::suppression::{Removal, Scope};
 use dnc_core::policy::Relationship;

@@ -3,11 +3,10 @@
 
 mod api;
 pub mod exempt;
-pub mod file;
 pub mod history;
 pub mod rules;
 pub mod suppress;
 pub mod sweep;
 pub mod telemetry;
 
-pub use self::api::{ErasableFiles, OptOutsApi, require_write};
+pub use self::api::{ErasableFiles, OptOutsApi, require_write, suppressions_response};

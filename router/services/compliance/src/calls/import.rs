@@ -8,7 +8,7 @@ use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::RequestId;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{ReadAs, RejectTable};
-use dnc_optouts::file::upload::describe;
+use dnc_imports::upload::describe;
 use dnc_proto::v1::{self, ReportCallLogRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;

@@ -6,10 +6,11 @@
 use dnc_audit::convert::{self, policy::*};
 use dnc_core::catalog::tenant::Tenant;
 use dnc_core::catalog::view::View;
+use dnc_core::policy::ConsentPlace;
 use dnc_core::policy::{
     Address, CallProfile, Compliance, Consent, LineType, Location, LocationId, PolicyMode, Purpose, Rulebook,
 };
-use dnc_core::verdict::{ConsentPlace, Evaluation};
+use dnc_core::verdict::Evaluation;
 use dnc_proof::facts::RecordOutcome;
 use foldhash::HashMap;
 use jiff::civil::Date;

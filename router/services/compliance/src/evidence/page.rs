@@ -5,8 +5,8 @@
 
 use askama::Template;
 use dnc_audit::convert;
-use dnc_core::base::hex;
 use dnc_core::base::ids::RequestId;
+use dnc_core::hex;
 use dnc_core::optouts::exemption::REFUSED_REASON;
 use dnc_core::policy::Relationship;
 use dnc_proof::merkle::sha256;

@@ -2,11 +2,9 @@
 
 mod grpc;
 mod history;
-mod layouts;
 mod operations;
 mod rest;
 mod rules;
-mod uploads;
 
 use std::sync::Arc;
 
@@ -16,6 +14,7 @@ use dnc_api::{Context, Service, Task};
 use dnc_core::base::ids::TenantId;
 use futures::future::BoxFuture;
 
+pub use self::grpc::batches::suppressions_response;
 pub use self::history::require_write;
 use crate::exempt::Exemptions;
 use crate::rules::Rules;
@@ -47,7 +46,6 @@ impl Service for OptOutsApi {
         handlers::rest(&self, routes);
         routes.idempotent.push(rest::batches::routes().with_state(Arc::clone(&self)));
         routes.long.push(rest::transfers::long_routes().with_state(Arc::clone(&self)));
-        routes.long.push(rest::uploads::routes().with_state(Arc::clone(&self)));
     }
 
     fn grpc(self: Arc<Self>, methods: &mut Methods) {

@@ -11,7 +11,7 @@
 
 mod bulk;
 mod preview;
-pub(crate) mod reassigned;
+pub mod reassigned;
 mod refusals;
 mod search;
 

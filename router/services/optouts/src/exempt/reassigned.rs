@@ -113,7 +113,7 @@ impl Exemptions {
     }
 }
 
-pub(crate) fn parse_day(field: &'static str, text: &str) -> Result<Date, InvalidField> {
+pub fn parse_day(field: &'static str, text: &str) -> Result<Date, InvalidField> {
     match text.parse() {
         Ok(day) if day > latest_today() => {
             Err(InvalidField::new(field, "must not be in the future").with_code("date_in_future"))
@@ -123,7 +123,7 @@ pub(crate) fn parse_day(field: &'static str, text: &str) -> Result<Date, Invalid
     }
 }
 
-pub(crate) fn parse(
+pub fn parse(
     item: &v1::ReassignedAnswer,
     import: Option<RequestId>,
 ) -> Result<(PhoneNumber, ReassignedAnswer), InvalidField> {

@@ -54,7 +54,7 @@ impl Suppressions {
     }
 
     /// Validates the default fields for a file of additions, independently of any phone number.
-    pub(crate) async fn validate_defaults(&self, tenant: TenantId, defaults: &Addition) -> Result<(), Error> {
+    pub async fn validate_defaults(&self, tenant: TenantId, defaults: &Addition) -> Result<(), Error> {
         entry::parse_origin(&defaults.origin)?;
         entry::parse_scope(&defaults.scope)?;
         details::encode_suppression(&defaults.clone().take_details())?;

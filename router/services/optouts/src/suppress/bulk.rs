@@ -179,7 +179,7 @@ impl Suppressions {
     }
 
     /// Validates the registry and scope for a file of removals, independently of any phone number.
-    pub(crate) async fn validate_removal(&self, tenant: TenantId, registry: &str, scope: &str) -> Result<(), Error> {
+    pub async fn validate_removal(&self, tenant: TenantId, registry: &str, scope: &str) -> Result<(), Error> {
         let snapshot = self.await_registries(&[name_or_default(registry)]).await?;
         scopes::removal_filter(&snapshot.catalog, tenant, scope)?;
         internal_registry(&snapshot, tenant, name_or_default(registry)).map(drop)

@@ -2,4 +2,3 @@
 
 pub mod batches;
 mod transfers;
-mod uploads;

@@ -2,4 +2,3 @@
 
 pub mod batches;
 pub mod transfers;
-pub mod uploads;

@@ -15,6 +15,7 @@ use dnc_core::optouts::exemption::{Basis, excludes_marketing, is_same_source};
 use dnc_core::policy::RelationshipMonths;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{Field, Layout, LineError, Record, TimeParser, is_placeholder_date, phone_numbers};
+use dnc_optouts::exempt::check_exemption;
 use dnc_proto::v1::{ConsentRefusal, GrantExemptionRequest, StartImportRecordRequest, UploadExemptionsHeader};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -23,7 +24,6 @@ use prost::Message;
 
 use super::for_each_record;
 use super::upload::UploadTally;
-use crate::exempt::check_exemption;
 
 /// One exemption from a file.
 pub struct ExemptionRow {

@@ -19,7 +19,7 @@ fn try_parse(text: &str, job: &Job) -> Result<ExemptionFile> {
     let mut choices = dnc_files::LayoutChoices { ignored, columns, ..Default::default() };
     choices.formats.basis = basis;
     super::read(
-        &mut crate::file::test_file(text, dnc_files::FileKind::Exemptions, choices),
+        &mut crate::test_file(text, dnc_files::FileKind::Exemptions, choices),
         &options,
         &mut UploadTally::default(),
     )
@@ -223,7 +223,7 @@ fn only_the_persons_own_no_is_a_refusal() {
         let filters = Vec::from_iter(filter.parse().ok());
         let choices = dnc_files::LayoutChoices { filters, ..Default::default() };
         let job = UploadExemptionsHeader { granted_by: "crm".into(), ..Default::default() };
-        let mut file = crate::file::test_file(text, dnc_files::FileKind::Exemptions, choices);
+        let mut file = crate::test_file(text, dnc_files::FileKind::Exemptions, choices);
         super::read(&mut file, &ReadOptions::new(&job, &Zoned::now(), 100), &mut UploadTally::default()).unwrap()
     };
     for (column, filter, yes, value, refusals) in [

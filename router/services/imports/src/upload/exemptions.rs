@@ -7,9 +7,9 @@ use dnc_proto::v1;
 use jiff::Zoned;
 
 use super::{Batch, SeekableContent, Upload, describe, read_blocking};
-use crate::file::absent::AbsentNumbers;
-use crate::file::exemptions::{self, ExemptionFile, ReadOptions};
-use crate::file::replace::{self, Withdrawals};
+use crate::absent::AbsentNumbers;
+use crate::exemptions::{self, ExemptionFile, ReadOptions};
+use crate::replace::{self, Withdrawals};
 
 /// A retry resends the whole batch, so a slow cluster must be able to write it within one deadline.
 const MAX_BATCH_BYTES: usize = 2 << 20;

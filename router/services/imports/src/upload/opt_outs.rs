@@ -12,8 +12,8 @@ use futures::stream::FuturesOrdered;
 use tokio::sync::mpsc;
 
 use super::{Batch, SeekableContent, Upload, UploadTally, describe, read_blocking};
-use crate::file::FieldMapper;
-use crate::file::opt_outs::{self, NumberRow, ScanReport};
+use crate::FieldMapper;
+use crate::opt_outs::{self, NumberRow, ScanReport};
 
 pub enum Operation {
     Add(Box<FieldMapper>),

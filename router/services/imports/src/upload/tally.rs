@@ -4,7 +4,7 @@ use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{Record, RejectTable};
 use dnc_proto::v1::{self, WriteOutcome};
 
-use crate::file::MAX_REPORTED_LINES;
+use crate::MAX_REPORTED_LINES;
 
 #[derive(Default)]
 pub struct UploadTally {

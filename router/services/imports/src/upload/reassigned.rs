@@ -11,13 +11,13 @@ use dnc_core::optouts::reassigned::{AnswerKind, ReassignedAnswer, next_refresh};
 use dnc_core::registry::list_name::date_in_name;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{Field, FileKind, Layout, Record, TimeParser};
+use dnc_optouts::exempt::reassigned::{parse, parse_day};
 use dnc_proto::v1;
 use jiff::civil::Date;
 
 use super::exemptions::MAX_BATCH_ROWS;
 use super::{SeekableContent, Upload, UploadTally, describe, read_blocking};
-use crate::exempt::reassigned::{parse, parse_day};
-use crate::file::for_each_record;
+use crate::for_each_record;
 
 type Row = (PhoneNumber, ReassignedAnswer);
 

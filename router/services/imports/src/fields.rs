@@ -8,9 +8,9 @@ use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::optouts::suppression::{EARLIER_REQUEST_FIELD, MAX_TEXT_BYTES};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{Field, LineError, Record, TimeParser, ValueFormats, is_placeholder_date, plain_name};
+use dnc_optouts::suppress::{Addition, parse_addition, parse_requested_at};
 
 use super::opt_outs::NumberRow;
-use crate::suppress::{Addition, parse_addition, parse_requested_at};
 
 /// The custom field that stores the text of an unparsable request date.
 const UNPARSED_DATE_KEY: &str = "requested_at_text";

@@ -15,10 +15,10 @@ use dnc_proto::v1;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::OptOutsApi;
+use crate::ImportsApi;
 use crate::api::uploads::TenantUploads;
 
-pub fn routes() -> OpenApiRouter<Arc<OptOutsApi>> {
+pub fn routes() -> OpenApiRouter<Arc<ImportsApi>> {
     OpenApiRouter::new()
         .routes(routes!(upload_suppressions))
         .routes(routes!(upload_removals))
@@ -45,7 +45,7 @@ pub fn routes() -> OpenApiRouter<Arc<OptOutsApi>> {
     )
 )]
 pub async fn upload_suppressions(
-    State(api): State<Arc<OptOutsApi>>,
+    State(api): State<Arc<ImportsApi>>,
     call: Call,
     Tenant(tenant): Tenant,
     Params(header): Params<v1::UploadSuppressionsHeader>,
@@ -78,7 +78,7 @@ pub async fn upload_suppressions(
     )
 )]
 pub async fn upload_removals(
-    State(api): State<Arc<OptOutsApi>>,
+    State(api): State<Arc<ImportsApi>>,
     call: Call,
     Tenant(tenant): Tenant,
     Params(header): Params<v1::UploadRemovalsHeader>,
@@ -110,7 +110,7 @@ pub async fn upload_removals(
     )
 )]
 pub async fn upload_exemptions(
-    State(api): State<Arc<OptOutsApi>>,
+    State(api): State<Arc<ImportsApi>>,
     call: Call,
     Tenant(tenant): Tenant,
     Params(header): Params<v1::UploadExemptionsHeader>,
@@ -142,7 +142,7 @@ pub async fn upload_exemptions(
     )
 )]
 pub async fn upload_reassigned(
-    State(api): State<Arc<OptOutsApi>>,
+    State(api): State<Arc<ImportsApi>>,
     call: Call,
     Tenant(tenant): Tenant,
     Params(header): Params<v1::UploadReassignedHeader>,

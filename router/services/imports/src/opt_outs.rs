@@ -8,11 +8,11 @@ use dnc_api::upload::UploadedFile;
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{Field, ReadAs, Record};
+use dnc_optouts::suppress::parse_requested_at;
 use tokio_util::sync::CancellationToken;
 
 use super::FieldMapper;
 use super::upload::UploadTally;
-use crate::suppress::parse_requested_at;
 
 /// One number of a row, or the row's error.
 pub struct NumberRow {
@@ -111,11 +111,11 @@ pub(super) fn scan(
 
 #[cfg(test)]
 mod tests {
-    use crate::file::test_file;
+    use crate::test_file;
     use dnc_files::{FileKind, LayoutChoices, RejectTable};
 
     use super::*;
-    use crate::suppress::Addition;
+    use dnc_optouts::suppress::Addition;
 
     /// January 15, 2027.
     const NOW_MS: u64 = 1_800_000_000_000;

@@ -11,14 +11,14 @@ use dnc_core::base::release::LEVEL_6;
 use dnc_core::catalog::{CatalogRejection, Change};
 use dnc_core::registry::check_name;
 use dnc_files::{Field, Inspection, NO_SAVED_LAYOUT};
+use dnc_optouts::suppress::Error;
 use dnc_proto::v1;
 
 use super::uploads::to_error;
-use crate::OptOutsApi;
-use crate::file::upload::{MAX_LAYOUT_BYTES, read_blocking};
-use crate::suppress::Error;
+use crate::ImportsApi;
+use crate::upload::{MAX_LAYOUT_BYTES, read_blocking};
 
-impl OptOutsApi {
+impl ImportsApi {
     pub(crate) async fn inspect_file(
         &self,
         call: &Call,

@@ -8,10 +8,10 @@ use dnc_api::{Call, Result, header_and_file};
 use dnc_core::base::ids::TenantId;
 use dnc_proto::v1;
 
-use crate::OptOutsApi;
+use crate::ImportsApi;
 use crate::api::uploads::TenantUploads;
 
-impl OptOutsApi {
+impl ImportsApi {
     pub(crate) async fn upload_suppressions(
         &self,
         call: &Call,

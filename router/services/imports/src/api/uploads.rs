@@ -7,6 +7,8 @@ use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::TenantId;
 use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
+use dnc_optouts::suppress::{Addition, BulkItemOutcome, BulkRemoval, BulkWriteResult, Error, request_id_or_new};
+use dnc_optouts::suppressions_response;
 use dnc_proto::v1;
 use dnc_retry::RetryPolicy;
 use futures::future::BoxFuture;
@@ -14,12 +16,10 @@ use futures::{FutureExt, TryFutureExt};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::grpc::batches::suppressions_response;
-use crate::OptOutsApi;
-use crate::file::FieldMapper;
-use crate::file::replace::safety_error;
-use crate::file::upload::{Batch, BatchPlan, Destination, FailedLine, Operation, Upload, UploadTally};
-use crate::suppress::{Addition, BulkItemOutcome, BulkRemoval, BulkWriteResult, Error, request_id_or_new};
+use crate::FieldMapper;
+use crate::ImportsApi;
+use crate::replace::safety_error;
+use crate::upload::{Batch, BatchPlan, Destination, FailedLine, Operation, Upload, UploadTally};
 
 /// How long a batch is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -33,7 +33,7 @@ const MAX_ANSWER_ROWS: usize = 1_000_000;
 type File = UploadedFile<SpooledFile>;
 
 pub struct TenantUploads<'a> {
-    pub api: &'a OptOutsApi,
+    pub api: &'a ImportsApi,
     pub tenant: TenantId,
 }
 
@@ -135,7 +135,7 @@ impl TenantUploads<'_> {
     }
 
     async fn write_once(&self, batch: Batch) -> Result<BulkWriteResult, Error> {
-        let (OptOutsApi { suppressions, exemptions, .. }, tenant) = (self.api, self.tenant);
+        let (ImportsApi { suppressions, exemptions, .. }, tenant) = (self.api, self.tenant);
         match batch {
             Batch::Add(request) => suppressions.add_bulk(tenant, request).await,
             Batch::Grant(request) => exemptions.grant_bulk(tenant, request).await,
@@ -337,7 +337,7 @@ mod tests {
     use dnc_core::base::ids::RequestId;
 
     use super::*;
-    use crate::suppress::BulkItemResult;
+    use dnc_optouts::suppress::BulkItemResult;
 
     fn not_applied() -> Error {
         Error::NotApplied { reason: "no leader".into(), request_id: RequestId(1) }

@@ -10,8 +10,8 @@ use dnc_proto::v1;
 
 use super::Upload;
 use super::exemptions::MAX_BATCH_ROWS;
-use crate::file::absent::active_exemptions;
-use crate::file::exemptions::ExemptionFile;
+use crate::absent::active_exemptions;
+use crate::exemptions::ExemptionFile;
 
 impl Upload<'_> {
     pub(super) async fn apply_refusals(

@@ -1,8 +1,9 @@
 //! Opt-out and exemption files, for the command line and for uploads. `dnc_files` reads their records, [`opt_outs`] and
 //! [`exemptions`] convert these to requests, and [`upload`] applies them. [`replace`] compares an exemption file with
-//! earlier grants from the same source.
+//! earlier grants from the same source. The API also keeps saved layouts.
 
 mod absent;
+mod api;
 pub mod exemptions;
 mod fields;
 pub mod opt_outs;
@@ -15,6 +16,7 @@ use anyhow::{Result, anyhow};
 use dnc_api::upload::UploadedFile;
 use dnc_files::{ListFileError, ReadAs, Record};
 
+pub use self::api::ImportsApi;
 pub use self::fields::FieldMapper;
 
 /// The maximum number of invalid lines that are reported individually.

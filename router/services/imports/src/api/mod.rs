@@ -1,0 +1,33 @@
+//! The gRPC and REST API of uploads and saved layouts.
+
+mod grpc;
+mod layouts;
+mod rest;
+mod uploads;
+
+use std::sync::Arc;
+
+use dnc_api::Service;
+use dnc_api::grpc::Methods;
+use dnc_api::rest::Routes;
+use dnc_optouts::exempt::Exemptions;
+use dnc_optouts::suppress::Suppressions;
+
+dnc_proto::handlers!(imports, ImportsApi);
+
+/// The router service that applies uploaded files of opt-outs, exemptions and reassigned numbers.
+pub struct ImportsApi {
+    pub suppressions: Suppressions,
+    pub exemptions: Exemptions,
+}
+
+impl Service for ImportsApi {
+    fn rest(self: Arc<Self>, routes: &mut Routes) {
+        handlers::rest(&self, routes);
+        routes.long.push(rest::routes().with_state(Arc::clone(&self)));
+    }
+
+    fn grpc(self: Arc<Self>, methods: &mut Methods) {
+        handlers::grpc(&self, methods);
+    }
+}
