@@ -95,7 +95,7 @@ api-test: $(BUILD_TESTED) ## test a running router against its OpenAPI document;
 	DNC=$(TESTED) tools/schemathesis.sh
 
 client-test: $(BUILD_TESTED) ## test the standard gRPC client with docs/grpc-service-config.json against an overloaded router and a paused one
-	DNC=$(TESTED) "$$(tools/python.sh tools/grpc-client.txt)" tools/grpc_client.py
+	DNC=$(TESTED) PYTHONPATH=tests/harness "$$(tools/python.sh tools/grpc-client.txt)" tools/grpc_client.py
 
 clients:     ## lint and build the Python and Node clients, into clients/ in the target directory; needs Node.js 20
 	tools/clients.sh

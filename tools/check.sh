@@ -13,7 +13,7 @@ filter() {
     local directory="$1"
     case "$1" in
         Cargo.toml | Cargo.lock) echo 'all()' && return ;;
-        tests/fuzz/* | tests/console/* | tests/clients/* | tests/hours/* | tests/integrations/*) return ;;
+        tests/fuzz/* | tests/console/* | tests/clients/* | tests/harness/* | tests/hours/* | tests/integrations/*) return ;;
         # The handlers of all services, and the console's routes, are tested through the whole router.
         router/api/* | router/transport/* | router/console/* | router/services/scrub/* | router/services/*/src/api/*) echo 'package(=dnc-router)' ;;
     esac

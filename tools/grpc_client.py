@@ -1,29 +1,26 @@
 """Tests docs/grpc-service-config.json and the channel options in docs/calling.md with the standard gRPC client.
 
-    DNC=target/release/dnc "$(tools/python.sh tools/grpc-client.txt)" tools/grpc_client.py
+Run it with `make client-test`.
 """
 
 import ast
 import json
-import os
 import re
-import signal
-import socket
-import subprocess
 import tempfile
 import threading
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
 import grpc
+from harness import LIMIT_S, Processes, free_address, free_port, wait_for
 
 DOCS = Path(__file__).parent.parent / "docs"
 CONFIG = DOCS / "grpc-service-config.json"
-LIMIT_S = 60
 # CheckRequest { phone_number: "+12015550100" }, as it is sent.
 ASK = b"\x0a\x0c+12015550100"
 CHECK = "/dnc.v1.CheckService/Check"
@@ -34,27 +31,9 @@ CHECKS = 200
 
 @dataclass
 class Router:
-    process: subprocess.Popen[bytes]
+    name: str
     address: str
     http_port: int
-
-
-def free_ports() -> Iterator[int]:
-    """Ports below the ephemeral range, so that no outgoing connection takes one before its process listens."""
-    for port in range(18500, 19000):
-        try:
-            socket.create_server(("127.0.0.1", port)).close()
-        except OSError:
-            continue
-        yield port
-
-
-def wait_for(what: str, holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + LIMIT_S
-    while not holds():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"not within {LIMIT_S} s: {what}")
-        time.sleep(0.01)
 
 
 def get(port: int, path: str) -> str:
@@ -65,26 +44,25 @@ def get(port: int, path: str) -> str:
         return ""
 
 
-def start(directory: str, processes: list[subprocess.Popen[bytes]]) -> list[Router]:
+def start(processes: Processes) -> list[Router]:
     """Starts a voter, a node and three routers. The first router admits only one request at a time."""
-    ports = free_ports()
+    meta_port = free_port()
+    meta = f"127.0.0.1:{meta_port}"
+    raft = free_address()
+    processes.start("meta", meta_port, "meta", "--id=1", f"--listen={meta}", f"--raft-listen={raft}", f"--http-listen={free_address()}",
+                    f"--voters=1={meta}/{raft}", "--shards=1", "--replication=1", "--initial-nodes=1", "--data-dir=meta")
+    node_port = free_port()
+    processes.start("node", node_port, "node", f"--listen=127.0.0.1:{node_port}", f"--raft-listen={free_address()}",
+                    f"--http-listen={free_address()}", f"--meta={meta}", "--data-dir=node")
 
-    def spawn(role: str, *flags: str, **settings: str) -> subprocess.Popen[bytes]:
-        with open(f"{directory}/{role}.log", "a") as log:
-            processes.append(subprocess.Popen([os.environ.get("DNC", "target/release/dnc"), role, *flags], stderr=log, env=os.environ | settings))
-        return processes[-1]
-
-    def router(**settings: str) -> Router:
-        address, http_port = f"127.0.0.1:{next(ports)}", next(ports)
-        process = spawn("router", f"--grpc-listen={address}", f"--http-listen=127.0.0.1:{http_port}", f"--meta={meta}", **settings)
+    def router(name: str, **settings: str) -> Router:
+        address = free_address()
+        http_port = free_port()
+        processes.start(name, http_port, "router", f"--grpc-listen={address}", f"--http-listen=127.0.0.1:{http_port}", f"--meta={meta}", **settings)
         wait_for("the router is ready", lambda: get(http_port, "/readyz") != "")
-        return Router(process, address, http_port)
+        return Router(name, address, http_port)
 
-    meta, meta_raft, meta_http, node, node_raft, node_http = (f"127.0.0.1:{next(ports)}" for _ in range(6))
-    spawn("meta", "--id=1", f"--listen={meta}", f"--raft-listen={meta_raft}", f"--http-listen={meta_http}", f"--voters=1={meta}/{meta_raft}",
-          "--shards=1", "--replication=1", "--initial-nodes=1", f"--data-dir={directory}/meta")
-    spawn("node", f"--listen={node}", f"--raft-listen={node_raft}", f"--http-listen={node_http}", f"--meta={meta}", f"--data-dir={directory}/node")
-    return [router(DNC_MAX_IN_FLIGHT="1"), router(), router()]
+    return [router("limited", DNC_MAX_IN_FLIGHT="1"), router("paused"), router("healthy")]
 
 
 def is_answered(channel: grpc.Channel) -> bool:
@@ -136,7 +114,7 @@ def documented_options() -> list[tuple[str, int]]:
     return [ast.literal_eval(option) for option in re.findall(r'\("grpc\.[a-z0-9_.]+", \d+\)', (DOCS / "calling.md").read_text())]
 
 
-def test_no_check_fails_while_one_of_two_routers_is_paused(paused: Router, healthy: Router) -> None:
+def test_no_check_fails_while_one_of_two_routers_is_paused(processes: Processes, paused: Router, healthy: Router) -> None:
     def connect(options: list[tuple[str, int]]) -> grpc.Channel:
         # A local pool keeps channels from sharing connections. The default authority, a list of addresses, is not a valid one.
         common = [("grpc.service_config", CONFIG.read_text()), ("grpc.use_local_subchannel_pool", 1), ("grpc.default_authority", "localhost")]
@@ -158,14 +136,14 @@ def test_no_check_fails_while_one_of_two_routers_is_paused(paused: Router, healt
         for router in (paused, healthy):
             wait_until_used(router, channel)
 
-    paused.process.send_signal(signal.SIGSTOP)
+    processes.pause(paused.name)
     try:
         with ThreadPoolExecutor(THREADS) as pool:
             results = list(pool.map(timed_check, [documented] * CHECKS))
             control = list(pool.map(is_answered, [without_keepalive] * THREADS))
         assert is_answered(connect(documented_options())), "a new channel does not avoid the paused router"
     finally:
-        paused.process.send_signal(signal.SIGCONT)
+        processes.resume(paused.name)
     assert not all(control), "no check failed without the options, so this test proves nothing"
     failed = sum(not answered for answered, _ in results)
     assert not failed, f"{failed} of {CHECKS} checks failed"
@@ -175,17 +153,11 @@ def test_no_check_fails_while_one_of_two_routers_is_paused(paused: Router, healt
 
 
 def main() -> None:
-    with tempfile.TemporaryDirectory() as directory:
-        processes: list[subprocess.Popen[bytes]] = []
-        try:
-            limited, *routers = start(directory, processes)
-            test_a_throttled_check_is_retried(limited.address, limited.http_port)
-            test_no_check_fails_while_one_of_two_routers_is_paused(*routers)
-        finally:
-            for process in reversed(processes):
-                process.terminate()
-            for process in processes:
-                process.wait(LIMIT_S)
+    with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
+        processes = Processes(Path(directory), stack)
+        limited, *routers = start(processes)
+        test_a_throttled_check_is_retried(limited.address, limited.http_port)
+        test_no_check_fails_while_one_of_two_routers_is_paused(processes, *routers)
 
 
 if __name__ == "__main__":

@@ -9,8 +9,8 @@ import threading
 from concurrent.futures import Future
 
 import dnc_client
-from cluster import LIMIT_S
 from dnc_client import DncError, Timeouts, WebhookVerificationError
+from harness import LIMIT_S
 
 
 class Sync:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, urlsplit
 
-from cluster import LIMIT_S, free_ports
+from harness import LIMIT_S, free_port
 
 
 class Hang(bytes):
@@ -41,7 +41,7 @@ class MockRouter(ThreadingHTTPServer):
     """Sends the responses in order, and then repeats the last. A probe is not recorded, and hangs only if all responses do."""
 
     def __init__(self, *responses):
-        super().__init__(("127.0.0.1", next(free_ports())), Handler)
+        super().__init__(("127.0.0.1", free_port()), Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.responses = responses
         self.requests = []

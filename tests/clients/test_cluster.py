@@ -10,8 +10,9 @@ from datetime import UTC, datetime
 
 import pytest
 from cloudevents.v1.http import from_json
-from cluster import CLEAR, LIMIT_S, LISTED, TENANT, UNKNOWN, wait_for
+from cluster import CLEAR, LISTED, TENANT, UNKNOWN
 from dnc_client import DncError, WebhookVerificationError
+from harness import LIMIT_S, wait_for
 from mock_router import response
 
 SUPPRESSED = "dnc.number.suppressed"
@@ -140,7 +141,7 @@ def test_nothing_fails_or_is_lost_while_one_router_is_killed_and_another_is_paus
         wait_for_progress()
         # Clients use the routers in order, so each fault hits the one that is in use.
         for index, fault in enumerate(faults):
-            getattr(cluster, fault)(index)
+            getattr(cluster, fault)(f"router-{index}")
             wait_for_progress()
     finally:
         done.set()

@@ -7,8 +7,9 @@ import zipfile
 from itertools import islice
 
 import pytest
-from cluster import CLEAR, LIMIT_S, free_ports
+from cluster import CLEAR
 from dnc_client import DncError
+from harness import LIMIT_S, free_port
 from mock_router import Hang, problem, response
 
 ANSWER = {"phone_number": CLEAR, "verdict": "CLEAR", "may_call": True, "on_dnc_list": False}
@@ -100,7 +101,7 @@ def test_a_redirect_is_not_followed(connect, mock):
 
 def test_a_check_fails_when_no_router_listens(connect):
     with pytest.raises(DncError) as failure:
-        connect(f"http://127.0.0.1:{next(free_ports())}", BRIEF).check(phone_number=CLEAR)
+        connect(f"http://127.0.0.1:{free_port()}", BRIEF).check(phone_number=CLEAR)
     assert failure.value.retryable
 
 

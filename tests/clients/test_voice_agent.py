@@ -5,8 +5,9 @@ import itertools
 from pathlib import Path
 
 import pytest
-from cluster import LIMIT_S, LISTED, TENANT, UNKNOWN, Cluster, wait_for
+from cluster import LISTED, TENANT, UNKNOWN, Cluster
 from dnc_client import AsyncClient, Timeouts
+from harness import LIMIT_S, wait_for
 from mock_router import problem, response
 from voice_agent import OptOut, Talk, VoiceAgent
 

@@ -14,7 +14,8 @@ import bandwidth
 import httpx
 import pytest
 from cloudevents.core.bindings.http import HTTPMessage, from_http_event
-from cluster import LIMIT_S, TENANT, wait_for
+from cluster import TENANT
+from harness import LIMIT_S, wait_for
 from mock_router import response
 from nacl.signing import SigningKey
 from standardwebhooks import Webhook, WebhookVerificationError

@@ -10,7 +10,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from processes import CALL_LIMIT_S, curl, free_port, server
+from calls import CALL_LIMIT_S, curl
+from harness import free_port, server
 from recipes import Target, edit, recipe
 from sip import carrier, place_call
 

@@ -1,17 +1,14 @@
 """A cluster with TLS, API keys and an audit log: a voter, a node, and two routers that have the documented settings."""
 
 import json
-import os
 import secrets
-import signal
-import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
-from typing import Any
 
-from processes import LIMIT_S, curl, free_port, server, wait_for
+from calls import curl
+from harness import Processes, free_port, wait_for
 from recipes import Target, edit, recipe
 
 CLEAR = "2015550123"
@@ -23,14 +20,13 @@ INVALID = "2010000000"
 BAD_SIP_SOURCE = "127.0.0.2"
 
 
-class Cluster:
+class Cluster(Processes):
     def __init__(self, directory: Path, stack: ExitStack) -> None:
-        self.directory, self.stack = directory, stack
-        self.binary = os.environ["DNC"]
+        super().__init__(directory, stack)
         self.ca = directory / "ca" / "ca.pem"
         self.meta, self.grpc = free_port(), free_port()
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
-        self.commands: dict[str, tuple[list[str], int]] = {}
+        self.cli_variables = {"DNC_ROUTER": f"https://127.0.0.1:{self.grpc}", "DNC_CA": str(self.ca), "DNC_KEY_FILE": "admin.key"}
+        self.starters: dict[str, Callable[[], None]] = {}
 
         self.run("cert", "ca", "--out=ca", "--cluster=integrations")
         for role in ("meta", "node", "router"):
@@ -47,19 +43,15 @@ class Cluster:
         self.add("node", "node", node, "--data-dir=node", f"--listen=127.0.0.1:{node}", f"--raft-listen=127.0.0.1:{free_port()}")
         # This router has no listeners, because a SIP peer's key must exist before its router starts.
         self.add_router("admin", "", self.grpc)
-        wait_for("the cluster is healthy", lambda: self.succeeds("cluster", "status"))
+        wait_for("the cluster is healthy", lambda: self.run("cluster", "status", code=None).returncode == 0)
         wait_for("the cluster enables API keys", lambda: self.admin("cluster", "upgrade")[0]["level"] >= 5)
         self.load()
         self.key, self.bad_key, self.admin_key = ((directory / f"{name}.key").read_text().strip() for name in ("dialer", "bad", "admin"))
         self.plaintext = self.add_plaintext_router()
         self.secured = self.add_secured_router()
 
-    def load_list(self, router: str) -> None:
-        (self.directory / "list.txt").write_text(f"{LISTED}\n")
-        self.run("import", "list.txt", "--list-date", datetime.now(UTC).date().isoformat(), "--covers=201", f"--router={router}")
-
     def load(self) -> None:
-        self.load_list(f"https://127.0.0.1:{self.grpc}")
+        self.import_list(LISTED)
         self.admin("suppress", "add", OPTED_OUT, "--reason=asked on a call", "--added-by=agent-7")
         self.admin("tenant", "create", "other", "--subscribe=federal=all")
         self.admin("key", "create", "dialer", "--role=telephony", "--tenant=default", "--out=dialer.key")
@@ -99,45 +91,26 @@ class Cluster:
     def add(self, name: str, role: str, port: int, *arguments: str) -> None:
         tls = [f"--tls-{part}={role}-tls/{part}.pem" for part in ("cert", "key", "ca")]
         meta = [] if role == "meta" else [f"--meta=127.0.0.1:{self.meta}"]
-        self.commands[name] = [self.binary, role, *arguments, *tls, *meta, f"--http-listen=127.0.0.1:{free_port()}"], port
-        self.start(name)
-
-    def start(self, name: str) -> None:
-        command, port = self.commands[name]
-        self.processes[name] = self.stack.enter_context(server(command, self.directory / f"{name}.log", port))
+        self.starters[name] = partial(self.start, name, port, role, *arguments, *tls, *meta, f"--http-listen=127.0.0.1:{free_port()}")
+        self.starters[name]()
 
     @contextmanager
     def stopped(self, name: str) -> Iterator[None]:
-        self.processes[name].kill()
-        self.processes[name].wait()
+        self.kill(name)
         try:
             yield
         finally:
-            self.start(name)
+            self.starters[name]()
             self.wait_serving(f"http://127.0.0.1:{self.plaintext.http}")
 
     @contextmanager
     def paused(self, name: str) -> Iterator[None]:
-        self.processes[name].send_signal(signal.SIGSTOP)
-        os.waitpid(self.processes[name].pid, os.WUNTRACED)
+        self.pause(name)
         try:
             yield
         finally:
-            self.processes[name].send_signal(signal.SIGCONT)
+            self.resume(name)
             self.wait_serving(f"http://127.0.0.1:{self.plaintext.http}")
 
-    def run(self, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
-        variables = {"DNC_ROUTER": f"https://127.0.0.1:{self.grpc}", "DNC_CA": str(self.ca), "DNC_KEY_FILE": "admin.key"}
-        command = [self.binary, *arguments]
-        done = subprocess.run(command, cwd=self.directory, env=os.environ | variables, text=True, capture_output=True, timeout=LIMIT_S, check=False)
-        assert done.returncode == 0 or not check, done
-        return done
-
-    def succeeds(self, *arguments: str) -> bool:
-        return self.run(*arguments, check=False).returncode == 0
-
-    def admin(self, *arguments: str) -> Any:
-        return [json.loads(line) for line in self.run(*arguments, "--output=jsonl").stdout.splitlines()]
-
     def verdict(self, number: str) -> str:
-        return str(json.loads(self.run("check", number, "--output=jsonl", check=False).stdout)["verdict"])
+        return str(json.loads(self.run("check", number, "--output=jsonl", code=None).stdout)["verdict"])

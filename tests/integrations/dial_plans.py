@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from xml.etree import ElementTree
 
-from processes import curl
+from calls import curl
 from recipes import Target, recipe
 
 INNERMOST = re.compile(r"\$\{([^{}]*)\}")

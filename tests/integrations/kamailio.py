@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from processes import free_port, server
+from harness import free_port, server
 from recipes import Target, edit, recipe
 from sip import carrier, place_call
 

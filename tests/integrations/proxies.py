@@ -12,7 +12,8 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import yaml
-from processes import CALL_LIMIT_S, curl, free_port, server
+from calls import CALL_LIMIT_S, curl
+from harness import free_port, server
 from recipes import Target, edit, recipe
 
 NGINX = """

@@ -13,7 +13,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from processes import CALL_LIMIT_S, LIMIT_S
+from calls import CALL_LIMIT_S
+from harness import LIMIT_S
 from recipes import Target, edit, recipe
 
 PYTHON_LOOP = """

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from processes import CALL_LIMIT_S, free_port
+from calls import CALL_LIMIT_S
+from harness import free_port
 
 
 @contextmanager

@@ -9,7 +9,7 @@ from urllib.parse import unquote, urlsplit
 import pytest
 from asterisk import INSTALLATIONS, asterisk
 from cluster import CLEAR, INVALID, LISTED, OPTED_OUT, UNKNOWN
-from processes import wait_for
+from harness import wait_for
 from recipes import edit, recipe
 
 INTERFACES = ["ami", "ari", "call-file", "cli"]

@@ -11,7 +11,7 @@ import proxies
 import pytest
 import redis_clients
 from cluster import BAD_SIP_SOURCE, CLEAR, INVALID, LISTED, OPTED_OUT, UNKNOWN
-from processes import wait_for
+from harness import wait_for
 from relay import Fault, relay
 
 # Each is a context manager of a function that tries a call, and returns whether it went out.

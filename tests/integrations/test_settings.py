@@ -10,8 +10,9 @@ import dial_plans
 import pytest
 import redis
 import yaml
+from calls import CALL_LIMIT_S, curl
 from cluster import CLEAR, LISTED
-from processes import CALL_LIMIT_S, curl, free_port, server, wait_for
+from harness import binary, free_port, server, wait_for
 from recipes import ROOT, edit, recipe
 
 
@@ -49,7 +50,7 @@ def router(cluster, tmp_path, settings="", authentication="required", **variable
     grpc, metrics = free_port(), free_port()
     tls = [f"--tls-{part}={cluster.directory}/router-tls/{part}.pem" for part in ("cert", "key", "ca")]
     addresses = [f"--meta=127.0.0.1:{cluster.meta}", f"--grpc-listen=127.0.0.1:{grpc}", "--http-listen=127.0.0.1:0"]
-    command = [cluster.binary, "router", "--config=router.toml", *addresses, *tls]
+    command = [binary(), "router", "--config=router.toml", *addresses, *tls]
     with ExitStack() as stack:
         stack.enter_context(server(command, tmp_path / "router.log", grpc, DNC_METRICS_LISTEN=f"127.0.0.1:{metrics}", **variables))
         wait_for("the router is ready", lambda: curl(f"http://127.0.0.1:{metrics}/readyz", 5)[1] == 200)
@@ -88,9 +89,9 @@ def test_the_packages_single_machine_settings_turn_all_listeners_on(cluster, tmp
     variables |= {f"DNC_{listener}_LISTEN": f"127.0.0.1:{port}" for listener, port in ports.items()}
     for name, part in (("DNC_SIP__TLS_CERT", "cert"), ("DNC_SIP__TLS_KEY", "key")):
         variables[name] = str(cluster.directory / "router-tls" / f"{part}.pem")
-    with server([cluster.binary, "dev", "--data-dir=data"], tmp_path / "dev.log", ports["GRPC"], **variables):
+    with server([binary(), "dev", "--data-dir=data"], tmp_path / "dev.log", ports["GRPC"], **variables):
         wait_for("it is ready", lambda: curl(f"http://127.0.0.1:{ports['HTTP']}/readyz", 5)[1] == 200)
-        cluster.load_list(f"http://127.0.0.1:{ports['GRPC']}")
+        cluster.import_list(LISTED, f"--router=http://127.0.0.1:{ports['GRPC']}")
         for listener in ("INTEGRATIONS", "RESP", "SIP", "SIP_TLS"):
             ca = cluster.ca if listener == "SIP_TLS" else None
             wait_for(f"{listener} serves", lambda name=listener, ca=ca: is_clear(name, ports[name], cluster.key, ca))

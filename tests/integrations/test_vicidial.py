@@ -6,8 +6,9 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from calls import curl
 from cluster import CLEAR, INVALID, LISTED, OPTED_OUT, UNKNOWN
-from processes import LIMIT_S, curl
+from harness import LIMIT_S
 from recipes import recipe
 from relay import Fault, relay
 

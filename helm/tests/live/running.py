@@ -1,22 +1,17 @@
-"""A cluster in one process with something of everything in it, and a Prometheus that scrapes it and evaluates the rules.
-
-DNC names the binary."""
+"""A cluster in one process with something of everything in it, and a Prometheus that scrapes it and evaluates the rules."""
 
 import datetime
 import json
-import os
-import socket
-import subprocess
 import urllib.error
 import urllib.parse
 import urllib.request
+from contextlib import ExitStack
 from pathlib import Path
 
+from harness import Processes, free_port, server, wait_for
 from observability import ROOT, RULES
-from waiting import wait_for
 
 DEADLINE_S = 90
-DNC = os.environ.get("DNC", str(ROOT / "target" / "release" / "dnc"))
 # Quick, so that the functions over five minutes have their samples soon.
 CONFIG = """
 global: {{scrape_interval: 1s, evaluation_interval: 1s}}
@@ -25,12 +20,6 @@ scrape_configs:
   - job_name: dnc-dev
     static_configs: [{{targets: ["{target}"]}}]
 """
-
-
-def free_port() -> int:
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        return one.getsockname()[1]
 
 
 def get(url: str) -> str:
@@ -43,23 +32,12 @@ def get(url: str) -> str:
         return ""
 
 
-class Cluster:
+class Cluster(Processes):
     """A `dnc dev`."""
 
-    def __init__(self, folder: Path) -> None:
-        self.grpc, self.http = free_port(), free_port()
-        arguments = ["--data-dir", folder / "data", "--grpc-listen", f"127.0.0.1:{self.grpc}"]
-        arguments += ["--http-listen", f"127.0.0.1:{self.http}"]
-        self.log = folder / "log"
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen([DNC, "dev", *arguments], stdout=log, stderr=log)
-        self.environment = os.environ | {"DNC_ROUTER": f"http://127.0.0.1:{self.grpc}"}
-        wait_for("the cluster is ready", DEADLINE_S, lambda: "\nready" in "\n" + self.log.read_text())
-
-    def run(self, *arguments: str, code: int = 0) -> str:
-        done = subprocess.run([DNC, *arguments], env=self.environment, capture_output=True, text=True, timeout=60)
-        assert done.returncode == code, f"{arguments}: {done.stdout}{done.stderr}"
-        return done.stdout
+    def __init__(self, directory: Path, stack: ExitStack) -> None:
+        super().__init__(directory, stack)
+        self.http = self.start_dev(DEADLINE_S)
 
     def fill(self) -> None:
         """What a dashboard shows exists only once it has happened: a list, an opt-out, an exemption, a rule."""
@@ -81,14 +59,14 @@ class Cluster:
 class Prometheus:
     """A Prometheus that scrapes a cluster."""
 
-    def __init__(self, folder: Path, cluster: Cluster) -> None:
+    def __init__(self, folder: Path, stack: ExitStack, cluster: Cluster) -> None:
         rules = ", ".join(f'"{path}"' for path in RULES)
         (folder / "prometheus.yml").write_text(CONFIG.format(rules=rules, target=f"127.0.0.1:{cluster.http}"))
         self.port = free_port()
         arguments = [f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/tsdb"]
         arguments += [f"--web.listen-address=127.0.0.1:{self.port}", "--log.level=warn"]
-        self.process = subprocess.Popen(["prometheus", *arguments])
-        wait_for("Prometheus is ready", DEADLINE_S, lambda: "Ready" in get(f"http://127.0.0.1:{self.port}/-/ready"))
+        stack.enter_context(server(["prometheus", *arguments], folder / "prometheus.log", self.port))
+        wait_for("Prometheus is ready", lambda: "Ready" in get(f"http://127.0.0.1:{self.port}/-/ready"), DEADLINE_S)
 
     def query(self, expression: str) -> list[dict]:
         url = f"http://127.0.0.1:{self.port}/api/v1/query?" + urllib.parse.urlencode({"query": expression})

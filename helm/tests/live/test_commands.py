@@ -7,11 +7,11 @@ import subprocess
 import pytest
 
 from pages import PAGES, typed
-from running import DNC
+from harness import binary
 
 
 def help_of(words):
-    done = subprocess.run([DNC, *words, "--help"], capture_output=True, text=True, timeout=30)
+    done = subprocess.run([binary(), *words, "--help"], capture_output=True, text=True, timeout=30)
     return done.stdout if done.returncode == 0 else None
 
 

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from chart import MATRIX, config, load_values, render
-from running import DNC
+from harness import binary
 
 # All settings have been read when an address turns out to be none, or before that a file of what secures the process is missing.
 NOT_AN_ADDRESS = "127.0.0.1;0"
@@ -17,7 +17,7 @@ ENDS = (f"cannot listen on `{NOT_AN_ADDRESS}`", "read /etc/dnc-tls/")
 def test_the_binary_takes_the_settings(path, role, tmp_path):
     file = tmp_path / f"{role}.toml"
     file.write_text(config(render(load_values(path)), role))
-    arguments = [DNC, role, "--config", str(file), "--http-listen", NOT_AN_ADDRESS]
+    arguments = [binary(), role, "--config", str(file), "--http-listen", NOT_AN_ADDRESS]
     if role != "router":
         arguments += ["--data-dir", str(tmp_path / "data"), "--listen", "127.0.0.1:0", "--raft-listen", "127.0.0.1:0"]
     else:
