@@ -30,7 +30,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas debug build-tests build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup bench-attempts flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-disruptions bench-scaling bench-national instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas debug build-tests build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -187,60 +187,22 @@ areas:       ## check the area code and time zone tables against their sources. 
 	"$$(tools/python.sh tools/areas.txt)" tools/areas.py core/src/number/jurisdiction/areas.txt $(ARGS)
 	"$$(tools/python.sh tools/areas.txt)" tools/zones.py core/src/policy/zones.txt $(ARGS)
 
-bench: build ## run the microbenchmarks, then load-test a single-process cluster
-	cargo bench --workspace
-	DNC=$(DNC) tools/bench.sh
+# Some systems set NAME in the environment, so only the command line selects a benchmark.
+bench: setup ## run the microbenchmarks, then load-test a single-process cluster. NAME=backup runs another benchmark; NAME=help lists them
+	DNC=$(DNC) tools/bench.sh '$(if $(filter command line,$(origin NAME)),$(NAME))' $(ARGS)
 
 bench-compare: tools ## compare a cluster with Redis, Valkey, PostgreSQL and nginx, into docs/performance.md. ARGS="--rounds 5 --only rest_check" goes to dnc-bench
 	@tools/setup.sh --bench
 	DNC=$(DNC) tools/bench-compare.sh $(ARGS)
-	$(MAKE) bench-listeners bench-scrub ARGS=
-
-bench-listeners: build ## compare the Redis and SIP listeners with Valkey and Kamailio, and time the scrub URL, into docs/performance.md
-	@tools/setup.sh --bench
-	cargo build --release --workspace --bin dnc-bench
-	DNC=$(DNC) tools/bench-compare.sh listeners $(ARGS)
+	$(MAKE) bench bench-scrub NAME=listeners ARGS=
 
 bench-scrub: build ## compare a scrub of 1 million rows with DuckDB, into docs/performance.md
-	"$$(tools/python.sh tools/duckdb.txt)" tools/bench_scrub.py $(DNC) docs/performance.md
-
-bench-backup: build ## measure the cost of the change log, and a restore of the national list and 1 million opt-outs
-	@tools/setup.sh --bench
-	DNC=$(DNC) tools/bench-backup.sh
-
-bench-attempts: build ## measure the gate's rate with attempt limits, and the memory for 10 million numbers with an attempt
-	@tools/setup.sh --bench
-	DNC=$(DNC) tools/bench-attempts.sh
+	DNC=$(DNC) tools/bench-scrub.sh docs/performance.md
 
 flame: WORKS = packed_bulk stream unary
 flame: tools ## write flame graphs of a cluster under load to docs/; needs root. Option: WORKS=stream
 	@tools/setup.sh --flame
 	DNC=$(DNC) tools/flame.sh $(WORKS)
-
-bench-growth: tools ## measure check, memory and import cost as the list grows, into docs/capacity.md
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) growth --markdown docs/capacity.md
-
-bench-opt-outs: tools ## measure the cost of opt-outs as they grow, into docs/capacity.md. Option: SIZES=100000,1000000
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) opt-outs $(if $(SIZES),--sizes $(SIZES)) --markdown docs/capacity.md
-
-bench-exemptions: tools ## the same for exemptions
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) opt-outs --kind exemptions $(if $(SIZES),--sizes $(SIZES)) --markdown docs/capacity.md
-
-bench-audit: tools ## measure the audit log's overhead; then record checks for 10 minutes, kill a router and verify the archive
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) --alone --audited --numbers 2000000 --rounds 9 --seconds 2
-	DNC=$(DNC) MINUTES=10 tools/bench-audit.sh
-
-bench-events: tools ## measure cost and latency with 5,000 subscribers, and verify that none misses an event when its router is killed
-	ulimit -n "$$(ulimit -Hn)"; DNC_TESTS_BINARY=$(DNC) $(BENCH) events
-
-bench-disruptions: tools ## measure latency and availability during imports, shard moves, restarts and kills, into docs/performance.md
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) disruptions --markdown docs/performance.md
-
-bench-scaling: tools ## measure throughput, cost per check and idle cost up to 24 nodes, into docs/capacity.md; needs root
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) scaling --numbers 1000000 --markdown docs/capacity.md
-
-bench-national: tools ## measure a list the size of the National DNC Registry on 3 replicas, into docs/performance.md; needs 20 GB of disk
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) national --markdown docs/performance.md
 
 instructions: setup ## compare the instruction counts of the inner loops with docs/instructions.json. ARGS=--write updates the file
 	@tools/setup.sh --count

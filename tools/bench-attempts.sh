@@ -5,16 +5,14 @@
 #   DNC        the binary (found in the target directory)
 #   ROUNDS     interleaved rounds of the gate (5)
 #   MILLIONS   millions of numbers that get a reported call (10)
-#   PORT       the first of the ports that are used (17500)
 set -euo pipefail
-DNC="$(realpath "${DNC:-${CARGO_TARGET_DIR:-target}/release/dnc}")" port="${PORT:-17500}"
-script="$(realpath "$(dirname "$0")/../tests/bench/src/wrk.lua")" work="$(mktemp -d)"
-trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
+# shellcheck source=tools/servers.sh
+source "$(dirname "$0")/servers.sh"
+script="$(realpath "$(dirname "$0")/../tests/bench/src/wrk.lua")"
 cd "$work"
 ulimit -n "$(ulimit -Hn)"
-export DNC_LOG=warn DNC_ROUTER="http://127.0.0.1:$port"
-"$DNC" dev --data-dir data --grpc-listen "127.0.0.1:$port" --http-listen "127.0.0.1:$((port + 1))" >log 2>&1 &
-server=$!
+export DNC_LOG=warn
+start_dev
 
 # Prints $2 numbers from position $1 of a sequence without repeats, each followed by $3. No exchange is N11.
 numbers() {
@@ -30,11 +28,10 @@ numbers() {
 gate_rate() {
     "$DNC" policy set --attempts "$1" >/dev/null 2>&1
     numbers "$position" 300000 ' 0' |
-        wrk -t 1 -c "$2" -d 3s --script "$script" "http://127.0.0.1:$((port + 1))/api/v1/dnc/gate/" 204 '' 403 LISTED |
+        wrk -t 1 -c "$2" -d 3s --script "$script" "$http_url/api/v1/dnc/gate/" 204 '' 403 LISTED |
         awk -F '[:,}]' '/^\{/ { printf "%d", $2 * 1e6 / $4; exit $10 + $12 > 0 }'
 }
 
-for _ in $(seq 120); do grep -q '^ready' log && break || sleep 0.5; done
 seq -f '%g2000000' 212 219 >list.txt
 "$DNC" import list.txt --covers "$(seq -s , 212 219)" --list-date "$(date -u +%F)" >/dev/null
 "$DNC" policy add-attempts 3 --hours 24 --citation benchmark >/dev/null 2>&1
@@ -51,6 +48,6 @@ done
 for million in $(seq "${MILLIONS:-10}"); do
     { echo to,start_epoch; numbers $((position + million * 1000000)) 1000000 ",$(($(date +%s) + 1))"; } >calls.csv
     "$DNC" calls import calls.csv >import.log 2>&1 || { cat import.log; exit 1; }
-    memory="$(awk '/VmRSS/ { print int($2 / 1024) }' "/proc/$server/status")"
+    memory="$(awk '/VmRSS/ { print int($2 / 1024) }' "/proc/${pids[dev]}/status")"
     echo "$million million numbers: $memory MiB of memory, $(du -sm data | cut -f 1) MiB of disk, after $SECONDS s"
 done

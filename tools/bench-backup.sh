@@ -5,38 +5,20 @@
 #   OPT_OUTS  the count of opt-outs (1000000)
 #   ROUNDS    interleaved runs with and without a backup location (3)
 set -euo pipefail
+# shellcheck source=tools/servers.sh
+source "$(dirname "$0")/servers.sh"
 
-DNC="${DNC:-${CARGO_TARGET_DIR:-target}/release/dnc}"
-port="${PORT:-17600}"
-export DNC_ROUTER="http://127.0.0.1:$port"
-http="127.0.0.1:$((port + 1))"
-work="$(mktemp -d)"
 place="file://$work/backups"
-pid=""
 
 stop() {
-    [ -z "$pid" ] || { kill -KILL "$pid" && wait "$pid"; } 2>/dev/null || true
-    pid=""
+    kill_background_processes
     rm -rf "$work/data"
-}
-trap 'stop; rm -rf "$work"' EXIT
-trap 'exit 130' INT TERM
-
-# wait_for COMMAND...
-wait_for() {
-    for _ in $(seq 1200); do
-        "$@" >/dev/null 2>&1 && return
-        sleep 0.25
-    done
-    echo "timed out: $*" >&2
-    exit 1
 }
 
 # A new cluster with these flags.
 start() {
     stop
-    "$DNC" dev --data-dir "$work/data" --grpc-listen "127.0.0.1:$port" --http-listen "$http" "$@" >>"$work/dev.log" 2>&1 &
-    pid=$!
+    start_dev "$@"
     wait_for "$DNC" cluster status
 }
 
@@ -72,7 +54,7 @@ request = function()
 end
 LUA
 single() {
-    wrk -t1 -c64 -d10s -s "$work/opt-out.lua" "http://$http" |
+    wrk -t1 -c64 -d10s -s "$work/opt-out.lua" "$http_url" |
         awk -v label="$1" '/Non-2xx/ { exit 1 } /Requests\/sec/ { printf "%-44s %8.0f /s\n", label, $2 }'
 }
 bulk() { "$DNC" suppress bulk-add "$work/opt-outs.txt" --reason benchmark --added-by benchmark 2>>"$work/dev.log"; }

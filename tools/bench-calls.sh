@@ -3,15 +3,14 @@
 #
 #   DNC       the binary (found in the target directory)
 #   CALLS     calls in the log, each to another number (10000000). The log takes 23 bytes for each
-#   PORT      the first of the ports that are used (17500)
 set -euo pipefail
-DNC="$(realpath "${DNC:-${CARGO_TARGET_DIR:-target}/release/dnc}")" calls="${CALLS:-10000000}" port="${PORT:-17500}"
-work="$(mktemp -d)"
-trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
+# shellcheck source=tools/servers.sh
+source "$(dirname "$0")/servers.sh"
+calls="${CALLS:-10000000}"
 cd "$work"
-export DNC_LOG=warn DNC_ROUTER="http://127.0.0.1:$port"
-"$DNC" dev --data-dir data --grpc-listen "127.0.0.1:$port" --http-listen "127.0.0.1:$((port + 1))" >log 2>&1 &
-server=$!
+export DNC_LOG=warn
+start_dev
+server="${pids[dev]}"
 
 # Runs a command, and prints its time and the server's peak memory meanwhile.
 measured() {
@@ -23,7 +22,7 @@ measured() {
     echo "  memory: $before MiB before, $(awk '/VmHWM/ { print int($2 / 1024) }' "/proc/$server/status") MiB at most"
 }
 
-for _ in $(seq 120); do "$DNC" audit status 2>/dev/null | grep -q '^public key' && break || sleep 0.5; done
+wait_for has_audit_key
 "$DNC" bench generate --out lists --numbers 2000000 >/dev/null
 "$DNC" import lists/* --list-date "$(date -u +%F)" >/dev/null
 awk -v calls="$calls" -v now="$(($(date +%s) + 1))" 'BEGIN {
@@ -43,7 +42,7 @@ measured report
 measured audit history 212-200-0000
 strace -f -qq -e trace=openat -o opened -p "$server" &
 tracer=$!
-until grep -q 'TracerPid:.[1-9]' "/proc/$server/status"; do sleep 0.1; done
+wait_for grep 'TracerPid:.[1-9]' "/proc/$server/status"
 "$DNC" audit history 212-200-7919 >/dev/null
 kill "$tracer"
 wait "$tracer" || true

@@ -4,7 +4,6 @@
 #
 #   tools/bench-compare.sh --rounds 5 --seconds 1 --only rest_check,rest_gate
 #   tools/bench-compare.sh --against old/dnc
-#   tools/bench-compare.sh listeners --rounds 5      the table of the Redis, SIP and DNCScrub listeners instead
 #
 #   DNC  the binary under test (default: the release build in the target directory)
 set -euo pipefail
@@ -13,7 +12,6 @@ cd "$(dirname "$0")/.."
 target="$(realpath "${CARGO_TARGET_DIR:-target}")"
 DNC_TESTS_BINARY="$(realpath "${DNC:-$target/release/dnc}")"
 export DNC_TESTS_BINARY PATH="$PATH:$target/valkey/bin:/usr/sbin"
-if [ "${1:-}" = listeners ]; then exec "$target/release/dnc-bench" listeners --markdown docs/performance.md "${@:2}"; fi
 reports=(--json docs/bench-compare.json --svg docs/bench-compare.svg --markdown docs/performance.md)
 if [[ " $*" == *" --against"* ]]; then reports=(); fi
 exec "$target/release/dnc-bench" --production --dev --rounds 5 --seconds 1 "${reports[@]}" "$@"

@@ -1,6 +1,6 @@
 """Compares `dnc scrub` with DuckDB on the same lead file and list, and writes the result into a page.
 
-Usage: bench_scrub.py DNC PAGE [ROWS]
+Usage: bench_scrub.py DNC PAGE [ROWS], with an empty cluster in $DNC_ROUTER. bench-scrub.sh starts one.
 """
 
 import os
@@ -96,14 +96,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)
         write_inputs(rows)
-        ports = ["--grpc-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0"]
-        with subprocess.Popen([dnc, "dev", "--data-dir", "data", *ports], stdout=subprocess.PIPE, text=True) as cluster:
-            try:
-                found = (re.search(r"gRPC +(http\S+)", line) for line in cluster.stdout or ())
-                os.environ["DNC_ROUTER"] = next(match for match in found if match)[1]
-                table = measure(dnc, rows)
-            finally:
-                cluster.terminate()
+        table = measure(dnc, rows)
     print(table)
     page.write_text(re.sub(r"(?s)(<!-- scrub -->\n).*(<!-- /scrub -->)", rf"\1\n{table}\n\2", page.read_text()))
 

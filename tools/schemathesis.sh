@@ -11,24 +11,12 @@
 #   SEED      of the requests (1)
 set -euo pipefail
 cd "$(dirname "$0")/.."
+# shellcheck source=tools/servers.sh
+source tools/servers.sh
 
-target="${CARGO_TARGET_DIR:-target}"
-DNC="${DNC:-$target/release/dnc}"
 samples=docs/samples
 # The lists are dated today: a list that is too old answers nothing but UNKNOWN.
 today="$(date -u +%F)"
-work="$(mktemp -d)"
-cluster=""
-
-stop() {
-    if [ -n "$cluster" ] && kill -0 "$cluster" 2>/dev/null; then
-        kill -TERM "$cluster"
-        wait "$cluster" || true
-    fi
-    rm -rf "$work"
-}
-trap stop EXIT
-trap 'exit 130' INT TERM
 
 # --- schemathesis, in an environment of its own ---------------------------------------------------
 
@@ -39,24 +27,8 @@ python="$(tools/python.sh tools/schemathesis.txt)"
 if [ $# -ge 1 ]; then
     url="${1%/}"
 else
-    # In its own process group, so that Ctrl-C reaches it once, from here.
-    set -m
-    "$DNC" dev --data-dir "$work/data" --grpc-listen 127.0.0.1:0 --http-listen 127.0.0.1:0 >"$work/out" 2>"$work/err" &
-    cluster=$!
-    set +m
-    waited=0
-    until grep -q '^ready' "$work/out"; do
-        waited=$((waited + 1))
-        if ! kill -0 "$cluster" 2>/dev/null || [ "$waited" -gt 900 ]; then
-            cat "$work/out" "$work/err" >&2
-            echo "the cluster did not start within 90 s" >&2
-            exit 1
-        fi
-        sleep 0.1
-    done
-    url="$(sed -n 's|^ *HTTP *\(http://[^ ]*\).*|\1|p' "$work/out")"
-    DNC_ROUTER="$(sed -n 's/^ *gRPC *\(http[^ ]*\).*/\1/p' "$work/out")"
-    export DNC_ROUTER
+    start_dev
+    url="$http_url"
     # Somewhere to put backups.
     export BACKUPS="$work/backups"
     mkdir "$BACKUPS"
@@ -75,8 +47,8 @@ SCHEMATHESIS_HOOKS=schemathesis_hooks PYTHONPATH=tools PYTHONDONTWRITEBYTECODE=1
     "$python" -m schemathesis.cli --config-file tools/schemathesis.toml run "$url/api/v1/openapi.json" \
     --url "$url" --no-color --generation-database=none \
     --max-examples "${EXAMPLES:-20}" --seed "${SEED:-1}" || code=$?
-if [ "$code" -ne 0 ] && [ -s "$work/err" ]; then
+if [ "$code" -ne 0 ] && [ -s "$work/dev.log" ]; then
     echo "what the cluster said last:" >&2
-    tail -n 30 "$work/err" >&2
+    tail -n 30 "$work/dev.log" >&2
 fi
 exit "$code"

@@ -10,6 +10,7 @@
 #   --bench         wrk, SIPp and the servers to compare with: Redis, PostgreSQL, nginx, Kamailio, and Valkey (in the target directory)
 #   --chaos         ip and nft, for the chaos suite
 #   --count         valgrind, to count instructions
+#   --trace         strace, to count the files that a history opens
 #   --flame         perf and inferno (from crates.io), for flame graphs
 #   --deb           the dpkg tools and cargo-deb (from crates.io, into the target directory), to build the Debian package
 #   --test-deb      mmdebstrap, systemd-nspawn and curl, to test the package
@@ -69,6 +70,7 @@ missing_packages() {
             has curl || echo curl
             ;;
         --count) has valgrind || echo valgrind ;;
+        --trace) has strace || echo strace ;;
         --flame) has perf || echo linux-perf ;;
         --chaos)
             has ip || echo iproute2
