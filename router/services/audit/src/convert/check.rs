@@ -1,0 +1,44 @@
+//! The record of a check.
+
+use dnc_clock::format_rfc3339;
+use dnc_core::verdict::Verdict;
+use dnc_proof::facts::{RecordEvidence, RecordOutcome};
+use dnc_proto::v1;
+use dnc_read::evaluation::SharedEvaluation;
+
+use super::{VALID_UNTIL, comma_list, or_empty, policy};
+
+/// Describes a check's verdict and evidence.
+pub fn check_outcome(shared: &SharedEvaluation) -> RecordOutcome {
+    let (evaluation, proto) = (shared.evaluation(), shared.to_proto());
+    let evidence = |proto: v1::Evidence| {
+        let v1::Evidence {
+            registry,
+            listed,
+            version,
+            list_date,
+            file,
+            file_sha256,
+            suppression_id,
+            rule_id,
+            // The `rule_added` record already has the description.
+            rule: _,
+            lifted: overridden,
+        } = proto;
+        RecordEvidence { registry, listed, version, list_date, file, file_sha256, suppression_id, rule_id, overridden }
+    };
+    let exemption = proto.exemption.unwrap_or_default();
+    let outcome = RecordOutcome {
+        verdict: evaluation.verdict.to_string(),
+        cause: if let Verdict::Unknown(cause) = evaluation.verdict { cause.as_str().into() } else { String::new() },
+        reasons: evaluation.reasons.iter().map(|reason| reason.as_str().into()).collect(),
+        evidence: proto.evidence.into_iter().map(evidence).collect(),
+        ..RecordOutcome::new("check")
+    };
+    let missing =
+        comma_list(proto.missing.iter().map(|list| format!("{} {}", list.registry, list.fault).trim().to_owned()));
+    let outcome = outcome.with("exemption_id", exemption.id).with("ground", exemption.ground).with("missing", missing);
+    let outcome = evaluation.state_rules.iter().fold(outcome, policy::with_state_rules);
+    let outcome = evaluation.attempts.as_deref().into_iter().fold(outcome, policy::with_attempts);
+    outcome.with(VALID_UNTIL, or_empty(evaluation.valid_until_ms.map(format_rfc3339)))
+}

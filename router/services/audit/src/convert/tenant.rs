@@ -1,0 +1,67 @@
+//! The details of a tenant's settings, for the records of catalog changes.
+
+use dnc_core::base::ids::RegistryId;
+use dnc_core::catalog::audit::TenantAuditPolicy;
+use dnc_core::catalog::rollout::RolloutStage;
+use dnc_core::catalog::tenant::{ListTerms, SettingsPatch, Subscriptions};
+use dnc_core::catalog::{Catalog, Change};
+use dnc_core::number::area::AreaSet;
+use dnc_proof::facts::RecordOutcome;
+
+use super::{comma_list, or_empty, policy, registry_name};
+
+/// A patch of one setting that existed before feature level 5 has the same record as it had then.
+pub(super) fn patch_outcome(patch: &SettingsPatch, catalog: &Catalog) -> RecordOutcome {
+    let name =
+        |id: &RegistryId| catalog.registries.get(id).map_or_else(|| id.to_string(), |registry| registry.name.clone());
+    let stage = |stage: &Option<RolloutStage>| stage.map_or(RolloutStage::ENFORCE.into(), |stage| stage.to_string());
+    let mut outcome = RecordOutcome::new(match patch.to_legacy_change() {
+        Some(Change::SetRollout { registry, stage: value, .. }) => {
+            return RecordOutcome::new("rollout_set").with("registry", name(&registry)).with("stage", stage(&value));
+        }
+        Some(Change::SetAuditPolicy { .. }) => "audit_policy_set",
+        _ => "tenant_updated",
+    });
+    outcome = patch.terms.iter().fold(outcome, |outcome, value| with_terms(outcome, value, catalog));
+    outcome = patch.audit.iter().fold(outcome, with_audit_policy);
+    let list = |items: Vec<String>| items.join(", ");
+    outcome = outcome.with(
+        "rollout",
+        list(patch.rollout.iter().map(|(id, value)| format!("{}={}", name(id), stage(value))).collect()),
+    );
+    outcome = patch.suspension.iter().fold(outcome, |outcome, reason| outcome.with("suspended", reason));
+    let Some(options) = &patch.options else { return outcome };
+    let sources = options.exemption_sources.iter();
+    let sources = sources.map(|(name, source)| format!("{name}={}d from {}", source.max_age_days, source.imported_on));
+    policy::with_settings(outcome, options)
+        .with("declines", list(options.declines.iter().map(name).collect()))
+        .with("brands", list(options.brands.spellings().cloned().collect()))
+        .with("campaigns", list(options.campaigns.spellings().cloned().collect()))
+        .with("opt_outs_across_campaigns", options.opt_outs_across_campaigns)
+        .with("exemption_sources", list(sources.collect()))
+        .with("suspended", options.suspended.as_deref().unwrap_or_default())
+        .with("company_name", &options.company_name)
+        .with("require_tenant", options.require_tenant)
+}
+
+pub(super) fn with_terms(outcome: RecordOutcome, terms: &ListTerms, catalog: &Catalog) -> RecordOutcome {
+    let describe = |(registry, areas): (&RegistryId, &AreaSet)| match areas {
+        AreaSet::All => registry_name(catalog, *registry),
+        AreaSet::Only(areas) => format!("{} ({})", registry_name(catalog, *registry), comma_list(areas)),
+    };
+    let subscriptions = match &terms.subscriptions {
+        Subscriptions::Everything => "everything".into(),
+        Subscriptions::Only(registries) => comma_list(registries.iter().map(describe)),
+    };
+    let requires = comma_list(terms.requires.registries.iter().map(describe));
+    outcome.with("holds", subscriptions).with("requires_federal", terms.requires.federal).with("requires", requires)
+}
+
+pub(super) fn with_audit_policy(outcome: RecordOutcome, policy: &TenantAuditPolicy) -> RecordOutcome {
+    outcome
+        .with("recording", policy.recording.as_str())
+        .with("keep_checks_days", policy.keep_checks)
+        .with("keep_changes_days", policy.keep_changes)
+        .with("keep_calls_days", policy.keep_calls)
+        .with("hold", or_empty(policy.hold.as_ref()))
+}
