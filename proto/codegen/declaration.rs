@@ -16,6 +16,8 @@ pub struct Operation {
     pub method: MethodDescriptor,
     pub options: Options,
     pub routes: Vec<Route>,
+    /// The first message of a `file_upload`.
+    pub file_header: Option<MessageDescriptor>,
 }
 
 /// A REST route of an operation.
@@ -26,7 +28,7 @@ pub struct Route {
     pub path: String,
     /// The name of each path parameter, and the request field that it binds. Empty for a hand-written handler.
     pub parameters: Vec<(String, FieldDescriptor)>,
-    /// The request fields in the body or the query. Empty for a hand-written handler.
+    /// The request fields in the body or the query. Empty for an upload or a hand-written handler.
     pub fields: Vec<FieldDescriptor>,
 }
 
@@ -95,8 +97,11 @@ impl Operation {
         }
         let routes = options.get("rest");
         let routes = routes.as_list().into_iter().flatten().map(|route| Route::new(Options::read(route), method));
-        let operation = Self { method: method.clone(), routes: routes.collect::<Result<_>>()?, options };
-        if (operation.is_stream() || operation.is_check()) && operation.generated_routes().next().is_some() {
+        let routes = routes.collect::<Result<_>>()?;
+        let file_header = options.flag("file_upload").then(|| file_header(method)).transpose()?;
+        let operation = Self { method: method.clone(), options, routes, file_header };
+        let is_other_stream = operation.is_stream() && operation.file_header.is_none();
+        if (is_other_stream || operation.is_check()) && operation.generated_routes().next().is_some() {
             return Err("the routes of a stream or a check must set `custom`".into());
         }
         Ok(operation)
@@ -109,6 +114,11 @@ impl Operation {
 
     pub fn request(&self) -> String {
         rust_type(&self.method.input())
+    }
+
+    /// The message that the service's method receives: the request, or the header of an upload.
+    pub fn argument(&self) -> MessageDescriptor {
+        self.file_header.clone().unwrap_or_else(|| self.method.input())
     }
 
     pub fn response(&self) -> String {
@@ -146,6 +156,15 @@ impl Operation {
         self.options.variant("weight") == "Check"
     }
 
+    pub fn is_bulk_write(&self) -> bool {
+        self.options.flag("bulk_write")
+    }
+
+    /// Whether the operation is an upload that writes the rows of its file.
+    pub fn is_file_write(&self) -> bool {
+        self.file_header.is_some() && self.method.output().name() == "UploadResult"
+    }
+
     pub fn takes_tenant(&self) -> bool {
         match self.options.has("tenant_header") {
             true => self.options.flag("tenant_header"),
@@ -158,6 +177,14 @@ impl Operation {
         let cluster_wide =
             self.options.text("cluster_wide_if").map(|field| format!("call.tenant_or_all(request.r#{field})"));
         self.takes_tenant().then(|| cluster_wide.unwrap_or("call.tenant()".into()))
+    }
+
+    /// The expression that calls the service's method, with the handler's variables `api`, `call`, `tenant`,
+    /// `request` and `file`.
+    pub fn invocation(&self) -> String {
+        let tenant = if self.takes_tenant() { "tenant, " } else { "" };
+        let file = if self.file_header.is_some() { ", file" } else { "" };
+        format!("api.{}(&call, {tenant}request{file})", self.name())
     }
 
     pub fn has_request_id(&self) -> bool {
@@ -190,7 +217,8 @@ impl Route {
             parameters.iter().any(|(_, bound)| bound == field)
                 || assignments.iter().any(|assignment| assignment.split('=').next() == Some(field.name()))
         };
-        let fields = rpc.input().fields().filter(|field| is_generated && !is_bound(field)).collect();
+        let has_fields = is_generated && !rpc.is_client_streaming();
+        let fields = rpc.input().fields().filter(|field| has_fields && !is_bound(field)).collect();
         Ok(Self { method: method.to_owned(), path: segments.join("/"), parameters, fields, options })
     }
 
@@ -206,6 +234,13 @@ impl Route {
             None => Some(rpc.output()),
         })
     }
+}
+
+fn file_header(rpc: &MethodDescriptor) -> Result<MessageDescriptor> {
+    if !rpc.is_client_streaming() || rpc.is_server_streaming() {
+        return Err("a `file_upload` must take a stream and return one message".into());
+    }
+    Ok(field(&rpc.input(), "header")?.kind().as_message().ok_or("`header` must be a message")?.clone())
 }
 
 fn extension(pool: &DescriptorPool, options: &DynamicMessage, name: &str) -> Value {

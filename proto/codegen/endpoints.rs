@@ -8,7 +8,7 @@ use crate::declaration::{Operation, Options, by_service};
 /// The constants `DECLARED` and `SERVICES`.
 pub fn table(operations: &[Operation]) -> Result<String> {
     let mut code = String::from("static DECLARED: &[Endpoint] = &[\n");
-    for operation @ Operation { method, options, routes } in operations {
+    for operation @ Operation { method, options, routes, .. } in operations {
         let (request, is_upload) = (crate::shapes::name(&method.input()), method.is_client_streaming());
         let (takes_tenant, while_suspended) = (operation.takes_tenant(), options.flag("while_suspended"));
         let common_fields = format!(

@@ -17,18 +17,12 @@ use crate::declaration::{Operation, Options, field};
 const HAND_WRITTEN: [&str; 8] =
     ["Diagnostic", "Param", "Holds", "ImportResult", "RegistrySettings", "Requires", "StartedSync", "Version"];
 
-/// Makes a message the query of a hand-written route.
+/// Makes a message the query of an upload or of a hand-written route.
 const QUERY: &str = "#[derive(utoipa::IntoParams)] #[into_params(parameter_in = Query)]";
 
 /// Attributes that connect messages and fields to hand-written code.
-const ADAPTERS: [(&str, &str); 15] = [
-    ("InspectFileHeader", QUERY),
+const ADAPTERS: [(&str, &str); 9] = [
     ("ExportViolationsRequest", QUERY),
-    ("UploadCallsHeader", QUERY),
-    ("UploadSuppressionsHeader", QUERY),
-    ("UploadRemovalsHeader", QUERY),
-    ("UploadReassignedHeader", QUERY),
-    ("UploadExemptionsHeader", QUERY),
     ("Holds", r#"#[derive(serde::Deserialize)] #[serde(from = "crate::json::Holds")]"#),
     ("Requires", r#"#[derive(serde::Deserialize)] #[serde(from = "crate::json::NewRequires")]"#),
     ("CreateTenantRequest.requires", "#[schema(value_type = Option<crate::json::NewRequires>)]"),
@@ -51,18 +45,16 @@ struct Usage {
 
 /// Adds the serde and utoipa attributes.
 pub fn attributes(mut builder: Builder, pool: &DescriptorPool, operations: &[Operation]) -> Result<Builder> {
-    let routes = || {
-        operations
-            .iter()
-            .flat_map(|operation| operation.generated_routes().map(move |route| (&operation.method, route)))
-    };
+    let routes =
+        || operations.iter().flat_map(|operation| operation.generated_routes().map(move |route| (operation, route)));
     let mut usages = BTreeMap::new();
-    for (rpc, route) in routes() {
-        if let Some(response) = route.response(rpc)? {
+    for (operation, route) in routes() {
+        // The JSON response of a bulk write is not its message.
+        if let Some(response) = route.response(&operation.method)?.filter(|_| !operation.is_bulk_write()) {
             mark(&mut usages, &response, |usage| &mut usage.output);
         }
-        if route.has_body() {
-            mark(&mut usages, &rpc.input(), |usage| &mut usage.input);
+        if route.has_body() || operation.file_header.is_some() {
+            mark(&mut usages, &operation.argument(), |usage| &mut usage.input);
         }
     }
     for message in pool.all_messages() {
@@ -77,12 +69,16 @@ pub fn attributes(mut builder: Builder, pool: &DescriptorPool, operations: &[Ope
     for (name, usage) in usages {
         let message = message(pool, &name)?;
         builder = builder.message_attribute(format!(".dnc.v1.{name}"), derives(&message, usage));
-        let bodies: Vec<_> = routes().filter(|(rpc, route)| route.has_body() && rpc.input() == message).collect();
+        let bodies: Vec<_> =
+            routes().filter(|(operation, route)| route.has_body() && operation.argument() == message).collect();
         for field in message.fields() {
             let is_in_body = bodies.iter().all(|(_, route)| route.fields.contains(&field));
             let attribute = if is_in_body { property(&field, usage) } else { "#[serde(skip)]".into() };
             builder = builder.field_attribute(format!(".{}", field.full_name()), attribute);
         }
+    }
+    for header in operations.iter().filter_map(|operation| operation.file_header.as_ref()) {
+        builder = builder.message_attribute(format!(".{}", header.full_name()), QUERY);
     }
     for (path, attribute) in ADAPTERS {
         builder = match path.split_once('.') {

@@ -1,10 +1,10 @@
-//! Generates the unary REST handlers with their OpenAPI annotations. Each handler builds the request message
-//! and calls the service's method of the RPC's name.
+//! Generates the REST handlers with their OpenAPI annotations. Each handler builds the request message and calls the
+//! service's method of the RPC's name.
 
 use std::fmt::Write;
 
 use heck::ToUpperCamelCase;
-use prost_reflect::FieldDescriptor;
+use prost_reflect::{FieldDescriptor, MessageDescriptor};
 
 use crate::Result;
 use crate::declaration::{Operation, Options, Route, comment, rust_type, scalar_type};
@@ -17,8 +17,10 @@ struct Handler {
     items: String,
     /// Entries of `params(...)` in the annotation.
     parameters: String,
-    /// Other entries of the annotation.
-    annotation: String,
+    /// The annotation's entry for the body, if there is one.
+    request_body: String,
+    /// Entries of `responses(...)` in the annotation.
+    responses: String,
     arguments: String,
     statements: String,
 }
@@ -32,7 +34,8 @@ pub fn handlers(operations: &[&Operation]) -> Result<String> {
         for route in operation.generated_routes() {
             let id = route.options.text("id").unwrap_or(operation.name());
             code += &handler(&id, operation, route).map_err(|error| format!("{id}: {error}"))?;
-            let group = match (route.options.flag("idempotency_key"), route.options.flag("long_running")) {
+            let is_long_running = route.options.flag("long_running") || operation.file_header.is_some();
+            let group = match (route.options.flag("idempotency_key"), is_long_running) {
                 (false, false) => 0,
                 (true, false) => 1,
                 (false, true) => 2,
@@ -50,12 +53,19 @@ pub fn handlers(operations: &[&Operation]) -> Result<String> {
 
 fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
     let mut handler = Handler::default();
+    // A write of many items reports an unusable tenant before any mistake in its request.
+    let checks_tenant_first = operation.takes_tenant() && (operation.is_bulk_write() || operation.is_file_write());
+    if checks_tenant_first {
+        handler.arguments += "Tenant(tenant): Tenant, ";
+    }
     let takes_idempotency_key = route.options.flag("idempotency_key") && operation.has_request_id();
     if takes_idempotency_key {
         handler.arguments += "key: WriteId, ";
     }
     handler.add_path_parameters(route)?;
-    if route.has_body() {
+    if let Some(header) = &operation.file_header {
+        handler.add_file(header)?;
+    } else if route.has_body() {
         handler.add_body(operation, route)?;
     } else {
         handler.statements.insert_str(0, &format!("let mut request = {}::default();\n", operation.request()));
@@ -75,22 +85,45 @@ fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
             "request.request_id = key.into_request_id(&request.request_id).map_err(Problem::{source})?;"
         )?;
     }
-    handler.add_response(operation, route)?;
+    if let Some(tenant) = operation.tenant().filter(|_| !checks_tenant_first) {
+        writeln!(handler.statements, "let tenant = {tenant}.map_err(parameter_problem)?;")?;
+    }
+    if operation.is_bulk_write() {
+        handler.add_bulk_response(operation, route)?;
+    } else {
+        handler.add_call(operation, route)?;
+        handler.add_response(operation, route)?;
+    }
+    for (status, name) in [(404, "not_found"), (409, "conflict")] {
+        if let Some(when) = route.options.text(name) {
+            handler.document_response(status, &when, None)?;
+        }
+    }
 
-    let Handler { items, parameters, annotation, arguments, statements } = handler;
+    let Handler { items, parameters, request_body, responses, arguments, statements } = handler;
     let (method, path) = (route.method.to_lowercase(), &route.path);
-    let tag = operation.tag().ok_or("the service needs option (openapi_tag)")?;
-    let comment = operation.comment();
-    let (summary, description) = match comment.split_once(". ") {
-        Some((summary, rest)) => (format!("{summary}."), format!("description = {rest:?},")),
-        None if comment.is_empty() => return Err("the RPC needs a comment".into()),
-        None => (comment, String::new()),
-    };
+    let tag = route.options.text("tag").or(operation.tag()).ok_or("the service needs option (openapi_tag)")?;
+    let documentation = documentation(operation, route)?;
     Ok(format!(
-        "{items}#[utoipa::path({method}, path = {path:?}, operation_id = {id:?}, tag = {tag:?}, summary = {summary:?},
-            {description} params({parameters}), {annotation})]
+        "{items}#[utoipa::path({method}, path = {path:?}, operation_id = {id:?}, tag = {tag:?}, {documentation}
+            params({parameters}), {request_body} responses({responses}))]
         async fn {id}(State(api): State<Arc<Api>>, call: Call, {arguments}) -> Result<Response, Problem> {{\n{statements}}}\n"
     ))
+}
+
+/// The summary and the description of the annotation.
+fn documentation(operation: &Operation, route: &Route) -> Result<String> {
+    let comment = operation.comment();
+    let (summary, description) = match (route.options.text("summary"), comment.split_once(". ")) {
+        _ if comment.is_empty() => return Err("the RPC needs a comment".into()),
+        (Some(summary), _) => (summary, None),
+        (None, Some((summary, rest))) => (format!("{summary}."), Some(rest.to_owned())),
+        (None, None) => (comment.clone(), None),
+    };
+    Ok(match route.options.text("description").or(description) {
+        Some(description) => format!("summary = {summary:?}, description = {description:?},"),
+        None => format!("summary = {summary:?},"),
+    })
 }
 
 impl Handler {
@@ -125,8 +158,19 @@ impl Handler {
             true => ("OptionalBody", format!("Option<{request}>")),
             false => ("Body", request.clone()),
         };
-        write!(self.annotation, "request_body = {schema_type}, ")?;
+        write!(self.request_body, "request_body = {schema_type}, ")?;
         Ok(write!(self.arguments, "{extractor}(mut request): {extractor}<{request}>")?)
+    }
+
+    /// The header of an upload is the query, and its file is the body.
+    fn add_file(&mut self, header: &MessageDescriptor) -> Result<()> {
+        let header = rust_type(header);
+        write!(self.parameters, "{header}, ")?;
+        write!(self.arguments, "Params(request): Params<{header}>, headers: HeaderMap, body: HttpBody")?;
+        self.request_body += r#"request_body(content((inline(Binary) = "application/octet-stream"))), "#;
+        self.statements += "let chunks = upload::chunks(&headers, body)?;\n";
+        self.statements += "let file = upload::receive(&call, &request, chunks).await.map_err(parameter_problem)?;\n";
+        Ok(())
     }
 
     /// The fields of a nested message are parameters under their own names.
@@ -181,18 +225,13 @@ impl Handler {
         Ok(writeln!(self.statements, "{target}.r#{name} = {value};")?)
     }
 
-    fn add_response(&mut self, operation: &Operation, route: &Route) -> Result<()> {
-        let tenant = operation.tenant().map_or(String::new(), |tenant| tenant + ".map_err(parameter_problem)?, ");
+    fn add_call(&mut self, operation: &Operation, route: &Route) -> Result<()> {
         let in_path: Vec<_> = route.parameters.iter().map(|(_, field)| field.name()).collect();
         let problem = match route.has_body() {
             true => format!("|why| body_problem(why, &{in_path:?})"),
             false => "parameter_problem".into(),
         };
-        writeln!(
-            self.statements,
-            "let response = api.{}(&call, {tenant}request).await.map_err({problem})?;",
-            operation.name()
-        )?;
+        writeln!(self.statements, "let response = {}.await.map_err({problem})?;", operation.invocation())?;
         if let Some(detail) = route.options.text("zero_detail") {
             let counts = route.options.texts("not_found_if_zero");
             let zeros: Vec<_> = counts.iter().map(|count| format!("response.{count} == 0")).collect();
@@ -200,6 +239,10 @@ impl Handler {
                 if operation.method.output().get_field_by_name("notes").is_some() { "&response.notes" } else { "&[]" };
             writeln!(self.statements, "if {} {{ return Err(not_found({detail:?}, {notes})); }}", zeros.join(" && "))?;
         }
+        Ok(())
+    }
+
+    fn add_response(&mut self, operation: &Operation, route: &Route) -> Result<()> {
         let status = route.options.number("status").unwrap_or(200);
         let (reason, constant) = match status {
             200 => ("OK.", "OK"),
@@ -208,21 +251,33 @@ impl Handler {
             204 => ("Done.", "NO_CONTENT"),
             _ => return Err("`status` must be 200, 201, 202 or 204".into()),
         };
-        write!(self.annotation, "responses((status = {status}, description = {reason:?}")?;
-        if let Some(message) = route.response(&operation.method)? {
+        let success = route.options.text("success").unwrap_or(reason.into());
+        let body = route.response(&operation.method)?.as_ref().map(rust_type);
+        self.document_response(status, &success, body.as_deref())?;
+        let response = if operation.is_file_write() {
+            self.document_response(207, "Some rows were rejected.", body.as_deref())?;
+            "upload::response(response)".into()
+        } else if body.is_some() {
             let field = route.options.text("response_field").map_or(String::new(), |name| format!(".r#{name}"));
-            write!(self.annotation, ", body = {}", rust_type(&message))?;
-            writeln!(self.statements, "Ok((StatusCode::{constant}, Json(response{field})).into_response())")?;
+            format!("(StatusCode::{constant}, Json(response{field}))")
         } else {
-            writeln!(self.statements, "Ok(StatusCode::{constant}.into_response())")?;
-        }
-        for (status, name) in [(404, "not_found"), (409, "conflict")] {
-            if let Some(when) = route.options.text(name) {
-                write!(self.annotation, "), (status = {status}, description = {when:?}")?;
-            }
-        }
-        self.annotation += "))";
-        Ok(())
+            format!("StatusCode::{constant}")
+        };
+        Ok(writeln!(self.statements, "Ok({response}.into_response())")?)
+    }
+
+    /// The owner converts the reply, and defines its JSON form as `BulkOutcome`.
+    fn add_bulk_response(&mut self, operation: &Operation, route: &Route) -> Result<()> {
+        let success = route.options.text("success").unwrap_or("All items are acknowledged.".into());
+        let body = Some("super::BulkOutcome");
+        self.document_response(200, &success, body)?;
+        self.document_response(207, "Not all items are acknowledged. See each item's result.", body)?;
+        Ok(writeln!(self.statements, "Ok({}.await.into_rest())", operation.invocation())?)
+    }
+
+    fn document_response(&mut self, status: u64, description: &str, body: Option<&str>) -> Result<()> {
+        let body = body.map_or(String::new(), |body| format!(", body = {body}"));
+        Ok(write!(self.responses, "(status = {status}, description = {description:?}{body}), ")?)
     }
 }
 

@@ -3,10 +3,11 @@
 pub use std::sync::Arc;
 
 pub use axum::Json;
+pub use axum::body::Body as HttpBody;
 pub use axum::extract::State;
 use axum::extract::{FromRequestParts, Path};
-pub use axum::http::StatusCode;
 use axum::http::request::Parts;
+pub use axum::http::{HeaderMap, StatusCode};
 pub use axum::response::{IntoResponse, Response};
 pub use dnc_core::base::failure::InvalidField;
 pub use dnc_proto::v1;
@@ -14,8 +15,8 @@ pub use tracing::Instrument;
 pub use utoipa_axum::router::OpenApiRouter;
 pub use utoipa_axum::routes;
 
-pub use crate::Call;
 pub use crate::rest::*;
+pub use crate::{Call, upload};
 
 /// The values of a route's path parameters, in order.
 pub struct PathValues(pub Vec<String>);

@@ -8,7 +8,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use dnc_cluster::shares::{Account, Permit};
-use dnc_core::base::failure::{Failure, FailureKind};
+use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
 use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_files::Cancelable;
 use dnc_pipeline::TicketWatch;
@@ -18,6 +18,7 @@ use prost::bytes::Bytes;
 use tokio::io::{AsyncSeekExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout_at};
 
+use crate::grpc::Requests;
 use crate::layouts::{FileHeader, name_and_options};
 use crate::rest::{ADVICE, Problem, media_type};
 use crate::{Call, Result};
@@ -51,6 +52,16 @@ pub struct SpooledFile {
     pub slot: Permit,
 }
 
+/// The file that the operation of a `file_upload` receives.
+pub type ReceivedFile = UploadedFile<SpooledFile>;
+
+/// A message of an upload RPC.
+pub enum Part<H> {
+    Header(H),
+    /// The next bytes of the file.
+    Chunk(Vec<u8>),
+}
+
 /// Takes one of the tenant's upload slots, and writes the chunks to a temporary file.
 pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + Unpin) -> Result<SpooledFile> {
     let slot = call.upload_slots.try_acquire(Account::Tenant(call.tenant()?), 1, &call.cluster.snapshot().catalog);
@@ -80,9 +91,27 @@ pub async fn receive(
     call: &Call,
     header: &impl FileHeader,
     chunks: impl Stream<Item = Result<Bytes>> + Unpin,
-) -> Result<UploadedFile<SpooledFile>> {
+) -> Result<ReceivedFile> {
     let (name, read_options) = name_and_options(call, header.reading()).await?;
     Ok(UploadedFile { name, content: spool(call, chunks).await?, read_options })
+}
+
+/// Reads the header of an upload RPC and stores its file. The messages of these RPCs have no common type.
+pub async fn receive_stream<M: prost::Message + Default, H: FileHeader>(
+    call: &Call,
+    mut messages: Requests<M>,
+    to_part: fn(M) -> Option<Part<H>>,
+) -> Result<(H, ReceivedFile)> {
+    let first = messages.message().await.map_err(|_| UploadError::Interrupted)?;
+    let Some(Part::Header(header)) = first.and_then(to_part) else {
+        return Err(InvalidField::new("header", "must be the first message").into());
+    };
+    let chunks = messages.map(|message| match to_part(message.map_err(|_| UploadError::Interrupted)?) {
+        Some(Part::Chunk(chunk)) => Ok(chunk.into()),
+        Some(Part::Header(_)) | None => Err(InvalidField::new("part", "must be a chunk after the header").into()),
+    });
+    let file = receive(call, &header, chunks).await?;
+    Ok((header, file))
 }
 
 impl SpooledFile {
@@ -157,27 +186,6 @@ pub fn response(mut result: v1::UploadResult) -> (StatusCode, Json<v1::UploadRes
         }
     }
     (if result.rejected > 0 { StatusCode::MULTI_STATUS } else { StatusCode::OK }, Json(result))
-}
-
-/// Reads the header of an upload RPC and stores its file. The requests have the same shape but no common type.
-#[macro_export]
-macro_rules! header_and_file {
-    ($call:expr, $parts:expr, $module:ident) => {{
-        use dnc_core::base::failure::InvalidField;
-        use dnc_proto::v1::$module::Part;
-        use futures::StreamExt;
-        use $crate::upload::{UploadError, receive};
-        let first = $parts.message().await.map_err(|_| UploadError::Interrupted)?;
-        let Some(Part::Header(header)) = first.and_then(|first| first.part) else {
-            return Err(InvalidField::new("header", "must be the first message").into());
-        };
-        let chunks = $parts.map(|part| match part.map_err(|_| UploadError::Interrupted)?.part {
-            Some(Part::Chunk(chunk)) => Ok(chunk.into()),
-            Some(Part::Header(_)) | None => Err(InvalidField::new("part", "must be a chunk after the header").into()),
-        });
-        let file = receive($call, &header, chunks).await?;
-        (header, file)
-    }};
 }
 
 impl Diagnose for UploadError {

@@ -9,4 +9,4 @@ pub mod suppress;
 pub mod sweep;
 pub mod telemetry;
 
-pub use self::api::{ErasableFiles, OptOutsApi, require_write, suppressions_response};
+pub use self::api::{ErasableFiles, OptOutsApi, require_write};

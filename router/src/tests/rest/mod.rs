@@ -10,6 +10,7 @@ mod import;
 mod scrub;
 mod session;
 mod suppression;
+mod uploads;
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! The API handlers for reported phone calls, the compliance report and evidence. [`Call`] is the API request's
 //! context, not a phone call.
 
-use dnc_api::grpc::{Requests, Responses};
-use dnc_api::upload::{SpooledFile, UploadedFile, split_items};
-use dnc_api::{Call, Result, header_and_file};
+use dnc_api::grpc::Responses;
+use dnc_api::upload::{ReceivedFile, split_items};
+use dnc_api::{Call, Result};
 use dnc_audit::Export;
 use dnc_cluster::actor;
 use dnc_core::base::ids::TenantId;
@@ -133,28 +133,17 @@ impl ComplianceApi {
         &self,
         call: &Call,
         tenant: TenantId,
-        mut parts: Requests<v1::UploadCallsRequest>,
+        header: v1::UploadCallsHeader,
+        file: ReceivedFile,
     ) -> Result<v1::UploadResult> {
-        let (header, file) = header_and_file!(call, parts, upload_calls_request);
-        record_calls(&self.compliance, call, tenant, header, file).await
+        if !header.replace.is_empty() {
+            dnc_optouts::require_write(call)?;
+        }
+        let v1::UploadCallsHeader { set, dry_run, replace: replaces, reason, .. } = header;
+        let log = CallLog { file, defaults: split_items(&set), dry_run, max_reject_bytes: 1 << 20, replaces, reason };
+        let history = History::new(call.cluster.clone(), call.settings.write_timeout);
+        Ok(log.import(&LocalDestination { compliance: &self.compliance, call, tenant, history }).await?)
     }
-}
-
-/// Records the calls of a call log.
-pub async fn record_calls(
-    compliance: &ComplianceService,
-    call: &Call,
-    tenant: TenantId,
-    header: v1::UploadCallsHeader,
-    file: UploadedFile<SpooledFile>,
-) -> Result<v1::UploadResult> {
-    if !header.replace.is_empty() {
-        dnc_optouts::require_write(call)?;
-    }
-    let v1::UploadCallsHeader { set, dry_run, replace: replaces, reason, .. } = header;
-    let log = CallLog { file, defaults: split_items(&set), dry_run, max_reject_bytes: 1 << 20, replaces, reason };
-    let history = History::new(call.cluster.clone(), call.settings.write_timeout);
-    Ok(log.import(&LocalDestination { compliance, call, tenant, history }).await?)
 }
 
 struct LocalDestination<'a> {

@@ -1,16 +1,13 @@
-//! The REST routes that return or receive files: the report, its violations and call logs.
+//! The REST routes that return files: the report and its violations.
 
 use std::sync::Arc;
 
 use axum::Json;
-use axum::body::Body;
 use axum::extract::State;
 use axum::http::header::CONTENT_SECURITY_POLICY;
-use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
 use dnc_api::Call;
 use dnc_api::rest::{Params, Problem, Tenant, TenantHeader, parameter_problem};
-use dnc_api::upload::{chunks, receive, response};
 use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1;
 use serde::Deserialize;
@@ -51,7 +48,7 @@ pub struct ComplianceParams {
 
 /// The routes for long-running requests.
 pub fn long_routes() -> OpenApiRouter<Arc<ComplianceApi>> {
-    OpenApiRouter::new().routes(routes!(compliance)).routes(routes!(export_violations)).routes(routes!(upload_calls))
+    OpenApiRouter::new().routes(routes!(compliance)).routes(routes!(export_violations))
 }
 
 /// Returns the compliance report for a period: checks, reported calls without a valid CLEAR check, and list ages.
@@ -114,35 +111,4 @@ async fn export_violations(
 ) -> Result<Response, Problem> {
     let export = api.violations_file(&call, tenant, request).await.map_err(parameter_problem)?;
     Ok(dnc_audit::download(export, dnc_audit::AuditExportFormat::Csv))
-}
-
-/// Records the calls in a dialer's call log.
-///
-/// The body is the file: CSV or other delimited text, an Excel workbook, JSON, or one of these compressed. Invalid rows are
-/// skipped and returned. After an error, send the whole file again: no call counts twice.
-#[utoipa::path(
-    post,
-    path = "/api/v1/dnc/calls/upload",
-    operation_id = "upload_calls",
-    tag = "audit",
-    params(v1::UploadCallsHeader, TenantHeader),
-    request_body(content((inline(dnc_api::rest::Binary) = "application/octet-stream"))),
-    responses(
-        (status = 200, description = "The calls were recorded, or the result of a dry run.", body = v1::UploadResult),
-        (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),
-        (status = 409, description = "No audit log is open, or the replaced import is not a call log."),
-    )
-)]
-pub async fn upload_calls(
-    State(api): State<Arc<ComplianceApi>>,
-    call: Call,
-    Tenant(tenant): Tenant,
-    Params(header): Params<v1::UploadCallsHeader>,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
-    let file = receive(&call, &header, chunks(&headers, body)?).await;
-    let result =
-        super::operations::record_calls(&api.compliance, &call, tenant, header, file.map_err(parameter_problem)?).await;
-    Ok(response(result.map_err(parameter_problem)?))
 }

@@ -1,9 +1,8 @@
 //! Saved layouts, and the inspection of a file.
 
-use dnc_api::grpc::Requests;
 use dnc_api::layouts::{MAX_FILTER_BYTES, from_proto, saved_layouts, to_proto};
-use dnc_api::upload::{SpooledFile, UploadedFile};
-use dnc_api::{Call, Result, header_and_file};
+use dnc_api::upload::ReceivedFile;
+use dnc_api::{Call, Result};
 use dnc_cluster::commit;
 use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::TenantId;
@@ -21,11 +20,12 @@ use crate::upload::{MAX_LAYOUT_BYTES, read_blocking};
 impl ImportsApi {
     pub(crate) async fn inspect_file(
         &self,
-        call: &Call,
+        _: &Call,
         _: TenantId,
-        mut parts: Requests<v1::InspectFileRequest>,
+        _: v1::InspectFileHeader,
+        file: ReceivedFile,
     ) -> Result<v1::FileInspection> {
-        Ok(inspect(header_and_file!(call, parts, inspect_file_request).1).await?)
+        Ok(inspect(file).await?)
     }
 
     pub(crate) async fn list_layouts(
@@ -85,7 +85,7 @@ async fn set_layout(call: &Call, tenant: TenantId, name: String, layout: Option<
     result.map(drop).map_err(|error| dnc_api::Error::new(&error))
 }
 
-pub async fn inspect(file: UploadedFile<SpooledFile>) -> std::result::Result<v1::FileInspection, Error> {
+async fn inspect(file: ReceivedFile) -> std::result::Result<v1::FileInspection, Error> {
     let inspection = read_blocking(move || Ok(dnc_files::inspect(&file.name, file.content, &file.read_options)?)).await;
     let Inspection { layout, sample, sheets, notes: diagnostics, problem } = inspection.map_err(to_error)?;
     let selectable = layout.kind.selectable_fields();

@@ -1,8 +1,7 @@
 //! The gRPC and REST API of uploads and saved layouts.
 
-mod grpc;
 mod layouts;
-mod rest;
+mod operations;
 mod uploads;
 
 use std::sync::Arc;
@@ -24,7 +23,6 @@ pub struct ImportsApi {
 impl Service for ImportsApi {
     fn rest(self: Arc<Self>, routes: &mut Routes) {
         handlers::rest(&self, routes);
-        routes.long.push(rest::routes().with_state(Arc::clone(&self)));
     }
 
     fn grpc(self: Arc<Self>, methods: &mut Methods) {

@@ -1,5 +1,6 @@
 //! The gRPC and REST API of opt-outs, exemptions and rules.
 
+mod bulk;
 mod grpc;
 mod history;
 mod operations;
@@ -14,7 +15,7 @@ use dnc_api::{Context, Service, Task};
 use dnc_core::base::ids::TenantId;
 use futures::future::BoxFuture;
 
-pub use self::grpc::batches::suppressions_response;
+use self::bulk::BulkOutcome;
 pub use self::history::require_write;
 use crate::exempt::Exemptions;
 use crate::rules::Rules;
@@ -44,7 +45,6 @@ pub trait ErasableFiles: Send + Sync {
 impl Service for OptOutsApi {
     fn rest(self: Arc<Self>, routes: &mut Routes) {
         handlers::rest(&self, routes);
-        routes.idempotent.push(rest::batches::routes().with_state(Arc::clone(&self)));
         routes.long.push(rest::transfers::long_routes().with_state(Arc::clone(&self)));
     }
 

@@ -1,5 +1,4 @@
-//! RPC handlers for opt-outs and exemptions. Bulk writes have a different response in each API: see `grpc/batches.rs`
-//! and `rest/batches.rs`.
+//! RPC handlers for opt-outs and exemptions. Bulk writes are in `bulk/`.
 //!
 //! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 

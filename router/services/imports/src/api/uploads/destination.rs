@@ -2,7 +2,6 @@
 
 use dnc_diagnostic::reason;
 use dnc_optouts::suppress::{BulkItemOutcome, BulkWriteResult, Error};
-use dnc_optouts::suppressions_response;
 use dnc_proto::v1;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
@@ -23,7 +22,7 @@ impl Destination for TenantUploads<'_> {
             error => error,
         };
         with_retries(move || self.write_once(batch.clone()))
-            .map_ok(suppressions_response)
+            .map_ok(v1::BulkSuppressionsResponse::from)
             .map_err(name_progress)
             .err_into()
             .boxed()

@@ -8,7 +8,7 @@ pub mod stop;
 #[cfg(test)]
 mod tests;
 
-use dnc_api::upload::{SpooledFile, UploadedFile};
+use dnc_api::upload::ReceivedFile;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::TenantId;
 use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
@@ -28,15 +28,17 @@ const MAX_EXEMPTION_ROWS: u64 = 250_000;
 const MAX_EXEMPTION_BYTES: u64 = 128 << 20;
 const MAX_ANSWER_ROWS: usize = 1_000_000;
 
-type File = UploadedFile<SpooledFile>;
-
 pub struct TenantUploads<'a> {
     pub api: &'a ImportsApi,
     pub tenant: TenantId,
 }
 
 impl TenantUploads<'_> {
-    pub async fn add(&self, header: v1::UploadSuppressionsHeader, file: File) -> Result<v1::UploadResult, Error> {
+    pub async fn add(
+        &self,
+        header: v1::UploadSuppressionsHeader,
+        file: ReceivedFile,
+    ) -> Result<v1::UploadResult, Error> {
         let v1::UploadSuppressionsHeader { partial, dry_run, registry, source, origin, scope, .. } = header;
         let reason = required("reason", header.reason, MAX_TEXT_BYTES, dry_run)?;
         let added_by = required("added_by", header.added_by, MAX_ID_BYTES, dry_run)?;
@@ -46,7 +48,11 @@ impl TenantUploads<'_> {
         self.opt_outs(file, operation, &header.request_id, partial, dry_run).await
     }
 
-    pub async fn remove(&self, header: v1::UploadRemovalsHeader, file: File) -> Result<v1::UploadResult, Error> {
+    pub async fn remove(
+        &self,
+        header: v1::UploadRemovalsHeader,
+        file: ReceivedFile,
+    ) -> Result<v1::UploadResult, Error> {
         let v1::UploadRemovalsHeader { partial, dry_run, registry, removed_by, scope, .. } = header;
         let reason = required("reason", header.reason, MAX_TEXT_BYTES, dry_run)?;
         self.api.suppressions.validate_removal(self.tenant, &registry, &scope).await?;
@@ -57,7 +63,7 @@ impl TenantUploads<'_> {
 
     async fn opt_outs(
         &self,
-        file: File,
+        file: ReceivedFile,
         operation: Operation,
         id: &str,
         partial: bool,
@@ -91,7 +97,11 @@ impl TenantUploads<'_> {
         })
     }
 
-    pub async fn grant(&self, header: v1::UploadExemptionsHeader, mut file: File) -> Result<v1::UploadResult, Error> {
+    pub async fn grant(
+        &self,
+        header: v1::UploadExemptionsHeader,
+        mut file: ReceivedFile,
+    ) -> Result<v1::UploadResult, Error> {
         InvalidField::require("source", &header.source, MAX_TEXT_BYTES)?;
         InvalidField::require("granted_by", &header.granted_by, MAX_ID_BYTES)?;
         if (header.force || header.withdrawals_only || header.revoke_absent) && !header.replace {
@@ -124,7 +134,7 @@ impl TenantUploads<'_> {
     pub async fn record_answers(
         &self,
         header: v1::UploadReassignedHeader,
-        file: File,
+        file: ReceivedFile,
     ) -> Result<v1::UploadResult, Error> {
         let mut upload = Upload::new(self, CancellationToken::new(), MAX_REJECT_BYTES);
         let result = upload.apply_reassigned(file, &header, MAX_ANSWER_ROWS).await;

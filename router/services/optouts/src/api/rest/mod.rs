@@ -1,4 +1,3 @@
 //! Hand-written REST handlers.
 
-pub mod batches;
 pub mod transfers;

@@ -1,10 +1,7 @@
-//! gRPC handlers for uploads of opt-out, removal and exemption files. Each stream is a header followed by the file's
-//! chunks.
-//!
-//! `call.with_author` replaces a request's author with the signed-in user, if there is one.
+//! The operations that apply an uploaded file.
 
-use dnc_api::grpc::Requests;
-use dnc_api::{Call, Result, header_and_file};
+use dnc_api::upload::ReceivedFile;
+use dnc_api::{Call, Result};
 use dnc_core::base::ids::TenantId;
 use dnc_proto::v1;
 
@@ -16,9 +13,9 @@ impl ImportsApi {
         &self,
         call: &Call,
         tenant: TenantId,
-        mut parts: Requests<v1::UploadSuppressionsRequest>,
+        header: v1::UploadSuppressionsHeader,
+        file: ReceivedFile,
     ) -> Result<v1::UploadResult> {
-        let (header, file) = header_and_file!(call, parts, upload_suppressions_request);
         Ok(TenantUploads { api: self, tenant }.add(call.with_author(header), file).await?)
     }
 
@@ -26,9 +23,9 @@ impl ImportsApi {
         &self,
         call: &Call,
         tenant: TenantId,
-        mut parts: Requests<v1::UploadRemovalsRequest>,
+        header: v1::UploadRemovalsHeader,
+        file: ReceivedFile,
     ) -> Result<v1::UploadResult> {
-        let (header, file) = header_and_file!(call, parts, upload_removals_request);
         Ok(TenantUploads { api: self, tenant }.remove(call.with_author(header), file).await?)
     }
 
@@ -36,9 +33,9 @@ impl ImportsApi {
         &self,
         call: &Call,
         tenant: TenantId,
-        mut parts: Requests<v1::UploadReassignedRequest>,
+        header: v1::UploadReassignedHeader,
+        file: ReceivedFile,
     ) -> Result<v1::UploadResult> {
-        let (header, file) = header_and_file!(call, parts, upload_reassigned_request);
         Ok(TenantUploads { api: self, tenant }.record_answers(call.with_author(header), file).await?)
     }
 
@@ -46,9 +43,9 @@ impl ImportsApi {
         &self,
         call: &Call,
         tenant: TenantId,
-        mut parts: Requests<v1::UploadExemptionsRequest>,
+        header: v1::UploadExemptionsHeader,
+        file: ReceivedFile,
     ) -> Result<v1::UploadResult> {
-        let (header, file) = header_and_file!(call, parts, upload_exemptions_request);
         Ok(TenantUploads { api: self, tenant }.grant(call.with_author(header), file).await?)
     }
 }
