@@ -7,6 +7,7 @@ use prost_reflect::{
 };
 
 use crate::Result;
+use crate::authors::has_author;
 
 /// The value of an option of message type. The getters panic on a field that `options.proto` does not define.
 pub struct Options(DynamicMessage);
@@ -104,6 +105,13 @@ impl Operation {
         if (is_other_stream || operation.is_check()) && operation.generated_routes().next().is_some() {
             return Err("the routes of a stream or a check must set `custom`".into());
         }
+        let is_hand_written = operation.is_check() || operation.routes.iter().any(|route| route.options.flag("custom"));
+        if is_hand_written && has_author(&operation.argument()) {
+            return Err("only generated handlers apply `author`, so no route of this request may set `custom`".into());
+        }
+        if method.is_client_streaming() && operation.file_header.is_none() && has_author(&method.input()) {
+            return Err("the only stream that may have an `author` is a `file_upload`".into());
+        }
         Ok(operation)
     }
 
@@ -179,12 +187,13 @@ impl Operation {
         self.takes_tenant().then(|| cluster_wide.unwrap_or("call.tenant()".into()))
     }
 
-    /// The expression that calls the service's method, with the handler's variables `api`, `call`, `tenant`,
+    /// The expression that applies the author and calls the service's method, with the handler's variables `api`, `call`, `tenant`,
     /// `request` and `file`.
     pub fn invocation(&self) -> String {
         let tenant = if self.takes_tenant() { "tenant, " } else { "" };
+        let request = if has_author(&self.argument()) { "call.with_author(request)" } else { "request" };
         let file = if self.file_header.is_some() { ", file" } else { "" };
-        format!("api.{}(&call, {tenant}request{file})", self.name())
+        format!("api.{}(&call, {tenant}{request}{file})", self.name())
     }
 
     pub fn has_request_id(&self) -> bool {

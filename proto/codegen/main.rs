@@ -1,6 +1,7 @@
 //! Compiles the .proto files, with protox instead of a protoc binary, and generates code from the options that
 //! `dnc/v1/options.proto` defines.
 
+mod authors;
 mod client;
 mod declaration;
 mod details;
@@ -53,6 +54,7 @@ fn main() -> Result<()> {
     compiler.open_files(proto_files("proto/dnc/internal/v1")?)?;
     let pool = DescriptorPool::decode(compiler.encode_file_descriptor_set().as_slice())?;
     let operations = Operation::all(&pool)?;
+    fs::write(out_dir.join("authors.rs"), authors::implementations(&operations)?)?;
     fs::write(out_dir.join("details.rs"), details::functions(&pool)?)?;
     fs::write(out_dir.join("endpoints.rs"), endpoints::table(&operations)?)?;
     fs::write(out_dir.join("shapes.rs"), shapes::statics(&operations)?)?;

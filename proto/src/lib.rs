@@ -4,6 +4,7 @@
 //! hand-written code covers header names, endpoint permissions, item limits, error details, version negotiation, fast
 //! encoding and decoding of checks, and the JSON form of messages.
 
+mod author;
 mod bulk;
 mod cluster_id;
 mod deprecated;
@@ -19,6 +20,7 @@ pub mod shape;
 pub mod status;
 mod voter;
 
+pub use self::author::Attributed;
 pub use self::cluster_id::{ClusterId, ParseClusterIdError};
 pub use self::deprecated::*;
 pub use self::node_check::{MalformedCheckError, ShardCheck};

@@ -75,3 +75,17 @@ async fn a_signed_in_user_cannot_choose_the_recorded_name_but_a_service_can() {
         assert_eq!(router.send(post("/api/v1/dnc/exemptions", &grant), claims).await["granted_by"], recorded);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bulk_writes_and_uploads_are_recorded_under_the_signed_in_user() {
+    let router = TestRouter::new();
+    let claims = json!({"azp": "console", "email": "ada@example.com", "dnc_role": "compliance"});
+    let bulk = json!({"items": [{"phone_number": "2015550100", "reason": "asked", "added_by": "agent-7"}]});
+    router.send(post("/api/v1/dnc/suppression/bulk", &bulk), claims.clone()).await;
+    let upload = "/api/v1/dnc/suppression/upload?reason=asked&added_by=agent-7";
+    router.send(post_text(upload, "application/octet-stream", "phone\n2015550101\n"), claims.clone()).await;
+    for number in ["2015550100", "2015550101"] {
+        let found = router.send(get(&format!("/api/v1/dnc/suppression?number={number}")), claims.clone()).await;
+        assert_eq!(found["suppressions"][0]["added_by"], "ada@example.com", "{found}");
+    }
+}

@@ -58,10 +58,7 @@ impl ComplianceApi {
         request: v1::UndoImportRequest,
     ) -> Result<v1::UndoResult> {
         let (_slot, history) = (self.suppressions.stream_slot(tenant)?, self.suppressions.history());
-        Ok(self
-            .compliance
-            .undo_import(tenant, &history, call.with_author(request), call.settings.write_timeout)
-            .await?)
+        Ok(self.compliance.undo_import(tenant, &history, request, call.settings.write_timeout).await?)
     }
 
     pub(crate) async fn dismiss_call_rows(
@@ -70,7 +67,7 @@ impl ComplianceApi {
         tenant: TenantId,
         request: v1::DismissCallRowsRequest,
     ) -> Result<v1::UndoResult> {
-        Ok(self.compliance.dismiss_rows(tenant, call.with_author(request), call.settings.write_timeout).await?)
+        Ok(self.compliance.dismiss_rows(tenant, request, call.settings.write_timeout).await?)
     }
 
     pub(crate) async fn get_compliance(
@@ -146,6 +143,7 @@ impl ComplianceApi {
     }
 }
 
+/// An upload's header names no author, so this applies the signed-in user to the requests that the import builds.
 struct LocalDestination<'a> {
     compliance: &'a ComplianceService,
     call: &'a Call,

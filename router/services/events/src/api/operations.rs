@@ -2,8 +2,6 @@
 //!
 //! A *resync* resends all active opt-outs to a webhook. The last argument of `Reviews::resolve` is whether the reply is
 //! an opt-out.
-//!
-//! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 
 use dnc_api::grpc::Responses;
 use dnc_api::{Call, Result};
@@ -121,19 +119,19 @@ impl EventsApi {
 
     pub(crate) async fn confirm_reviews(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::ResolveReviewsRequest,
     ) -> Result<v1::ResolvedReviews> {
-        Ok(self.reviews.resolve(tenant, call.with_author(request), /* is_opt_out */ true).await?)
+        Ok(self.reviews.resolve(tenant, request, /* is_opt_out */ true).await?)
     }
 
     pub(crate) async fn dismiss_reviews(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::ResolveReviewsRequest,
     ) -> Result<v1::ResolvedReviews> {
-        Ok(self.reviews.resolve(tenant, call.with_author(request), /* is_opt_out */ false).await?)
+        Ok(self.reviews.resolve(tenant, request, /* is_opt_out */ false).await?)
     }
 }

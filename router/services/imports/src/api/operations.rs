@@ -11,41 +11,41 @@ use crate::api::uploads::TenantUploads;
 impl ImportsApi {
     pub(crate) async fn upload_suppressions(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         header: v1::UploadSuppressionsHeader,
         file: ReceivedFile,
     ) -> Result<v1::UploadResult> {
-        Ok(TenantUploads { api: self, tenant }.add(call.with_author(header), file).await?)
+        Ok(TenantUploads { api: self, tenant }.add(header, file).await?)
     }
 
     pub(crate) async fn upload_removals(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         header: v1::UploadRemovalsHeader,
         file: ReceivedFile,
     ) -> Result<v1::UploadResult> {
-        Ok(TenantUploads { api: self, tenant }.remove(call.with_author(header), file).await?)
+        Ok(TenantUploads { api: self, tenant }.remove(header, file).await?)
     }
 
     pub(crate) async fn upload_reassigned(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         header: v1::UploadReassignedHeader,
         file: ReceivedFile,
     ) -> Result<v1::UploadResult> {
-        Ok(TenantUploads { api: self, tenant }.record_answers(call.with_author(header), file).await?)
+        Ok(TenantUploads { api: self, tenant }.record_answers(header, file).await?)
     }
 
     pub(crate) async fn upload_exemptions(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         header: v1::UploadExemptionsHeader,
         file: ReceivedFile,
     ) -> Result<v1::UploadResult> {
-        Ok(TenantUploads { api: self, tenant }.grant(call.with_author(header), file).await?)
+        Ok(TenantUploads { api: self, tenant }.grant(header, file).await?)
     }
 }

@@ -19,7 +19,7 @@ impl OptOutsApi {
         if parse_kind(&request.kind)?.needs_write() {
             require_write(call)?;
         }
-        Ok(self.suppressions.history().start(tenant, call.with_author(request)).await?)
+        Ok(self.suppressions.history().start(tenant, request).await?)
     }
 
     pub(crate) async fn finish_import_record(
@@ -56,20 +56,20 @@ impl OptOutsApi {
 
     pub(crate) async fn undo_suppression(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::UndoSuppressionRequest,
     ) -> Result<v1::UndoResult> {
-        Ok(self.suppressions.history().undo_opt_out(tenant, call.with_author(request)).await?)
+        Ok(self.suppressions.history().undo_opt_out(tenant, request).await?)
     }
 
     pub(crate) async fn preview_suppressions(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::BulkAddSuppressionsRequest,
     ) -> Result<v1::BulkEffect> {
-        Ok(self.suppressions.preview_additions(tenant, call.with_author(request)).await?)
+        Ok(self.suppressions.preview_additions(tenant, request).await?)
     }
 
     pub(crate) async fn preview_removals(
@@ -83,11 +83,11 @@ impl OptOutsApi {
 
     pub(crate) async fn preview_exemptions(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::BulkGrantExemptionsRequest,
     ) -> Result<v1::BulkEffect> {
-        Ok(self.exemptions.preview_grants(tenant, call.with_author(request)).await?)
+        Ok(self.exemptions.preview_grants(tenant, request).await?)
     }
 }
 

@@ -1,6 +1,4 @@
 //! RPC handlers for opt-outs and exemptions. Bulk writes are in `bulk/`.
-//!
-//! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 
 use dnc_api::{Call, Result};
 use dnc_core::base::ids::TenantId;
@@ -12,20 +10,20 @@ use crate::OptOutsApi;
 impl OptOutsApi {
     pub(crate) async fn add_suppression(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::AddSuppressionRequest,
     ) -> Result<v1::AddSuppressionResponse> {
-        Ok(self.suppressions.add(tenant, call.with_author(request)).await?.into())
+        Ok(self.suppressions.add(tenant, request).await?.into())
     }
 
     pub(crate) async fn remove_suppression(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::RemoveSuppressionRequest,
     ) -> Result<v1::RemoveSuppressionResponse> {
-        Ok(self.suppressions.remove(tenant, call.with_author(request)).await?.into())
+        Ok(self.suppressions.remove(tenant, request).await?.into())
     }
 
     pub(crate) async fn verify_suppression(
@@ -69,20 +67,20 @@ impl OptOutsApi {
 
     pub(crate) async fn grant_exemption(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::GrantExemptionRequest,
     ) -> Result<v1::Exemption> {
-        Ok(self.exemptions.grant(tenant, call.with_author(request)).await?)
+        Ok(self.exemptions.grant(tenant, request).await?)
     }
 
     pub(crate) async fn record_reassigned(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::RecordReassignedRequest,
     ) -> Result<v1::RecordReassignedResponse> {
-        Ok(self.exemptions.record_reassigned(tenant, call.with_author(request)).await?)
+        Ok(self.exemptions.record_reassigned(tenant, request).await?)
     }
 
     pub(crate) async fn list_due_numbers(
@@ -110,7 +108,7 @@ impl OptOutsApi {
         request: v1::RevokeExemptionRequest,
     ) -> Result<v1::RevokeExemptionResponse> {
         let has_ids = !request.exemption_ids.is_empty();
-        let revoked = self.exemptions.revoke(tenant, call.with_author(request)).await?;
+        let revoked = self.exemptions.revoke(tenant, request).await?;
         let mut notes = Vec::new();
         let is_active = |exemption: &v1::Exemption| exemption.removal.is_none();
         if revoked.revoked == 0

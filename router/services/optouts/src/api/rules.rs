@@ -2,8 +2,6 @@
 //! removing it requires cluster-wide access.
 //!
 //! A request's `ticket` proves that it was authenticated and admitted.
-//!
-//! `call.with_author` replaces a request's author with the signed-in user, if there is one.
 
 use std::sync::Arc;
 
@@ -17,13 +15,8 @@ use dnc_proto::v1;
 use crate::OptOutsApi;
 
 impl OptOutsApi {
-    pub(crate) async fn add_rule(
-        &self,
-        call: &Call,
-        tenant: TenantId,
-        request: v1::AddRuleRequest,
-    ) -> Result<v1::Rule> {
-        let (snapshot, rule) = self.rules.add(tenant, call.with_author(request)).await?;
+    pub(crate) async fn add_rule(&self, _: &Call, tenant: TenantId, request: v1::AddRuleRequest) -> Result<v1::Rule> {
+        let (snapshot, rule) = self.rules.add(tenant, request).await?;
         Ok(self::rule_with_examples(&snapshot.catalog, &rule))
     }
 

@@ -35,10 +35,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::BulkAddSuppressionsRequest,
     ) -> BulkReply {
-        BulkReply {
-            kind: BulkKind::Additions,
-            result: self.suppressions_for(call).add_bulk(tenant, call.with_author(request)).await,
-        }
+        BulkReply { kind: BulkKind::Additions, result: self.suppressions_for(call).add_bulk(tenant, request).await }
     }
 
     pub(super) async fn bulk_remove_suppressions(
@@ -47,34 +44,25 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::BulkRemoveSuppressionsRequest,
     ) -> BulkReply {
-        BulkReply {
-            kind: BulkKind::Removals,
-            result: self.suppressions_for(call).remove_bulk(tenant, call.with_author(request)).await,
-        }
+        BulkReply { kind: BulkKind::Removals, result: self.suppressions_for(call).remove_bulk(tenant, request).await }
     }
 
     pub(super) async fn bulk_grant_exemptions(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::BulkGrantExemptionsRequest,
     ) -> BulkReply {
-        BulkReply {
-            kind: BulkKind::Exemptions,
-            result: self.exemptions.grant_bulk(tenant, call.with_author(request)).await,
-        }
+        BulkReply { kind: BulkKind::Exemptions, result: self.exemptions.grant_bulk(tenant, request).await }
     }
 
     pub(super) async fn bulk_revoke_exemptions(
         &self,
-        call: &Call,
+        _: &Call,
         tenant: TenantId,
         request: v1::BulkRevokeExemptionsRequest,
     ) -> BulkReply {
-        BulkReply {
-            kind: BulkKind::Exemptions,
-            result: self.exemptions.revoke_bulk(tenant, call.with_author(request)).await,
-        }
+        BulkReply { kind: BulkKind::Exemptions, result: self.exemptions.revoke_bulk(tenant, request).await }
     }
 
     /// Returns a handle that stops writing before the client's timeout, so that the client learns each item's outcome.
