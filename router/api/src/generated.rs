@@ -10,6 +10,7 @@ use axum::http::request::Parts;
 pub use axum::http::{HeaderMap, StatusCode};
 pub use axum::response::{IntoResponse, Response};
 pub use dnc_core::base::failure::InvalidField;
+pub use dnc_core::base::ids::TenantId;
 pub use dnc_proto::v1;
 pub use tracing::Instrument;
 pub use utoipa_axum::router::OpenApiRouter;

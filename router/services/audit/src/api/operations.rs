@@ -9,15 +9,6 @@ use futures::{StreamExt, TryStreamExt};
 use crate::{AuditApi, Export, ReadAccess};
 
 impl AuditApi {
-    pub(crate) async fn get_audit_status(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        _: v1::GetAuditStatusRequest,
-    ) -> Result<v1::AuditStatus> {
-        Ok(self.audit.status(tenant).await?)
-    }
-
     pub(crate) async fn search_audit(
         &self,
         call: &Call,
@@ -34,32 +25,6 @@ impl AuditApi {
         request: v1::ProveRecordRequest,
     ) -> Result<v1::ProveRecordResponse> {
         Ok(self.audit.prove(ReadAccess::new(tenant, &call.principal()?), request).await?)
-    }
-
-    pub(crate) async fn index_audit(&self, _: &Call, _: v1::IndexAuditRequest) -> Result<v1::AuditIndex> {
-        Ok(self.audit.update_index().await?)
-    }
-
-    pub(crate) async fn verify_audit(&self, _: &Call, _: v1::VerifyAuditRequest) -> Result<v1::AuditVerification> {
-        Ok(self.audit.verify().await?)
-    }
-
-    pub(crate) async fn erase_audit(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::EraseAuditRequest,
-    ) -> Result<v1::EraseAuditResponse> {
-        Ok(self.audit.erase(tenant, request).await?)
-    }
-
-    pub(crate) async fn close_audit(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        _: v1::CloseAuditRequest,
-    ) -> Result<v1::AuditStatus> {
-        Ok(self.audit.close(tenant).await?)
     }
 
     pub(crate) async fn export_audit(

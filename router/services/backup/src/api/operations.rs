@@ -28,22 +28,6 @@ impl BackupApi {
         Ok(self.backups.start_fresh().await?)
     }
 
-    pub(crate) async fn confirm_restore(&self, _: &Call, _: v1::ConfirmRestoreRequest) -> Result<v1::RestoreConfirmed> {
-        Ok(self.backups.confirm_restore().await?)
-    }
-
-    pub(crate) async fn reinstate(&self, _: &Call, _: v1::ReinstateRequest) -> Result<v1::Reinstated> {
-        Ok(self.backups.reinstate().await?)
-    }
-
-    pub(crate) async fn confirm_backup_key(
-        &self,
-        _: &Call,
-        _: v1::ConfirmBackupKeyRequest,
-    ) -> Result<v1::BackupKeyConfirmed> {
-        Ok(self.backups.confirm_key().await?)
-    }
-
     pub(crate) async fn get_backup_status(&self, _: &Call, _: v1::GetBackupStatusRequest) -> Result<v1::BackupStatus> {
         let status = self.backups.status();
         let damage = if let Integrity::Damaged { damage, .. } = &status.integrity { Some(damage) } else { None };

@@ -15,15 +15,6 @@ use futures::future::BoxFuture;
 use crate::{CallDestination, CallLog, ComplianceApi, ComplianceService};
 
 impl ComplianceApi {
-    pub(crate) async fn get_evidence(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::EvidenceRequest,
-    ) -> Result<v1::NumberEvidence> {
-        Ok(self.compliance.evidence(tenant, request).await?)
-    }
-
     pub(crate) async fn release_attempt(
         &self,
         call: &Call,

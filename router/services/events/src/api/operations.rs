@@ -27,33 +27,6 @@ impl EventsApi {
         Ok(self.events.info(&call.principal()?))
     }
 
-    pub(crate) async fn create_webhook(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::CreateWebhookRequest,
-    ) -> Result<v1::CreatedWebhook> {
-        Ok(self.webhooks.create(tenant, request).await?)
-    }
-
-    pub(crate) async fn list_webhooks(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        _: v1::ListWebhooksRequest,
-    ) -> Result<v1::ListWebhooksResponse> {
-        Ok(self.webhooks.list(tenant).await?)
-    }
-
-    pub(crate) async fn update_webhook(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::UpdateWebhookRequest,
-    ) -> Result<v1::CreatedWebhook> {
-        Ok(self.webhooks.update(tenant, request).await?)
-    }
-
     pub(crate) async fn list_deliveries(
         &self,
         _: &Call,
@@ -61,24 +34,6 @@ impl EventsApi {
         request: v1::ListDeliveriesRequest,
     ) -> Result<v1::DeliveryLog> {
         Ok(self.webhooks.delivery_log(tenant, &request.name).await?)
-    }
-
-    pub(crate) async fn skip_events(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::SkipEventsRequest,
-    ) -> Result<v1::Webhook> {
-        Ok(self.webhooks.skip(tenant, request).await?)
-    }
-
-    pub(crate) async fn replay_events(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::ReplayEventsRequest,
-    ) -> Result<v1::Webhook> {
-        Ok(self.webhooks.replay(tenant, request).await?)
     }
 
     pub(crate) async fn resync_webhook(
@@ -106,15 +61,6 @@ impl EventsApi {
         request: v1::DeleteWebhookRequest,
     ) -> Result<v1::DeleteWebhookResponse> {
         Ok(self.webhooks.delete(tenant, request.name).await?)
-    }
-
-    pub(crate) async fn list_reviews(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::ListReviewsRequest,
-    ) -> Result<v1::Reviews> {
-        Ok(self.reviews.list(tenant, request).await?)
     }
 
     pub(crate) async fn confirm_reviews(

@@ -84,10 +84,6 @@ impl OperateApi {
         findings::list(&inputs, principal)
     }
 
-    pub(crate) async fn confirm_clock(&self, _: &Call, request: v1::ConfirmClockRequest) -> Result<v1::ConfirmedClock> {
-        Ok(self.admin.confirm_clock(request).await?)
-    }
-
     pub(crate) async fn list_nodes(&self, _: &Call, _: v1::ListNodesRequest) -> Result<v1::ClusterNodes> {
         Ok(self.admin.nodes().await)
     }
@@ -96,83 +92,11 @@ impl OperateApi {
         Ok(self.admin.shards().await)
     }
 
-    pub(crate) async fn preview_plan(&self, _: &Call, request: v1::PreviewPlanRequest) -> Result<v1::PlanPreview> {
-        Ok(self.admin.preview(request).await?)
-    }
-
-    pub(crate) async fn apply_plan(&self, _: &Call, request: v1::ApplyPlanRequest) -> Result<v1::PlanStarted> {
-        Ok(self.admin.rebalance(request).await?)
-    }
-
-    pub(crate) async fn drain_node(&self, _: &Call, request: v1::DrainNodeRequest) -> Result<v1::PlanStarted> {
-        Ok(self.admin.drain(request).await?)
-    }
-
-    pub(crate) async fn recommission_node(
-        &self,
-        _: &Call,
-        request: v1::RecommissionNodeRequest,
-    ) -> Result<v1::ClusterNode> {
-        Ok(self.admin.recommission(request).await?)
-    }
-
-    pub(crate) async fn replace_node(&self, _: &Call, request: v1::ReplaceNodeRequest) -> Result<v1::PlanStarted> {
-        Ok(self.admin.replace(request).await?)
-    }
-
-    pub(crate) async fn retire_node(&self, _: &Call, request: v1::RetireNodeRequest) -> Result<v1::NodeRetired> {
-        Ok(self.admin.retire(request).await?)
-    }
-
-    pub(crate) async fn replace_voter(&self, _: &Call, request: v1::ReplaceVoterRequest) -> Result<v1::VoterReplaced> {
-        Ok(self.admin.replace_voter(request).await?)
-    }
-
-    pub(crate) async fn add_voter(&self, _: &Call, request: v1::AddVoterRequest) -> Result<v1::VoterAdded> {
-        Ok(self.admin.add_voter(request).await?)
-    }
-
-    pub(crate) async fn remove_voter(&self, _: &Call, request: v1::RemoveVoterRequest) -> Result<v1::VoterRemoved> {
-        Ok(self.admin.remove_voter(request).await?)
-    }
-
-    pub(crate) async fn cancel_plan(&self, _: &Call, request: v1::CancelPlanRequest) -> Result<v1::PlanProgress> {
-        Ok(self.admin.cancel(request).await?)
-    }
-
     pub(crate) async fn get_plan_history(&self, _: &Call, _: v1::GetPlanHistoryRequest) -> Result<v1::PlanHistory> {
         Ok(self.admin.history().await)
     }
 
-    pub(crate) async fn preview_recovery(
-        &self,
-        _: &Call,
-        _: v1::PreviewRecoveryRequest,
-    ) -> Result<v1::RecoveryPreview> {
-        Ok(self.admin.preview_recovery().await?)
-    }
-
-    pub(crate) async fn recover_shards(&self, _: &Call, request: v1::RecoverShardsRequest) -> Result<v1::Recovery> {
-        Ok(self.admin.recover(request).await?)
-    }
-
-    pub(crate) async fn confirm_recovery(
-        &self,
-        _: &Call,
-        request: v1::ConfirmRecoveryRequest,
-    ) -> Result<v1::RecoveryConfirmed> {
-        Ok(self.admin.confirm_recovery(request).await?)
-    }
-
-    pub(crate) async fn explain(&self, _: &Call, request: v1::ExplainRequest) -> Result<v1::Explanation> {
-        Ok(self.admin.explain(request).await?)
-    }
-
     pub(crate) async fn get_upgrade(&self, _: &Call, _: v1::GetUpgradeRequest) -> Result<v1::ClusterUpgrade> {
         Ok(self.admin.upgrade_status().await)
-    }
-
-    pub(crate) async fn hold_level(&self, _: &Call, request: v1::HoldLevelRequest) -> Result<v1::ClusterUpgrade> {
-        Ok(self.admin.hold_level(request).await?)
     }
 }

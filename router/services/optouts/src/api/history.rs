@@ -62,33 +62,6 @@ impl OptOutsApi {
     ) -> Result<v1::UndoResult> {
         Ok(self.suppressions.history().undo_opt_out(tenant, request).await?)
     }
-
-    pub(crate) async fn preview_suppressions(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::BulkAddSuppressionsRequest,
-    ) -> Result<v1::BulkEffect> {
-        Ok(self.suppressions.preview_additions(tenant, request).await?)
-    }
-
-    pub(crate) async fn preview_removals(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::BulkRemoveSuppressionsRequest,
-    ) -> Result<v1::BulkEffect> {
-        Ok(self.suppressions.preview_removals(tenant, request).await?)
-    }
-
-    pub(crate) async fn preview_exemptions(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::BulkGrantExemptionsRequest,
-    ) -> Result<v1::BulkEffect> {
-        Ok(self.exemptions.preview_grants(tenant, request).await?)
-    }
 }
 
 /// With only `dnc:check`, a client can record its own scrubs and call logs, and nothing else.

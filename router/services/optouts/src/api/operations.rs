@@ -8,33 +8,6 @@ use dnc_proto::v1;
 use crate::OptOutsApi;
 
 impl OptOutsApi {
-    pub(crate) async fn add_suppression(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::AddSuppressionRequest,
-    ) -> Result<v1::AddSuppressionResponse> {
-        Ok(self.suppressions.add(tenant, request).await?.into())
-    }
-
-    pub(crate) async fn remove_suppression(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::RemoveSuppressionRequest,
-    ) -> Result<v1::RemoveSuppressionResponse> {
-        Ok(self.suppressions.remove(tenant, request).await?.into())
-    }
-
-    pub(crate) async fn verify_suppression(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::VerifySuppressionRequest,
-    ) -> Result<v1::VerifySuppressionResponse> {
-        Ok(self.suppressions.verify(tenant, request).await?.into())
-    }
-
     pub(crate) async fn search_suppressions(
         &self,
         _: &Call,
@@ -65,24 +38,6 @@ impl OptOutsApi {
         Ok(response)
     }
 
-    pub(crate) async fn grant_exemption(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::GrantExemptionRequest,
-    ) -> Result<v1::Exemption> {
-        Ok(self.exemptions.grant(tenant, request).await?)
-    }
-
-    pub(crate) async fn record_reassigned(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::RecordReassignedRequest,
-    ) -> Result<v1::RecordReassignedResponse> {
-        Ok(self.exemptions.record_reassigned(tenant, request).await?)
-    }
-
     pub(crate) async fn list_due_numbers(
         &self,
         _: &Call,
@@ -90,15 +45,6 @@ impl OptOutsApi {
         request: v1::ListDueNumbersRequest,
     ) -> Result<v1::DueNumbers> {
         Ok(self.exemptions.list_due(tenant, &request.cursor).await?)
-    }
-
-    pub(crate) async fn record_refusals(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::RecordRefusalsRequest,
-    ) -> Result<v1::RecordRefusalsResponse> {
-        Ok(self.exemptions.record_refusals(tenant, request).await?)
     }
 
     pub(crate) async fn revoke_exemption(

@@ -16,15 +16,6 @@ impl ReportsApi {
         Ok(coverage(&call.cluster.snapshot().catalog, tenant, dnc_clock::today()))
     }
 
-    pub(crate) async fn get_activity(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        _: v1::GetActivityRequest,
-    ) -> Result<v1::Activity> {
-        Ok(self.reports.activity(tenant).await?)
-    }
-
     pub(crate) async fn get_stats(&self, _: &Call, tenant: TenantId, request: v1::StatsRequest) -> Result<v1::Stats> {
         Ok(self.reports.stats(ReportScope::for_request(tenant, request.all_tenants)?).await?)
     }

@@ -24,15 +24,6 @@ impl TenantsApi {
         Ok(tenant_to_proto(&self.tenants.update(&call.principal()?, request).await?))
     }
 
-    pub(crate) async fn get_rollout(
-        &self,
-        _: &Call,
-        tenant: TenantId,
-        request: v1::GetRolloutRequest,
-    ) -> Result<v1::Rollout> {
-        Ok(self.rollouts.report(tenant, request).await?)
-    }
-
     pub(crate) async fn create_key(
         &self,
         call: &Call,
